@@ -1,5 +1,5 @@
-// Package atrest finds, locks, makes and exchanges the real directories of members that do not run,
-// for detcdutl. What is done with their content is node/offline's and node/boot's.
+// Package atrest finds, locks, creates and replaces the data directories of stopped members, for
+// detcdutl. Packages node/offline and node/boot process their contents.
 //
 // Concurrency: each function blocks, and locks the directories that it works in.
 package atrest
@@ -26,81 +26,81 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// dataOn is what two directories hold. dataDir and walDir are what the user calls them.
-func dataOn(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.Logger) *offline.Data {
-	data := boot.Data(disk.System, dataDir, walDir, log.Dir(), snapshots.Dir(), loggerOf(logger))
-	data.Means = toolMeans(os.TempDir())
-	data.Log, data.Snapshots = log, snapshots // perhaps they can only be read
+// newData returns the data on a WAL disk and a snapshot disk. dataDir and walDir are the paths that
+// the user gave.
+func newData(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.Logger) *offline.Data {
+	data := boot.Data(disk.System, dataDir, walDir, log.Dir(), snapshots.Dir(), loggerOrNop(logger))
+	data.Means = toolResources(os.TempDir())
+	data.Log, data.Snapshots = log, snapshots // these may be read-only
 	return data
 }
 
-// toolMeans have a tool keep no more in memory than a member without flags. Values that it finds no
-// file for go to a temporary one, on the disk of near.
-func toolMeans(near string) offline.Means {
+// toolResources limits a tool to the memory budget of a member with default flags. Values without a
+// value file spill to a temporary file on scratchDir's file system.
+func toolResources(scratchDir string) offline.Means {
 	return offline.Means{
 		Limits:  node.Limits{StoreBytes: capacity.ToolBudget()},
-		Scratch: func() (port.File, error) { return disk.Scratch(near) },
+		Scratch: func() (port.File, error) { return disk.Scratch(scratchDir) },
 	}
 }
 
-// loggerOf is for those who need not give a logger.
-func loggerOf(logger *zap.Logger) port.Logger {
+// loggerOrNop adapts logger, which may be nil.
+func loggerOrNop(logger *zap.Logger) port.Logger {
 	if logger == nil {
 		logger = zap.NewNop()
 	}
 	return logging.NewPort(logger)
 }
 
-// lookAt has look see the data in a directory where no process works. Nothing in it is changed.
-func lookAt(dataDir, walDir string, look func(*offline.Data) error) error {
+// withReadOnlyData calls fn with the data of a stopped member. Nothing is changed.
+func withReadOnlyData(dataDir, walDir string, fn func(*offline.Data) error) error {
 	dir, err := disk.OpenReadOnly(dataDir, walDir)
 	if err != nil {
 		return err
 	}
-	data := dataOn(dataDir, walDir, dir.WAL, dir.Snapshots, nil)
+	data := newData(dataDir, walDir, dir.WAL, dir.Snapshots, nil)
 	data.Lived = dir.Lived
-	return errors.Join(look(data), dir.Close())
+	return errors.Join(fn(data), dir.Close())
 }
 
-// ReadDataDir reads what a data directory holds. certain is that of offline.Read. others are data
-// directories of other members: offline.ErrLaterEntries, if one of them has later entries. No process
-// may work there, and nothing in it is changed.
+// ReadDataDir reads the data directory of a stopped member, and changes nothing. With certain, only
+// entries known to be committed count (see offline.Read). others are the data directories of other
+// members. If one has later entries, the error is offline.ErrLaterEntries.
 func ReadDataDir(dataDir, walDir string, certain bool, others ...string) (held *offline.Held, err error) {
-	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
+	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
 		held, err = d.Read(certain, boot.OthersAt(disk.System, others))
 		return err
 	})
 	return held, err
 }
 
-// ReadToExport is ReadDataDir for who writes all that is there to the directory to. drop is that of
-// offline.Held.Whole.
-func ReadToExport(dataDir, walDir, to string, drop bool, others ...string) (held *offline.Held, err error) {
-	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
-		d.Means = toolMeans(to)
+// ReadToExport is ReadDataDir for a full export to destDir. dropLost omits lost values instead of
+// failing (see offline.Held.Whole).
+func ReadToExport(dataDir, walDir, destDir string, dropLost bool, others ...string) (held *offline.Held, err error) {
+	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
+		d.Means = toolResources(destDir)
 		if held, err = d.Read(false, boot.OthersAt(disk.System, others)); err != nil {
 			return err
 		}
-		return held.Whole(drop)
+		return held.Whole(dropLost)
 	})
 	return held, err
 }
 
-// ExamineLog examines the log of a data directory, as wal.Examine does. No process may work there, and nothing is changed.
-func ExamineLog(dataDir, walDir string, how wal.Examination) (about *wal.Summary, err error) {
-	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
-		about, err = d.ExamineLog(how)
+// ExamineLog runs wal.Examine on the WAL of a stopped member. It changes nothing.
+func ExamineLog(dataDir, walDir string, opts wal.Examination) (summary *wal.Summary, err error) {
+	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
+		summary, err = d.ExamineLog(opts)
 		return err
 	})
-	return about, err
+	return summary, err
 }
 
-// Verify reads all of a data directory, as offline.Data.Verify does. No process may work there, and
-// nothing is changed.
+// Verify runs offline.Data.Verify on the data directory of a stopped member. It changes nothing.
 func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
-	err = lookAt(dataDir, walDir, func(d *offline.Data) (err error) {
-		who, known, damage := boot.IdentityIn(disk.System, dataDir)
-		v, err = d.Verify(offline.Note{Name: boot.IdentityName, Identity: who.OfLog(), Known: known, Err: damage})
+	err = withReadOnlyData(dataDir, walDir, func(d *offline.Data) (err error) {
+		identity, known, identityErr := boot.IdentityIn(disk.System, dataDir)
+		v, err = d.Verify(offline.Note{Name: boot.IdentityName, Identity: identity.OfLog(), Known: known, Err: identityErr})
 		if err != nil {
 			return err
 		}
@@ -113,21 +113,21 @@ func Verify(dataDir, walDir string) (v *offline.Verified, err error) {
 	return v, err
 }
 
-// forgottenFrom is the size in bytes from which on a value takes more memory than its hashes do.
-const forgottenFrom = 256
+// discardThreshold is the size in bytes at which a value takes more memory than its hashes.
+const discardThreshold = 256
 
-// forget is the statemachine.Outside.Write of a state whose values nobody will read.
-func forget(values []statemachine.Unwritten) ([]statemachine.Piece, error) {
+// discardValues implements statemachine.Outside.Write for a state whose values are never read.
+func discardValues(values []statemachine.Unwritten) ([]statemachine.Piece, error) {
 	return slices.Repeat([]statemachine.Piece{{File: 1}}, len(values)), nil
 }
 
-// ReadBackup reads the state that a backup holds, or the database of an etcd that does not run, for
-// who wants its hashes: its values must not be read. The file is only read.
+// ReadBackup loads the state of a backup, or of a stopped etcd's database, for hashing. The state's
+// values must not be read. The file is not changed.
 func ReadBackup(path string) (state *statemachine.View, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
-		machine, err := b.State(func(with *statemachine.Imported) error {
-			with.Auth.TokenKey = []byte("none") // nobody logs in to this state
-			with.Outside = statemachine.Outside{From: forgottenFrom, Filed: true, Write: forget}
+		machine, err := b.State(func(imported *statemachine.Imported) error {
+			imported.Auth.TokenKey = []byte("none") // this state serves no logins
+			imported.Outside = statemachine.Outside{From: discardThreshold, Filed: true, Write: discardValues}
 			return nil
 		})
 		if err == nil {
@@ -138,7 +138,7 @@ func ReadBackup(path string) (state *statemachine.View, err error) {
 	return state, err
 }
 
-// BackupStatus checks a backup, and tells what it holds.
+// BackupStatus checks a backup, and summarizes its contents.
 func BackupStatus(path string) (status backup.Status, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
 		return b.Read(func(f *backup.File) error {
@@ -149,7 +149,7 @@ func BackupStatus(path string) (status backup.Status, err error) {
 	return status, err
 }
 
-// readBackup opens a backup and has read look at it.
+// readBackup opens a backup, and passes it to read.
 func readBackup(path string, read func(*offline.Backup) error) error {
 	f, err := os.Open(path)
 	if err != nil {

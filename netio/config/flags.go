@@ -10,14 +10,14 @@ import (
 	"github.com/detcd/detcd/node/boot"
 )
 
-// Flags is what the configuration says of who this member is.
+// Flags returns the settings that determine the member's identity.
 func Flags(c *Member) *boot.Flags {
 	return &boot.Flags{
 		Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken,
 		AdvertisePeerURLs: Texts(c.AdvertisePeerURLs), Nameless: c.Discovery.Domain != "",
 		JoinExisting: c.JoinExisting, ForceNewCluster: c.ForceNewCluster, RepairFromPeers: c.RepairFromPeers, RepairCommand: c.RepairCommand,
-		Reachable: slices.ContainsFunc(c.AdvertisePeerURLs, isForPeers),
+		Reachable: slices.ContainsFunc(c.AdvertisePeerURLs, isDialablePeerURL),
 		Patience:  RequestTimeout(c),
 		Resolve: func(hostPort string) (string, error) {
 			a, err := net.ResolveTCPAddr("tcp", hostPort)
@@ -29,7 +29,7 @@ func Flags(c *Member) *boot.Flags {
 	}
 }
 
-// RequestTimeout is how long a request may take, as with etcd.
+// RequestTimeout returns the server-side timeout of a request, as in etcd.
 func RequestTimeout(c *Member) time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
 
 // StopTimeout bounds a graceful stop. With continuous backup it leaves time for the final upload,
@@ -42,15 +42,15 @@ func StopTimeout(c *Member) time.Duration {
 	return base + c.ElectionTimeout + node.BackupFlushTimeout
 }
 
-// Texts writes URLs out.
-func Texts(urls []url.URL) (all []string) {
+// Texts formats URLs as strings.
+func Texts(urls []url.URL) (texts []string) {
 	for i := range urls {
-		all = append(all, urls[i].String())
+		texts = append(texts, urls[i].String())
 	}
-	return all
+	return texts
 }
 
-// isForPeers reports whether an advertised peer URL was chosen for other members to dial.
-func isForPeers(u url.URL) bool {
+// isDialablePeerURL reports whether an advertised peer URL was chosen for other members to dial.
+func isDialablePeerURL(u url.URL) bool {
 	return u.String() != Default().AdvertisePeerURLs[0].String() && u.Port() != "0"
 }

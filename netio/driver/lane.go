@@ -7,29 +7,29 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// lane is a goroutine that does the member's blocking work, one piece after the other. Its queue is as long as the member
-// makes it: the member bounds what it has under way.
+// lane is a goroutine that runs the member's blocking work in order. Its queue is unbounded: the
+// member limits its own work in flight.
 type lane struct {
-	driver *Driver
-	mu     sync.Mutex
-	more   sync.Cond
-	queue  []piece
-	// closed: the queue takes nothing any more, and what has not begun never will.
+	driver   *Driver
+	mu       sync.Mutex
+	notEmpty sync.Cond
+	queue    []laneJob
+	// closed is set once the lane accepts and starts no more work.
 	closed bool
-	// spare: nobody misses work that has not begun when the member stops.
-	spare bool
-	free  func() bool // idle
-	ended chan struct{}
+	// optional is set if queued work may be dropped when the member stops.
+	optional bool
+	idleFunc func() bool // l.idle, bound once
+	exited   chan struct{}
 }
 
-type piece struct{ work, done func() }
+type laneJob struct{ work, done func() }
 
 var _ port.Lane = (*lane)(nil)
 
-func newLane(d *Driver, spare bool) *lane {
-	l := &lane{driver: d, spare: spare, ended: make(chan struct{})}
-	l.more.L = &l.mu
-	l.free = l.idle
+func newLane(d *Driver, optional bool) *lane {
+	l := &lane{driver: d, optional: optional, exited: make(chan struct{})}
+	l.notEmpty.L = &l.mu
+	l.idleFunc = l.idle
 	go l.run()
 	return l
 }
@@ -38,59 +38,60 @@ func newLane(d *Driver, spare bool) *lane {
 func (l *lane) Run(work, done func()) {
 	l.mu.Lock()
 	if !l.closed {
-		l.queue = append(l.queue, piece{work, done})
-		l.more.Signal()
+		l.queue = append(l.queue, laneJob{work, done})
+		l.notEmpty.Signal()
 	}
 	l.mu.Unlock()
 }
 
 func (l *lane) run() {
-	defer close(l.ended)
+	defer close(l.exited)
 	for {
 		l.mu.Lock()
 		for len(l.queue) == 0 && !l.closed {
-			l.more.Wait()
+			l.notEmpty.Wait()
 		}
 		if l.closed {
 			l.mu.Unlock()
 			return
 		}
-		p := l.queue[0]
-		l.queue[0] = piece{}
+		job := l.queue[0]
+		l.queue[0] = laneJob{}
 		l.queue = l.queue[1:]
 		l.mu.Unlock()
-		if !l.do(p.work) {
-			continue // nothing may follow from work that was not done
+		if !l.execute(job.work) {
+			continue // the work panicked, so done must not run
 		}
-		l.driver.serve(item{kind: itemDone, fn: p.done}, l.free)
+		l.driver.submit(item{kind: itemFunc, fn: job.done}, l.idleFunc)
 	}
 }
 
-// idle says that the lane has nothing to do.
+// idle reports whether the lane is open and has no queued work.
 func (l *lane) idle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.queue) == 0 && !l.closed
 }
 
-// do does a piece of work, and reports whether it came to its end.
-func (l *lane) do(work func()) (done bool) {
-	defer l.driver.caught(func() { done = false })
+// execute runs work, and reports whether it returned without a panic.
+func (l *lane) execute(work func()) (completed bool) {
+	defer l.driver.recoverPanic(func() { completed = false })
 	work()
 	return true
 }
 
-// close ends the lane and waits for the piece at work, until ctx is done. It reports whether nothing was cut off.
+// close stops the lane, and waits for the running job until ctx is done. It reports whether no
+// required work was dropped or abandoned.
 func (l *lane) close(ctx context.Context) bool {
 	l.mu.Lock()
 	l.closed = true
-	idle := l.spare || len(l.queue) == 0
+	clean := l.optional || len(l.queue) == 0
 	l.queue = nil
-	l.more.Signal()
+	l.notEmpty.Signal()
 	l.mu.Unlock()
 	select {
-	case <-l.ended:
-		return idle
+	case <-l.exited:
+		return clean
 	case <-ctx.Done():
 		return false
 	}

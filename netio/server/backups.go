@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// CheckBackups returns the error with which Start would refuse what c says of backups. It touches
-// no network, and its errors repeat no secret.
+// CheckBackups validates c's backup settings as Start does. It does not use the network, and its
+// errors contain no secrets.
 func CheckBackups(c *Config) error {
 	b, err := openBucket(c, nil)
 	if b == nil {
@@ -23,7 +23,7 @@ func CheckBackups(c *Config) error {
 	return b.Close()
 }
 
-// openBucket returns the bucket for backups; nil: there is to be none.
+// openBucket returns the backup bucket, or nil if backups are disabled.
 func openBucket(c *Config, dir bucket.DirPolicy) (*bucket.Bucket, error) {
 	switch {
 	case c.BackupKeep < 0:
@@ -45,8 +45,8 @@ func openBucket(c *Config, dir bucket.DirPolicy) (*bucket.Bucket, error) {
 	return b, nil
 }
 
-// checkBucket tells whether this member could ship backups. A follower would else find out only
-// when it comes to lead. A bucket that is away must not keep a cluster from starting.
+// checkBucket logs whether this member could upload backups. Otherwise a follower would find out
+// only once it leads. An unavailable bucket must not prevent a start.
 func (s *Server) checkBucket() {
 	if s.bucket == nil {
 		return
@@ -58,56 +58,56 @@ func (s *Server) checkBucket() {
 	s.log.Info("continuous backup is enabled", zap.String("retention", retention))
 	if !strings.HasPrefix(s.bucket.String(), "s3:") {
 		select {
-		case <-s.ready: // backupDir needs the cluster's current state
+		case <-s.ready: // backupDirPolicy needs the cluster's current state
 		case <-s.ctx.Done():
 			return
 		}
 	}
-	err, where := s.bucket.Check(), zap.Stringer("bucket", s.bucket)
+	err, bucketField := s.bucket.Check(), zap.Stringer("bucket", s.bucket)
 	switch {
 	case s.ctx.Err() != nil:
 	case err != nil:
 		s.log.Error("cannot access the backup bucket; the member runs without backups until this "+
 			"is fixed: check --backup-to, the credentials and the bucket's permissions",
-			where, zap.Error(err))
+			bucketField, zap.Error(err))
 	default:
-		s.log.Info("the backup bucket is accessible", where,
+		s.log.Info("the backup bucket is accessible", bucketField,
 			zap.Bool("encrypted", len(s.config.BackupRecipients) > 0))
 	}
 }
 
-// backupPorts are nil without a bucket. The lanes are the driver's, so the member's files stay open
-// for as long as an upload reads them.
+// backupPorts returns nil without a bucket. The lanes belong to the driver, so the member's files
+// stay open while an upload reads them.
 func (s *Server) backupPorts() *node.BackupPorts {
 	if s.bucket == nil {
 		return nil
 	}
 	return &node.BackupPorts{
-		Bucket: s.bucket, NewHistory: newHistory,
+		Bucket: s.bucket, NewHistory: newSeriesID,
 		LogLane:  s.driver.SpareLane(),
 		BaseLane: s.driver.SpareLane(),
 		Stopped:  func() { _ = s.bucket.Close() },
 	}
 }
 
-// newHistory returns 16 random hex digits.
-func newHistory() string {
+// newSeriesID returns 16 random hex digits, the id of a backup series.
+func newSeriesID() string {
 	var id [8]byte
 	_, _ = rand.Read(id[:]) // never fails
 	return hex.EncodeToString(id[:])
 }
 
-// backupDir implements bucket.DirPolicy. A directory that has had backups and is now missing is
-// probably not mounted. Creating it would put the backups on the local disk.
-type backupDir struct{ *Server }
+// backupDirPolicy implements bucket.DirPolicy. A directory that has had backups and is now missing
+// is probably not mounted. Creating it would put the backups on the local disk.
+type backupDirPolicy struct{ *Server }
 
-func (d backupDir) MayCreate() bool {
+func (d backupDirPolicy) MayCreate() bool {
 	v := d.driver.View()
 	defer v.Release()
 	return v.Shipping().Shipped == 0
 }
 
-func (d backupDir) Created(path string) {
+func (d backupDirPolicy) Created(path string) {
 	d.log.Warn("created the backup directory; if it belongs on a file system that is not "+
 		"mounted, backups now go to the local disk", zap.String("path", path))
 }

@@ -9,33 +9,35 @@ import (
 	"github.com/detcd/detcd/node/values"
 )
 
-// Quarantine is for a member that has ended with node.ErrDiffers, in place of Close. It has left its cluster as by a crash. Clients that are connected are sent away, and who comes is sent to the other members. What is
-// left are Status, HashKV, health checks and metrics.
+// Quarantine isolates a member that has failed with node.ErrDiffers, instead of Close. Peers see a
+// crash. Clients are disconnected, and new ones are redirected to other members. Only Status,
+// HashKV, health checks and metrics are still served.
 func (s *Server) Quarantine() {
-	_ = s.peers.Close(expired()) // what is on its way is of no use
-	s.door.Unready()
+	_ = s.peers.Close(cancelledContext()) // messages in flight are useless
+	s.apiServer.Unready()
 	s.descriptors.Clients.CloseAll()
 }
 
-// fail ends the member.
-func (s *Server) fail(err error) { s.driver.Fail(s.ended(err)) }
+// fail reports a fatal error through Failed.
+func (s *Server) fail(err error) { s.driver.Fail(s.handleFailure(err)) }
 
-// ended is told why the member can't go on, and returns what to tell the operator.
-func (s *Server) ended(err error) error {
+// handleFailure records a fatal error for the next start, and returns it with advice for the
+// operator.
+func (s *Server) handleFailure(err error) error {
 	if !errors.Is(err, node.ErrDiffers) {
 		s.recordFailure(err)
-		return s.start.Ended(err)
+		return s.startup.Ended(err)
 	}
-	s.noting.Lock()
-	defer s.noting.Unlock()
-	e := s.dir.Astray() // another's directory may lie there
-	if e == nil {
-		e = s.start.NoteCorrupt(s.self, err)
+	s.metadataMu.Lock()
+	defer s.metadataMu.Unlock()
+	recordErr := s.dir.Astray() // the path may lead to another member's directory
+	if recordErr == nil {
+		recordErr = s.startup.NoteCorrupt(s.self, err)
 	}
-	if e != nil {
-		s.log.Warn("failed to record that this member is corrupt; the next start will not detect it", zap.Error(e))
+	if recordErr != nil {
+		s.log.Warn("failed to record that this member is corrupt; the next start will not detect it", zap.Error(recordErr))
 	}
-	return s.start.WaysOn(err)
+	return s.startup.WaysOn(err)
 }
 
 // recordFailure keeps a member whose disk is stale from starting again. Only these errors come from
@@ -47,7 +49,7 @@ func (s *Server) recordFailure(failure error) {
 	}
 	err := s.dir.Astray() // the path may lead to another directory by now
 	if err == nil {
-		err = s.start.RecordFailure(failure)
+		err = s.startup.RecordFailure(failure)
 	}
 	if err != nil {
 		s.log.Error("failed to record why this member must not start again; disable its automatic "+
@@ -55,20 +57,21 @@ func (s *Server) recordFailure(failure error) {
 	}
 }
 
-// trouble listens for what goes wrong in the member.
-type trouble struct {
+// failureObserver handles the member's failures and corrupt files.
+type failureObserver struct {
 	node.Ignore
-	s      *Server
-	repair string // the command that heals the member; empty: there is none
+	s             *Server
+	repairCommand string // empty if there is none
 }
 
 // Failed implements node.Observer.
-func (t trouble) Failed(err error) { t.s.fail(err) }
+func (t failureObserver) Failed(err error) { t.s.fail(err) }
 
 // Damaged implements node.Observer.
-func (t trouble) Damaged(file string, _ int64, mended bool) {
-	if !mended && t.repair != "" && !values.IsFile(file) { // no value keeps a member from starting
+func (t failureObserver) Damaged(file string, _ int64, repaired bool) {
+	// value files never block a start
+	if !repaired && t.repairCommand != "" && !values.IsFile(file) {
 		t.s.log.Warn("if this member exits before the damaged data is rewritten, it will refuse "+
-			"to start; in that case, repair it with this command", zap.String("command", t.repair))
+			"to start; in that case, repair it with this command", zap.String("command", t.repairCommand))
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// CheckFollow returns the error with which Start would refuse what c says of a cluster to follow.
-// It touches no network, and its errors repeat no secret.
+// CheckFollow validates c's shadow settings as Start does. It does not use the network, and its
+// errors contain no secrets.
 func CheckFollow(c *Config) error {
 	s, err := openSource(c, zap.NewNop(), nil)
 	if s != nil {
@@ -26,11 +26,11 @@ func CheckFollow(c *Config) error {
 	return err
 }
 
-// openSource returns the way to the cluster that this one follows; nil: it follows none.
-func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source, error) {
-	others := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
+// openSource returns the client of the source cluster, or nil if this cluster is not a shadow.
+func openSource(c *Config, log *zap.Logger, runInTurn func(func())) (*source.Source, error) {
+	credentials := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
 	switch {
-	case len(c.Follow) == 0 && others != "":
+	case len(c.Follow) == 0 && credentials != "":
 		return nil, errors.New("source certificates and credentials need --follow: without it " +
 			"this cluster is not a shadow")
 	case len(c.Follow) == 0:
@@ -47,7 +47,7 @@ func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source
 		Endpoints: c.Follow, User: c.FollowUser, PasswordFile: c.FollowPasswordFile,
 		TLS:     tls.Config{TrustedCAFile: c.FollowCACert, CertFile: c.FollowCert, KeyFile: c.FollowKey},
 		Scratch: func() (port.File, error) { return disk.Scratch(c.DataDir) },
-		InTurn:  inTurn, Logger: logging.NewPort(log),
+		InTurn:  runInTurn, Logger: logging.NewPort(log),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("invalid --follow configuration: %w", err)
@@ -55,7 +55,7 @@ func openSource(c *Config, log *zap.Logger, inTurn func(func())) (*source.Source
 	return s, nil
 }
 
-// followPorts are nil without a source.
+// followPorts returns nil without a source.
 func (s *Server) followPorts() *node.FollowPorts {
 	if s.source == nil {
 		return nil
@@ -65,7 +65,7 @@ func (s *Server) followPorts() *node.FollowPorts {
 			"Unless the source has authentication enabled, any client can read all keys here: use " +
 			"https client URLs with --client-cert-auth and --trusted-ca-file")
 	}
-	s.answers = s.driver.SpareLane()
+	s.sourceLane = s.driver.SpareLane()
 	return &node.FollowPorts{Source: s.source, Endpoints: s.config.Follow, Lane: s.driver.SpareLane()}
 }
 
@@ -79,12 +79,12 @@ func requiresCertificates(c *Config) bool {
 	return c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != ""
 }
 
-// inTurn brings what the source has answered to the member.
-func (s *Server) inTurn(answer func()) { s.answers.Run(func() {}, answer) }
+// runInTurn runs the callback for a source response in the event loop.
+func (s *Server) runInTurn(callback func()) { s.sourceLane.Run(func() {}, callback) }
 
-// leaveSource closes the connections to the source once the cluster is promoted. They would else be
-// dialled again and again, at ports that may be this cluster's own by now.
-func (s *Server) leaveSource() {
+// closeSourceOnPromotion closes the source connections once the cluster is promoted. Otherwise it
+// would keep redialling ports that may be this cluster's own by now.
+func (s *Server) closeSourceOnPromotion() {
 	promoted := func(v *statemachine.View) bool { return v.Following().Phase == statemachine.Promoted }
 	if s.source != nil && s.await(promoted) {
 		s.source.Close()

@@ -15,32 +15,33 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// peers is the network of a member. It answers other members only once the member has said who they are. Else one of them could be taken for a
-// stranger while this member still reads its disk. Until then the kernel holds their connections.
-type peers struct {
+// peerNetwork is the member's transport. It accepts connections only after the first SetPeers.
+// Otherwise a peer could be rejected as unknown while this member still reads its disk. Until then,
+// connections queue in the kernel.
+type peerNetwork struct {
 	*transport.Transport
 	gate *gate
 }
 
 var (
-	_ port.Network         = (*peers)(nil)
-	_ port.EncodingNetwork = (*peers)(nil)
+	_ port.Network         = (*peerNetwork)(nil)
+	_ port.EncodingNetwork = (*peerNetwork)(nil)
 )
 
 // SetPeers implements port.Network.
-func (p *peers) SetPeers(list []port.Peer) {
+func (p *peerNetwork) SetPeers(list []port.Peer) {
 	p.Transport.SetPeers(list)
 	p.gate.open()
 }
 
 // SendEncoded implements port.EncodingNetwork.
-func (p *peers) SendEncoded(
+func (p *peerNetwork) SendEncoded(
 	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
 ) {
 	p.EncodeAndSend(to, class, size, encode)
 }
 
-// gate holds back whatever is to pass through it, until it is opened. It is never closed again.
+// gate is a latch that opens once and stays open.
 type gate struct {
 	opened chan struct{}
 	once   sync.Once
@@ -48,33 +49,33 @@ type gate struct {
 
 func (g *gate) open() { g.once.Do(func() { close(g.opened) }) }
 
-// gated is a listener behind a gate.
-type gated struct {
+// gatedListener blocks Accept until its gate opens.
+type gatedListener struct {
 	net.Listener
 	gate *gate
 }
 
 // Accept implements net.Listener.
-func (l gated) Accept() (net.Conn, error) {
+func (l gatedListener) Accept() (net.Conn, error) {
 	<-l.gate.opened
 	return l.Listener.Accept()
 }
 
 // Close implements net.Listener. It opens the gate, so that Accept returns.
-func (l gated) Close() error {
+func (l gatedListener) Close() error {
 	err := l.Listener.Close()
 	l.gate.open()
 	return err
 }
 
-// peerSockets are the sockets for other members, before there is a transport behind them.
+// peerSockets holds the peer listeners until the transport exists.
 type peerSockets struct {
 	listeners []net.Listener
-	// tls is also for dialling other members.
+	// tls is also used to dial peers.
 	tls *tls.Credentials
 }
 
-// listenPeers opens the sockets for other members. Nobody is answered on them yet.
+// listenPeers opens the peer listeners, without accepting connections yet.
 func listenPeers(c *Config, log port.Logger) (s *peerSockets, err error) {
 	s = &peerSockets{}
 	if slices.ContainsFunc(c.ListenPeerURLs, listen.Secure) && !c.PeerTLS.CanListen() {
@@ -96,8 +97,8 @@ func (s *peerSockets) close() error {
 	return errors.Join(errs...)
 }
 
-// localAddr is the address that members are dialled from, if the configuration asks for one: the first that this member advertises, as with etcd. Others that
-// check the addresses of members then see one that they know.
+// localAddr returns the source address for dialling peers, if SetMemberLocalAddr is set. As in
+// etcd, it is the first suitable advertised IP, so peers that check addresses see a known one.
 func localAddr(c *Config, log port.Logger) net.IP {
 	if !c.SetMemberLocalAddr {
 		return nil
@@ -112,7 +113,7 @@ func localAddr(c *Config, log port.Logger) net.IP {
 	return nil
 }
 
-// openPeers makes the transport behind the sockets, which it owns from then on.
+// openPeers creates the transport, which takes ownership of the peer listeners.
 func (s *Server) openPeers(cluster uint64, log port.Logger) {
 	c, sockets, d := &s.config, s.sockets, s.driver
 	g := &gate{opened: make(chan struct{})}
@@ -120,19 +121,19 @@ func (s *Server) openPeers(cluster uint64, log port.Logger) {
 	sockets.listeners = nil
 	for i := range listeners {
 		log.Log(port.Info, "serving peer traffic", "address", listeners[i].Addr().String())
-		listeners[i] = gated{listeners[i], g}
+		listeners[i] = gatedListener{listeners[i], g}
 	}
 	t := transport.New(transport.Config{
-		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), AboutUs: s.aboutUs,
-		Pages: &peerPages{driver: d, cluster: cluster, about: s.aboutUs, numbers: s.recorder.Numbers}, Replace: s.replace,
+		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), AboutUs: s.encodedMemberList,
+		Pages: &peerHandler{driver: d, cluster: cluster, memberList: s.encodedMemberList, timeSeries: s.recorder.Numbers}, Replace: s.handleReplace,
 		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, Greeted: d.Greeted, Gone: d.Gone,
 		Logger: log, Newcomers: s.descriptors.Newcomers, LocalAddr: localAddr(c, log),
 		ObserveRoundTrip: s.metrics.ObserveRoundTrip, ElectionTimeout: c.ElectionTimeout,
-		Refused: func(by port.MemberID, why links.Verdict) {
-			if why == links.RemovedMember {
+		Refused: func(by port.MemberID, verdict links.Verdict) {
+			if verdict == links.RemovedMember {
 				d.Dismissed(by)
 			}
 		},
 	})
-	s.peers = &peers{t, g}
+	s.peers = &peerNetwork{t, g}
 }

@@ -1,8 +1,8 @@
-// Package server puts one member together for the real world: data directory, peer transport,
-// driver and doors. It decides in which order these parts start and stop. Who the member is, and
-// whether it can go on with its data, package boot decides.
+// Package server assembles one production member: data directory, peer transport, driver and client
+// API server. It orders the startup and shutdown of these parts. Package boot decides the member's
+// identity, and whether its data is usable.
 //
-// The packages below it do one job each for a member: capacity, metrics, recorder, secrets.
+// The subpackages capacity, metrics, recorder and secrets each do one job for a member.
 //
 // Concurrency: a Server's methods may be called by any goroutine.
 package server
@@ -49,17 +49,18 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Config is what a server is told about itself.
+// Config is a member's configuration.
 type Config = config.Member
 
-// DefaultConfig is etcd's configuration of a single member on the loopback interface, with its data in ./default.etcd.
+// DefaultConfig returns etcd's defaults: a single member on the loopback interface, with its data
+// in ./default.etcd.
 func DefaultConfig() Config { return config.Default() }
 
 // Errors of Start.
 var (
-	// ErrMemory says that the member's data does not fit into memory. Nothing was changed.
+	// ErrMemory means that the member's data does not fit into memory. Nothing was changed.
 	ErrMemory = capacity.ErrMemory
-	// ErrAuthOptions says that nothing can be made of Config.AuthToken.
+	// ErrAuthOptions means that Config.AuthToken is invalid.
 	ErrAuthOptions = secrets.ErrAuthOptions
 )
 
@@ -69,43 +70,45 @@ type Server struct {
 	log         *zap.Logger
 	self        port.MemberID
 	dir         *disk.Dir
-	start       *boot.Start // decides who the member is, and whether its data will do
+	startup     *boot.Start // decides the identity, and validates the data
 	descriptors *capacity.Descriptors
 	memory      *capacity.Memory
 	metrics     *metrics.Metrics
 	recorder    *recorder.Recorder
 	turns       recorder.Turns
-	files       files // whether they are where they were
+	files       fileStatus
 	driver      *driver.Driver
 	watchdog    driver.Watchdog
-	tracer      *tracing.Tracer // nil: nothing is traced
-	bucket      *bucket.Bucket  // nil: there are no backups
-	source      *source.Source  // nil: no cluster is followed
-	answers     port.Lane       // see inTurn
-	sockets     *peerSockets    // for other members, until the transport has them
-	peers       *peers
-	door        *door.Door
-	// listeners queue connections in the kernel until the member is ready, or awaitJoined opens them.
+	tracer      *tracing.Tracer // nil without tracing
+	bucket      *bucket.Bucket  // nil without continuous backup
+	source      *source.Source  // nil unless this is a shadow
+	sourceLane  port.Lane       // see runInTurn
+	sockets     *peerSockets
+	peers       *peerNetwork
+	apiServer   *door.Door
+	// listeners queue connections in the kernel until the member is ready, or awaitJoined opens
+	// them.
 	listeners  []listener
-	clientTLS  *tls.Credentials // nil: no listener needs them
-	noting     sync.Mutex       // held while notes are written, or moved, as the member runs
-	closeFiles func() error     // nil: the member takes no turns
-	progress   progress         // of the start
-	joined     chan struct{}    // closed by the member
-	serving    atomic.Bool      // all calls are admitted; set just before ready is closed
+	clientTLS  *tls.Credentials // nil if no listener uses TLS
+	metadataMu sync.Mutex       // held to write or move metadata files at run time
+	closeFiles func() error     // nil until the event loop runs
+	progress   startProgress
+	joined     chan struct{} // closed by the member
+	serving    atomic.Bool   // all calls are admitted; set just before ready is closed
 	ready      chan struct{}
 	ctx        context.Context
 	cancel     context.CancelFunc
 	background sync.WaitGroup
-	closing    sync.Once
-	closed     error
+	closeOnce  sync.Once
+	closeErr   error
 }
 
-// Start brings a member up. When it returns, the sockets are open and the member runs, but serves clients only once it is Ready, which takes a
-// quorum of its cluster. A member that joins a running cluster first waits until somebody there answers.
+// Start starts a member. When it returns, the sockets are open and the member runs. Clients are
+// served only once it is Ready, which takes a quorum. A member that joins a running cluster first
+// waits for a peer to respond.
 func Start(c Config) (_ *Server, err error) { return StartWithin(context.Background(), c) }
 
-// StartWithin is Start, but gives up when ctx ends before the member runs.
+// StartWithin is like Start, but gives up if ctx is done before the member runs.
 func StartWithin(ctx context.Context, c Config) (*Server, error) {
 	s, err := startOnce(ctx, c, nil)
 	if err != nil && c.RepairFromPeers && boot.Repairable(disk.System, err) {
@@ -114,8 +117,9 @@ func StartWithin(ctx context.Context, c Config) (*Server, error) {
 	return s, err
 }
 
-// startOnce brings a member up. damage is why the start before this one has failed; nil: there was none.
-func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err error) {
+// startOnce makes one attempt to start. prevErr is the repairable error of the previous attempt, or
+// nil.
+func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err error) {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
@@ -126,19 +130,19 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
-			_ = s.close(expired())
+			_ = s.close(cancelledContext())
 		}
 	}()
 	if s.descriptors, err = capacity.ShareDescriptors(s.log); err != nil {
 		return nil, err
 	}
-	if s.bucket, err = openBucket(&s.config, backupDir{s}); err != nil {
+	if s.bucket, err = openBucket(&s.config, backupDirPolicy{s}); err != nil {
 		return nil, err
 	}
-	if s.source, err = openSource(&s.config, s.log, s.inTurn); err != nil {
+	if s.source, err = openSource(&s.config, s.log, s.runInTurn); err != nil {
 		return nil, err
 	}
-	// The sockets come first: if a port is in use, no data directory is left behind.
+	// Open the sockets first, so that a port conflict leaves no data directory behind.
 	if s.listeners, err = openListeners(&s.config); err != nil {
 		return nil, err
 	}
@@ -154,7 +158,7 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 			"power failure can lose them and corrupt the data. Use this flag only for tests")
 	}
 	s.prepareStart(ctx)
-	who, err := s.start.Begin(damage)
+	identity, err := s.startup.Begin(prevErr)
 	if err != nil {
 		return nil, err
 	}
@@ -168,69 +172,70 @@ func startOnce(ctx context.Context, c Config, damage error) (_ *Server, err erro
 		}
 	}
 	s.turns.AfterTurn = s.metrics.TurnEnded
-	s.self = who.Self
+	s.self = identity.Self
 	s.driver = driver.New(driver.Options{Observer: &s.turns, StopLimit: config.StopTimeout(&c)})
-	if err := s.openDoor(who, lines); err != nil {
+	if err := s.openAPIServer(identity, lines); err != nil {
 		return nil, err
 	}
-	s.background.Go(s.sayProgress)
+	s.background.Go(s.logProgress)
 	s.background.Go(s.checkBucket)
-	if err := s.startMember(who); err != nil {
+	if err := s.startMember(identity); err != nil {
 		return nil, err
 	}
-	s.regularly(driver.WatchdogInterval, func() { s.watchdog.Check(s.driver) })
-	s.regularly(filesEvery, s.lookAtFiles)
-	s.regularly(time.Second, s.memory.Follow)
-	s.background.Go(s.join)
+	s.runPeriodically(driver.WatchdogInterval, func() { s.watchdog.Check(s.driver) })
+	s.runPeriodically(fileCheckInterval, s.checkFiles)
+	s.runPeriodically(time.Second, s.memory.Follow)
+	s.background.Go(s.serveWhenJoined)
 	s.background.Go(s.checkPeerURLs)
-	s.background.Go(s.leaveSource)
-	if len(who.Founding) > 1 {
-		s.background.Go(func() { s.watchFounding(who) })
+	s.background.Go(s.closeSourceOnPromotion)
+	if len(identity.Founding) > 1 {
+		s.background.Go(func() { s.watchBootstrap(identity) })
 	}
 	return s, nil
 }
 
-// prepareStart makes what decides how the member begins.
+// prepareStart sets s.startup.
 func (s *Server) prepareStart(ctx context.Context) {
-	s.start = &boot.Start{
-		Flags: *config.Flags(&s.config), Machine: disk.System, Others: asker{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
+	s.startup = &boot.Start{
+		Flags: *config.Flags(&s.config), Machine: disk.System, Others: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
 		Means: offline.Means{
 			Limits:  node.Limits{StoreBytes: s.memory.Budget()},
 			Scratch: func() (port.File, error) { return disk.Scratch(s.config.DataDir) },
 		},
 		OpenDir: func() (*datadir.Dir, error) {
 			dir, err := disk.OpenDir(s.config.DataDir, disk.DirOptions{
-				WALDir: s.config.WALDir, NoSync: s.config.UnsafeNoFsync, ObserveShortage: s.fileWaits,
+				WALDir: s.config.WALDir, NoSync: s.config.UnsafeNoFsync, ObserveShortage: s.handleFileWait,
 				ObserveWALSync: s.metrics.ObserveWALSync, ObserveSnapshotSync: s.metrics.ObserveSnapshotSync,
 			})
 			if err != nil {
 				return nil, err
 			}
-			for _, w := range dir.Warnings() {
-				s.log.Warn(w)
+			for _, warning := range dir.Warnings() {
+				s.log.Warn(warning)
 			}
 			s.dir = dir
 			return dir.Dir, nil
 		},
 		CloseDir: func() error { return s.dir.Close() },
 		OpenEtcd: func() (*boot.Etcd, error) {
-			return etcddir.Claim(s.config.DataDir, s.config.WALDir, s.start.Means.Limits)
+			return etcddir.Claim(s.config.DataDir, s.config.WALDir, s.startup.Means.Limits)
 		},
 		Shadow:   len(s.config.Follow) > 0,
-		Discover: func(known bool) error { return s.discover(ctx, known) },
+		Discover: func(hasIdentity bool) error { return s.discover(ctx, hasIdentity) },
 	}
 }
 
-// startMember opens the member and begins its turns. With much data that takes long: see progress.
-func (s *Server) startMember(who boot.Identity) (err error) {
-	self, cluster := who.Self, who.Cluster
+// startMember opens the member and starts its event loop. With much data this is slow: see
+// startProgress.
+func (s *Server) startMember(identity boot.Identity) (err error) {
+	self, cluster := identity.Self, identity.Cluster
 	c := &s.config
 	logger := logging.NewPort(s.log)
-	if err := s.start.FoundCorrupt(self); err != nil {
-		return s.start.WaysOn(err)
+	if err := s.startup.FoundCorrupt(self); err != nil {
+		return s.startup.WaysOn(err)
 	}
 	s.openPeers(cluster, logger)
-	about := node.Config{
+	nodeConfig := node.Config{
 		Life:            rand.Uint64(),
 		Name:            c.Name,
 		ClientURLs:      config.Texts(c.AdvertiseClientURLs),
@@ -255,47 +260,48 @@ func (s *Server) startMember(who boot.Identity) (err error) {
 	ports := node.Ports{
 		Clock: s.driver.Clock(), Calendar: driver.Calendar{}, Network: s.peers, Logger: memberLog,
 		WALLane: s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
-		// The log has all that a snapshot or a file of values would hold.
+		// These lanes' work is optional: the WAL has all the data of a snapshot or value file.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
-		Observer: s.metrics.Observer(self, logger, s.tracer, trouble{s: s, repair: s.start.Healing()}),
-		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.start.Means.Scratch,
+		Observer: s.metrics.Observer(self, logger, s.tracer, failureObserver{s: s, repairCommand: s.startup.Healing()}),
+		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.startup.Means.Scratch,
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
-			Apart: volume.Separate(s.start.Dir.LogPath(), s.start.Dir.SnapshotPath())},
+			Apart: volume.Separate(s.startup.Dir.LogPath(), s.startup.Dir.SnapshotPath())},
 		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
 		RaiseDirFormat: s.raiseDirFormat,
 	}
-	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.read)
-	s.memory.Provide(&about.Limits, &ports, s.progress.loaded)
-	m, err := s.start.Open(who, about, ports)
+	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.observeRead)
+	s.memory.Provide(&nodeConfig.Limits, &ports, s.progress.loadedPercent)
+	m, err := s.startup.Open(identity, nodeConfig, ports)
 	if err != nil {
 		return err
 	}
 	s.dir.Keep()
-	s.log.Info("starting member", zap.String("local-member-id", id(self)), zap.String("cluster-id", fmt.Sprintf("%x", cluster)), zap.String("name", c.Name),
+	s.log.Info("starting member", zap.String("local-member-id", formatID(self)), zap.String("cluster-id", fmt.Sprintf("%x", cluster)), zap.String("name", c.Name),
 		zap.Uint64("snapshot-catchup-entries", c.CatchUpEntries))
 	opened(m.Status())
 	s.driver.Start(m)
 	s.closeFiles = m.CloseFiles
-	s.progress.open.Store(true)
+	s.progress.running.Store(true)
 	return nil
 }
 
-// openDoor makes the doors, before there is a member. Metrics and health checks are served at once, clients later.
-func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
+// openAPIServer creates the client API server, before the member exists. Metrics and health checks
+// are served at once, clients later.
+func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (err error) {
 	c := &s.config
 	limits := call.DefaultLimits()
 	limits.MaxTxnOps, limits.MaxRequestBytes = int(c.MaxTxnOps), int(c.MaxRequestBytes)
 	limits.MinLeaseTTL = call.MinLeaseTTL(c.HeartbeatInterval, electionTicks(c))
 	limits.MaxLearners, limits.StrictReconfig = c.MaxLearners, c.StrictReconfig
-	limits.QuotaBytes = quota(c)
-	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, who.Cluster)
+	limits.QuotaBytes = quotaBytes(c)
+	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, identity.Cluster)
 	if err != nil {
 		return err
 	}
 	member := &metrics.Member{
 		ID: s.self, Driver: s.driver, Memory: s.memory, Quota: limits.QuotaBytes,
-		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.unwritable, Certificates: s.certificates,
-		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // there are none yet
+		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.writeError, Certificates: s.certificateExpiries,
+		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // s.peers is still nil
 	}
 	s.metrics.Show(member)
 	s.recorder = recorder.New(recorder.Source{
@@ -307,14 +313,14 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 	})
 	gate := call.Gate{
 		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost),
-		Astray: s.files.unwritable, Recorder: s.recorder, Admit: s.admit,
+		Astray: s.files.writeError, Recorder: s.recorder, Admit: s.admit,
 	}
-	s.door, err = door.New(door.Config{
+	s.apiServer, err = door.New(door.Config{
 		Config: services.Config{
 			Member: *c, Gate: gate, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
 			MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
 		},
-		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.starting,
+		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.describe,
 		Stuck: s.watchdog.Err,
 	}, s.driver)
 	if err != nil {
@@ -324,16 +330,16 @@ func (s *Server) openDoor(who boot.Identity, lines *logging.Lines) (err error) {
 	return nil
 }
 
-// quota bounds the stored bytes; negative: nothing does.
-func quota(c *Config) int64 { return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes) }
+// quotaBytes returns the storage quota; negative means unlimited.
+func quotaBytes(c *Config) int64 { return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes) }
 
-// alarmQuota is node.Config's.
+// alarmQuota returns node.Config.AlarmQuota.
 func alarmQuota(c *Config) int64 {
-	switch quota := quota(c); {
+	switch quota := quotaBytes(c); {
 	case c.KeepAlarms:
 		return 0
 	case quota < 0:
-		return math.MaxInt64 // the alarm may also be about memory, or a disk
+		return math.MaxInt64 // memory or disk space can raise the alarm too
 	default:
 		return quota
 	}
@@ -350,51 +356,56 @@ func (s *Server) isReady() bool {
 	}
 }
 
-// join lets clients in once the member has joined its cluster, which takes a quorum.
-func (s *Server) join() {
-	if !s.awaitJoined() || !s.checkHashes() {
+// serveWhenJoined starts serving clients once the member has joined its cluster, which takes a
+// quorum.
+func (s *Server) serveWhenJoined() {
+	if !s.awaitJoined() {
+		return
+	}
+	if !s.checkHashes() {
 		return
 	}
 	s.serving.Store(true)
-	s.door.Ready()
+	s.apiServer.Ready()
 	s.serve(door.All)
-	s.sayPage()
-	s.sayReady()
+	s.logWebUI()
+	s.logReady()
 	close(s.ready)
-	s.regularly(recorder.Interval, s.recorder.Note)
-	s.regularly(clockCheckInterval, s.checkClocks)
+	s.runPeriodically(recorder.Interval, s.recorder.Note)
+	s.runPeriodically(clockCheckInterval, s.checkClocks)
 	s.finishRepair()
-	s.gatherNotes()
-	s.moveGuard()
+	s.migrateMetadataFiles()
+	s.migrateEtcdGuard()
 }
 
-// awaitPause is the time between two looks of await.
-const awaitPause = 100 * time.Millisecond
+// awaitInterval is the polling interval of await.
+const awaitInterval = 100 * time.Millisecond
 
-// await waits until something is true of the member's state. False: the server closes.
-func (s *Server) await(is func(*statemachine.View) bool) bool {
+// await waits until cond holds for the member's view. It returns false if the server closes first.
+func (s *Server) await(cond func(*statemachine.View) bool) bool {
 	for {
 		v := s.driver.View()
-		so := is(v)
-		if v.Release(); so {
+		satisfied := cond(v)
+		v.Release()
+		if satisfied {
 			return true
 		}
 		select {
-		case <-time.After(awaitPause):
+		case <-time.After(awaitInterval):
 		case <-s.ctx.Done():
 			return false
 		}
 	}
 }
 
-// regularly does something in the background, again and again until the server closes. It may
-// hang, as a network's file system does.
-func (s *Server) regularly(every time.Duration, do func()) {
+// runPeriodically calls fn in the background at each interval, until the server closes. Close does
+// not wait for fn, which may hang on a network file system.
+func (s *Server) runPeriodically(interval time.Duration, fn func()) {
 	go func() {
-		tick := time.NewTicker(every)
+		tick := time.NewTicker(interval)
 		defer tick.Stop()
 		for s.ctx.Err() == nil {
-			do()
+			fn()
 			select {
 			case <-tick.C:
 			case <-s.ctx.Done():
@@ -403,7 +414,7 @@ func (s *Server) regularly(every time.Duration, do func()) {
 	}()
 }
 
-// serve hands the listeners to the doors: those for metrics, or all others.
+// serve hands the metrics listeners, or all the others, to the API server.
 func (s *Server) serve(t door.Traffic) {
 	for i := range s.listeners {
 		l := &s.listeners[i]
@@ -411,64 +422,66 @@ func (s *Server) serve(t door.Traffic) {
 			continue
 		}
 		s.accept(l)
-		how := "serving client traffic insecurely; this is strongly discouraged!"
+		msg := "serving client traffic insecurely; this is strongly discouraged!"
 		if l.secure {
-			how = "serving client traffic securely"
+			msg = "serving client traffic securely"
 		}
 		if t == door.Metrics {
-			how = "serving metrics"
+			msg = "serving metrics"
 		}
 		level := zap.InfoLevel
-		if logging.ForPerson(s.log) || l.within() {
-			level = zap.DebugLevel // sayReady tells a person all of this in one line
+		if logging.ForPerson(s.log) || l.inProcess() {
+			level = zap.DebugLevel // logReady summarizes this in one line
 		}
-		s.log.Log(level, how, zap.String("address", l.Addr().String()))
+		s.log.Log(level, msg, zap.String("address", l.Addr().String()))
 	}
 }
 
 // accept starts accepting connections on l, unless it does already.
 func (s *Server) accept(l *listener) {
-	if l.served {
+	if l.accepting {
 		return
 	}
-	within := s.descriptors.Clients
+	limit := s.descriptors.Clients
 	if l.traffic == door.Metrics {
-		within = s.descriptors.Metrics
+		limit = s.descriptors.Metrics
 	}
 	var credentials *tls.Credentials
 	if l.secure {
 		credentials = s.clientTLS
 	}
-	s.door.Serve(within.Listener(l.Listener), credentials, l.plain, l.traffic)
-	l.served = true
+	s.apiServer.Serve(limit.Listener(l.Listener), credentials, l.plain, l.traffic)
+	l.accepting = true
 }
 
-// sayReady logs that clients are served. The words are etcd's, as programs wait for them. To a person it also says where.
-func (s *Server) sayReady() {
+// logReady logs that clients are served. The text is etcd's, as programs wait for it. The terminal
+// format adds the URLs.
+func (s *Server) logReady() {
 	const ready = "ready to serve client requests"
 	if !logging.ForPerson(s.log) {
 		s.log.Info(ready)
 		return
 	}
-	var where []string
+	var urls []string
 	for i := range s.listeners {
-		if l := &s.listeners[i]; l.traffic != door.Metrics && !l.within() {
-			where = append(where, l.url())
+		if l := &s.listeners[i]; l.traffic != door.Metrics && !l.inProcess() {
+			urls = append(urls, l.url())
 		}
 	}
-	s.log.Info("serving on "+strings.Join(where, ", ")+": "+ready, zap.String("data-dir", s.config.DataDir))
+	s.log.Info("serving on "+strings.Join(urls, ", ")+": "+ready, zap.String("data-dir", s.config.DataDir))
 }
 
 // Ready is closed when clients are served.
 func (s *Server) Ready() <-chan struct{} { return s.ready }
 
-// Failed delivers an error when the member can't go on: its disk failed, its data is not what it
-// was (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers), Config.Follow does not fit its
+// Failed delivers the member's fatal error: its disk failed, its data was lost or changed
+// (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers), Config.Follow does not match its
 // cluster (node.ErrFollowFlag), or it was removed from its cluster (node.ErrRemoved). From then on
-// it serves nobody.
+// it serves no clients.
 func (s *Server) Failed() <-chan error { return s.driver.Failed() }
 
-// ClientAddr is the address of the first listener for clients. If the URL has port 0, it has the real one.
+// ClientAddr returns the address of the first client listener, with the actual port if the URL has
+// port 0.
 func (s *Server) ClientAddr() net.Addr {
 	for i := range s.listeners {
 		if s.listeners[i].traffic != door.Metrics {
@@ -478,17 +491,17 @@ func (s *Server) ClientAddr() net.Addr {
 	return nil
 }
 
-// ClientAddrs are the addresses of all listeners for clients.
-func (s *Server) ClientAddrs() (all []net.Addr) {
+// ClientAddrs returns the addresses of all client listeners.
+func (s *Server) ClientAddrs() (addrs []net.Addr) {
 	for i := range s.listeners {
 		if s.listeners[i].traffic != door.Metrics {
-			all = append(all, s.listeners[i].Addr())
+			addrs = append(addrs, s.listeners[i].Addr())
 		}
 	}
-	return all
+	return addrs
 }
 
-// HasLargeValues says whether there are values that are in files, or will be soon. The server must be
+// HasLargeValues reports whether any values are in value files, or will be soon. The server must be
 // ready.
 func (s *Server) HasLargeValues() bool {
 	v := s.driver.View()
@@ -496,35 +509,37 @@ func (s *Server) HasLargeValues() bool {
 	return v.HasLarge()
 }
 
-// Close stops the member. It takes no new requests, hands the leadership over, and answers the requests under way. What is left when ctx is done is
-// cut off as by a crash, and the error says so. Nothing that was acknowledged is lost.
+// Close stops the member. It rejects new requests, transfers leadership, and completes the requests
+// in flight. Once ctx is done, it aborts the rest as a crash would, and returns an error. No
+// acknowledged write is lost.
 func (s *Server) Close(ctx context.Context) error {
-	s.closing.Do(func() { s.closed = s.close(ctx) })
-	return s.closed
+	s.closeOnce.Do(func() { s.closeErr = s.close(ctx) })
+	return s.closeErr
 }
 
-// close ends all parts that have started.
+// close stops all parts that have started.
 func (s *Server) close(ctx context.Context) error {
 	var errs []error
 	s.cancel()
 	if s.closeFiles != nil {
-		// The member comes first. It answers all that waits in it; then the doors have only to send the answers.
+		// Stop the member first. It completes all pending calls, so the API server only has to send
+		// the responses.
 		errs = append(errs, s.driver.Stop(ctx))
 	} else if s.driver != nil {
-		_ = s.driver.Stop(ctx) // its lanes have nothing to do
+		_ = s.driver.Stop(ctx) // its lanes are idle
 	}
 	if s.bucket != nil {
 		errs = append(errs, s.bucket.Close()) // after the member, which uploads its last writes
 	}
 	if s.source != nil {
-		s.source.Close() // after the member, which would take that for the source's failure
+		s.source.Close() // after the member, which would see a source failure
 	}
 	s.background.Wait()
-	if s.door != nil {
-		errs = append(errs, s.door.Close(ctx))
+	if s.apiServer != nil {
+		errs = append(errs, s.apiServer.Close(ctx))
 	}
 	for i := range s.listeners {
-		if !s.listeners[i].served {
+		if !s.listeners[i].accepting {
 			errs = append(errs, s.listeners[i].Close())
 		}
 	}
@@ -535,23 +550,23 @@ func (s *Server) close(ctx context.Context) error {
 		errs = append(errs, s.peers.Close(ctx))
 	}
 	if s.closeFiles != nil {
-		// Answers have read values until now, and a lane that Stop has given up on may still write,
-		// or read for an upload.
+		// Close the files last: responses have read values until now, and a lane that Stop
+		// abandoned may still write, or read for an upload.
 		unlock := s.dir.BeginClose()
 		errs = append(errs, s.driver.AfterLanes(func() error { return errors.Join(s.closeFiles(), unlock()) }))
 	} else if s.dir != nil {
 		errs = append(errs, s.dir.Close())
 	}
-	_ = s.tracer.Close(ctx) // a collector that is gone is no reason for a stop that fails
+	_ = s.tracer.Close(ctx) // an unreachable collector must not fail the shutdown
 	return errors.Join(errs...)
 }
 
-// expired is a context that is done already, for an end that waits for nothing.
-func expired() context.Context {
+// cancelledContext returns a context that is already done, for closing without waiting.
+func cancelledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// id writes a member's id as etcd does.
-func id(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }
+// formatID formats a member id as etcd does.
+func formatID(m port.MemberID) string { return fmt.Sprintf("%x", uint64(m)) }

@@ -14,42 +14,43 @@ import (
 	"time"
 )
 
-// lookupTimeout bounds how long names are looked up to check an address.
+// lookupTimeout bounds the DNS lookups that verify an address.
 const lookupTimeout = 2 * time.Second
 
-// refuse says that the other side's certificate is good, but not here.
-func refuse(state tls.ConnectionState, format string, args ...any) error {
+// verificationError returns the error for a valid certificate that a local rule rejects.
+func verificationError(state tls.ConnectionState, format string, args ...any) error {
 	return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: fmt.Errorf(format, args...)}
 }
 
-// verify checks what no authority vouches for: whether the other side's certificate was revoked, and whether its name is allowed. It is also asked when a client goes
-// on with an earlier session.
+// verify adds to the CA's checks: the remote certificate must not be revoked, and its name must be
+// allowed. It also runs when a session is resumed.
 func (s *Credentials) verify(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
 		return nil
 	}
 	if s.revoked != nil {
-		revoked := s.revoked.now()
+		revoked := s.revoked.get()
 		for _, c := range state.PeerCertificates {
 			if revoked[c.SerialNumber.String()] {
-				return refuse(state, "certificate serial %x revoked", c.SerialNumber)
+				return verificationError(state, "certificate serial %x revoked", c.SerialNumber)
 			}
 		}
 	}
 	leaf := state.PeerCertificates[0]
 	if names := s.config.AllowedCNs; len(names) > 0 && !slices.Contains(names, leaf.Subject.CommonName) {
-		return refuse(state, "client certificate authentication failed: its common name is not "+
+		return verificationError(state, "client certificate authentication failed: its common name is not "+
 			"in %q", names)
 	}
 	if names := s.config.AllowedHostnames; len(names) > 0 && !slices.ContainsFunc(names, func(h string) bool { return leaf.VerifyHostname(h) == nil }) {
-		return refuse(state, "client certificate authentication failed: it is not valid for any "+
+		return verificationError(state, "client certificate authentication failed: it is not valid for any "+
 			"of the hosts %q", names)
 	}
 	return nil
 }
 
-// verifyAddress checks that the certificate of whoever dials is for the address that he dials from, by etcd's rules: one without addresses and hosts is good
-// anywhere. Else the address must be among the certificate's, or belong to one of its hosts. A stolen certificate is then of no use elsewhere.
+// verifyAddress checks a client certificate against the client's source address, by etcd's rules. A
+// certificate without IPs and DNS names is valid anywhere. Otherwise the address must match one of
+// them, so a stolen certificate is useless elsewhere.
 func verifyAddress(ctx context.Context, state tls.ConnectionState, from net.Addr) error {
 	tcp, ok := from.(*net.TCPAddr)
 	if !ok || len(state.PeerCertificates) == 0 {
@@ -61,26 +62,27 @@ func verifyAddress(ctx context.Context, state tls.ConnectionState, from net.Addr
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	belongs, err := belongsTo(ctx, net.DefaultResolver, tcp.IP, leaf.DNSNames)
-	if belongs {
+	matches, err := addressMatchesHosts(ctx, net.DefaultResolver, tcp.IP, leaf.DNSNames)
+	if matches {
 		return nil
 	}
-	why := ""
+	detail := ""
 	if err != nil {
-		why = " (" + err.Error() + ")"
+		detail = " (" + err.Error() + ")"
 	}
-	return refuse(state, "tls: %q does not match any of the certificate's addresses %v or DNSNames %q%s", tcp.IP, leaf.IPAddresses, leaf.DNSNames, why)
+	return verificationError(state, "tls: %q does not match any of the certificate's addresses %v or DNSNames %q%s", tcp.IP, leaf.IPAddresses, leaf.DNSNames, detail)
 }
 
-// resolver is what is asked for addresses and names, net.Resolver.
+// resolver is the part of net.Resolver that is used here.
 type resolver interface {
 	LookupAddr(ctx context.Context, address string) (names []string, err error)
 	LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, error)
 }
 
-// belongsTo says whether an address belongs to one of the hosts. A host with a wildcard can only be
-// found from the address. All lookups run at once: one that hangs must not use up the others' time.
-func belongsTo(ctx context.Context, ask resolver, address net.IP, hosts []string) (bool, error) {
+// addressMatchesHosts reports whether address belongs to one of hosts. A wildcard host can match
+// only by reverse lookup. The lookups run concurrently, so one that hangs does not use up the
+// others' time.
+func addressMatchesHosts(ctx context.Context, r resolver, address net.IP, hosts []string) (bool, error) {
 	if len(hosts) == 0 {
 		return false, nil
 	}
@@ -88,16 +90,16 @@ func belongsTo(ctx context.Context, ask resolver, address net.IP, hosts []string
 	defer cancel()
 	var lookups sync.WaitGroup
 	var found atomic.Bool
-	errs := make([]error, 1+len(hosts)) // in a fixed order: the same refusal is logged once
+	errs := make([]error, 1+len(hosts)) // fixed order, so a repeated error is logged once
 	match := func() {
 		found.Store(true)
 		cancel()
 	}
 	lookups.Go(func() {
 		var names []string
-		names, errs[0] = ask.LookupAddr(ctx, address.String())
+		names, errs[0] = r.LookupAddr(ctx, address.String())
 		for _, name := range names {
-			if slices.ContainsFunc(hosts, func(h string) bool { return covers(h, strings.TrimSuffix(name, ".")) }) {
+			if slices.ContainsFunc(hosts, func(h string) bool { return matchHostname(h, strings.TrimSuffix(name, ".")) }) {
 				match()
 			}
 		}
@@ -108,34 +110,36 @@ func belongsTo(ctx context.Context, ask resolver, address net.IP, hosts []string
 		}
 		lookups.Go(func() {
 			var addresses []net.IPAddr
-			addresses, errs[1+i] = ask.LookupIPAddr(ctx, host)
+			addresses, errs[1+i] = r.LookupIPAddr(ctx, host)
 			if slices.ContainsFunc(addresses, func(a net.IPAddr) bool { return a.IP.Equal(address) }) {
 				match()
 			}
 		})
 	}
-	if lookups.Wait(); found.Load() {
+	lookups.Wait()
+	if found.Load() {
 		return true, nil
 	}
 	return false, errors.Join(errs...)
 }
 
-// covers says whether a certificate for host, which may begin with a wildcard, is for name.
-func covers(host, name string) bool {
-	if suffix, wild := strings.CutPrefix(host, "*"); wild {
+// matchHostname reports whether host, which may begin with a wildcard, matches name.
+func matchHostname(host, name string) bool {
+	if suffix, isWildcard := strings.CutPrefix(host, "*"); isWildcard {
 		return strings.HasSuffix(name, suffix)
 	}
 	return host == name
 }
 
-// steady takes the present time out of what is said about an expired certificate. So an error that comes again is the same one, and is logged once.
-func steady(err error) error {
-	var refused *tls.CertificateVerificationError
+// stableError removes the current time from the error for an expired certificate, so that repeated
+// errors are equal and logged once.
+func stableError(err error) error {
+	var verifyErr *tls.CertificateVerificationError
 	var invalid x509.CertificateInvalidError
-	if !errors.As(err, &refused) || !errors.As(refused.Err, &invalid) || invalid.Reason != x509.Expired || invalid.Cert == nil {
+	if !errors.As(err, &verifyErr) || !errors.As(verifyErr.Err, &invalid) || invalid.Reason != x509.Expired || invalid.Cert == nil {
 		return err
 	}
 	invalid.Detail = fmt.Sprintf("%v is valid from %s until %s", invalid.Cert.Subject, invalid.Cert.NotBefore.UTC().Format(time.RFC3339),
 		invalid.Cert.NotAfter.UTC().Format(time.RFC3339))
-	return &tls.CertificateVerificationError{UnverifiedCertificates: refused.UnverifiedCertificates, Err: invalid}
+	return &tls.CertificateVerificationError{UnverifiedCertificates: verifyErr.UnverifiedCertificates, Err: invalid}
 }

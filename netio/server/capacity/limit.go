@@ -14,44 +14,45 @@ import (
 
 const unbounded = space.Unbounded
 
-// bounds are how much memory the process may take.
-type bounds struct {
-	// Limit is the lowest of all. The member stays below it.
+// memoryLimits are the process's effective memory limits.
+type memoryLimits struct {
+	// Limit is the lowest limit. The member stays below it.
 	space.Limit
-	// hard is the one beyond which the process ends. Beyond others it goes on, slowly.
+	// hard is the limit at which the process is killed. The others only slow it down.
 	hard space.Limit
 }
 
-// surroundings are the limits that a process is given, in bytes, or unbounded.
-type surroundings struct {
-	groupMax, groupHigh int64 // the system kills it beyond the first, and slows it beyond the second
-	ofGo                int64 // GOMEMLIMIT
-	installed           int64 // what the machine has; 0: unknown
+// systemLimits are the limits from the process's environment, in bytes, or unbounded.
+type systemLimits struct {
+	cgroupMax, cgroupHigh int64 // the cgroup's OOM-kill and throttling limits
+	goMemLimit            int64 // GOMEMLIMIT
+	installed             int64 // physical memory; 0 if unknown
 }
 
-// goLimit is GOMEMLIMIT, as it was before a member has set Go's limit itself.
-var goLimit = sync.OnceValue(func() int64 { return debug.SetMemoryLimit(-1) })
+// initialGoLimit returns GOMEMLIMIT as it was before a member set Go's limit.
+var initialGoLimit = sync.OnceValue(func() int64 { return debug.SetMemoryLimit(-1) })
 
-// lookAround reads the limits, of which those of a container may change at any time. root is that of
-// the file system.
-func lookAround(root string) surroundings {
-	s := surroundings{ofGo: goLimit(), installed: installedMemory()}
-	s.groupMax, s.groupHigh = groupLimits(root)
+// readSystemLimits reads the current limits; a container's may change at any time. root is the file
+// system's root.
+func readSystemLimits(root string) systemLimits {
+	s := systemLimits{goMemLimit: initialGoLimit(), installed: installedMemory()}
+	s.cgroupMax, s.cgroupHigh = cgroupLimits(root)
 	return s
 }
 
-// bounds says which limits count. What was asked for (--memory-limit) counts alone.
-func (s surroundings) bounds(asked int64) bounds {
-	const container, larger = "container memory limit", "a higher container memory limit"
-	b := bounds{hard: space.Limit{Bytes: s.groupMax, By: container, More: larger}}
+// effective returns the limits that apply. A configured limit (--memory-limit) overrides the
+// cgroup's and GOMEMLIMIT.
+func (s systemLimits) effective(configured int64) memoryLimits {
+	const container, advice = "container memory limit", "a higher container memory limit"
+	b := memoryLimits{hard: space.Limit{Bytes: s.cgroupMax, By: container, More: advice}}
 	soft := []space.Limit{
-		{Bytes: s.groupHigh, By: container + ", memory.high", More: larger},
-		{Bytes: s.ofGo, By: "GOMEMLIMIT", More: "a higher GOMEMLIMIT, if the memory is available"},
+		{Bytes: s.cgroupHigh, By: container + ", memory.high", More: advice},
+		{Bytes: s.goMemLimit, By: "GOMEMLIMIT", More: "a higher GOMEMLIMIT, if the memory is available"},
 	}
 	switch {
-	case asked > 0:
-		b.hard, soft = space.Limit{Bytes: asked, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}, nil
-	case asked < 0:
+	case configured > 0:
+		b.hard, soft = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}, nil
+	case configured < 0:
 		b.hard, soft = space.Limit{Bytes: unbounded}, nil
 	}
 	b.Limit = b.hard
@@ -66,11 +67,11 @@ func (s surroundings) bounds(asked int64) bounds {
 	return b
 }
 
-// groupLimits are the least limits of the control groups that the process is in. Within a container
-// the groups' root is the container's own.
-func groupLimits(root string) (most, high int64) {
-	most, high = unbounded, unbounded
-	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup")) // without it there are none
+// cgroupLimits returns the lowest limits of the process's cgroups. In a container, the root cgroup
+// is the container's own.
+func cgroupLimits(root string) (hard, high int64) {
+	hard, high = unbounded, unbounded
+	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup")) // if missing, no cgroups
 	for line := range strings.Lines(string(groups)) {
 		// A line is NUMBER:CONTROLLERS:PATH. Version 2 has number 0 and no controllers.
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -80,28 +81,30 @@ func groupLimits(root string) (most, high int64) {
 		for path := filepath.Clean("/" + fields[2]); ; path = filepath.Dir(path) {
 			if fields[1] == "" {
 				dir := filepath.Join(root, "sys/fs/cgroup", path)
-				most, high = min(most, limitIn(dir, "memory.max", "")), min(high, limitIn(dir, "memory.high", ""))
-			} else if slices.Contains(strings.Split(fields[1], ","), "memory") { // they may be mounted together
-				// Only memory.stat tells of groups above that the container can't see.
+				hard, high = min(hard, readCgroupLimit(dir, "memory.max", "")), min(high, readCgroupLimit(dir, "memory.high", ""))
+			} else if slices.Contains(strings.Split(fields[1], ","), "memory") {
+				// may be co-mounted
+				// Only memory.stat reflects parent cgroups that the container cannot see.
 				dir := filepath.Join(root, "sys/fs/cgroup/memory", path)
-				most = min(most, limitIn(dir, "memory.limit_in_bytes", ""),
-					limitIn(dir, "memory.stat", "hierarchical_memory_limit "))
+				hard = min(hard, readCgroupLimit(dir, "memory.limit_in_bytes", ""),
+					readCgroupLimit(dir, "memory.stat", "hierarchical_memory_limit "))
 			}
 			if path == filepath.Dir(path) {
 				break
 			}
 		}
 	}
-	return most, high
+	return hard, high
 }
 
-// limitIn reads the number in a file's line that begins with a label.
-func limitIn(dir, file, label string) int64 {
-	text, _ := os.ReadFile(filepath.Join(dir, file)) // without it there is no limit
+// readCgroupLimit returns the number in the file's line that starts with label, or unbounded.
+func readCgroupLimit(dir, file, label string) int64 {
+	text, _ := os.ReadFile(filepath.Join(dir, file)) // if missing, no limit
 	for line := range strings.Lines(string(text)) {
 		number, found := strings.CutPrefix(line, label)
 		n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-		if found && err == nil && n > 0 && n <= 1<<60 { // version 1 says more where there is none
+		// cgroup v1 reports "no limit" as a huge number
+		if found && err == nil && n > 0 && n <= 1<<60 {
 			return n
 		}
 	}

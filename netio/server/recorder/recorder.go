@@ -1,7 +1,6 @@
-// Package recorder notes how a member does: a point each ten seconds, for an hour, as people come
-// after the trouble. It takes the numbers that /metrics shows, and some 40 KB. From these it answers
-// `detcdctl top` and `detcdctl report`, and says what is wrong. It also keeps the last turns of the
-// event loop.
+// Package recorder keeps a member's recent metrics, as operators often arrive after an incident:
+// one point every ten seconds for an hour, about 40 KB. It serves `detcdctl top` and `detcdctl
+// report` from them, and diagnoses problems. It also keeps the last turns of the event loop.
 //
 // Concurrency: any goroutine may call any method, once the member runs.
 package recorder
@@ -22,140 +21,142 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Source is what a recorder reads.
+// Source holds a recorder's inputs.
 type Source struct {
 	*metrics.Member
 	Metrics     *metrics.Metrics
 	Config      *config.Member
 	Descriptors *capacity.Descriptors
-	Lines       *logging.Lines // the last ones of the log
+	Lines       *logging.Lines // the end of the server log
 	Turns       *Turns
-	// Starting reports whether the member has yet to join its cluster. Nil means that it has joined.
+	// Starting reports whether the member has yet to join its cluster. Nil means that it has
+	// joined.
 	Starting func() bool
 	// AskForPage sends a request to the member at a peer URL.
 	AskForPage func(url string, r *http.Request) (*http.Response, error)
 }
 
-// Recorder is that of one member.
+// Recorder records one member's metrics.
 type Recorder struct {
-	of Source
+	source Source
 
-	// reading is held while the numbers are read. That may hang, as a network's file system does.
-	reading sync.Mutex
-	files   filesSize // belongs to who reads
+	// sampleMu is held while sampling, which may hang on a network file system.
+	sampleMu  sync.Mutex
+	diskUsage diskUsageCache // guarded by sampleMu
 
-	others others
+	peers peerCache
 
-	mu     sync.Mutex
-	points [hourPoints]point // a ring
-	next   int               // where the next point goes
-	noted  [2]numbers        // behind the newest points, the newest first
-	live   point             // the last one that was made for a question
+	mu      sync.Mutex
+	points  [pointsPerHour]point // a ring
+	next    int                  // index of the next point
+	samples [2]sample            // of the newest points, newest first
+	live    point                // the last point taken on demand
 }
 
 var _ call.Recorder = (*Recorder)(nil)
 
-// New returns a recorder without any point.
-func New(of Source) *Recorder { return &Recorder{of: of} }
+// New returns an empty recorder.
+func New(source Source) *Recorder { return &Recorder{source: source} }
 
 const (
 	// Interval is the time between two points.
-	Interval   = 10 * time.Second
-	hourPoints = int(time.Hour / Interval)
-	// livePause is the least time between two points that are made for questions, and liveSpan the
-	// least time that the rates of such a point are about.
-	livePause, liveSpan = time.Second, 5 * time.Second
-	// recentWrites is how long a write counts as recent.
-	recentWrites = 5 * time.Minute
+	Interval      = 10 * time.Second
+	pointsPerHour = int(time.Hour / Interval)
+	// minLiveInterval is the minimum time between points taken on demand, and minLiveWindow the
+	// minimum window of their rates.
+	minLiveInterval, minLiveWindow = time.Second, 5 * time.Second
+	// recentWriteWindow is how long a write counts as recent.
+	recentWriteWindow = 5 * time.Minute
 )
 
-// point is what there is to say of a moment, and of the time since the point before.
+// point holds the gauges at one instant, and the rates since the previous point.
 type point struct {
-	at       int64 // milliseconds since 1970; 0: there is none
+	at       int64 // Unix milliseconds; 0 if unset
 	revision int64
 	values   [seriesCount]float32
 }
 
-// Note notes a point. It is called in each Interval.
+// Note records a point. Call it once per Interval.
 func (r *Recorder) Note() {
-	r.reading.Lock()
-	now := r.read()
-	r.reading.Unlock()
+	r.sampleMu.Lock()
+	current := r.takeSample()
+	r.sampleMu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.points[r.next] = now.since(&r.noted[0])
-	r.next = (r.next + 1) % hourPoints
-	r.noted[1], r.noted[0] = r.noted[0], now
+	r.points[r.next] = current.pointSince(&r.samples[0])
+	r.next = (r.next + 1) % pointsPerHour
+	r.samples[1], r.samples[0] = r.samples[0], current
 }
 
-// fresh is a point of now. Where somebody else reads the numbers, it is the newest that there is.
-func (r *Recorder) fresh() point {
+// currentPoint takes a point on demand. It returns the newest one instead if that is recent, or
+// another goroutine is sampling.
+func (r *Recorder) currentPoint() point {
 	switch last := r.newest(); {
 	case last.at == 0:
-		r.reading.Lock()
-	case time.Since(time.UnixMilli(last.at)).Abs() < livePause || !r.reading.TryLock():
+		r.sampleMu.Lock()
+	case time.Since(time.UnixMilli(last.at)).Abs() < minLiveInterval || !r.sampleMu.TryLock():
 		return last
 	}
-	now := r.read()
-	r.reading.Unlock()
+	current := r.takeSample()
+	r.sampleMu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	before := &r.noted[0]
-	if now.at.Sub(before.at) < liveSpan && !r.noted[1].at.IsZero() {
-		before = &r.noted[1]
+	prev := &r.samples[0]
+	if current.at.Sub(prev.at) < minLiveWindow && !r.samples[1].at.IsZero() {
+		prev = &r.samples[1]
 	}
-	r.live = now.since(before)
+	r.live = current.pointSince(prev)
 	return r.live
 }
 
 func (r *Recorder) newest() point {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last := r.points[(r.next+hourPoints-1)%hourPoints]; last.at > r.live.at {
+	if last := r.points[(r.next+pointsPerHour-1)%pointsPerHour]; last.at > r.live.at {
 		return last
 	}
 	return r.live
 }
 
-// lately returns the points of the last time, the oldest first, and one of now.
-func (r *Recorder) lately(d time.Duration) (all []point) {
-	now := r.fresh()
+// recentPoints returns the points of the last d, oldest first, followed by a current one.
+func (r *Recorder) recentPoints(d time.Duration) (points []point) {
+	current := r.currentPoint()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i := range hourPoints {
-		if p := r.points[(r.next+i)%hourPoints]; p.at > now.at-d.Milliseconds() && p.at < now.at {
-			all = append(all, p)
+	for i := range pointsPerHour {
+		if p := r.points[(r.next+i)%pointsPerHour]; p.at > current.at-d.Milliseconds() && p.at < current.at {
+			points = append(points, p)
 		}
 	}
-	return append(all, now)
+	return append(points, current)
 }
 
 // Activity implements call.Recorder.
-func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recent int64) {
-	hour := r.lately(time.Hour)
-	now := hour[len(hour)-1]
+func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recentRev int64) {
+	points := r.recentPoints(time.Hour)
+	current := points[len(points)-1]
 	a = &inspectpb.ActivityResponse{Members: r.members()}
-	c := r.condition(hour, a.GetMembers())
-	c.names = !c.starting
+	c := r.newDiagnosis(points, a.GetMembers())
+	c.includeNames = !c.starting
 	a.Problems = c.problems()
-	recent = hour[0].revision
-	for _, p := range hour {
-		if p.at <= now.at-recentWrites.Milliseconds() {
-			recent = p.revision
+	recentRev = points[0].revision
+	for _, p := range points {
+		if p.at <= current.at-recentWriteWindow.Milliseconds() {
+			recentRev = p.revision
 		}
 	}
 	if c.starting {
-		recent = math.MaxInt64 - 1 // name no keys or users: the permissions may be outdated
+		recentRev = math.MaxInt64 - 1 // name no keys or users: the permissions may be outdated
 	}
-	for len(hour) > 1 && seconds > 0 && hour[0].at <= now.at-min(seconds, 3600)*1000 {
-		hour = hour[1:]
+	for len(points) > 1 && seconds > 0 && points[0].at <= current.at-min(seconds, 3600)*1000 {
+		points = points[1:]
 	}
-	a.UnixMs, a.Series = seriesOf(hour)
-	return a, recent
+	a.UnixMs, a.Series = toSeries(points)
+	return a, recentRev
 }
 
-// seriesOf has points in the form of an answer.
-func seriesOf(points []point) (times []int64, all []*inspectpb.Series) {
+// toSeries converts points to the format of a response.
+func toSeries(points []point) (times []int64, result []*inspectpb.Series) {
 	for _, p := range points {
 		times = append(times, p.at)
 	}
@@ -164,56 +165,56 @@ func seriesOf(points []point) (times []int64, all []*inspectpb.Series) {
 		for j := range points {
 			s.Values[j] = float64(points[j].values[i])
 		}
-		all = append(all, s)
+		result = append(result, s)
 	}
-	return times, all
+	return times, result
 }
 
-// members are the cluster's, as this one sees them.
-func (r *Recorder) members() (all []*inspectpb.Peer) {
-	now, matches := r.of.Driver.Status(), r.matches()
-	reached := map[port.MemberID]bool{now.ID: true}
-	for _, p := range r.of.Peers() {
-		reached[p.ID] = p.Active()
+// members returns the cluster's members, as this member sees them.
+func (r *Recorder) members() (members []*inspectpb.Peer) {
+	status, matches := r.source.Driver.Status(), r.matchIndexes()
+	reachable := map[port.MemberID]bool{status.ID: true}
+	for _, p := range r.source.Peers() {
+		reachable[p.ID] = p.Active()
 	}
-	v := r.of.Driver.View()
+	v := r.source.Driver.View()
 	defer v.Release()
 	for _, m := range v.Members() {
 		id := port.MemberID(m.ID)
-		all = append(all, &inspectpb.Peer{
+		members = append(members, &inspectpb.Peer{
 			Id:      m.ID,
 			Name:    m.Name,
-			Leader:  now.Leader == id,
+			Leader:  status.Leader == id,
 			Learner: m.Learner,
 			Pending: m.Pending,
-			Reached: reached[id],
+			Reached: reachable[id],
 			Match:   matches[id],
 		})
 	}
-	return all
+	return members
 }
 
-// matchesPatience is how long a member may take for a turn. A busy one is no reason to wait.
-const matchesPatience = 200 * time.Millisecond
+// matchIndexTimeout bounds the wait for a turn, so that a busy member delays no diagnosis.
+const matchIndexTimeout = 200 * time.Millisecond
 
-// matches is what the member says of how far others are.
-func (r *Recorder) matches() map[port.MemberID]uint64 {
-	told := make(chan map[port.MemberID]uint64, 1)
-	asked := r.of.Driver.Turn(func(m call.Replica) {
+// matchIndexes returns the members' match indexes, or nil if the event loop does not respond.
+func (r *Recorder) matchIndexes() map[port.MemberID]uint64 {
+	result := make(chan map[port.MemberID]uint64, 1)
+	queued := r.source.Driver.Turn(func(m call.Replica) {
 		if m, ok := m.(*node.Member); ok {
-			told <- m.Matches()
+			result <- m.Matches()
 		}
 	})
-	if !asked {
+	if !queued {
 		return nil
 	}
 	select {
-	case all := <-told:
-		return all
-	case <-time.After(matchesPatience):
+	case indexes := <-result:
+		return indexes
+	case <-time.After(matchIndexTimeout):
 		return nil
 	}
 }
 
-// none stands for a number that there is not.
-var none = math.NaN()
+// noValue marks a missing value.
+var noValue = math.NaN()

@@ -1,0 +1,64 @@
+package atrest
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/offline"
+)
+
+// WindingBack holds the options of a point-in-time recovery from a data directory.
+type WindingBack struct {
+	// From is a member's data directory or a copy, and FromWALDir its WAL directory, if separate.
+	// The member may be running.
+	From, FromWALDir string
+	To               offline.Moment
+	// Others are data directories of other members of the same cluster, or copies. If one has later
+	// entries, it must be used instead.
+	Others []string
+	// DataDir is the data directory to create. It must not exist.
+	DataDir string
+	// PeerURLs, if set, are the member's new peer URLs.
+	PeerURLs []string
+	// RevisionBump, if not 0, is added to the revision, and all history is compacted. Clients that
+	// have seen later revisions then start over.
+	RevisionBump uint64
+	// DropLost omits lost values instead of failing.
+	DropLost bool
+	Logger   *zap.Logger
+}
+
+// WindBack performs point-in-time recovery: it creates a data directory with a cluster's earlier
+// state. That starts a new cluster, whose only voter is the source member. The source directory is
+// not changed.
+func WindBack(opts WindingBack) (result offline.Recovered, err error) {
+	log, snapshots, walErr := disk.Peek(opts.From, opts.FromWALDir)
+	if walErr != nil {
+		log, snapshots = disk.PeekWithoutLog(opts.From)
+	}
+	data := newData(opts.From, opts.FromWALDir, log, snapshots, opts.Logger)
+	data.Means = toolResources(opts.DataDir)
+	data.LogGuessed = opts.FromWALDir == "" && datadir.WALDirOf(disk.System, opts.From) != ""
+	past, err := data.At(opts.To)
+	if err != nil {
+		return result, cmp.Or(walErr, err)
+	}
+	compared, err := past.Compare(boot.OthersAt(disk.System, opts.Others))
+	if err != nil {
+		return result, err
+	}
+	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(opts.PeerURLs)),
+		RevisionBump: int64(opts.RevisionBump), DropLost: opts.DropLost}
+	err = disk.MakeDir(opts.DataDir, func(d *disk.Dir) (err error) {
+		result, err = boot.WindBack(disk.System, d.Dir, past, refounding)
+		return err
+	})
+	result.Compared = compared
+	return result, err
+}

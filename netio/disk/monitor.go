@@ -1,0 +1,203 @@
+package disk
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/detcd/detcd/node/datadir"
+)
+
+// dirMonitor detects that a disk's directory was deleted, moved or unmounted. It adds locking to
+// datadir.Home.
+type dirMonitor struct {
+	mu        sync.Mutex
+	state     datadir.Home
+	lastCheck atomic.Int64 // by a sync, in Unix nanoseconds
+}
+
+// withLock calls fn with the state locked.
+func (h *dirMonitor) withLock(fn func(*datadir.Home)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	fn(&h.state)
+}
+
+// check returns an error if the files are not in place. closed means that callers must not wait for
+// their return.
+func (h *dirMonitor) check() (closed bool, err error) {
+	var probe func() error
+	h.withLock(func(state *datadir.Home) { probe = state.Look() })
+	probeErr := probe()
+	h.withLock(func(state *datadir.Home) { closed, err = state.Found(probeErr) })
+	return closed, err
+}
+
+// openMoved opens a file in the disk's original directory, wherever that is now.
+func (h *dirMonitor) openMoved(name string, dirErr error) (*os.File, error) {
+	var handle datadir.Place
+	h.withLock(func(state *datadir.Home) { handle = state.Own() })
+	if handle == nil {
+		return nil, dirErr
+	}
+	return openAt(handle.(*dirHandle).dir, name)
+}
+
+// dirHandle keeps a directory open, so its inode number is not reused, and stays stable on file
+// systems that invent such numbers (FUSE).
+type dirHandle struct {
+	path string
+	dir  *os.File
+}
+
+// ErrAstray means that a member's files were deleted, moved or unmounted. Dir.Astray returns it
+// wrapped, and Options.ObserveShortage receives it when an operation waits for them.
+var ErrAstray = datadir.ErrAstray
+
+const (
+	// syncCheckInterval is how often syncs check that the files are still in place.
+	syncCheckInterval = time.Second
+	// recheckInterval is the time between checks after a failed one. A single failure is ignored.
+	recheckInterval = 200 * time.Millisecond
+)
+
+// openDirHandle returns nil if path cannot be monitored. Windows does not remove or move a
+// directory with open files, and an open handle would block its later removal.
+func openDirHandle(path string) datadir.Place {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	return &dirHandle{path, dir}
+}
+
+// Close implements datadir.Place.
+func (p *dirHandle) Close() {
+	_ = p.dir.Close() // read-only, so an error loses nothing
+}
+
+// Holds implements datadir.Place.
+func (p *dirHandle) Holds() datadir.Sight {
+	held, err := p.dir.Stat()
+	if err != nil {
+		return datadir.Itself
+	}
+	atPath, err := os.Stat(p.path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return datadir.Nothing
+	case err == nil && !os.SameFile(held, atPath):
+		return datadir.Another
+	}
+	return datadir.Itself
+}
+
+// Written implements datadir.OpenFile.
+func (f *file) Written() bool { return f.written.Load() }
+
+// Deleted implements datadir.OpenFile.
+func (f *file) Deleted() bool { return unlinked(f.f) }
+
+// track registers a newly opened file with the monitor.
+func (d *FileDisk) track(f *file) *file {
+	f.disk = d
+	if d.fixedSizes {
+		f.recordFixedSize()
+	}
+	openHandle := func() datadir.Place {
+		if d.readOnly {
+			return nil
+		}
+		return openDirHandle(d.dir)
+	}
+	d.monitor.withLock(func(state *datadir.Home) { state.Opened(f, openHandle) })
+	return f
+}
+
+// maybeWaitForDir is waitForDir for syncs. It checks at most once per syncCheckInterval.
+func (d *FileDisk) maybeWaitForDir() error {
+	now := time.Now().UnixNano()
+	if last := d.monitor.lastCheck.Load(); now-last >= int64(syncCheckInterval) && d.monitor.lastCheck.CompareAndSwap(last, now) {
+		return d.waitForDir()
+	}
+	return nil
+}
+
+// waitForDir waits until the files are in place. It fails if the data directory is closed first.
+func (d *FileDisk) waitForDir() error {
+	if _, err := d.monitor.check(); err == nil {
+		return nil
+	}
+	d.monitor.lastCheck.Store(0) // so that other syncs wait too
+	for notified := false; ; notified = true {
+		time.Sleep(recheckInterval)
+		closed, err := d.monitor.check()
+		if err == nil {
+			return nil
+		}
+		if closed {
+			return &Error{Op: "write to", Path: d.dir, Err: err}
+		}
+		if !notified && d.observeShortage != nil {
+			d.observeShortage(d.dir, err)
+		}
+	}
+}
+
+// Keep starts monitoring the member, WAL and (if it exists) snapshot directories. While one is
+// missing, the disks complete no writes, and Astray returns an error. Call it once, after the
+// member's files exist.
+func (d *Dir) Keep() {
+	for _, path := range d.Kept() {
+		if p := openDirHandle(path); p != nil {
+			d.monitored = append(d.monitored, p)
+		}
+	}
+	keep := func(state *datadir.Home) { state.Keep(d.monitored) }
+	d.wal.monitor.withLock(keep)
+	d.snapshots.monitor.withLock(keep)
+}
+
+// Astray returns an error that wraps ErrAstray if the files were deleted, moved or unmounted. It
+// confirms a failure by a second check, after a short delay.
+func (d *Dir) Astray() error {
+	check := func() error {
+		_, err := d.wal.monitor.check()
+		if err == nil {
+			_, err = d.snapshots.monitor.check()
+		}
+		return err
+	}
+	if check() == nil {
+		return nil
+	}
+	time.Sleep(recheckInterval)
+	return check()
+}
+
+// stopMonitoring ends all waits for the directories, and closes their handles. It checks none of
+// them, as that may hang.
+func (d *Dir) stopMonitoring() {
+	if d.wal == nil || d.snapshots == nil {
+		return
+	}
+	var dirErr error
+	collectErr := func(state *datadir.Home) { dirErr = cmp.Or(dirErr, state.Seen()) }
+	closeState := func(state *datadir.Home) { state.Close(dirErr) }
+	d.wal.monitor.withLock(collectErr)
+	d.snapshots.monitor.withLock(collectErr)
+	d.wal.monitor.withLock(closeState)
+	d.snapshots.monitor.withLock(closeState)
+	for _, p := range d.monitored {
+		p.Close()
+	}
+	d.monitored = nil
+}

@@ -44,14 +44,14 @@ type Config struct {
 
 // Member is a member that runs.
 type Member struct {
-	server *server.Server
-	client *clientv3.Client
-	remove string // a directory that goes with the member
+	server  *server.Server
+	client  *clientv3.Client
+	tempDir string // a directory that goes with the member
 }
 
 const (
-	// connectionBuffer is how many bytes of a connection within the process wait to be read, in either direction.
-	connectionBuffer = 256 << 10
+	// connBufferBytes is how many bytes of a connection within the process wait to be read, in either direction.
+	connBufferBytes = 256 << 10
 	// stopTimeout bounds Close.
 	stopTimeout = 5 * time.Second
 )
@@ -65,12 +65,12 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 		}
 	}()
 	if c.Dir == "" {
-		if c.Dir, err = temporary(); err != nil {
+		if c.Dir, err = makeTempDir(); err != nil {
 			return nil, err
 		}
-		m.remove = c.Dir
+		m.tempDir = c.Dir
 	}
-	within := bufconn.Listen(connectionBuffer)
+	inProcess := bufconn.Listen(connBufferBytes)
 	cfg := server.DefaultConfig()
 	cfg.DataDir = filepath.Join(c.Dir, "detcd")
 	cfg.Logger = c.Logger
@@ -85,7 +85,7 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	if len(c.ClientURLs) > 0 {
 		cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 	}
-	cfg.ClientListeners = append([]net.Listener{within}, c.Listeners...)
+	cfg.ClientListeners = append([]net.Listener{inProcess}, c.Listeners...)
 	if c.Adjust != nil {
 		c.Adjust(&cfg)
 	}
@@ -103,7 +103,7 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 		Endpoints: []string{"http://embedded"},
 		DialOptions: []grpc.DialOption{
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return within.DialContext(ctx) }),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return inProcess.DialContext(ctx) }),
 		},
 	})
 	return m, err
@@ -112,8 +112,8 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 // memoryDir is where Linux keeps files in memory.
 const memoryDir = "/dev/shm"
 
-// temporary makes a directory for data that nobody keeps.
-func temporary() (string, error) {
+// makeTempDir makes a directory for data that nobody keeps.
+func makeTempDir() (string, error) {
 	if dir, err := os.MkdirTemp(memoryDir, "detcd-"); err == nil {
 		return dir, nil
 	}
@@ -124,13 +124,13 @@ func temporary() (string, error) {
 func (m *Member) Client() *clientv3.Client { return m.client }
 
 // Endpoints are the addresses, host:port, at which other programs reach the member.
-func (m *Member) Endpoints() (all []string) {
+func (m *Member) Endpoints() (endpoints []string) {
 	for _, a := range m.server.ClientAddrs() {
 		if a.Network() != "bufconn" {
-			all = append(all, a.String())
+			endpoints = append(endpoints, a.String())
 		}
 	}
-	return all
+	return endpoints
 }
 
 // Failed delivers an error when the member can't go on, such as when its disk fails. It serves nobody then.
@@ -147,8 +147,8 @@ func (m *Member) Close() error {
 		defer cancel()
 		errs = append(errs, m.server.Close(ctx))
 	}
-	if m.remove != "" {
-		errs = append(errs, os.RemoveAll(m.remove))
+	if m.tempDir != "" {
+		errs = append(errs, os.RemoveAll(m.tempDir))
 	}
 	return errors.Join(errs...)
 }

@@ -37,13 +37,13 @@ func TestMember_KeepsItsDataWhereItHasADirectory(t *testing.T) {
 		t.Fatalf("%v, %v", got, err)
 	}
 	without := start(t, Config{})
-	if _, err := os.Stat(without.remove); err != nil {
+	if _, err := os.Stat(without.tempDir); err != nil {
 		t.Fatal(err)
 	}
 	if err := without.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(without.remove); !os.IsNotExist(err) {
+	if _, err := os.Stat(without.tempDir); !os.IsNotExist(err) {
 		t.Errorf("what it leaves: %v", err)
 	}
 }

@@ -30,8 +30,8 @@ type awsConfig struct {
 	env     config.EnvConfig
 	profile config.SharedConfig
 	file    string // of the profile
-	// rejected is why the SDK did not load the configuration, if this is the fallback.
-	rejected error
+	// loadErr is why the SDK did not load the configuration, if this is the fallback.
+	loadErr error
 }
 
 // loadAWSConfig sends no request. The region, if any, overrides the configured one.
@@ -54,7 +54,7 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 		c.Config, err = loadSDK(ctx, c.file, region, c.BaseEndpoint, o)
 	}
 	if err != nil {
-		return c.fallback(fmt.Errorf("%s: %w", c.origin(), err), region, o)
+		return c.fallback(fmt.Errorf("%s: %w", c.credentialSource(), err), region, o)
 	}
 	for _, source := range c.ConfigSources {
 		if profile, ok := source.(config.SharedConfig); ok {
@@ -65,7 +65,7 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 }
 
 func sdkClient(o Options) *awshttp.BuildableClient {
-	return awshttp.NewBuildableClient().WithTimeout(o.patience).
+	return awshttp.NewBuildableClient().WithTimeout(o.timeout).
 		WithTransportOptions(func(t *http.Transport) {
 			t.Proxy = proxyFor
 			t.DialContext = dial
@@ -140,8 +140,8 @@ func (noMetadata) GetMetadata(context.Context, *imds.GetMetadataInput,
 	return nil, errNoCredentials
 }
 
-// origin names the source of the credentials, for error messages.
-func (c awsConfig) origin() string {
+// credentialSource names the source of the credentials, for error messages.
+func (c awsConfig) credentialSource() string {
 	switch {
 	case aws.IsCredentialsProvider(c.Credentials, (*ec2rolecreds.Provider)(nil)),
 		aws.IsCredentialsProvider(c.Credentials, (*endpointcreds.Provider)(nil)):
@@ -158,24 +158,24 @@ func (c awsConfig) origin() string {
 
 // retrieve gets credentials. Its errors contain no secret.
 func (c awsConfig) retrieve(ctx context.Context) (aws.Credentials, error) {
-	found, err := c.provider().Retrieve(ctx)
+	creds, err := c.provider().Retrieve(ctx)
 	if err == nil {
-		return found, nil
+		return creds, nil
 	}
-	if own, ok := errors.AsType[permanentError](err); ok {
-		return found, own
+	if permErr, ok := errors.AsType[permanentError](err); ok {
+		return creds, permErr
 	}
 	text := redact(err.Error(), c.secrets()...)
-	if process, ok := errors.AsType[*processcreds.ProviderError](err); ok {
+	if processErr, ok := errors.AsType[*processcreds.ProviderError](err); ok {
 		// The SDK quotes output that it can't parse.
-		text, _, _ = strings.Cut(process.Error(), " output: ")
+		text, _, _ = strings.Cut(processErr.Error(), " output: ")
 	}
-	failure := fmt.Errorf("no credentials from %s: %.500s", c.origin(), text)
+	failure := fmt.Errorf("no credentials from %s: %.500s", c.credentialSource(), text)
 	response, ok := errors.AsType[*awshttp.ResponseError](err)
 	if ok && response.HTTPStatusCode() == http.StatusForbidden || isSetupError(err) {
-		return found, permanent(failure)
+		return creds, permanent(failure)
 	}
-	return found, failure
+	return creds, failure
 }
 
 // provider runs a credential_process directly where the shell that the SDK uses is missing, as in
@@ -214,8 +214,8 @@ func (c awsConfig) endpoint(ctx context.Context) string {
 	if ignore, _, _ := config.GetIgnoreConfiguredEndpoints(ctx, c.ConfigSources); ignore {
 		return ""
 	}
-	ofService, _, _ := c.profile.GetServiceBaseEndpoint(ctx, "S3")
-	return cmp.Or(ofService, c.profile.BaseEndpoint)
+	serviceEndpoint, _, _ := c.profile.GetServiceBaseEndpoint(ctx, "S3")
+	return cmp.Or(serviceEndpoint, c.profile.BaseEndpoint)
 }
 
 // section is the profile's raw section of the config file. It is empty if that can't be read.

@@ -163,7 +163,7 @@ func TestS3_CredentialsAreKeptUntilTheyExpire(t *testing.T) {
 		}
 	})
 	useProfile(t, chained)
-	b := open(t, s3URL, Options{patience: time.Minute})
+	b := open(t, s3URL, Options{timeout: time.Minute})
 	roundTrip(t, b)
 	down.Store(true)
 	advance(b, 40*time.Minute)
@@ -184,11 +184,11 @@ func TestS3_CredentialsAreKeptUntilTheyExpire(t *testing.T) {
 func TestS3_RotatedKeysNeedNoRestart(t *testing.T) {
 	serveKey(t, "rotated")
 	useProfile(t, "[default]\n"+fileKeys)
-	b := open(t, s3URL, Options{patience: time.Minute})
+	b := open(t, s3URL, Options{timeout: time.Minute})
 	wantError(t, b.Check(), "AccessDenied")
 	rotated := "[default]\n" + strings.Replace(fileKeys, "of-file", "rotated", 1)
 	check(t, os.WriteFile(os.Getenv("AWS_CONFIG_FILE"), []byte(rotated), 0o600))
-	advance(b, rereadAfter)
+	advance(b, staticCredentialsTTL)
 	roundTrip(t, b)
 }
 

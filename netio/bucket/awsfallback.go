@@ -18,19 +18,19 @@ import (
 // fallback is for a configuration that the SDK rejects. It does so even for settings that detcd
 // does not need: a missing profile beside keys in the environment, or the AWS CLI's
 // "retry_mode = legacy". Those must not stop backups. It never uses a metadata service.
-func (c awsConfig) fallback(rejected error, region string, o Options) (awsConfig, error) {
+func (c awsConfig) fallback(loadErr error, region string, o Options) (awsConfig, error) {
 	client := sdkClient(o)
 	if c.env.CustomCABundle != "" {
 		roots := x509.NewCertPool()
 		pem, err := os.ReadFile(c.env.CustomCABundle)
 		if err != nil || !roots.AppendCertsFromPEM(pem) {
-			return c, rejected
+			return c, loadErr
 		}
 		client = client.WithTransportOptions(func(t *http.Transport) {
 			t.TLSClientConfig.RootCAs = roots
 		})
 	}
-	c.rejected = rejected
+	c.loadErr = loadErr
 	c.HTTPClient = client
 	switch {
 	case c.env.Credentials.HasKeys():
@@ -41,8 +41,8 @@ func (c awsConfig) fallback(rejected error, region string, o Options) (awsConfig
 		endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"))
 		if endpoint != "" {
 			options.BaseEndpoint = &endpoint
-		} else if c.lostEndpoint() {
-			return c, rejected
+		} else if c.hasUnloadedEndpoint() {
+			return c, loadErr
 		}
 		c.Credentials = stscreds.NewWebIdentityRoleProvider(sts.New(options), c.env.RoleARN,
 			stscreds.IdentityTokenFile(c.env.WebIdentityTokenFilePath),
@@ -60,7 +60,7 @@ func (c awsConfig) lenientProfile(client *http.Client) aws.CredentialsProviderFu
 		v, err := files.RetrieveWithCredContext(
 			&credentials.CredContext{Context: ctx, Client: client})
 		if err != nil || v.AccessKeyID == "" {
-			return aws.Credentials{}, permanent(c.rejected) // err may quote a line with a secret
+			return aws.Credentials{}, permanent(c.loadErr) // err may quote a line with a secret
 		}
 		return aws.Credentials{AccessKeyID: v.AccessKeyID, SecretAccessKey: v.SecretAccessKey,
 			SessionToken: v.SessionToken, CanExpire: !v.Expiration.IsZero(),
@@ -68,9 +68,9 @@ func (c awsConfig) lenientProfile(client *http.Client) aws.CredentialsProviderFu
 	}
 }
 
-// lostEndpoint reports whether a rejected profile selects an endpoint. Requests meant for that
+// hasUnloadedEndpoint reports whether a rejected profile selects an endpoint. Requests meant for that
 // must not go to Amazon's default one.
-func (c awsConfig) lostEndpoint() bool {
+func (c awsConfig) hasUnloadedEndpoint() bool {
 	keys := []string{"endpoint_url", "services", "use_fips_endpoint"}
-	return c.rejected != nil && slices.ContainsFunc(keys, c.section().HasKey)
+	return c.loadErr != nil && slices.ContainsFunc(keys, c.section().HasKey)
 }

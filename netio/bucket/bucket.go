@@ -29,8 +29,8 @@ type Options struct {
 	// Dir decides about a missing directory of a file URL. If nil, the first upload creates it.
 	Dir DirPolicy
 
-	// patience is how long the store may keep a call waiting. Tests shorten it.
-	patience time.Duration
+	// timeout is how long the store may keep a call waiting. Tests shorten it.
+	timeout time.Duration
 }
 
 // DirPolicy decides whether a missing directory is new, or lost. Any goroutine may call it.
@@ -41,7 +41,7 @@ type DirPolicy interface {
 	Created(path string)
 }
 
-const defaultPatience = 20 * time.Second
+const defaultTimeout = 20 * time.Second
 
 // A store keeps bytes by key. Its calls end in bounded time, and at once when the context ends
 // that it was made with.
@@ -55,8 +55,8 @@ type store interface {
 	// both or neither.
 	variants(plain string) ([]string, error)
 	remove(key string) error
-	// release lets go of what is kept between calls.
-	release()
+	// closeIdle lets go of what is kept between calls.
+	closeIdle()
 }
 
 // An upload is an object that nobody sees yet. After an error only abort may be called.
@@ -68,11 +68,11 @@ type upload interface {
 
 // Bucket implements port.Bucket. Many goroutines may use it at once.
 type Bucket struct {
-	url   string
-	store store
-	keys  keys
-	life  context.Context
-	end   context.CancelCauseFunc
+	url    string
+	store  store
+	keys   keyring
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 }
 
 var _ port.Bucket = (*Bucket)(nil)
@@ -82,24 +82,24 @@ var errClosed = permanent(errors.New("the bucket is closed"))
 // Open reads the URL, s3://bucket/prefix or file:///directory, and the keys. It touches neither
 // the network nor the directory. Its errors repeat nothing that may be a secret.
 func Open(url string, o Options) (*Bucket, error) {
-	if o.patience == 0 {
-		o.patience = defaultPatience
+	if o.timeout == 0 {
+		o.timeout = defaultTimeout
 	}
-	at, err := parseURL(url)
+	loc, err := parseURL(url)
 	if err != nil {
 		return nil, err
 	}
-	b := &Bucket{url: at.shown}
+	b := &Bucket{url: loc.displayURL}
 	if b.keys, err = readKeys(o); err != nil {
 		return nil, err
 	}
-	b.life, b.end = context.WithCancelCause(context.Background())
-	if at.dir != "" {
-		dir := newDirStore(b.life, at.dir, o.patience)
+	b.ctx, b.cancel = context.WithCancelCause(context.Background())
+	if loc.dir != "" {
+		dir := newDirStore(b.ctx, loc.dir, o.timeout)
 		dir.policy = o.Dir
 		b.store = dir
-	} else if b.store, err = newS3Store(b.life, at, o); err != nil {
-		b.end(errClosed)
+	} else if b.store, err = newS3Store(b.ctx, loc, o); err != nil {
+		b.cancel(errClosed)
 		return nil, err
 	}
 	return b, nil
@@ -110,8 +110,8 @@ func (b *Bucket) String() string { return b.url }
 
 // Close ends the calls that are under way. Later ones fail.
 func (b *Bucket) Close() error {
-	b.end(errClosed)
-	b.store.release()
+	b.cancel(errClosed)
+	b.store.closeIdle()
 	return nil
 }
 
@@ -143,10 +143,10 @@ const checkContent = "detcd wrote this object to test its permissions. It can be
 
 // Put implements port.Bucket.
 func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
-	if err := b.admit(name); err != nil {
+	if err := b.checkRequest(name); err != nil {
 		return 0, err
 	}
-	f := formOf(name, len(b.keys.recipients) > 0)
+	f := formatOf(name, len(b.keys.recipients) > 0)
 	stored, err := b.upload(f.key(name), func(w io.Writer) error {
 		return b.keys.encode(w, f, write)
 	})
@@ -158,10 +158,10 @@ func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
 
 func (b *Bucket) upload(key string, write func(io.Writer) error) (int64, error) {
 	u := b.store.create(key)
-	to := &sink{life: b.life, to: u}
-	err := write(to)
+	sw := &stickyWriter{ctx: b.ctx, w: u}
+	err := write(sw)
 	if err == nil {
-		err = to.err
+		err = sw.err
 	}
 	if err == nil {
 		err = u.commit()
@@ -169,24 +169,24 @@ func (b *Bucket) upload(key string, write func(io.Writer) error) (int64, error) 
 	if err != nil {
 		u.abort()
 	}
-	return to.bytes, err
+	return sw.bytes, err
 }
 
-// sink counts what is written, and keeps the first error: a writer that overlooks one must not
+// stickyWriter counts what is written, and keeps the first error: a writer that overlooks one must not
 // make an object with a hole.
-type sink struct {
-	life  context.Context
-	to    io.Writer
+type stickyWriter struct {
+	ctx   context.Context
+	w     io.Writer
 	bytes int64
 	err   error
 }
 
-func (s *sink) Write(p []byte) (n int, err error) {
+func (s *stickyWriter) Write(p []byte) (n int, err error) {
 	if s.err == nil {
-		s.err = context.Cause(s.life)
+		s.err = context.Cause(s.ctx)
 	}
 	if s.err == nil {
-		n, s.err = s.to.Write(p)
+		n, s.err = s.w.Write(p)
 		s.bytes += int64(n)
 	}
 	return n, s.err
@@ -194,14 +194,14 @@ func (s *sink) Write(p []byte) (n int, err error) {
 
 // Get implements port.Bucket. It finds an object whether that is encrypted or not.
 func (b *Bucket) Get(name string) (io.ReadCloser, error) {
-	if err := b.admit(name); err != nil {
+	if err := b.checkRequest(name); err != nil {
 		return nil, err
 	}
-	likely := len(b.keys.identities) > 0
-	f := formOf(name, likely)
+	likelyEncrypted := len(b.keys.identities) > 0
+	f := formatOf(name, likelyEncrypted)
 	stored, err := b.store.open(f.key(name))
 	if errors.Is(err, port.ErrNotExist) {
-		f = formOf(name, !likely)
+		f = formatOf(name, !likelyEncrypted)
 		stored, err = b.store.open(f.key(name))
 	}
 	if err == nil {
@@ -215,7 +215,7 @@ func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 
 // List implements port.Bucket. Keys that no name is stored under are left out.
 func (b *Bucket) List(prefix, after string, visit func(name string, stored int64) bool) error {
-	names := sorter{prefix: prefix, after: after, visit: visit}
+	names := nameSorter{prefix: prefix, after: after, visit: visit}
 	if err := b.store.list(prefix, after, names.add); err != nil {
 		return fmt.Errorf("list %s: %w", b, err)
 	}
@@ -225,10 +225,10 @@ func (b *Bucket) List(prefix, after string, visit func(name string, stored int64
 
 // Remove implements port.Bucket.
 func (b *Bucket) Remove(name string) error {
-	if err := b.admit(name); err != nil {
+	if err := b.checkRequest(name); err != nil {
 		return err
 	}
-	keys, err := b.store.variants(formOf(name, false).key(name))
+	keys, err := b.store.variants(formatOf(name, false).key(name))
 	if err != nil {
 		return fmt.Errorf("remove %s: %w", name, err)
 	}
@@ -240,14 +240,14 @@ func (b *Bucket) Remove(name string) error {
 	return nil
 }
 
-func (b *Bucket) admit(name string) error {
+func (b *Bucket) checkRequest(name string) error {
 	if !validName(name) {
 		return permanent(fmt.Errorf("invalid object name %q", name))
 	}
-	return context.Cause(b.life)
+	return context.Cause(b.ctx)
 }
 
-// silent is the error of a store that has kept a call waiting for too long.
-func silent(patience time.Duration) error {
-	return fmt.Errorf("no answer within %v", patience.Round(time.Millisecond))
+// timeoutError is the error of a store that has kept a call waiting for too long.
+func timeoutError(timeout time.Duration) error {
+	return fmt.Errorf("no answer within %v", timeout.Round(time.Millisecond))
 }

@@ -141,12 +141,12 @@ func testRoundTrip(t *testing.T, url string) {
 			if got, err := get(b, name); err != nil || !bytes.Equal(got, content) {
 				t.Fatalf("%s: %d bytes of %d, %v", name, len(got), size, err)
 			}
-			var all []listed
+			var all []listedObject
 			check(t, b.List("", "", func(name string, stored int64) bool {
-				all = append(all, listed{name, stored})
+				all = append(all, listedObject{name, stored})
 				return true
 			}))
-			if want := []listed{{name, stored}}; !slices.Equal(all, want) {
+			if want := []listedObject{{name, stored}}; !slices.Equal(all, want) {
 				t.Errorf("listed: %v, want %v", all, want)
 			}
 			check(t, b.Remove(name))
@@ -259,11 +259,11 @@ func TestSorter_TellsNamesInTheirOrder(t *testing.T) {
 		for _, p := range rapid.SliceOf(parts).Draw(t, "names") {
 			name := "a" + strings.Join(p, "")
 			names = append(names, name)
-			keys = append(keys, formOf(name, rapid.Bool().Draw(t, "encrypted")).key(name))
+			keys = append(keys, formatOf(name, rapid.Bool().Draw(t, "encrypted")).key(name))
 		}
 		slices.Sort(names)
 		slices.Sort(keys)
-		s := sorter{visit: func(name string, _ int64) bool { got = append(got, name); return true }}
+		s := nameSorter{visit: func(name string, _ int64) bool { got = append(got, name); return true }}
 		for _, key := range slices.Compact(keys) {
 			s.add(key, 0)
 		}
@@ -279,7 +279,7 @@ func TestGet_DamageIsGarbled(t *testing.T) {
 		b := open(t, dirURL(dir), o)
 		content := bytes.Repeat(noise(40), 9)
 		put(t, b, "a", content)
-		path := filepath.Join(dir, formOf("a", o.Recipients != nil).key("a"))
+		path := filepath.Join(dir, formatOf("a", o.Recipients != nil).key("a"))
 		whole, err := os.ReadFile(path)
 		check(t, err)
 		for i := range whole {
@@ -312,7 +312,7 @@ func TestDirectory_KeepsDatabasesAsTheyAreAndCleansUp(t *testing.T) {
 	}
 	put(t, b, "h/a.db", []byte("content"))
 	_, err := b.Put("h/b.db", func(w io.Writer) error {
-		return errors.Join(writing(noise(2*pieceBytes))(w), errors.New("no more"))
+		return errors.Join(writing(noise(2*chunkBytes))(w), errors.New("no more"))
 	})
 	wantError(t, err, "no more")
 	if got, err := os.ReadFile(filepath.Join(dir, "h", "a.db")); string(got) != "content" {
@@ -330,10 +330,10 @@ func TestDirectory_KeepsDatabasesAsTheyAreAndCleansUp(t *testing.T) {
 }
 
 func TestDirectory_ThatHangsIsAnError(t *testing.T) {
-	b := open(t, dirURL(t.TempDir()), Options{patience: 5 * time.Millisecond})
+	b := open(t, dirURL(t.TempDir()), Options{timeout: 5 * time.Millisecond})
 	d := b.store.(*dirStore)
-	for len(d.calls) < callsMost {
-		wantError(t, d.do(d.life, func() error { <-t.Context().Done(); return nil }), "no answer")
+	for len(d.permits) < maxPendingCalls {
+		wantError(t, d.do(d.ctx, func() error { <-t.Context().Done(); return nil }), "no answer")
 	}
 	for _, err := range callAll(b) {
 		wantError(t, err, "no answer")

@@ -14,32 +14,32 @@ import (
 const (
 	// windowBytes is how far back compression looks: it is what an upload costs in memory.
 	windowBytes = 512 << 10
-	// windowMost is enough for an object that somebody has compressed anew with the program zstd.
-	windowMost = 8 << 20
-	// frameLeast is the size of a frame of Zstandard that holds nothing.
-	frameLeast = 9
+	// maxWindowBytes is enough for an object that somebody has compressed anew with the program zstd.
+	maxWindowBytes = 8 << 20
+	// minFrameBytes is the size of a frame of Zstandard that holds nothing.
+	minFrameBytes = 9
 )
 
 // encode compresses and encrypts what write writes, all in the caller's goroutine.
-func (k keys) encode(to io.Writer, f form, write func(io.Writer) error) error {
+func (k keyring) encode(dst io.Writer, f objectFormat, write func(io.Writer) error) error {
 	var layers []io.Closer // the outermost first
 	if f.encrypted {
-		w, err := age.Encrypt(to, k.recipients...)
+		w, err := age.Encrypt(dst, k.recipients...)
 		if err != nil {
 			return err
 		}
-		to, layers = w, append(layers, w)
+		dst, layers = w, append(layers, w)
 	}
 	if f.compressed {
-		w, err := zstd.NewWriter(to, zstd.WithEncoderLevel(zstd.SpeedFastest),
+		w, err := zstd.NewWriter(dst, zstd.WithEncoderLevel(zstd.SpeedFastest),
 			zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(windowBytes),
 			zstd.WithLowerEncoderMem(true), zstd.WithZeroFrames(true))
 		if err != nil {
 			return err
 		}
-		to, layers = w, append(layers, w)
+		dst, layers = w, append(layers, w)
 	}
-	err := write(to)
+	err := write(dst)
 	for i := len(layers) - 1; i >= 0 && err == nil; i-- {
 		err = layers[i].Close()
 	}
@@ -47,47 +47,47 @@ func (k keys) encode(to io.Writer, f form, write func(io.Writer) error) error {
 }
 
 // decode undoes encode. It closes stored if it fails.
-func (k keys) decode(stored io.ReadCloser, f form) (io.ReadCloser, error) {
-	d := &decoder{stored: stored, fetched: source{from: stored}}
-	d.from = &d.fetched
+func (k keyring) decode(stored io.ReadCloser, f objectFormat) (io.ReadCloser, error) {
+	d := &decoder{stored: stored, raw: stickyReader{r: stored}}
+	d.r = &d.raw
 	var err error
 	if f.encrypted {
 		if len(k.identities) == 0 {
 			_ = d.Close()
-			return nil, k.lacking()
+			return nil, k.missingKeyError()
 		}
-		d.from, err = age.Decrypt(d.from, k.identities...)
-		if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
+		d.r, err = age.Decrypt(d.r, k.identities...)
+		if _, noMatch := errors.AsType[*age.NoIdentityMatchError](err); noMatch {
 			_ = d.Close()
-			return nil, k.lacking()
+			return nil, k.missingKeyError()
 		}
 	}
 	if err == nil && f.compressed {
-		d.packed.from = d.from
-		d.zstd, err = zstd.NewReader(&d.packed, zstd.WithDecoderConcurrency(1),
-			zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(windowMost))
-		d.from = d.zstd
+		d.compressed.r = d.r
+		d.zstd, err = zstd.NewReader(&d.compressed, zstd.WithDecoderConcurrency(1),
+			zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxWindowBytes))
+		d.r = d.zstd
 	}
 	if err != nil {
 		_ = d.Close()
-		return nil, d.blame(err)
+		return nil, d.classifyError(err)
 	}
 	return d, nil
 }
 
-// source remembers whether a layer has failed. To those above, a connection that breaks looks like
+// stickyReader remembers whether a layer has failed. To those above, a connection that breaks looks like
 // an object that is cut short.
-type source struct {
-	from  io.Reader
+type stickyReader struct {
+	r     io.Reader
 	bytes int64
 	err   error
 }
 
-func (s *source) Read(p []byte) (int, error) {
+func (s *stickyReader) Read(p []byte) (int, error) {
 	if s.err != nil {
 		return 0, s.err
 	}
-	n, err := s.from.Read(p)
+	n, err := s.r.Read(p)
 	s.bytes += int64(n)
 	if err != io.EOF {
 		s.err = err
@@ -96,33 +96,33 @@ func (s *source) Read(p []byte) (int, error) {
 }
 
 type decoder struct {
-	stored  io.Closer
-	fetched source
-	packed  source // what zstd reads
-	zstd    *zstd.Decoder
-	from    io.Reader
-	err     error
+	stored     io.Closer
+	raw        stickyReader
+	compressed stickyReader // what zstd reads
+	zstd       *zstd.Decoder
+	r          io.Reader
+	err        error
 }
 
 func (d *decoder) Read(p []byte) (n int, err error) {
 	if d.err != nil {
 		return 0, d.err
 	}
-	n, err = d.from.Read(p)
-	if err == io.EOF && d.zstd != nil && (d.packed.bytes < frameLeast || d.packed.err != nil) {
+	n, err = d.r.Read(p)
+	if err == io.EOF && d.zstd != nil && (d.compressed.bytes < minFrameBytes || d.compressed.err != nil) {
 		err = io.ErrUnexpectedEOF // zstd takes this for the end where a frame would begin
 	}
-	if err != nil && (err != io.EOF || d.fetched.err != nil) {
-		err = d.blame(err)
+	if err != nil && (err != io.EOF || d.raw.err != nil) {
+		err = d.classifyError(err)
 	}
 	d.err = err
 	return n, err
 }
 
-// blame does not wrap err, lest a caller take it for the end of the object.
-func (d *decoder) blame(err error) error {
-	if d.fetched.err != nil {
-		return d.fetched.err
+// classifyError does not wrap err, lest a caller take it for the end of the object.
+func (d *decoder) classifyError(err error) error {
+	if d.raw.err != nil {
+		return d.raw.err
 	}
 	return fmt.Errorf("%w: %.200q", port.ErrGarbled, err.Error())
 }

@@ -21,7 +21,7 @@ func TestS3_CredentialsThatHangAreLookedForOnce(t *testing.T) {
 	check(t, syscall.Mkfifo(pipe, 0o600))
 	buckettest.Setenv(t, "AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY=",
 		"AWS_SHARED_CREDENTIALS_FILE="+pipe)
-	b := open(t, s3URL, Options{patience: 100 * time.Millisecond})
+	b := open(t, s3URL, Options{timeout: 100 * time.Millisecond})
 	for range 5 {
 		wantError(t, b.Check(), "no answer within")
 	}

@@ -16,25 +16,25 @@ import (
 )
 
 const (
-	// callsMost is how many calls may hang in a file system. Each holds a thread.
-	callsMost = 16
-	// pieceBytes is how much is read or written at a time.
-	pieceBytes = 256 << 10
+	// maxPendingCalls is how many calls may hang in a file system. Each holds a thread.
+	maxPendingCalls = 16
+	// chunkBytes is how much is read or written at a time.
+	chunkBytes = 256 << 10
 )
 
 // dirStore keeps each object in a file. The directory is made by the first upload.
 type dirStore struct {
-	life     context.Context
-	root     string
-	policy   DirPolicy // may be nil
-	patience time.Duration
-	calls    chan struct{} // an item for each that is under way
-	// histories has the keys of the top-level backup folders that listings have seen.
-	histories sync.Map
+	ctx     context.Context
+	root    string
+	policy  DirPolicy // may be nil
+	timeout time.Duration
+	permits chan struct{} // an item for each that is under way
+	// seriesFolders has the keys of the top-level backup folders that listings have seen.
+	seriesFolders sync.Map
 }
 
-func newDirStore(life context.Context, root string, patience time.Duration) *dirStore {
-	return &dirStore{life: life, root: root, patience: patience, calls: make(chan struct{}, callsMost)}
+func newDirStore(ctx context.Context, root string, timeout time.Duration) *dirStore {
+	return &dirStore{ctx: ctx, root: root, timeout: timeout, permits: make(chan struct{}, maxPendingCalls)}
 }
 
 func (d *dirStore) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
@@ -55,7 +55,7 @@ func (d *dirStore) rootMissing() (bool, error) {
 func (d *dirStore) makeFolder(path string) error {
 	missing, err := d.rootMissing()
 	if err == nil {
-		err = makeDir(path)
+		err = mkdirAllSync(path)
 	}
 	if err == nil && missing && d.policy != nil {
 		d.policy.Created(d.root)
@@ -63,25 +63,25 @@ func (d *dirStore) makeFolder(path string) error {
 	return err
 }
 
-// ask calls the file system, which may be one of the network, and hang. A call can't be broken
+// callFS calls the file system, which may be one of the network, and hang. A call can't be broken
 // off, so it is made by a goroutine that may be left behind.
-func ask[T any](life context.Context, d *dirStore, call func() (T, error)) (none T, err error) {
-	if life.Err() != nil {
-		return none, context.Cause(life)
+func callFS[T any](parent context.Context, d *dirStore, call func() (T, error)) (zero T, err error) {
+	if parent.Err() != nil {
+		return zero, context.Cause(parent)
 	}
-	ctx, cancel := context.WithTimeoutCause(life, d.patience, silent(d.patience))
+	ctx, cancel := context.WithTimeoutCause(parent, d.timeout, timeoutError(d.timeout))
 	defer cancel()
 	select {
-	case d.calls <- struct{}{}:
+	case d.permits <- struct{}{}:
 	case <-ctx.Done():
-		return none, context.Cause(ctx)
+		return zero, context.Cause(ctx)
 	}
 	var result T
 	done := make(chan error, 1)
 	go func() {
 		var err error
 		result, err = call()
-		<-d.calls
+		<-d.permits
 		done <- err
 	}()
 	select {
@@ -92,45 +92,45 @@ func ask[T any](life context.Context, d *dirStore, call func() (T, error)) (none
 		}
 		return result, err
 	case <-ctx.Done():
-		return none, context.Cause(ctx) // a file that is opened later is closed as garbage
+		return zero, context.Cause(ctx) // a file that is opened later is closed as garbage
 	}
 }
 
-func (d *dirStore) do(life context.Context, call func() error) error {
-	_, err := ask(life, d, func() (struct{}, error) { return struct{}{}, call() })
+func (d *dirStore) do(ctx context.Context, call func() error) error {
+	_, err := callFS(ctx, d, func() (struct{}, error) { return struct{}{}, call() })
 	return err
 }
 
-// tidy makes a call whose failure loses nothing, also when the bucket is closed.
-func (d *dirStore) tidy(call func() error) {
-	ctx, cancel := afterlife(d.life)
+// cleanUp makes a call whose failure loses nothing, also when the bucket is closed.
+func (d *dirStore) cleanUp(call func() error) {
+	ctx, cancel := cleanupContext(d.ctx)
 	defer cancel()
 	_ = d.do(ctx, call)
 }
 
 func (d *dirStore) open(key string) (io.ReadCloser, error) {
-	f, err := ask(d.life, d, func() (*os.File, error) { return os.Open(d.path(key)) })
+	f, err := callFS(d.ctx, d, func() (*os.File, error) { return os.Open(d.path(key)) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, port.ErrNotExist
 	} else if err != nil {
 		return nil, err
 	}
-	return &dirReader{store: d, file: f, piece: make([]byte, pieceBytes)}, nil
+	return &dirReader{store: d, file: f, buf: make([]byte, chunkBytes)}, nil
 }
 
 // dirReader has a buffer of its own, as a call that was left behind may still fill it.
 type dirReader struct {
-	store         *dirStore
-	file          *os.File
-	piece, unread []byte
-	err           error
+	store       *dirStore
+	file        *os.File
+	buf, unread []byte
+	err         error
 }
 
 func (r *dirReader) Read(p []byte) (int, error) {
 	if len(r.unread) == 0 && r.err == nil {
 		var n int
-		n, r.err = ask(r.store.life, r.store, func() (int, error) { return r.file.Read(r.piece) })
-		r.unread = r.piece[:n]
+		n, r.err = callFS(r.store.ctx, r.store, func() (int, error) { return r.file.Read(r.buf) })
+		r.unread = r.buf[:n]
 	}
 	if len(r.unread) == 0 {
 		return 0, r.err
@@ -141,7 +141,7 @@ func (r *dirReader) Read(p []byte) (int, error) {
 }
 
 func (r *dirReader) Close() error {
-	r.store.tidy(r.file.Close)
+	r.store.cleanUp(r.file.Close)
 	return nil
 }
 
@@ -150,11 +150,11 @@ func (*dirStore) variants(plain string) ([]string, error) {
 }
 
 func (d *dirStore) remove(key string) error {
-	err := d.do(d.life, func() error { return os.Remove(d.path(key)) })
+	err := d.do(d.ctx, func() error { return os.Remove(d.path(key)) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
-func (*dirStore) release() {}
+func (*dirStore) closeIdle() {}

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// firstBatch is the number of keys that the first scan of a folder keeps. Each further scan keeps
+// initialScanKeys is the number of keys that the first scan of a folder keeps. Each further scan keeps
 // four times as many, so memory depends on how far the caller reads, not on the folder's size.
-const firstBatch = 4096
+const initialScanKeys = 4096
 
 // backupFolder matches the folders that detcd creates.
 var backupFolder = regexp.MustCompile(`^[0-9a-f]{16}/([a-z]+/)?$`)
@@ -27,30 +27,30 @@ type dirListing struct {
 }
 
 func (d *dirStore) list(prefix, after string, visit func(key string, size int64) bool) error {
-	l := dirListing{d, prefix, after, visit, firstBatch}
+	l := dirListing{d, prefix, after, visit, initialScanKeys}
 	if _, err := l.walk(""); err != nil {
 		return err
 	}
 	// An empty listing of a lost root would make the cluster forget that it has uploaded.
-	_, err := ask(d.life, d, d.rootMissing)
+	_, err := callFS(d.ctx, d, d.rootMissing)
 	if err != nil {
 		return err
 	}
-	return l.checkHistories()
+	return l.checkSeriesFolders()
 }
 
-// checkHistories detects a lost mount, which would look like the end of the log: detcd never
+// checkSeriesFolders detects a lost mount, which would look like the end of the log: detcd never
 // removes a folder. The loss is reported once, so that backups resume in a directory that was
 // emptied on purpose. It is permanent, as a retry would succeed with nothing.
-func (l dirListing) checkHistories() (lost error) {
-	for key := range l.histories.Range {
+func (l dirListing) checkSeriesFolders() (lost error) {
+	for key := range l.seriesFolders.Range {
 		folder := key.(string)
-		if !l.wanted(folder) {
+		if !l.matches(folder) {
 			continue
 		}
-		_, err := ask(l.life, l.dirStore, func() (fs.FileInfo, error) { return os.Stat(l.path(folder)) })
+		_, err := callFS(l.ctx, l.dirStore, func() (fs.FileInfo, error) { return os.Stat(l.path(folder)) })
 		if errors.Is(err, fs.ErrNotExist) {
-			l.histories.Delete(key)
+			l.seriesFolders.Delete(key)
 			lost = permanent(fmt.Errorf("%s has disappeared; check that its file system is mounted",
 				l.path(folder)))
 		} else if err != nil && lost == nil {
@@ -65,10 +65,10 @@ func (l dirListing) walk(folder string) (more bool, err error) {
 	for limit := l.batch; ; limit *= 4 {
 		keys, err := l.scan(folder, cursor, limit)
 		if err != nil {
-			return l.skip(folder, err)
+			return l.handleError(folder, err)
 		}
 		for _, key := range keys {
-			more, err = l.enter(key)
+			more, err = l.visitKey(key)
 			if !more {
 				return false, err
 			}
@@ -80,27 +80,27 @@ func (l dirListing) walk(folder string) (more bool, err error) {
 	}
 }
 
-func (l dirListing) enter(key string) (more bool, err error) {
+func (l dirListing) visitKey(key string) (more bool, err error) {
 	if strings.HasSuffix(key, "/") {
 		if strings.Count(key, "/") == 1 && backupFolder.MatchString(key) {
-			l.histories.Store(key, nil)
+			l.seriesFolders.Store(key, nil)
 		}
 		return l.walk(key)
 	}
 	stat := func() (fs.FileInfo, error) { return os.Stat(l.path(key)) }
-	info, err := ask(l.life, l.dirStore, stat)
+	info, err := callFS(l.ctx, l.dirStore, stat)
 	if err != nil {
-		return l.skip(key[:strings.LastIndex(key, "/")+1], err)
+		return l.handleError(key[:strings.LastIndex(key, "/")+1], err)
 	}
 	return l.visit(key, info.Size()), nil
 }
 
-// skip goes on after an entry that was removed meanwhile, and after an unreadable folder of other
+// handleError goes on after an entry that was removed meanwhile, and after an unreadable folder of other
 // software, such as a NAS's #recycle. Skipping backups would make an older state look the newest.
-func (l dirListing) skip(folder string, cause error) (more bool, err error) {
+func (l dirListing) handleError(folder string, cause error) (more bool, err error) {
 	foreign := !strings.HasPrefix(l.prefix, folder) && !backupFolder.MatchString(folder)
 	if errors.Is(cause, fs.ErrNotExist) || foreign && errors.Is(cause, fs.ErrPermission) {
-		err = l.checkHistories()
+		err = l.checkSeriesFolders()
 		return err == nil, err
 	}
 	return false, cause
@@ -108,14 +108,14 @@ func (l dirListing) skip(folder string, cause error) (more bool, err error) {
 
 // scan returns the first wanted keys of a folder that follow the cursor, in order.
 func (l dirListing) scan(folder, cursor string, limit int) ([]string, error) {
-	f, err := ask(l.life, l.dirStore, func() (*os.File, error) { return os.Open(l.path(folder)) })
+	f, err := callFS(l.ctx, l.dirStore, func() (*os.File, error) { return os.Open(l.path(folder)) })
 	if err != nil {
 		return nil, err
 	}
-	defer l.tidy(f.Close)
+	defer l.cleanUp(f.Close)
 	var keys []string
 	for {
-		entries, err := ask(l.life, l.dirStore, func() ([]fs.DirEntry, error) {
+		entries, err := callFS(l.ctx, l.dirStore, func() ([]fs.DirEntry, error) {
 			return f.ReadDir(1024)
 		})
 		if err != nil && err != io.EOF {
@@ -126,7 +126,7 @@ func (l dirListing) scan(folder, cursor string, limit int) ([]string, error) {
 			if e.IsDir() {
 				key += "/"
 			}
-			if e.Name()[0] != '.' && e.Name() != "lost+found" && key > cursor && l.wanted(key) {
+			if e.Name()[0] != '.' && e.Name() != "lost+found" && key > cursor && l.matches(key) {
 				keys = append(keys, key)
 			}
 		}
@@ -140,7 +140,7 @@ func (l dirListing) scan(folder, cursor string, limit int) ([]string, error) {
 	}
 }
 
-func (l dirListing) wanted(key string) bool {
+func (l dirListing) matches(key string) bool {
 	isFolder := strings.HasSuffix(key, "/")
 	return (strings.HasPrefix(key, l.prefix) || isFolder && strings.HasPrefix(l.prefix, key)) &&
 		(key > l.after || isFolder && strings.HasPrefix(l.after, key))

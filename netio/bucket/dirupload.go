@@ -24,27 +24,27 @@ type dirUpload struct {
 	store    *dirStore
 	path     string
 	file     *os.File // nil until the first piece is full
-	piece    []byte
+	buf      []byte
 	unsynced int
 }
 
 func (d *dirStore) create(key string) upload { return &dirUpload{store: d, path: d.path(key)} }
 
 func (u *dirUpload) Write(p []byte) (int, error) {
-	return fill(&u.piece, p, func() int { return pieceBytes }, u.flush)
+	return bufferedWrite(&u.buf, p, func() int { return chunkBytes }, u.flush)
 }
 
 func (u *dirUpload) flush() (err error) {
 	d := u.store
 	if u.file == nil {
-		if u.file, err = ask(d.life, d, d.temporary); err != nil {
+		if u.file, err = callFS(d.ctx, d, d.createTemp); err != nil {
 			return err
 		}
 	}
-	file, piece := u.file, u.piece
-	_, err = ask(d.life, d, func() (int, error) { return file.Write(piece) })
-	if u.unsynced += len(piece); err == nil && u.unsynced >= syncBytes {
-		u.unsynced, err = 0, d.do(d.life, file.Sync)
+	file, buf := u.file, u.buf
+	_, err = callFS(d.ctx, d, func() (int, error) { return file.Write(buf) })
+	if u.unsynced += len(buf); err == nil && u.unsynced >= syncBytes {
+		u.unsynced, err = 0, d.do(d.ctx, file.Sync)
 	}
 	return err
 }
@@ -53,7 +53,7 @@ func (u *dirUpload) commit() error {
 	if err := u.flush(); err != nil {
 		return err
 	}
-	return u.store.do(u.store.life, func() error {
+	return u.store.do(u.store.ctx, func() error {
 		if err := errors.Join(u.file.Sync(), u.file.Close()); err != nil {
 			return err
 		}
@@ -69,32 +69,32 @@ func (u *dirUpload) commit() error {
 
 func (u *dirUpload) abort() {
 	if u.file != nil {
-		u.store.tidy(func() error { return errors.Join(u.file.Close(), os.Remove(u.file.Name())) })
+		u.store.cleanUp(func() error { return errors.Join(u.file.Close(), os.Remove(u.file.Name())) })
 	}
 }
 
-// temporary makes a file for an upload, and removes those that crashes have left.
-func (d *dirStore) temporary() (*os.File, error) {
+// createTemp makes a file for an upload, and removes those that crashes have left.
+func (d *dirStore) createTemp() (*os.File, error) {
 	dir := d.path(uploadsFolder)
 	if err := d.makeFolder(dir); err != nil {
 		return nil, err
 	}
-	left, _ := os.ReadDir(dir) // the next upload tries again
-	for _, e := range left {
+	entries, _ := os.ReadDir(dir) // the next upload tries again
+	for _, e := range entries {
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
 			_ = os.Remove(filepath.Join(dir, e.Name()))
 		}
 	}
 	f, err := os.CreateTemp(dir, "")
 	if gid, shared := sharedGroup(dir); shared && err == nil {
-		share(f, gid, 0o640)
+		shareWithGroup(f, gid, 0o640)
 	}
 	return f, err
 }
 
-// share opens a new file or directory to a group, whatever the umask. It sets no setgid bit, which
+// shareWithGroup opens a new file or directory to a group, whatever the umask. It sets no setgid bit, which
 // the systemd unit forbids. Errors are ignored: some file systems have fixed owners and modes.
-func share(f *os.File, gid int, mode fs.FileMode) {
+func shareWithGroup(f *os.File, gid int, mode fs.FileMode) {
 	if f.Chown(-1, gid) == nil {
 		_ = f.Chmod(mode)
 	}
@@ -107,30 +107,30 @@ func mkdir(dir string) error {
 	if !shared {
 		return os.Mkdir(dir, 0o700)
 	}
-	temporary, err := os.MkdirTemp(filepath.Dir(dir), ".new")
+	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".new")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(temporary)
-	f, err := os.Open(temporary)
+	defer os.Remove(tmp)
+	f, err := os.Open(tmp)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	share(f, gid, 0o770)
-	if os.Rename(temporary, dir) != nil { // it exists by now, or directories can't be renamed here
+	shareWithGroup(f, gid, 0o770)
+	if os.Rename(tmp, dir) != nil { // it exists by now, or directories can't be renamed here
 		return os.Mkdir(dir, 0o700)
 	}
 	return nil
 }
 
-// makeDir makes a directory and those above it, durably.
-func makeDir(dir string) error {
+// mkdirAllSync makes a directory and those above it, durably.
+func mkdirAllSync(dir string) error {
 	parent := filepath.Dir(dir)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
 		return err
 	}
-	if err := makeDir(parent); err != nil {
+	if err := mkdirAllSync(parent); err != nil {
 		return err
 	}
 	if err := mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {

@@ -34,12 +34,12 @@ func isPermanent(err error) bool {
 // isSetupError recognizes an untrusted certificate, a wrong scheme, and a file that can't be read.
 func isSetupError(err error) bool {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	_, ofFile := errors.AsType[*fs.PathError](err)
-	return untrusted || ofFile || errors.Is(err, http.ErrSchemeMismatch)
+	_, isFileError := errors.AsType[*fs.PathError](err)
+	return untrusted || isFileError || errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// isFinal reports whether the server would refuse the same call again.
-func isFinal(r minio.ErrorResponse) bool {
+// isPermanentResponse reports whether the server would refuse the same call again.
+func isPermanentResponse(r minio.ErrorResponse) bool {
 	switch r.Code {
 	case "ExpiredToken", "RequestTimeout", "SlowDown", "Throttling", "ThrottlingException",
 		"KMS.ThrottlingException", "BadDigest", "IncompleteBody", "OperationAborted":
@@ -54,29 +54,29 @@ func isFinal(r minio.ErrorResponse) bool {
 
 // retry repeats try with backoff while it fails transiently, for up to three request timeouts.
 func (s *s3Store) retry(try func() error) error {
-	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval = 50 * time.Millisecond
-	pauses.MaxInterval = 5 * time.Second
-	_, err := backoff.Retry(s.life, func() (struct{}, error) {
+	policy := backoff.NewExponentialBackOff()
+	policy.InitialInterval = 50 * time.Millisecond
+	policy.MaxInterval = 5 * time.Second
+	_, err := backoff.Retry(s.ctx, func() (struct{}, error) {
 		err := try()
 		if isPermanent(err) || errors.Is(err, port.ErrNotExist) || errors.Is(err, errNoResume) {
 			err = backoff.Permanent(err)
 		}
 		return struct{}{}, err
-	}, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(3*s.patience))
+	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(3*s.timeout))
 	return err
 }
 
-// explain classifies an error of the client and adds advice. It does not wrap the error: its text
+// classifyError classifies an error of the client and adds advice. It does not wrap the error: its text
 // may quote a request's secrets, and io.ErrUnexpectedEOF would pass for a damaged object.
-func (s *s3Store) explain(ctx context.Context, with *session, err error) error {
+func (s *s3Store) classifyError(ctx context.Context, sess *session, err error) error {
 	if err == nil {
 		return nil
 	}
 	if ctx.Err() != nil {
-		return fmt.Errorf("%s: %w", with.host(), context.Cause(ctx))
+		return fmt.Errorf("%s: %w", sess.host(), context.Cause(ctx))
 	}
-	secrets := []string{with.credentials.SecretAccessKey, with.credentials.SessionToken}
+	secrets := []string{sess.credentials.SecretAccessKey, sess.credentials.SessionToken}
 	text := redact(err.Error(), secrets...)
 	response, responded := errors.AsType[minio.ErrorResponse](err)
 	switch {
@@ -88,22 +88,22 @@ func (s *s3Store) explain(ctx context.Context, with *session, err error) error {
 		return port.ErrNotExist
 	}
 	text = strings.TrimSuffix(strings.Join(strings.Fields(text), " "), ".")
-	err = fmt.Errorf("%s answers %s: %.300s%s", with.host(), redact(response.Code, secrets...),
-		text, s.advice(response.Code, with.origin))
-	if isFinal(response) {
+	err = fmt.Errorf("%s answers %s: %.300s%s", sess.host(), redact(response.Code, secrets...),
+		text, s.advice(response.Code, sess.credentialSource))
+	if isPermanentResponse(response) {
 		return permanent(err)
 	}
 	return err
 }
 
-func (s *s3Store) advice(code, origin string) string {
+func (s *s3Store) advice(code, credentialSource string) string {
 	switch code {
 	case minio.NoSuchBucket:
 		return "; create the bucket " + s.bucket + " first"
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken":
-		return "; the credentials from " + origin + " are wrong or have expired"
+		return "; the credentials from " + credentialSource + " are wrong or have expired"
 	case minio.AccessDenied:
-		return "; the credentials from " + origin + " are wrong, or lack a permission on the " +
+		return "; the credentials from " + credentialSource + " are wrong, or lack a permission on the " +
 			"bucket " + s.bucket + ". If its policy requires an encryption header for uploads, " +
 			"add ?sse=AES256 or ?sse=aws:kms to the URL"
 	case minio.AuthorizationHeaderMalformed, minio.InvalidRegion, "PermanentRedirect",
@@ -119,13 +119,13 @@ func (s *s3Store) advice(code, origin string) string {
 
 // redact removes secrets from a server's message, even if the message is cut off within one.
 func redact(text string, secrets ...string) string {
-	const shortest = 8 // replacing a shorter one within words would reveal it
+	const minSecretLen = 8 // replacing a shorter one within words would reveal it
 	for _, secret := range secrets {
-		if len(secret) < shortest {
+		if len(secret) < minSecretLen {
 			continue
 		}
 		text = strings.ReplaceAll(text, secret, "(secret)")
-		if before, _, cut := strings.Cut(text, secret[:min(len(secret), 2*shortest)]); cut {
+		if before, _, cut := strings.Cut(text, secret[:min(len(secret), 2*minSecretLen)]); cut {
 			text = before + "(secret)"
 		}
 	}

@@ -15,8 +15,8 @@ import (
 // ErrNoKey says that an object is encrypted, and that none of Options.IdentityFiles opens it.
 var ErrNoKey = permanent(errors.New("the object is encrypted"))
 
-// keys are those of age.
-type keys struct {
+// keyring are those of age.
+type keyring struct {
 	recipients []age.Recipient
 	identities []age.Identity
 }
@@ -24,13 +24,13 @@ type keys struct {
 const secretKeyPrefix = "AGE-SECRET-KEY-"
 
 // readKeys passes on no error of age's parsers: they may quote what they were given.
-func readKeys(o Options) (k keys, err error) {
+func readKeys(o Options) (k keyring, err error) {
 	for i, text := range o.Recipients {
-		some, err := readRecipients(text)
+		parsed, err := readRecipients(text)
 		if err != nil {
 			return k, fmt.Errorf("recipient %d %w", i+1, err)
 		}
-		k.recipients = append(k.recipients, some...)
+		k.recipients = append(k.recipients, parsed...)
 	}
 	if len(k.recipients) > 0 {
 		if _, err := age.Encrypt(io.Discard, k.recipients...); err != nil {
@@ -38,11 +38,11 @@ func readKeys(o Options) (k keys, err error) {
 		}
 	}
 	for _, file := range o.IdentityFiles {
-		some, err := readIdentities(file)
+		parsed, err := readIdentities(file)
 		if err != nil {
 			return k, err
 		}
-		k.identities = append(k.identities, some...)
+		k.identities = append(k.identities, parsed...)
 	}
 	return k, nil
 }
@@ -54,32 +54,32 @@ func isPrivateKey(text string) bool {
 
 // readRecipients takes public keys, or the name of a file of them.
 func readRecipients(text string) ([]age.Recipient, error) {
-	all := parseRecipients(text)
-	if all == nil && !isPrivateKey(text) {
+	recipients := parseRecipients(text)
+	if recipients == nil && !isPrivateKey(text) {
 		content, _ := os.ReadFile(text) // its error would repeat a mistyped secret
 		text = string(content)
-		all = parseRecipients(text)
+		recipients = parseRecipients(text)
 	}
 	switch {
 	case isPrivateKey(text):
 		return nil, errors.New("is a private key, which members must not have: " +
 			"give its public key, which `age-keygen -y FILE` prints")
-	case all == nil:
+	case recipients == nil:
 		return nil, errors.New("is not an age or SSH (Ed25519, RSA) public key, or a readable " +
 			"file of such keys: use the age1… key that `age-keygen -y FILE` prints")
 	}
-	return all, nil
+	return recipients, nil
 }
 
 // parseRecipients reads one key a line. It returns nil if there is none, or if any is invalid.
-func parseRecipients(text string) (all []age.Recipient) {
+func parseRecipients(text string) (recipients []age.Recipient) {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
 		if native, err := age.ParseRecipients(strings.NewReader(line)); err == nil {
-			all = append(all, native...)
+			recipients = append(recipients, native...)
 			continue
 		}
 		ssh, err := agessh.ParseRecipient(line)
@@ -87,12 +87,12 @@ func parseRecipients(text string) (all []age.Recipient) {
 		if err != nil || !strings.HasPrefix(line, "ssh-") {
 			return nil
 		}
-		all = append(all, ssh)
+		recipients = append(recipients, ssh)
 	}
-	return all
+	return recipients
 }
 
-func readIdentities(file string) (all []age.Identity, err error) {
+func readIdentities(file string) (identities []age.Identity, err error) {
 	var text []byte
 	switch {
 	case isPrivateKey(file):
@@ -109,29 +109,29 @@ func readIdentities(file string) (all []age.Identity, err error) {
 	if ssh, err := agessh.ParseIdentity(text); err == nil {
 		return []age.Identity{ssh}, nil
 	}
-	all, err = age.ParseIdentities(bytes.NewReader(text))
+	identities, err = age.ParseIdentities(bytes.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s is not an age identity file (lines that begin with %s) or an "+
 			"SSH key without a passphrase (`ssh-keygen -p -f COPY` removes one)",
 			file, secretKeyPrefix)
 	}
-	return all, nil
+	return identities, nil
 }
 
-// lacking says which key is wanted. An object does not tell for whom it was encrypted.
-func (k keys) lacking() error {
-	const wanted = "the private key of a --backup-recipient that the members had when they wrote it"
+// missingKeyError says which key is wanted. An object does not tell for whom it was encrypted.
+func (k keyring) missingKeyError() error {
+	const hint = "the private key of a --backup-recipient that the members had when they wrote it"
 	if len(k.identities) == 0 {
-		return fmt.Errorf("%w: give --identity FILE, with %s", ErrNoKey, wanted)
+		return fmt.Errorf("%w: give --identity FILE, with %s", ErrNoKey, hint)
 	}
-	var given []string
+	var publicKeys []string
 	for _, identity := range k.identities {
 		if x, ok := identity.(*age.X25519Identity); ok {
-			given = append(given, x.Recipient().String())
+			publicKeys = append(publicKeys, x.Recipient().String())
 		} else {
-			given = append(given, "an SSH or post-quantum key") // its public key fills a page
+			publicKeys = append(publicKeys, "an SSH or post-quantum key") // its public key fills a page
 		}
 	}
 	return fmt.Errorf("%w for another key than %s: give --identity FILE, with %s", ErrNoKey,
-		strings.Join(given, " or "), wanted)
+		strings.Join(publicKeys, " or "), hint)
 }

@@ -11,15 +11,15 @@ const (
 	encryptedSuffix  = ".age"
 )
 
-// form is how an object is stored.
-type form struct{ compressed, encrypted bool }
+// objectFormat is how an object is stored.
+type objectFormat struct{ compressed, encrypted bool }
 
-// formOf leaves database files as they are, so that etcdutl takes them.
-func formOf(name string, encrypted bool) form {
-	return form{compressed: !strings.HasSuffix(name, ".db"), encrypted: encrypted}
+// formatOf leaves database files as they are, so that etcdutl takes them.
+func formatOf(name string, encrypted bool) objectFormat {
+	return objectFormat{compressed: !strings.HasSuffix(name, ".db"), encrypted: encrypted}
 }
 
-func (f form) key(name string) string {
+func (f objectFormat) key(name string) string {
 	if f.compressed {
 		name += compressedSuffix
 	}
@@ -29,11 +29,11 @@ func (f form) key(name string) string {
 	return name
 }
 
-// nameOf is false for what others have put into the store.
-func nameOf(key string) (name string, ours bool) {
+// parseKey is false for what others have put into the store.
+func parseKey(key string) (name string, ok bool) {
 	name, encrypted := strings.CutSuffix(key, encryptedSuffix)
 	name = strings.TrimSuffix(name, compressedSuffix)
-	return name, validName(name) && formOf(name, encrypted).key(name) == key
+	return name, validName(name) && formatOf(name, encrypted).key(name) == key
 }
 
 // validName keeps names within their directory, and apart from its uploads.
@@ -46,48 +46,48 @@ func validName(name string) bool {
 	return true
 }
 
-// sorter is given keys in their order, and tells names in theirs, each once. The two differ: "a"
+// nameSorter is given keys in their order, and tells names in theirs, each once. The two differ: "a"
 // comes before "a-b", but "a.zst" behind "a-b.zst".
-type sorter struct {
+type nameSorter struct {
 	prefix, after string
 	visit         func(name string, stored int64) bool
 
-	held    []listed // in the order of names
+	pending []listedObject // in the order of names
 	stopped bool
 }
 
-type listed struct {
+type listedObject struct {
 	name   string
 	stored int64
 }
 
-func (s *sorter) add(key string, size int64) bool {
-	if name, ours := nameOf(key); ours && name > s.after && strings.HasPrefix(name, s.prefix) {
-		at, there := slices.BinarySearchFunc(s.held, name, func(l listed, name string) int {
+func (s *nameSorter) add(key string, size int64) bool {
+	if name, ok := parseKey(key); ok && name > s.after && strings.HasPrefix(name, s.prefix) {
+		i, found := slices.BinarySearchFunc(s.pending, name, func(l listedObject, name string) int {
 			return strings.Compare(l.name, name)
 		})
-		if !there {
-			s.held = slices.Insert(s.held, at, listed{name, size})
+		if !found {
+			s.pending = slices.Insert(s.pending, i, listedObject{name, size})
 		}
 	}
 	// A later key has an earlier name only if this key begins with that name.
-	least := 1
-	for least < len(key) && key[least:] >= compressedSuffix+encryptedSuffix {
-		least++
+	prefixLen := 1
+	for prefixLen < len(key) && key[prefixLen:] >= compressedSuffix+encryptedSuffix {
+		prefixLen++
 	}
-	for !s.stopped && len(s.held) > 0 && s.held[0].name < key[:min(least, len(key))] {
-		s.tell()
+	for !s.stopped && len(s.pending) > 0 && s.pending[0].name < key[:min(prefixLen, len(key))] {
+		s.visitNext()
 	}
 	return !s.stopped
 }
 
-func (s *sorter) flush() {
-	for !s.stopped && len(s.held) > 0 {
-		s.tell()
+func (s *nameSorter) flush() {
+	for !s.stopped && len(s.pending) > 0 {
+		s.visitNext()
 	}
 }
 
-func (s *sorter) tell() {
-	s.stopped = !s.visit(s.held[0].name, s.held[0].stored)
-	s.held = s.held[1:]
+func (s *nameSorter) visitNext() {
+	s.stopped = !s.visit(s.pending[0].name, s.pending[0].stored)
+	s.pending = s.pending[1:]
 }

@@ -16,34 +16,34 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// attempts is the number of quick tries of a request. Callers of the bucket outwait longer faults,
+// maxAttempts is the number of quick tries of a request. Callers of the bucket outwait longer faults,
 // except within a download or a listing, where they would lose their progress.
-const attempts = 3
+const maxAttempts = 3
 
 // s3Store keeps objects below a prefix in an S3 bucket.
 type s3Store struct {
 	location
-	life     context.Context
-	patience time.Duration
-	sessions *sessions
+	ctx      context.Context
+	timeout  time.Duration
+	sessions *sessionCache
 	listed   listedKeys
 }
 
-func newS3Store(life context.Context, at location, o Options) (*s3Store, error) {
-	return &s3Store{location: at, life: life, patience: o.patience,
-		sessions: &sessions{life: life, at: at, options: o}}, checkCABundle()
+func newS3Store(ctx context.Context, loc location, o Options) (*s3Store, error) {
+	return &s3Store{location: loc, ctx: ctx, timeout: o.timeout,
+		sessions: &sessionCache{ctx: ctx, location: loc, options: o}}, checkCABundle()
 }
 
-func (s *s3Store) release() { s.sessions.release() }
+func (s *s3Store) closeIdle() { s.sessions.closeIdle() }
 
 // An operation sends a request. It may be repeated.
 type operation func(context.Context, *minio.Core) error
 
 // request runs op with a deadline that lets a slow link send so many bytes.
-func (s *s3Store) request(life context.Context, bytes int, op operation) error {
-	const bytesInPatience = 1 << 20
-	limit := s.patience * time.Duration(1+bytes/bytesInPatience)
-	ctx, cancel := context.WithTimeoutCause(life, limit, silent(limit))
+func (s *s3Store) request(parent context.Context, bytes int, op operation) error {
+	const bytesPerTimeout = 1 << 20
+	timeout := s.timeout * time.Duration(1+bytes/bytesPerTimeout)
+	ctx, cancel := context.WithTimeoutCause(parent, timeout, timeoutError(timeout))
 	defer cancel()
 	return s.run(ctx, op)
 }
@@ -66,23 +66,23 @@ func (s *s3Store) run(ctx context.Context, op operation) error {
 			region, err = c.GetBucketLocation(ctx, s.bucket)
 			return err
 		})
-		if refusal, ok := errors.AsType[minio.ErrorResponse](err); ok && isFinal(refusal) {
+		if errResp, ok := errors.AsType[minio.ErrorResponse](err); ok && isPermanentResponse(errResp) {
 			region = defaultRegion // the lookup is optional
 		} else if err != nil {
-			return s.explain(ctx, session, err)
+			return s.classifyError(ctx, session, err)
 		}
 		session.region.Store(&region)
 	}
 	err = session.send(ctx, region, op)
-	refusal, _ := errors.AsType[minio.ErrorResponse](err)
-	if refusal.Region != region && regionName.MatchString(refusal.Region) &&
-		refusal.StatusCode <= http.StatusForbidden {
-		err = session.send(ctx, refusal.Region, op)
+	errResp, _ := errors.AsType[minio.ErrorResponse](err)
+	if errResp.Region != region && regionName.MatchString(errResp.Region) &&
+		errResp.StatusCode <= http.StatusForbidden {
+		err = session.send(ctx, errResp.Region, op)
 		if err == nil {
-			session.region.Store(&refusal.Region)
+			session.region.Store(&errResp.Region)
 		}
 	}
-	return s.explain(ctx, session, err)
+	return s.classifyError(ctx, session, err)
 }
 
 // send gives op a client of its own, because a client's region is fixed. That is cheap: the
@@ -97,7 +97,7 @@ func (s *session) send(ctx context.Context, region string, op operation) error {
 		Transport:    roundTripper{ctx, s, region},
 		Region:       region,
 		BucketLookup: s.addressing,
-		MaxRetries:   attempts,
+		MaxRetries:   maxAttempts,
 	})
 	if err != nil {
 		return fmt.Errorf("bucket endpoint: %w", err)
@@ -116,7 +116,7 @@ type roundTripper struct {
 
 func (t roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(t.ctx)
-	if base := t.session.custom; base != nil && base.Path != "" {
+	if base := t.session.customEndpoint; base != nil && base.Path != "" {
 		r.URL.RawPath = base.EscapedPath() + r.URL.EscapedPath()
 		r.URL.Path = base.Path + r.URL.Path
 		keys := t.session.credentials
@@ -127,7 +127,7 @@ func (t roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (s *s3Store) remove(key string) error {
-	err := s.request(s.life, 0, func(ctx context.Context, c *minio.Core) error {
+	err := s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) error {
 		return c.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{})
 	})
 	if errors.Is(err, port.ErrNotExist) {

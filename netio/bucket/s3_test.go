@@ -30,7 +30,7 @@ func serve(t *testing.T, handle func(w http.ResponseWriter, r *http.Request, fak
 
 func TestS3_ThatHangsIsAnError(t *testing.T) {
 	serve(t, func(http.ResponseWriter, *http.Request, http.Handler) { <-t.Context().Done() })
-	for _, err := range callAll(open(t, s3URL, Options{patience: 100 * time.Millisecond})) {
+	for _, err := range callAll(open(t, s3URL, Options{timeout: 100 * time.Millisecond})) {
 		wantError(t, err, "no answer within")
 	}
 }
@@ -41,7 +41,7 @@ func TestS3_CloseEndsCallsThatHang(t *testing.T) {
 		arrived <- struct{}{}
 		<-t.Context().Done()
 	})
-	b := open(t, s3URL, Options{patience: time.Hour})
+	b := open(t, s3URL, Options{timeout: time.Hour})
 	calls := []func() error{
 		func() error { _, err := b.Put("a", writing(nil)); return err },
 		func() error { _, err := b.Get("a"); return err },
@@ -92,7 +92,7 @@ func TestS3_AnswerThatBreaksOffIsNoDamage(t *testing.T) {
 			}
 			hang.Store(true)
 			impatient := o
-			impatient.patience = 100 * time.Millisecond
+			impatient.timeout = 100 * time.Millisecond
 			_, err := get(open(t, s3URL, impatient), name)
 			wantError(t, err, "no answer within")
 			hang.Store(false)

@@ -25,7 +25,7 @@ type s3Download struct {
 	etag   string
 	size   int64 // negative if unknown
 	offset int64
-	ended  bool
+	eof    bool
 
 	// The current response. The body is nil between responses.
 	body   io.ReadCloser
@@ -41,10 +41,10 @@ func (s *s3Store) open(key string) (io.ReadCloser, error) {
 	return d, nil
 }
 
-// watchdog limits one wait for the server. The time between two reads does not count.
-func (d *s3Download) watchdog() *time.Timer {
+// startWatchdog limits one wait for the server. The time between two reads does not count.
+func (d *s3Download) startWatchdog() *time.Timer {
 	cancel := d.cancel
-	return time.AfterFunc(d.store.patience, func() { cancel(silent(d.store.patience)) })
+	return time.AfterFunc(d.store.timeout, func() { cancel(timeoutError(d.store.timeout)) })
 }
 
 // request starts a response at the offset.
@@ -53,8 +53,8 @@ func (d *s3Download) request() error {
 	if d.offset > 0 && errors.Join(o.SetMatchETag(d.etag), o.SetRange(d.offset, 0)) != nil {
 		return errNoResume // there is no ETag
 	}
-	d.ctx, d.cancel = context.WithCancelCause(d.store.life)
-	defer d.watchdog().Stop()
+	d.ctx, d.cancel = context.WithCancelCause(d.store.ctx)
+	defer d.startWatchdog().Stop()
 	var info minio.ObjectInfo
 	var header http.Header
 	var status int
@@ -81,13 +81,13 @@ func (d *s3Download) request() error {
 }
 
 func (d *s3Download) Read(p []byte) (n int, err error) {
-	if !d.ended {
+	if !d.eof {
 		err = d.store.retry(func() (err error) {
 			n, err = d.read(p)
 			return err
 		})
 	}
-	if n == 0 && d.ended {
+	if n == 0 && d.eof {
 		return 0, io.EOF
 	}
 	return n, err
@@ -100,16 +100,16 @@ func (d *s3Download) read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	defer d.watchdog().Stop()
+	defer d.startWatchdog().Stop()
 	n, err := d.body.Read(p)
 	d.offset += int64(n)
 	if err == nil {
 		return n, nil
 	}
-	d.ended = d.offset == d.size || err == io.EOF && d.offset > d.size
+	d.eof = d.offset == d.size || err == io.EOF && d.offset > d.size
 	err = cmp.Or(context.Cause(d.ctx), err)
 	_ = d.Close()
-	if n > 0 || d.ended {
+	if n > 0 || d.eof {
 		return n, nil
 	}
 	// Not wrapped: io.ErrUnexpectedEOF would pass for a damaged object.

@@ -50,7 +50,7 @@ func TestS3_DownloadResumes(t *testing.T) {
 				unpinned.Add(1)
 			}
 		}, faults...)
-		o.patience = timeout
+		o.timeout = timeout
 		got, err := get(open(t, s3URL, o), "a")
 		if err != nil || !bytes.Equal(got, content) || unpinned.Load() != 1 {
 			t.Errorf("%v: %d bytes, %d full requests, %v", faults, len(got), unpinned.Load(), err)
@@ -120,7 +120,7 @@ func TestS3_ListPassesEmptyPages(t *testing.T) {
 				"</ListBucketResult>")
 		}
 	})
-	names := list(t, open(t, s3URL, Options{patience: time.Second}), "h/", "h/a")
+	names := list(t, open(t, s3URL, Options{timeout: time.Second}), "h/", "h/a")
 	if !slices.Equal(names, []string{"h/b"}) {
 		t.Errorf("listed %v", names)
 	}

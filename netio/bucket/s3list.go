@@ -20,12 +20,12 @@ func (s *s3Store) list(prefix, after string, visit func(key string, size int64) 
 	start := ""
 	if after > prefix { // some servers mishandle a start outside of the prefix
 		if !strings.HasPrefix(after, prefix) {
-			return context.Cause(s.life)
+			return context.Cause(s.ctx)
 		}
 		start = s.prefix + after
 	}
 	var last, token string
-	page, err := s.page(prefix, start, "")
+	page, err := s.listPage(prefix, start, "")
 	for err == nil {
 		for _, object := range page.Contents {
 			// Pruning depends on the order within a folder. Servers differ in that of folders.
@@ -33,8 +33,8 @@ func (s *s3Store) list(prefix, after string, visit func(key string, size int64) 
 				return errListOrder
 			}
 			last = object.Key
-			key, below := strings.CutPrefix(object.Key, s.prefix)
-			if !below {
+			key, hasPrefix := strings.CutPrefix(object.Key, s.prefix)
+			if !hasPrefix {
 				continue
 			}
 			s.listed.add(key)
@@ -50,15 +50,15 @@ func (s *s3Store) list(prefix, after string, visit func(key string, size int64) 
 		}
 		token = page.NextContinuationToken
 		err = s.retry(func() (err error) {
-			page, err = s.page(prefix, "", token) // the token replaces the start
+			page, err = s.listPage(prefix, "", token) // the token replaces the start
 			return err
 		})
 	}
 	return err
 }
 
-func (s *s3Store) page(prefix, start, token string) (page minio.ListBucketV2Result, err error) {
-	err = s.request(s.life, 0, func(ctx context.Context, c *minio.Core) error {
+func (s *s3Store) listPage(prefix, start, token string) (page minio.ListBucketV2Result, err error) {
+	err = s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) error {
 		// This call takes no context. Its requests end with ctx, but its pauses don't.
 		var result minio.ListBucketV2Result
 		done := make(chan error, 1)

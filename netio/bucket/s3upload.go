@@ -54,13 +54,13 @@ func (s *s3Store) create(key string) upload {
 
 func (u *s3Upload) Write(p []byte) (int, error) {
 	if u.host == "" {
-		session, err := u.store.sessions.get(u.store.life)
+		session, err := u.store.sessions.get(u.store.ctx)
 		if err != nil {
 			return 0, err
 		}
 		u.host = session.endpoint("").Hostname()
 	}
-	return fill(&u.part, p, u.partSize, u.flush)
+	return bufferedWrite(&u.part, p, u.partSize, u.flush)
 }
 
 func (u *s3Upload) partSize() int {
@@ -86,14 +86,14 @@ func (u *s3Upload) flush() error {
 
 func (u *s3Upload) sendPart() (err error) {
 	defer func() {
-		if isPermanent(err) && u.store.life.Err() == nil {
+		if isPermanent(err) && u.store.ctx.Err() == nil {
 			err = fmt.Errorf("multipart upload, which large backups need (with SSE-KMS it "+
 				"requires kms:Decrypt): %w", err)
 		}
 	}()
 	s := u.store
 	if u.id == "" {
-		err := s.request(s.life, 0, func(ctx context.Context, c *minio.Core) (err error) {
+		err := s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) (err error) {
 			u.id, err = c.NewMultipartUpload(ctx, s.bucket, u.key,
 				minio.PutObjectOptions{ServerSideEncryption: s.encryption})
 			return err
@@ -102,7 +102,7 @@ func (u *s3Upload) sendPart() (err error) {
 			return err
 		}
 	}
-	return s.request(s.life, len(u.part), func(ctx context.Context, c *minio.Core) error {
+	return s.request(s.ctx, len(u.part), func(ctx context.Context, c *minio.Core) error {
 		number := len(u.parts) + 1
 		sent, err := c.PutObjectPart(ctx, s.bucket, u.key, u.id, number,
 			bytes.NewReader(u.part), int64(len(u.part)),
@@ -117,7 +117,7 @@ func (u *s3Upload) sendPart() (err error) {
 func (u *s3Upload) commit() error {
 	s := u.store
 	if u.id == "" {
-		return s.request(s.life, len(u.part), func(ctx context.Context, c *minio.Core) error {
+		return s.request(s.ctx, len(u.part), func(ctx context.Context, c *minio.Core) error {
 			stored, err := c.PutObject(ctx, s.bucket, u.key, bytes.NewReader(u.part),
 				int64(len(u.part)), u.checksum(), "",
 				minio.PutObjectOptions{DisableContentSha256: true,
@@ -139,7 +139,7 @@ func (u *s3Upload) commitMultipart() error {
 	}
 	// Some servers copy the parts now: they get as long as a hundredth of them takes to send.
 	size := len(u.parts) * (partBytes(0) / 100)
-	return s.request(s.life, size, func(ctx context.Context, c *minio.Core) error {
+	return s.request(s.ctx, size, func(ctx context.Context, c *minio.Core) error {
 		_, err := c.CompleteMultipartUpload(ctx, s.bucket, u.key, u.id, u.parts,
 			minio.PutObjectOptions{})
 		return err
@@ -162,7 +162,7 @@ func (u *s3Upload) abort() {
 	if u.id == "" {
 		return
 	}
-	ctx, cancel := afterlife(u.store.life)
+	ctx, cancel := cleanupContext(u.store.ctx)
 	defer cancel()
 	// If this fails, abortAbandoned does it later.
 	_ = u.store.request(ctx, 0, func(ctx context.Context, c *minio.Core) error {
@@ -173,11 +173,11 @@ func (u *s3Upload) abort() {
 // abortAbandoned removes the parts that crashes have left in a folder: no list of objects shows
 // them, but they are paid for. The credentials need not allow it.
 func (s *s3Store) abortAbandoned(folder string) {
-	const age, most = 24 * time.Hour, 100
-	_ = s.request(s.life, 0, func(ctx context.Context, c *minio.Core) error {
-		found, err := c.ListMultipartUploads(ctx, s.bucket, folder, "", "", "/", most)
+	const minAge, maxUploads = 24 * time.Hour, 100
+	_ = s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) error {
+		found, err := c.ListMultipartUploads(ctx, s.bucket, folder, "", "", "/", maxUploads)
 		for _, u := range found.Uploads {
-			if err == nil && !u.Initiated.IsZero() && time.Since(u.Initiated) > age {
+			if err == nil && !u.Initiated.IsZero() && time.Since(u.Initiated) > minAge {
 				err = c.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID)
 			}
 		}

@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// rereadAfter is how long static keys are cached, so rotating them needs no restart.
-	rereadAfter = time.Minute
-	// refreshRetry is the interval between attempts to replace credentials that are still valid.
-	refreshRetry = 10 * time.Second
+	// staticCredentialsTTL is how long static keys are cached, so rotating them needs no restart.
+	staticCredentialsTTL = time.Minute
+	// refreshRetryInterval is the interval between attempts to replace credentials that are still valid.
+	refreshRetryInterval = 10 * time.Second
 )
 
 // A session has the destination and the credentials of requests.
 type session struct {
 	*target
-	credentials aws.Credentials
-	origin      string // of the credentials
+	credentials      aws.Credentials
+	credentialSource string // of the credentials
 }
 
-// sessions caches the session. The SDK's own cache never rereads files, and drops valid
+// sessionCache caches the session. The SDK's own cache never rereads files, and drops valid
 // credentials when an early refresh fails.
-type sessions struct {
-	life    context.Context
-	at      location
-	options Options
+type sessionCache struct {
+	ctx      context.Context
+	location location
+	options  Options
 
 	mu sync.Mutex
 	// target is resolved once: an edit of the profile must not split a history between servers.
@@ -41,37 +41,37 @@ type sessions struct {
 	refreshed chan struct{}
 }
 
-func (s *sessions) valid() bool { return s.current != nil && !s.current.credentials.Expired() }
+func (s *sessionCache) valid() bool { return s.current != nil && !s.current.credentials.Expired() }
 
-func (s *sessions) get(ctx context.Context) (*session, error) {
+func (s *sessionCache) get(ctx context.Context) (*session, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	limit := s.options.patience * 3 / 4 // less than a request's, so that the error names the cause
+	timeout := s.options.timeout * 3 / 4 // less than a request's, so that the error names the cause
 	if s.valid() {
 		if time.Now().Before(s.refreshAt) || s.refreshed != nil {
 			return s.current, nil
 		}
-		limit = s.options.patience / 10
+		timeout = s.options.timeout / 10
 	}
 	if s.refreshed == nil {
 		s.refreshed = make(chan struct{})
 		go s.refresh(s.target)
 	}
-	err := s.await(ctx, limit)
+	err := s.awaitRefresh(ctx, timeout)
 	if s.valid() {
 		return s.current, nil
 	}
 	if err == nil {
 		err = fmt.Errorf("the credentials from %s have expired: renew them, or check this "+
-			"machine's clock", s.current.origin)
+			"machine's clock", s.current.credentialSource)
 	}
 	return nil, err
 }
 
-// await releases the lock until the running refresh ends, and returns its error.
-func (s *sessions) await(ctx context.Context, limit time.Duration) error {
+// awaitRefresh releases the lock until the running refresh ends, and returns its error.
+func (s *sessionCache) awaitRefresh(ctx context.Context, timeout time.Duration) error {
 	refreshed := s.refreshed
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, silent(limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, timeoutError(timeout))
 	defer cancel()
 	s.mu.Unlock()
 	select {
@@ -84,16 +84,16 @@ func (s *sessions) await(ctx context.Context, limit time.Duration) error {
 	}
 }
 
-func (s *sessions) refresh(to *target) {
-	next, err := s.load(to)
+func (s *sessionCache) refresh(t *target) {
+	next, err := s.load(t)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	wait := refreshRetry
+	wait := refreshRetryInterval
 	switch {
 	case err == nil:
 		s.current = next
 		s.target = next.target
-		wait = rereadAfter
+		wait = staticCredentialsTTL
 		if next.credentials.CanExpire {
 			wait = time.Until(next.credentials.Expires) / 2
 		}
@@ -106,22 +106,22 @@ func (s *sessions) refresh(to *target) {
 	s.refreshed = nil
 }
 
-func (s *sessions) load(to *target) (*session, error) {
-	c, err := loadAWSConfig(s.life, s.at.region, s.options)
-	if err == nil && to == nil {
-		to, err = newTarget(s.life, s.at, c)
+func (s *sessionCache) load(t *target) (*session, error) {
+	c, err := loadAWSConfig(s.ctx, s.location.region, s.options)
+	if err == nil && t == nil {
+		t, err = newTarget(s.ctx, s.location, c)
 	}
 	if err != nil {
 		return nil, permanent(err)
 	}
-	credentials, err := c.retrieve(s.life)
-	if s.life.Err() != nil {
-		err = context.Cause(s.life)
+	credentials, err := c.retrieve(s.ctx)
+	if s.ctx.Err() != nil {
+		err = context.Cause(s.ctx)
 	}
-	return &session{to, credentials, c.origin()}, err
+	return &session{t, credentials, c.credentialSource()}, err
 }
 
-func (s *sessions) release() {
+func (s *sessionCache) closeIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.target != nil {

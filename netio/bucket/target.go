@@ -26,35 +26,35 @@ var addressingStyles = map[string]minio.BucketLookupType{
 // A target says how to reach the bucket. The URL overrides the environment, which overrides the
 // profile.
 type target struct {
-	custom     *url.URL // nil for Amazon S3
-	addressing minio.BucketLookupType
-	dualStack  bool
-	fips       bool
-	transport  *http.Transport
-	region     atomic.Pointer[string] // the server may correct it
+	customEndpoint *url.URL // nil for Amazon S3
+	addressing     minio.BucketLookupType
+	dualStack      bool
+	fips           bool
+	transport      *http.Transport
+	region         atomic.Pointer[string] // the server may correct it
 }
 
-func newTarget(ctx context.Context, at location, c awsConfig) (*target, error) {
-	t := &target{custom: at.endpoint}
-	if t.custom == nil {
-		if c.lostEndpoint() {
-			return nil, c.rejected
+func newTarget(ctx context.Context, loc location, c awsConfig) (*target, error) {
+	t := &target{customEndpoint: loc.endpoint}
+	if t.customEndpoint == nil {
+		if c.hasUnloadedEndpoint() {
+			return nil, c.loadErr
 		}
 		var err error
-		t.custom, err = parseEndpoint(c.endpoint(ctx))
+		t.customEndpoint, err = parseEndpoint(c.endpoint(ctx))
 		if err != nil {
 			return nil, err
 		}
 	}
-	style := cmp.Or(at.addressing, c.s3Setting("addressing_style"))
+	style := cmp.Or(loc.addressing, c.s3Setting("addressing_style"))
 	addressing, known := addressingStyles[style]
 	if !known {
 		return nil, fmt.Errorf("addressing_style in %s must be auto, path or virtual", c.file)
 	}
 	t.addressing = addressing
 	switch dual := cmp.Or(c.env.UseDualStackEndpoint, c.profile.UseDualStackEndpoint); {
-	case t.custom != nil:
-		t.dualStack = strings.Contains(t.custom.Host, ".dualstack.")
+	case t.customEndpoint != nil:
+		t.dualStack = strings.Contains(t.customEndpoint.Host, ".dualstack.")
 	case dual == aws.DualStackEndpointStateUnset:
 		setting := c.s3Setting("use_dualstack_endpoint")
 		t.dualStack = strings.EqualFold(setting, "true") || setting == "" && hasIPv6()
@@ -63,7 +63,7 @@ func newTarget(ctx context.Context, at location, c awsConfig) (*target, error) {
 	}
 	fips := cmp.Or(c.env.UseFIPSEndpoint, c.profile.UseFIPSEndpoint)
 	t.fips = fips == aws.FIPSEndpointStateEnabled
-	t.region.Store(new(cmp.Or(at.region, c.profile.Region)))
+	t.region.Store(new(cmp.Or(loc.region, c.profile.Region)))
 	// The SDK has added the configured CA bundle to the client of loadAWSConfig.
 	roots := c.HTTPClient.(*awshttp.BuildableClient).GetTransport().TLSClientConfig.RootCAs
 	t.transport = newTransport(roots)
@@ -73,8 +73,8 @@ func newTarget(ctx context.Context, at location, c awsConfig) (*target, error) {
 func (t *target) endpoint(region string) *url.URL {
 	host := "s3.amazonaws.com" // the client replaces it with the region's
 	switch {
-	case t.custom != nil:
-		return t.custom
+	case t.customEndpoint != nil:
+		return t.customEndpoint
 	case t.fips && t.dualStack:
 		host = "s3-fips.dualstack." + cmp.Or(region, defaultRegion) + ".amazonaws.com"
 	case t.fips:

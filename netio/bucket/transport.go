@@ -14,7 +14,7 @@ import (
 )
 
 // dial opens the connections to S3, STS and SSO. Tests replace it, to reach only their mocks.
-var dial = (&net.Dialer{Timeout: defaultPatience}).DialContext
+var dial = (&net.Dialer{Timeout: defaultTimeout}).DialContext
 
 // interfaceAddrs is replaced in tests.
 var interfaceAddrs = net.InterfaceAddrs
@@ -34,7 +34,7 @@ func newTransport(roots *x509.CertPool) *http.Transport {
 	return &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         dial,
-		TLSHandshakeTimeout: defaultPatience,
+		TLSHandshakeTimeout: defaultTimeout,
 		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 		IdleConnTimeout:     time.Minute,
 		MaxIdleConnsPerHost: 64, // a restore prefetches

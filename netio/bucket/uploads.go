@@ -7,9 +7,9 @@ import (
 
 // This file has what the uploads of both stores share.
 
-// fill adds p to a buffer, and calls flush whenever that holds size bytes and more are to come.
+// bufferedWrite adds p to a buffer, and calls flush whenever that holds size bytes and more are to come.
 // The buffer grows with its content, so a small object costs little.
-func fill(buffer *[]byte, p []byte, size func() int, flush func() error) (n int, err error) {
+func bufferedWrite(buffer *[]byte, p []byte, size func() int, flush func() error) (n int, err error) {
 	for n < len(p) {
 		if len(*buffer) == size() {
 			if err := flush(); err != nil {
@@ -17,21 +17,21 @@ func fill(buffer *[]byte, p []byte, size func() int, flush func() error) (n int,
 			}
 			*buffer = (*buffer)[:0]
 		}
-		some := p[n:min(len(p), n+size()-len(*buffer))]
-		if need := len(*buffer) + len(some); need > cap(*buffer) {
+		chunk := p[n:min(len(p), n+size()-len(*buffer))]
+		if need := len(*buffer) + len(chunk); need > cap(*buffer) {
 			*buffer = append(make([]byte, 0, min(2*need, size())), *buffer...)
 		}
-		*buffer = append(*buffer, some...)
-		n += len(some)
+		*buffer = append(*buffer, chunk...)
+		n += len(chunk)
 	}
 	return n, nil
 }
 
-// afterlife is for tidying up. It ends a moment after life, so that a member that stops leaves
+// cleanupContext is for tidying up. It ends a moment after life, so that a member that stops leaves
 // nothing in a store that answers, and does not wait for one that doesn't.
-func afterlife(life context.Context) (context.Context, context.CancelFunc) {
-	const moment = 250 * time.Millisecond
+func cleanupContext(parent context.Context) (context.Context, context.CancelFunc) {
+	const gracePeriod = 250 * time.Millisecond
 	ctx, cancel := context.WithCancel(context.Background())
-	stop := context.AfterFunc(life, func() { time.AfterFunc(moment, cancel) })
+	stop := context.AfterFunc(parent, func() { time.AfterFunc(gracePeriod, cancel) })
 	return ctx, func() { stop(); cancel() }
 }

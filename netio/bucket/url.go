@@ -19,8 +19,8 @@ func IsURL(s string) bool {
 
 // location is what a URL says, and what the environment adds.
 type location struct {
-	shown string
-	dir   string // of file://; the rest is of s3://
+	displayURL string
+	dir        string // of file://; the rest is of s3://
 
 	bucket, region string
 	prefix         string   // empty, or with a slash at its end
@@ -29,7 +29,7 @@ type location struct {
 	encryption     encryption
 }
 
-var parameters = []string{"endpoint", "region", "addressing-style", "sse", "sse-kms-key-id"}
+var urlParameters = []string{"endpoint", "region", "addressing-style", "sse", "sse-kms-key-id"}
 
 // parseURL never repeats the URL: somebody may have written a password into it.
 func parseURL(s string) (location, error) {
@@ -39,11 +39,11 @@ func parseURL(s string) (location, error) {
 	case s != strings.TrimSpace(s):
 		return location{}, errors.New("the bucket URL begins or ends with white space: remove " +
 			"it, or write %20 if the name really has a space")
-	case slices.ContainsFunc(parameters, inPath):
+	case slices.ContainsFunc(urlParameters, inPath):
 		return location{}, errors.New("the first parameter of the bucket URL must follow a ?, as " +
 			"in s3://BUCKET/PREFIX?region=REGION; write %26 if the prefix really has an &")
 	case filepath.IsAbs(s):
-		return location{shown: s, dir: filepath.Clean(s)}, nil
+		return location{displayURL: s, dir: filepath.Clean(s)}, nil
 	}
 	u, err := url.Parse(s)
 	switch {
@@ -69,49 +69,49 @@ func parseFile(u *url.URL) (location, error) {
 		return location{}, errors.New("a file URL needs three slashes and an absolute path, as " +
 			"in file:///mnt/backups")
 	}
-	return location{shown: u.String(), dir: filepath.Clean(dir)}, nil
+	return location{displayURL: u.String(), dir: filepath.Clean(dir)}, nil
 }
 
 func parseS3(u *url.URL) (location, error) {
-	at := location{bucket: u.Host, prefix: strings.Trim(u.Path, "/")}
-	if s3utils.CheckValidBucketName(at.bucket) != nil {
-		return at, errors.New("the URL has no valid bucket name (3 to 63 letters, digits, dots " +
+	loc := location{bucket: u.Host, prefix: strings.Trim(u.Path, "/")}
+	if s3utils.CheckValidBucketName(loc.bucket) != nil {
+		return loc, errors.New("the URL has no valid bucket name (3 to 63 letters, digits, dots " +
 			"and hyphens): use s3://BUCKET/PREFIX")
 	}
-	if at.prefix != "" {
-		at.prefix += "/"
+	if loc.prefix != "" {
+		loc.prefix += "/"
 	}
 	query, err := url.ParseQuery(u.RawQuery)
 	for name := range query {
-		if !slices.Contains(parameters, name) {
+		if !slices.Contains(urlParameters, name) {
 			err = errors.ErrUnsupported
 		}
 	}
 	if err != nil {
-		return at, errors.New("the bucket URL supports only the parameters " +
-			strings.Join(parameters, ", ") +
+		return loc, errors.New("the bucket URL supports only the parameters " +
+			strings.Join(urlParameters, ", ") +
 			", as in s3://BUCKET/PREFIX?endpoint=https://HOST&region=REGION")
 	}
-	at.region = cmp.Or(query.Get("region"), os.Getenv("AWS_REGION"),
+	loc.region = cmp.Or(query.Get("region"), os.Getenv("AWS_REGION"),
 		os.Getenv("AWS_DEFAULT_REGION"))
-	at.addressing = query.Get("addressing-style")
-	if _, known := addressingStyles[at.addressing]; !known {
-		return at, errors.New("?addressing-style= must be auto, path or virtual")
+	loc.addressing = query.Get("addressing-style")
+	if _, known := addressingStyles[loc.addressing]; !known {
+		return loc, errors.New("?addressing-style= must be auto, path or virtual")
 	}
-	at.encryption, err = parseEncryption(query)
+	loc.encryption, err = parseEncryption(query)
 	if err != nil {
-		return at, err
+		return loc, err
 	}
 	endpoint := query.Get("endpoint")
 	if !strings.EqualFold(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
 		endpoint = cmp.Or(endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
 	}
 	if endpoint == "" && query.Has("endpoint") { // it was not meant for Amazon
-		return at, errors.New("?endpoint= is empty: give HOST:PORT, or remove it for Amazon S3")
+		return loc, errors.New("?endpoint= is empty: give HOST:PORT, or remove it for Amazon S3")
 	}
-	at.shown = u.String()
-	at.endpoint, err = parseEndpoint(endpoint)
-	return at, err
+	loc.displayURL = u.String()
+	loc.endpoint, err = parseEndpoint(endpoint)
+	return loc, err
 }
 
 func parseEncryption(query url.Values) (encryption, error) {

@@ -28,15 +28,15 @@ import (
 )
 
 const (
-	// askTimeout bounds one question to the other pods, pause is the time between two.
-	askTimeout = 3 * time.Second
-	pause      = time.Second
-	// lostAfter is how long no pod of a cluster that has existed may answer before its data counts as lost.
-	lostAfter = 30 * time.Second
-	// surveyPause is short enough for a pod to follow the founder into its bootstrap.
-	surveyPause = 250 * time.Millisecond
-	// remindAfter is the time between two warnings of a pod that waits.
-	remindAfter = 10 * time.Second
+	// requestTimeout bounds one question to the other pods, pause is the time between two.
+	requestTimeout = 3 * time.Second
+	retryInterval  = time.Second
+	// clusterLostTimeout is how long no pod of a cluster that has existed may answer before its data counts as lost.
+	clusterLostTimeout = 30 * time.Second
+	// pollInterval is short enough for a pod to follow the founder into its bootstrap.
+	pollInterval = 250 * time.Millisecond
+	// warnInterval is the time between two warnings of a pod that waits.
+	warnInterval = 10 * time.Second
 )
 
 // Begin decides where a member without data gets it from. If its cluster exists, it joins, and is
@@ -46,8 +46,8 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 	if e == nil {
 		return nil
 	}
-	snapshot, unreadable := e.newest(c.JoinExisting) // no obstacle to joining a running cluster
-	if snapshot != "" && hasVerdict(c) {
+	snapshot, snapshotErr := e.newestSnapshot(c.JoinExisting) // no obstacle to joining a running cluster
+	if snapshot != "" && isMarkedStale(c) {
 		c.Logger.Warn("the snapshot is not restored, as a peer may have later writes; if all "+
 			"data is lost, stop all members and delete their data directories",
 			zap.String("path", snapshot))
@@ -58,7 +58,7 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 	if !aborted && !isNew && !datadir.Vacant(disk.System, c.DataDir) {
 		return nil
 	}
-	joined, err := e.awaitCluster(ctx, c, snapshot != "", unreadable)
+	joined, err := e.awaitCluster(ctx, c, snapshot != "", snapshotErr)
 	switch {
 	case err != nil:
 		return err
@@ -70,11 +70,11 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 			return err
 		}
 		return restore(snapshot, c)
-	case unreadable == nil && e.snapshots != "" && !hasVerdict(c):
+	case snapshotErr == nil && e.snapshotDir != "" && !isMarkedStale(c):
 		c.Logger.Warn("ETCD_DISASTER_RECOVERY found no snapshot db-*; starting without data",
-			zap.String("path", e.snapshots))
+			zap.String("path", e.snapshotDir))
 	}
-	return unreadable
+	return snapshotErr
 }
 
 // awaitCluster waits until this pod can join a cluster (true), or may bootstrap one (false).
@@ -82,27 +82,27 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 // Silence does not prove that there is no cluster: after a scale-up, the new pods can be a majority
 // by themselves. So only the founder acts on silence, and the others follow it.
 func (e *Environment) awaitCluster(ctx context.Context, c *server.Config, canRestore bool,
-	unreadable error) (bool, error) {
+	snapshotErr error) (bool, error) {
 	if len(e.otherPods(c)) == 0 {
 		return c.JoinExisting, nil // the server reports that it has no peer to ask
 	}
-	peer, err := tls.Open(c.PeerTLS, logging.NewPort(c.Logger))
+	peerTLS, err := tls.Open(c.PeerTLS, logging.NewPort(c.Logger))
 	if err != nil {
 		return false, err
 	}
-	founder := e.founder(c)
+	bootstrapPod := e.bootstrapPod(c)
 	mayBootstrap := !c.JoinExisting || canRestore
 	existed := c.JoinExisting
 	lastSeen := time.Now()
-	sawFounder := false
-	var warned time.Time
+	sawBootstrapPod := false
+	var lastWarning time.Time
 	for {
-		found := e.survey(ctx, c, peer)
-		members := found.members()
-		if members == nil && founder != "" && mayBootstrap {
+		statuses := e.queryPeers(ctx, c, peerTLS)
+		members := statuses.members()
+		if members == nil && bootstrapPod != "" && mayBootstrap {
 			// It takes two answers: a restarted member has no member list until it replays its WAL.
-			err = found.checkFounder(c, founder)
-			if err == nil && sawFounder {
+			err = statuses.checkBootstrapPod(c, bootstrapPod)
+			if err == nil && sawBootstrapPod {
 				return false, nil
 			}
 		} else {
@@ -110,21 +110,21 @@ func (e *Environment) awaitCluster(ctx context.Context, c *server.Config, canRes
 			switch {
 			case err == nil:
 				return true, nil
-			case errors.Is(err, errRunning):
+			case errors.Is(err, errClusterExists):
 				existed = true
 				lastSeen = time.Now()
-			case mayBootstrap && (!existed || time.Since(lastSeen) >= lostAfter):
+			case mayBootstrap && (!existed || time.Since(lastSeen) >= clusterLostTimeout):
 				return false, ctx.Err()
 			}
 		}
-		sawFounder = err == nil
-		if err != nil && time.Since(warned) >= remindAfter {
-			warned = time.Now()
-			c.Logger.Warn("waiting to join the cluster", zap.Error(errors.Join(err, unreadable)))
+		sawBootstrapPod = err == nil
+		if err != nil && time.Since(lastWarning) >= warnInterval {
+			lastWarning = time.Now()
+			c.Logger.Warn("waiting to join the cluster", zap.Error(errors.Join(err, snapshotErr)))
 		}
-		delay := surveyPause
-		if errors.Is(err, errRunning) {
-			delay = pause // each login costs the cluster a password hash
+		delay := pollInterval
+		if errors.Is(err, errClusterExists) {
+			delay = retryInterval // each login costs the cluster a password hash
 		}
 		select {
 		case <-time.After(delay):
@@ -134,74 +134,74 @@ func (e *Environment) awaitCluster(ctx context.Context, c *server.Config, canRes
 	}
 }
 
-// newest is the snapshot to begin with; empty: there is none. One that was taken of a running cluster comes before the one that the first cluster began with, which is too old for a cluster that
+// newestSnapshot is the snapshot to begin with; empty: there is none. One that was taken of a running cluster comes before the one that the first cluster began with, which is too old for a cluster that
 // has existed. Their names begin with the time.
-func (e *Environment) newest(existed bool) (string, error) {
-	if e.snapshots != "" {
-		taken, err := os.ReadDir(e.snapshots)
+func (e *Environment) newestSnapshot(existed bool) (string, error) {
+	if e.snapshotDir != "" {
+		files, err := os.ReadDir(e.snapshotDir)
 		if err != nil {
 			return "", fmt.Errorf("ETCD_DISASTER_RECOVERY cannot list snapshots: %w; mount the "+
 				"directory, or correct ETCD_SNAPSHOTS_DIR", err)
 		}
-		for _, file := range slices.Backward(taken) {
+		for _, file := range slices.Backward(files) {
 			// An interrupted `snapshot save` leaves NAME.part.
 			if strings.HasPrefix(file.Name(), "db-") && !strings.HasSuffix(file.Name(), ".part") {
-				return filepath.Join(e.snapshots, file.Name()), nil
+				return filepath.Join(e.snapshotDir, file.Name()), nil
 			}
 		}
 	}
 	if existed {
 		return "", nil
 	}
-	return e.snapshot, nil
+	return e.initSnapshot, nil
 }
 
 // restore makes the data of a member of a new cluster. Every member does the same.
 func restore(snapshot string, c *server.Config) error {
-	done, err := atrest.RestoreBackup(atrest.Restoration{
+	result, err := atrest.RestoreBackup(atrest.Restoration{
 		Path: snapshot, Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, AdvertisePeerURLs: c.AdvertisePeerURLs,
 	})
 	if err != nil {
 		return fmt.Errorf("restore snapshot %s: %w", snapshot, err)
 	}
-	c.Logger.Info("bootstrapping the cluster from a snapshot", zap.String("path", snapshot), zap.Int64("revision", done.Revision))
+	c.Logger.Info("bootstrapping the cluster from a snapshot", zap.String("path", snapshot), zap.Int64("revision", result.Revision))
 	return nil
 }
 
-// errRunning is returned for a cluster that runs and has not taken this pod in yet.
-var errRunning = errors.New("a cluster exists, but has not added this pod")
+// errClusterExists is returned for a cluster that runs and has not taken this pod in yet.
+var errClusterExists = errors.New("a cluster exists, but has not added this pod")
 
 // join has this pod added to the cluster, and configures the member to join it. known is the member
-// list from a peer URL, or nil. The error wraps errRunning if any answer proves a cluster.
-func (e *Environment) join(ctx context.Context, c *server.Config, known []*pb.Member,
+// list from a peer URL, or nil. The error wraps errClusterExists if any answer proves a cluster.
+func (e *Environment) join(ctx context.Context, c *server.Config, peerMembers []*pb.Member,
 	canRestore bool) error {
-	own := urls(c)
-	members, err := e.loginAndEnroll(ctx, c)
-	refused := errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrUserEmpty) ||
+	ownURLs := sortedPeerURLs(c)
+	members, err := e.loginAndEnsureMember(ctx, c)
+	authFailed := errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrUserEmpty) ||
 		errors.Is(err, rpctypes.ErrPermissionDenied)
-	self := slices.IndexFunc(known, func(m *pb.Member) bool { return reachedAt(m, own) })
+	self := slices.IndexFunc(peerMembers, func(m *pb.Member) bool { return hasPeerURLs(m, ownURLs) })
 	switch {
 	case err == nil:
-	case self >= 0 && (refused || !canRestore || !hasStarted(known[self])):
+	case self >= 0 && (authFailed || !canRestore || !hasStarted(peerMembers[self])):
 		// A listed member needs no login. But one that has lost its volume would record that, and
 		// never restore the snapshot. So it waits here while the cluster may be lost.
-		members = known
-	case errors.Is(err, errRunning):
+		members = peerMembers
+	case errors.Is(err, errClusterExists):
 		return err
-	case refused:
+	case authFailed:
 		return fmt.Errorf("%w: %w; set ETCD_ROOT_PASSWORD to root's current password in that "+
-			"cluster", errRunning, err)
-	case known != nil:
+			"cluster", errClusterExists, err)
+	case peerMembers != nil:
 		return fmt.Errorf("%w: %w; if its quorum is lost for good, see "+
-			"docs/helm-chart.md#restoring-snapshots", errRunning, err)
+			"docs/helm-chart.md#restoring-snapshots", errClusterExists, err)
 	default:
 		return err
 	}
 	var cluster []string
 	for _, m := range members {
 		name := m.Name
-		if reachedAt(m, own) {
+		if hasPeerURLs(m, ownURLs) {
 			name = c.Name
 		} else if name == "" {
 			continue // it has not started yet, and can't tell anything
@@ -214,10 +214,10 @@ func (e *Environment) join(ctx context.Context, c *server.Config, known []*pb.Me
 	return nil
 }
 
-func (e *Environment) loginAndEnroll(ctx context.Context, c *server.Config) ([]*pb.Member, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (e *Environment) loginAndEnsureMember(ctx context.Context, c *server.Config) ([]*pb.Member, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	client, err := e.client(ctx, c, e.others(c))
+	client, err := e.newClient(ctx, c, e.otherClientURLs(c))
 	if err != nil {
 		return nil, err
 	}
@@ -226,42 +226,42 @@ func (e *Environment) loginAndEnroll(ctx context.Context, c *server.Config) ([]*
 	if err != nil {
 		return nil, err
 	}
-	return enroll(ctx, client, c, list.Members)
+	return ensureMember(ctx, client, c, list.Members)
 }
 
-// enroll adds this pod as a learner, unless it is among the members. It returns all members.
-func enroll(ctx context.Context, client *clientv3.Client, c *server.Config,
+// ensureMember adds this pod as a learner, unless it is among the members. It returns all members.
+func ensureMember(ctx context.Context, client *clientv3.Client, c *server.Config,
 	members []*pb.Member) ([]*pb.Member, error) {
-	own := urls(c)
-	if slices.ContainsFunc(members, func(m *pb.Member) bool { return reachedAt(m, own) }) {
+	ownURLs := sortedPeerURLs(c)
+	if slices.ContainsFunc(members, func(m *pb.Member) bool { return hasPeerURLs(m, ownURLs) }) {
 		return members, nil
 	}
-	added, err := client.MemberAddAsLearner(ctx, own)
+	added, err := client.MemberAddAsLearner(ctx, ownURLs)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errRunning, err)
+		return nil, fmt.Errorf("%w: %w", errClusterExists, err)
 	}
 	c.Logger.Info("this pod was added to the cluster",
 		zap.String("member-id", strconv.FormatUint(added.Member.ID, 16)))
 	return added.Members, nil
 }
 
-func urls(c *server.Config) (all []string) {
+func sortedPeerURLs(c *server.Config) (urls []string) {
 	for i := range c.AdvertisePeerURLs {
-		all = append(all, c.AdvertisePeerURLs[i].String())
+		urls = append(urls, c.AdvertisePeerURLs[i].String())
 	}
-	return slices.Sorted(slices.Values(all))
+	return slices.Sorted(slices.Values(urls))
 }
 
-func reachedAt(m *pb.Member, urls []string) bool {
+func hasPeerURLs(m *pb.Member, urls []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(m.PeerURLs)), urls)
 }
 
-// others returns the client URLs of the other pods.
-func (e *Environment) others(c *server.Config) (all []string) {
+// otherClientURLs returns the client URLs of the other pods.
+func (e *Environment) otherClientURLs(c *server.Config) (urls []string) {
 	for _, pod := range e.otherPods(c) {
-		all = append(all, e.podURL(pod, c.AdvertiseClientURLs[0]))
+		urls = append(urls, e.podURL(pod, c.AdvertiseClientURLs[0]))
 	}
-	return all
+	return urls
 }
 
 // podURL returns another pod's counterpart of one of this pod's URLs.
@@ -269,17 +269,17 @@ func (e *Environment) podURL(pod string, own url.URL) string {
 	return fmt.Sprintf("%s://%s.%s:%s", own.Scheme, pod, e.domain, own.Port())
 }
 
-// client is one of the other pods. It shows the certificate with which this member serves.
-func (e *Environment) client(ctx context.Context, c *server.Config, pods []string) (*clientv3.Client, error) {
-	config := clientv3.Config{Context: ctx, Endpoints: pods, DialTimeout: askTimeout, Logger: zap.NewNop()}
+// newClient is one of the other pods. It shows the certificate with which this member serves.
+func (e *Environment) newClient(ctx context.Context, c *server.Config, endpoints []string) (*clientv3.Client, error) {
+	config := clientv3.Config{Context: ctx, Endpoints: endpoints, DialTimeout: requestTimeout, Logger: zap.NewNop()}
 	if e.password != "" {
 		config.Username, config.Password = root, e.password
 	}
 	if c.AdvertiseClientURLs[0].Scheme == "https" {
-		files := transport.TLSInfo{CertFile: c.ClientTLS.CertFile, KeyFile: c.ClientTLS.KeyFile, TrustedCAFile: c.ClientTLS.TrustedCAFile}
-		files.InsecureSkipVerify = c.ClientTLS.Auto && files.CertFile == "" // as nobody vouches for such certificates
+		tlsInfo := transport.TLSInfo{CertFile: c.ClientTLS.CertFile, KeyFile: c.ClientTLS.KeyFile, TrustedCAFile: c.ClientTLS.TrustedCAFile}
+		tlsInfo.InsecureSkipVerify = c.ClientTLS.Auto && tlsInfo.CertFile == "" // as nobody vouches for such certificates
 		var err error
-		if config.TLS, err = files.ClientConfig(); err != nil {
+		if config.TLS, err = tlsInfo.ClientConfig(); err != nil {
 			return nil, err
 		}
 	}

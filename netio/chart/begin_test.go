@@ -32,7 +32,7 @@ func check(t *testing.T, err error) {
 func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	e := &Environment{snapshots: t.TempDir()}
+	e := &Environment{snapshotDir: t.TempDir()}
 	dir := t.TempDir()
 	var dataDir string
 	start := func() *embed.Member {
@@ -62,8 +62,8 @@ func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 	check(t, err)
 	snapshot, err := io.ReadAll(stream.Snapshot)
 	check(t, err)
-	check(t, os.WriteFile(filepath.Join(e.snapshots, "db-1"), snapshot, 0o600))
-	check(t, os.WriteFile(filepath.Join(e.snapshots, "db-2.part"), snapshot[:100], 0o600))
+	check(t, os.WriteFile(filepath.Join(e.snapshotDir, "db-1"), snapshot, 0o600))
+	check(t, os.WriteFile(filepath.Join(e.snapshotDir, "db-2.part"), snapshot[:100], 0o600))
 	_, err = m.Client().Put(ctx, "k", "later")
 	check(t, err)
 	check(t, m.Close())
@@ -124,7 +124,7 @@ func besideSilentPeer(t *testing.T, dataDir string) server.Config {
 }
 
 func TestBegin_RefusesAMissingSnapshotDirectory(t *testing.T) {
-	e := &Environment{snapshots: filepath.Join(t.TempDir(), "unmounted")}
+	e := &Environment{snapshotDir: filepath.Join(t.TempDir(), "unmounted")}
 	err := e.Begin(t.Context(), &server.Config{DataDir: t.TempDir(), Logger: zap.NewNop()})
 	if err == nil || !strings.Contains(err.Error(), "ETCD_SNAPSHOTS_DIR") {
 		t.Errorf("error %v", err)
@@ -139,7 +139,7 @@ func TestBegin_JoinsAfterAnAbortedBootstrapWithAWALDir(t *testing.T) {
 	s, err := server.Start(c)
 	check(t, err)
 	check(t, s.Close(ctx))
-	e := &Environment{snapshot: filepath.Join(t.TempDir(), "unread")}
+	e := &Environment{initSnapshot: filepath.Join(t.TempDir(), "unread")}
 	if err := e.Begin(ctx, &c); err == nil || !strings.Contains(err.Error(), c.WALDir) {
 		t.Fatalf("without a cluster: %v", err)
 	}
@@ -150,14 +150,14 @@ func TestBegin_JoinsAfterAnAbortedBootstrapWithAWALDir(t *testing.T) {
 	_, err = serve(t, running).Put(ctx, "k", "v")
 	check(t, err)
 
-	e.kubernetes = true
+	e.onKubernetes = true
 	e.domain = "0.0.1"
 	c = onFreePorts(t, c)
 	c.InitialCluster = running.InitialCluster
 	c.AdvertiseClientURLs = running.AdvertiseClientURLs // pods share one port number
 	c.JoinExisting = true
-	e.snapshots = t.TempDir()
-	check(t, os.WriteFile(filepath.Join(e.snapshots, "db-1"), nil, 0o600))
+	e.snapshotDir = t.TempDir()
+	check(t, os.WriteFile(filepath.Join(e.snapshotDir, "db-1"), nil, 0o600))
 	check(t, e.Begin(ctx, &c))
 	for client := serve(t, c); ; time.Sleep(20 * time.Millisecond) {
 		got, err := client.Get(ctx, "k", clientv3.WithSerializable())

@@ -15,7 +15,7 @@ func TestBegin_EmptySubdirectoriesAreNoData(t *testing.T) {
 	for _, dir := range []string{"", "wal", "lost+found"} {
 		c := server.Config{DataDir: t.TempDir(), Logger: zap.NewNop()}
 		check(t, os.MkdirAll(filepath.Join(c.DataDir, "member", dir), 0o700))
-		e := &Environment{snapshot: filepath.Join(t.TempDir(), "missing.db")}
+		e := &Environment{initSnapshot: filepath.Join(t.TempDir(), "missing.db")}
 		if e.Begin(t.Context(), &c) == nil {
 			t.Errorf("member/%s: the snapshot is ignored", dir)
 		}

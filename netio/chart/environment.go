@@ -16,48 +16,48 @@ import (
 
 // Where that image keeps things, unless it is told otherwise.
 const (
-	volume       = "/bitnami/etcd"
-	initialDir   = "/init-snapshot"
-	snapshotsDir = "/snapshots"
+	volumeDir       = "/bitnami/etcd"
+	initSnapshotDir = "/init-snapshot"
+	snapshotsDir    = "/snapshots"
 )
 
-// configuration is where that image looks for a configuration file, and where its pages have said
+// configFiles is where that image looks for a configuration file, and where its pages have said
 // that it looks. Only tests change it.
-var configuration = []string{"/opt/bitnami/etcd/conf/etcd.yaml", "/opt/bitnami/etcd/conf/etcd.conf.yml"}
+var configFiles = []string{"/opt/bitnami/etcd/conf/etcd.yaml", "/opt/bitnami/etcd/conf/etcd.conf.yml"}
 
 // Environment is what the variables say. A nil one says nothing: none of the names is set.
 type Environment struct {
 	// password is that of the user root; empty: everybody may do all.
 	password string
-	// kubernetes says that the member is a pod of a StatefulSet. The pods are reached at NAME.domain.
-	kubernetes       bool
-	pod, set, domain string
-	// snapshot is a file that a cluster without data begins with; empty: it begins empty. snapshots is a directory whose newest snapshot comes before that; empty: none does.
-	snapshot, snapshots string
-	// image says that the environment is made for that image: it demands one of two names.
-	image bool
-	// file is a configuration file; empty: there is none. settings are values by their variables,
+	// onKubernetes says that the member is a pod of a StatefulSet. The pods are reached at NAME.domain.
+	onKubernetes             bool
+	pod, statefulSet, domain string
+	// initSnapshot is a file that a cluster without data begins with; empty: it begins empty. snapshots is a directory whose newest snapshot comes before that; empty: none does.
+	initSnapshot, snapshotDir string
+	// useImageDefaults says that the environment is made for that image: it demands one of two names.
+	useImageDefaults bool
+	// configFile is a configuration file; empty: there is none. settings are values by their variables,
 	// ETCD_CFG_*.
-	file     string
-	settings map[string]string
-	// moot are the names that are set and have no meaning here.
-	moot     []string
+	configFile string
+	settings   map[string]string
+	// ignored are the names that are set and have no meaning here.
+	ignored  []string
 	warnings []string
 }
 
-// variables are the names that have a meaning here.
-var variables = []string{
+// supportedVariables are the names that have a meaning here.
+var supportedVariables = []string{
 	"ALLOW_NONE_AUTHENTICATION", "ETCD_ROOT_PASSWORD",
 	"ETCD_ON_K8S", "ETCD_CLUSTER_DOMAIN", "ETCD_START_FROM_SNAPSHOT", "ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR",
 	"ETCD_DISASTER_RECOVERY", "ETCD_SNAPSHOTS_DIR",
 }
 
-// setting begins the variables that the image writes into etcd's configuration file:
+// settingPrefix begins the variables that the image writes into etcd's configuration file:
 // ETCD_CFG_MAX_TXN_OPS becomes max-txn-ops there.
-const setting = "ETCD_CFG_"
+const settingPrefix = "ETCD_CFG_"
 
-// filed are the variables whose value may lie in a file, which NAME_FILE names.
-var filed = []string{
+// fileVariables are the variables whose value may lie in a file, which NAME_FILE names.
+var fileVariables = []string{
 	"ALLOW_NONE_AUTHENTICATION", "ETCD_ROOT_PASSWORD", "ETCD_CLUSTER_DOMAIN", "ETCD_START_FROM_SNAPSHOT", "ETCD_DISASTER_RECOVERY", "ETCD_ON_K8S",
 	"ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR", "ETCD_SNAPSHOTS_DIR", "ETCD_SNAPSHOT_HISTORY_LIMIT", "ETCD_PREUPGRADE_START_DELAY", "ETCD_EXTRA_AUTH_FLAGS",
 	"ETCD_NAME", "ETCD_LOG_LEVEL", "ETCD_LISTEN_CLIENT_URLS", "ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", "ETCD_INITIAL_ADVERTISE_PEER_URLS",
@@ -73,8 +73,8 @@ func Guards(variable string) bool {
 	})
 }
 
-// without are those that are about the image's scripts and directories.
-var without = []string{
+// ignoredVariables are those that are about the image's scripts and directories.
+var ignoredVariables = []string{
 	"BITNAMI_DEBUG", "ETCD_SNAPSHOT_HISTORY_LIMIT", "ETCD_DISABLE_STORE_MEMBER_ID", "ETCD_DISABLE_PRESTOP", "ETCD_PREUPGRADE_START_DELAY", "ETCD_EXTRA_AUTH_FLAGS",
 	"ETCD_BASE_DIR", "ETCD_VOLUME_DIR", "ETCD_BIN_DIR", "ETCD_CONF_DIR", "ETCD_DEFAULT_CONF_DIR", "ETCD_TMP_DIR", "ETCD_CONF_FILE", "ETCD_NEW_MEMBERS_ENV_FILE",
 	"ETCD_DAEMON_USER", "ETCD_DAEMON_GROUP", "ETCD_PID_FILE",
@@ -88,87 +88,87 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 		name, _, _ := strings.Cut(entry, "=")
 		return strings.TrimSuffix(name, "_FILE") == "ETCD_ROOT_PASSWORD"
 	})
-	environ, err = readFiled(environ)
+	environ, err = expandFileVariables(environ)
 	if err != nil {
 		return nil, nil, err
 	}
-	set, settings := map[string]string{}, map[string]string{}
-	var moot []string
+	values, settings := map[string]string{}, map[string]string{}
+	var ignored []string
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
 		switch {
-		case slices.Contains(variables, name):
-			set[name] = value
-		case strings.HasPrefix(name, setting):
+		case slices.Contains(supportedVariables, name):
+			values[name] = value
+		case strings.HasPrefix(name, settingPrefix):
 			settings[name] = value
-		case slices.Contains(without, name):
-			moot = append(moot, name)
+		case slices.Contains(ignoredVariables, name):
+			ignored = append(ignored, name)
 		default:
 			rest = append(rest, entry)
 			if strings.HasPrefix(name, "MY_") || name == "ETCD_INITIAL_CLUSTER" { // too common names to be taken for the chart's by themselves
-				set[name] = value
+				values[name] = value
 			}
 		}
 	}
-	warnings, err := checkSwitches(set)
+	warnings, err := checkSwitches(values)
 	if err != nil {
 		return nil, nil, err
 	}
-	if wantsPassword && set["ETCD_ROOT_PASSWORD"] == "" && !yes(set["ALLOW_NONE_AUTHENTICATION"]) {
+	if wantsPassword && values["ETCD_ROOT_PASSWORD"] == "" && !isYes(values["ALLOW_NONE_AUTHENTICATION"]) {
 		return nil, nil, errors.New("the password in ETCD_ROOT_PASSWORD or ETCD_ROOT_PASSWORD_FILE " +
 			"is empty: set one, or set ALLOW_NONE_AUTHENTICATION=yes to run without authentication")
 	}
-	if !slices.ContainsFunc(variables, func(name string) bool { return set[name] != "" }) && len(moot)+len(settings) == 0 {
+	if !slices.ContainsFunc(supportedVariables, func(name string) bool { return values[name] != "" }) && len(ignored)+len(settings) == 0 {
 		return nil, rest, nil
 	}
-	slices.Sort(moot)
+	slices.Sort(ignored)
 	e = &Environment{
-		password: set["ETCD_ROOT_PASSWORD"], kubernetes: yes(set["ETCD_ON_K8S"]), pod: set["MY_POD_NAME"], set: set["MY_STS_NAME"], domain: set["ETCD_CLUSTER_DOMAIN"],
-		settings: settings, moot: moot, warnings: warnings,
+		password: values["ETCD_ROOT_PASSWORD"], onKubernetes: isYes(values["ETCD_ON_K8S"]), pod: values["MY_POD_NAME"], statefulSet: values["MY_STS_NAME"], domain: values["ETCD_CLUSTER_DOMAIN"],
+		settings: settings, ignored: ignored, warnings: warnings,
 	}
-	if i := slices.IndexFunc(configuration, isFile); i >= 0 {
-		e.file = configuration[i]
+	if i := slices.IndexFunc(configFiles, isFile); i >= 0 {
+		e.configFile = configFiles[i]
 	}
-	if cluster := set["ETCD_INITIAL_CLUSTER"]; cluster != "" && (e.file != "" || settings[setting+"INITIAL_CLUSTER"] != "") {
-		settings[setting+"INITIAL_CLUSTER"] = cluster // the image, too, has it count more than the file
+	if cluster := values["ETCD_INITIAL_CLUSTER"]; cluster != "" && (e.configFile != "" || settings[settingPrefix+"INITIAL_CLUSTER"] != "") {
+		settings[settingPrefix+"INITIAL_CLUSTER"] = cluster // the image, too, has it count more than the file
 	}
-	allowed := set["ALLOW_NONE_AUTHENTICATION"]
-	if e.password == "" && allowed != "" && !yes(allowed) {
-		return nil, nil, errors.New("ALLOW_NONE_AUTHENTICATION=" + allowed + " requires a " +
+	allowNoAuth := values["ALLOW_NONE_AUTHENTICATION"]
+	if e.password == "" && allowNoAuth != "" && !isYes(allowNoAuth) {
+		return nil, nil, errors.New("ALLOW_NONE_AUTHENTICATION=" + allowNoAuth + " requires a " +
 			"password, but neither ETCD_ROOT_PASSWORD nor ETCD_ROOT_PASSWORD_FILE sets one")
 	}
-	e.image = e.password != "" || allowed != ""
-	if yes(set["ETCD_START_FROM_SNAPSHOT"]) {
-		e.snapshot = filepath.Join(or(set["ETCD_INIT_SNAPSHOTS_DIR"], initialDir), set["ETCD_INIT_SNAPSHOT_FILENAME"])
-		if !isFile(e.snapshot) {
+	e.useImageDefaults = e.password != "" || allowNoAuth != ""
+	if isYes(values["ETCD_START_FROM_SNAPSHOT"]) {
+		e.initSnapshot = filepath.Join(valueOr(values["ETCD_INIT_SNAPSHOTS_DIR"], initSnapshotDir), values["ETCD_INIT_SNAPSHOT_FILENAME"])
+		if !isFile(e.initSnapshot) {
 			return nil, nil, fmt.Errorf("ETCD_START_FROM_SNAPSHOT: snapshot %s not found; check "+
-				"ETCD_INIT_SNAPSHOT_FILENAME and ETCD_INIT_SNAPSHOTS_DIR", e.snapshot)
+				"ETCD_INIT_SNAPSHOT_FILENAME and ETCD_INIT_SNAPSHOTS_DIR", e.initSnapshot)
 		}
 	}
-	if yes(set["ETCD_DISASTER_RECOVERY"]) {
-		e.snapshots = or(set["ETCD_SNAPSHOTS_DIR"], snapshotsDir)
+	if isYes(values["ETCD_DISASTER_RECOVERY"]) {
+		e.snapshotDir = valueOr(values["ETCD_SNAPSHOTS_DIR"], snapshotsDir)
 	}
 	return e, rest, nil
 }
 
-// readFiled puts the values that lie in files into the environment.
-func readFiled(environ []string) (full []string, err error) {
+// expandFileVariables puts the values that lie in files into the environment.
+func expandFileVariables(environ []string) (expanded []string, err error) {
 	hasPassword := slices.ContainsFunc(environ, func(entry string) bool {
 		name, value, _ := strings.Cut(entry, "=")
 		return name == "ETCD_ROOT_PASSWORD" && value != ""
 	})
-	set := map[string]string{}
+	values := map[string]string{}
 	for _, entry := range environ {
 		name, file, _ := strings.Cut(entry, "=")
-		name, isFiled := strings.CutSuffix(name, "_FILE")
-		if !isFiled || !slices.Contains(filed, name) || file == "" {
+		name, hasFileSuffix := strings.CutSuffix(name, "_FILE")
+		if !hasFileSuffix || !slices.Contains(fileVariables, name) || file == "" {
 			continue
 		}
 		text, err := os.ReadFile(file)
 		value := strings.TrimRight(string(text), "\r\n")
 		switch {
-		case value != "" && err == nil, slices.Contains(without, name):
-			set[name] = value
+		case value != "" && err == nil, slices.Contains(ignoredVariables, name):
+			values[name] = value
 		case err != nil:
 			return nil, fmt.Errorf("%s_FILE: %w", name, err)
 		case name != "ETCD_ROOT_PASSWORD" || hasPassword: // else Read decides whether one is needed
@@ -178,15 +178,15 @@ func readFiled(environ []string) (full []string, err error) {
 	}
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
-		bare, isFiled := strings.CutSuffix(name, "_FILE")
-		if _, replaced := set[name]; !replaced && !(isFiled && slices.Contains(filed, bare)) {
-			full = append(full, entry)
+		base, hasFileSuffix := strings.CutSuffix(name, "_FILE")
+		if _, replaced := values[name]; !replaced && !(hasFileSuffix && slices.Contains(fileVariables, base)) {
+			expanded = append(expanded, entry)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(set)) {
-		full = append(full, name+"="+set[name])
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		expanded = append(expanded, name+"="+values[name])
 	}
-	return full, nil
+	return expanded, nil
 }
 
 func isFile(path string) bool {
@@ -194,15 +194,15 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-func yes(value string) bool {
+func isYes(value string) bool {
 	return slices.Contains([]string{"yes", "true", "1"}, strings.ToLower(value))
 }
 
-func or(value, otherwise string) string {
+func valueOr(value, fallback string) string {
 	if value != "" {
 		return value
 	}
-	return otherwise
+	return fallback
 }
 
 // Defaults is what the flags are unless the command line says otherwise.
@@ -224,20 +224,20 @@ func (e *Environment) Defaults() Defaults {
 		return Defaults{}
 	}
 	flags := map[string]string{}
-	if e.image {
+	if e.useImageDefaults {
 		flags["listen-client-urls"] = "http://0.0.0.0:2379"
-		if info, err := os.Stat(volume); err == nil && info.IsDir() {
-			flags["data-dir"] = volume + "/data"
+		if info, err := os.Stat(volumeDir); err == nil && info.IsDir() {
+			flags["data-dir"] = volumeDir + "/data"
 		}
 	}
-	if e.kubernetes {
+	if e.onKubernetes {
 		// A pod that has lost its volume comes back as a new member, and one that was added is promoted. The image's script does so.
 		flags["repair-from-peers"], flags["learner-auto-promote"] = "true", "true"
 		if e.pod != "" {
 			flags["name"] = e.pod
 		}
 	}
-	return Defaults{Flags: flags, File: e.file, Settings: e.settings, Warn: func(w string) { e.warnings = append(e.warnings, w) }}
+	return Defaults{Flags: flags, File: e.configFile, Settings: e.settings, Warn: func(w string) { e.warnings = append(e.warnings, w) }}
 }
 
 // Warnings say what was set in vain.
@@ -245,9 +245,9 @@ func (e *Environment) Warnings() []string {
 	if e == nil {
 		return nil
 	}
-	if len(e.moot) == 0 {
+	if len(e.ignored) == 0 {
 		return e.warnings
 	}
 	return append(slices.Clone(e.warnings), "these variables have no effect without the scripts "+
-		"of the chart's image: "+strings.Join(e.moot, ", "))
+		"of the chart's image: "+strings.Join(e.ignored, ", "))
 }

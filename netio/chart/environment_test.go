@@ -85,16 +85,16 @@ func TestRead_ValuesInFiles(t *testing.T) {
 	if want := []string{"ETCD_KEY_FILE=/key.pem", "OTHER_FILE=/nowhere", "ETCD_CERT_FILE=/cert.pem", "ETCD_NAME=m1"}; !slices.Equal(rest, want) {
 		t.Errorf("left are %q, not %q", rest, want)
 	}
-	if w := e.Warnings(); !e.image || len(w) != 1 || !strings.Contains(w[0], "ETCD_SNAPSHOT_HISTORY_LIMIT") {
-		t.Errorf("the image's: %v, warnings %q", e.image, w)
+	if w := e.Warnings(); !e.useImageDefaults || len(w) != 1 || !strings.Contains(w[0], "ETCD_SNAPSHOT_HISTORY_LIMIT") {
+		t.Errorf("the image's: %v, warnings %q", e.useImageDefaults, w)
 	}
 }
 
 func TestRead_TheImagesConfigurationFile(t *testing.T) {
-	places := configuration
-	defer func() { configuration = places }()
+	places := configFiles
+	defer func() { configFiles = places }()
 	first, second := filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")
-	configuration = []string{first, second}
+	configFiles = []string{first, second}
 	environ := []string{"ALLOW_NONE_AUTHENTICATION=yes", "ETCD_INITIAL_CLUSTER=a=http://a:1", "ETCD_CFG_INITIAL_CLUSTER=b=http://b:1"}
 	for _, found := range []string{"", second, first} {
 		if found != "" {
@@ -118,7 +118,7 @@ func TestRead_TheImagesConfigurationFile(t *testing.T) {
 // The newest snapshot that was taken comes before the one to begin with, which is too old for a cluster that has existed.
 func TestNewest(t *testing.T) {
 	dir := t.TempDir()
-	e := &Environment{snapshot: "first", snapshots: dir}
+	e := &Environment{initSnapshot: "first", snapshotDir: dir}
 	for _, step := range []struct {
 		taken     string
 		existed   bool
@@ -132,7 +132,7 @@ func TestNewest(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got, err := e.newest(step.existed); err != nil || strings.TrimPrefix(got, dir+"/") != step.beginWith {
+		if got, err := e.newestSnapshot(step.existed); err != nil || strings.TrimPrefix(got, dir+"/") != step.beginWith {
 			t.Errorf("after %q: %q, error %v, not %q", step.taken, got, err, step.beginWith)
 		}
 	}

@@ -19,13 +19,13 @@ import (
 // root is the user who may do all, and the role that says so.
 const root = "root"
 
-// connectionBuffer is how many bytes of a connection within the process wait to be read.
-const connectionBuffer = 64 << 10
+// connBufferBytes is how many bytes of a connection within the process wait to be read.
+const connBufferBytes = 64 << 10
 
 // Protector gives the cluster its password.
 type Protector struct {
 	password string
-	within   *bufconn.Listener
+	listener *bufconn.Listener
 	log      *zap.Logger
 }
 
@@ -34,8 +34,8 @@ func (e *Environment) Protector(c *server.Config) *Protector {
 	if e == nil || e.password == "" {
 		return nil
 	}
-	p := &Protector{e.password, bufconn.Listen(connectionBuffer), c.Logger}
-	c.ClientListeners = append(c.ClientListeners, p.within)
+	p := &Protector{e.password, bufconn.Listen(connBufferBytes), c.Logger}
+	c.ClientListeners = append(c.ClientListeners, p.listener)
 	c.ExpectsAuth = true
 	return p
 }
@@ -50,7 +50,7 @@ func (p *Protector) Run(ctx context.Context) {
 		Context: ctx, Endpoints: []string{"http://within"}, Logger: zap.NewNop(),
 		DialOptions: []grpc.DialOption{
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return p.within.DialContext(ctx) }),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return p.listener.DialContext(ctx) }),
 		},
 	})
 	if err != nil {
@@ -58,22 +58,22 @@ func (p *Protector) Run(ctx context.Context) {
 		return
 	}
 	defer client.Close()
-	for round := 1; ctx.Err() == nil; round++ {
-		done, err := p.protect(ctx, client)
+	for attempt := 1; ctx.Err() == nil; attempt++ {
+		done, err := p.enableAuth(ctx, client)
 		if done {
 			return
 		}
-		if round&(round-1) == 0 { // ever more seldom
+		if attempt&(attempt-1) == 0 { // ever more seldom
 			p.log.Warn("cannot confirm yet that the root password is set", zap.Error(err))
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(retryInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
-func (p *Protector) protect(ctx context.Context, client *clientv3.Client) (done bool, err error) {
+func (p *Protector) enableAuth(ctx context.Context, client *clientv3.Client) (done bool, err error) {
 	if status, err := client.AuthStatus(ctx); err != nil || status.Enabled {
 		return err == nil, err
 	}

@@ -19,7 +19,9 @@ import (
 var errWrongVolume = errors.New("this pod's volume does not match the running cluster")
 
 // CanRejoin reports whether the member is a pod that knows other pods, as Rejoin requires.
-func (e *Environment) CanRejoin(c *server.Config) bool { return e != nil && len(e.others(c)) > 0 }
+func (e *Environment) CanRejoin(c *server.Config) bool {
+	return e != nil && len(e.otherClientURLs(c)) > 0
+}
 
 // Rejoin is for a stopped member that was removed from its cluster: a StatefulSet keeps the volumes
 // when it scales down. It adds the pod under a new id, and sets the old data aside.
@@ -36,7 +38,7 @@ func (e *Environment) Rejoin(ctx context.Context, c *server.Config) (err error) 
 	if err != nil {
 		return err
 	}
-	who, err := e.awaitSuccessor(ctx, c, old)
+	identity, err := e.awaitNewIdentity(ctx, c, old)
 	if err != nil {
 		return err
 	}
@@ -44,7 +46,7 @@ func (e *Environment) Rejoin(ctx context.Context, c *server.Config) (err error) 
 	if err != nil {
 		return err
 	}
-	if err := boot.WriteIdentity(disk.System, fresh.Notes, who); err != nil {
+	if err := boot.WriteIdentity(disk.System, fresh.Notes, identity); err != nil {
 		return err
 	}
 	kept, err := dir.Exchange(fmt.Sprintf("removed-%x", uint64(old.Self)))
@@ -56,61 +58,61 @@ func (e *Environment) Rejoin(ctx context.Context, c *server.Config) (err error) 
 	return nil
 }
 
-func (e *Environment) awaitSuccessor(ctx context.Context, c *server.Config,
+func (e *Environment) awaitNewIdentity(ctx context.Context, c *server.Config,
 	old boot.Identity) (boot.Identity, error) {
-	for round := 1; ; round++ {
-		who, err := e.successor(ctx, c, old)
+	for attempt := 1; ; attempt++ {
+		identity, err := e.newIdentity(ctx, c, old)
 		if err == nil || errors.Is(err, errWrongVolume) {
-			return who, err
+			return identity, err
 		}
-		if round&(round-1) == 0 { // at powers of two
+		if attempt&(attempt-1) == 0 { // at powers of two
 			c.Logger.Warn("waiting to rejoin the cluster", zap.Error(err))
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(retryInterval):
 		case <-ctx.Done():
-			return who, ctx.Err()
+			return identity, ctx.Err()
 		}
 	}
 }
 
-// successor adds the member that replaces old, or finds the one that an earlier attempt added.
-func (e *Environment) successor(ctx context.Context, c *server.Config,
-	old boot.Identity) (who boot.Identity, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// newIdentity adds the member that replaces old, or finds the one that an earlier attempt added.
+func (e *Environment) newIdentity(ctx context.Context, c *server.Config,
+	old boot.Identity) (identity boot.Identity, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	client, err := e.client(ctx, c, e.others(c))
+	client, err := e.newClient(ctx, c, e.otherClientURLs(c))
 	if err != nil {
-		return who, err
+		return identity, err
 	}
 	defer client.Close()
 	list, err := client.MemberList(ctx)
 	if err != nil {
-		return who, err
+		return identity, err
 	}
-	who.Cluster = list.Header.ClusterId
-	if who.Cluster != old.Cluster {
-		return who, fmt.Errorf("%w: it belongs to cluster %x, the other pods to %x; move %s away "+
-			"to join them", errWrongVolume, old.Cluster, who.Cluster, c.DataDir)
+	identity.Cluster = list.Header.ClusterId
+	if identity.Cluster != old.Cluster {
+		return identity, fmt.Errorf("%w: it belongs to cluster %x, the other pods to %x; move %s away "+
+			"to join them", errWrongVolume, old.Cluster, identity.Cluster, c.DataDir)
 	}
-	members, err := enroll(ctx, client, c, list.Members)
+	members, err := ensureMember(ctx, client, c, list.Members)
 	if err != nil {
-		return who, err
+		return identity, err
 	}
 	for _, m := range members {
 		id := port.MemberID(m.ID)
 		switch {
-		case !reachedAt(m, urls(c)):
-			who.Joins = append(who.Joins, node.Peer{ID: id, Name: m.Name, PeerURLs: m.PeerURLs})
+		case !hasPeerURLs(m, sortedPeerURLs(c)):
+			identity.Joins = append(identity.Joins, node.Peer{ID: id, Name: m.Name, PeerURLs: m.PeerURLs})
 		case m.Name != "" || id == old.Self: // it may have voted, so its id can't be reused
-			return who, fmt.Errorf("%w: member %x has run at its peer URLs; mount that member's "+
+			return identity, fmt.Errorf("%w: member %x has run at its peer URLs; mount that member's "+
 				"volume, or move %s away", errWrongVolume, m.ID, c.DataDir)
 		default:
-			who.Self = id
+			identity.Self = id
 		}
 	}
-	if who.Self == 0 {
-		return who, errRunning
+	if identity.Self == 0 {
+		return identity, errClusterExists
 	}
-	return who, nil
+	return identity, nil
 }

@@ -38,14 +38,14 @@ func byOrdinal(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)
 // otherPods returns the names of the pods in --initial-cluster and of those with a lower ordinal,
 // in order and without this one.
 func (e *Environment) otherPods(c *server.Config) []string {
-	if !e.kubernetes || e.domain == "" || len(c.AdvertiseClientURLs) == 0 {
+	if !e.onKubernetes || e.domain == "" || len(c.AdvertiseClientURLs) == 0 {
 		return nil
 	}
 	pods := initialPeers(c)
-	ordinal, err := strconv.Atoi(strings.TrimPrefix(e.pod, e.set+"-"))
-	if err == nil && e.set != "" {
+	ordinal, err := strconv.Atoi(strings.TrimPrefix(e.pod, e.statefulSet+"-"))
+	if err == nil && e.statefulSet != "" {
 		for i := range ordinal {
-			pods[fmt.Sprintf("%s-%d", e.set, i)] = ""
+			pods[fmt.Sprintf("%s-%d", e.statefulSet, i)] = ""
 		}
 	}
 	delete(pods, c.Name)
@@ -53,9 +53,9 @@ func (e *Environment) otherPods(c *server.Config) []string {
 	return slices.SortedFunc(maps.Keys(pods), byOrdinal)
 }
 
-// founder returns the pod without which this one must not bootstrap, or "" if there is none. It is
+// bootstrapPod returns the pod without which this one must not bootstrap, or "" if there is none. It is
 // the first pod: a StatefulSet of any size has that one, so it is a member of any earlier cluster.
-func (e *Environment) founder(c *server.Config) string {
+func (e *Environment) bootstrapPod(c *server.Config) string {
 	pods := e.otherPods(c)
 	initial := initialPeers(c)
 	if len(initial) > 1 { // ordinals need not start at 0
@@ -71,45 +71,45 @@ func (e *Environment) founder(c *server.Config) string {
 	return pods[0]
 }
 
-// answer is what a pod reports at its peer URL, which needs neither a login nor a quorum.
-type answer struct {
-	cluster uint64 // 0 if it did not answer
-	members []*pb.Member
-	err     error
+// peerStatus is what a pod reports at its peer URL, which needs neither a login nor a quorum.
+type peerStatus struct {
+	clusterID uint64 // 0 if it did not answer
+	members   []*pb.Member
+	err       error
 }
 
-// survey has the answers of the other pods, by name.
-type survey map[string]*answer
+// peerStatuses has the answers of the other pods, by name.
+type peerStatuses map[string]*peerStatus
 
-func (e *Environment) survey(ctx context.Context, c *server.Config, peer *tls.Credentials) survey {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (e *Environment) queryPeers(ctx context.Context, c *server.Config, peerTLS *tls.Credentials) peerStatuses {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	initial := initialPeers(c)
-	found := survey{}
-	var asking sync.WaitGroup
+	statuses := peerStatuses{}
+	var wg sync.WaitGroup
 	for _, pod := range e.otherPods(c) {
 		url := initial[pod]
 		if url == "" && len(c.AdvertisePeerURLs) > 0 {
 			url = e.podURL(pod, c.AdvertisePeerURLs[0])
 		}
-		a := &answer{}
-		found[pod] = a
-		asking.Go(func() { *a = inquire(ctx, url, peer) })
+		status := &peerStatus{}
+		statuses[pod] = status
+		wg.Go(func() { *status = queryPeer(ctx, url, peerTLS) })
 	}
-	asking.Wait()
-	return found
+	wg.Wait()
+	return statuses
 }
 
-func inquire(ctx context.Context, url string, peer *tls.Credentials) answer {
-	cluster, about, err := transport.Inquire(ctx, url, peer)
+func queryPeer(ctx context.Context, url string, peerTLS *tls.Credentials) peerStatus {
+	cluster, body, err := transport.Inquire(ctx, url, peerTLS)
 	if cluster != 0 && errors.Is(err, transport.ErrNoAnswer) {
-		return answer{cluster: cluster} // it has no member list yet
+		return peerStatus{clusterID: cluster} // it has no member list yet
 	}
 	list := &pb.MemberListResponse{}
 	if err == nil {
-		err = proto.Unmarshal(about, list)
+		err = proto.Unmarshal(body, list)
 	}
-	return answer{cluster: cluster, members: list.GetMembers(), err: err}
+	return peerStatus{clusterID: cluster, members: list.GetMembers(), err: err}
 }
 
 // hasStarted reports whether a member has published its client URLs, which takes a quorum. The
@@ -117,7 +117,7 @@ func inquire(ctx context.Context, url string, peer *tls.Credentials) answer {
 func hasStarted(m *pb.Member) bool { return len(m.ClientURLs) > 0 }
 
 // members returns the member list of an existing cluster, or nil if no pod has reported one.
-func (s survey) members() []*pb.Member {
+func (s peerStatuses) members() []*pb.Member {
 	for _, pod := range slices.SortedFunc(maps.Keys(s), byOrdinal) {
 		if slices.ContainsFunc(s[pod].members, hasStarted) {
 			return s[pod].members
@@ -126,18 +126,18 @@ func (s survey) members() []*pb.Member {
 	return nil
 }
 
-// checkFounder returns an error unless the founder has the cluster ID that c would bootstrap.
-func (s survey) checkFounder(c *server.Config, founder string) error {
-	a := s[founder]
-	if a.err != nil {
+// checkBootstrapPod returns an error unless the founder has the cluster ID that c would bootstrap.
+func (s peerStatuses) checkBootstrapPod(c *server.Config, bootstrapPod string) error {
+	status := s[bootstrapPod]
+	if status.err != nil {
 		return fmt.Errorf("pod %s does not answer, and may have the cluster's data; start it, as "+
-			"this pod bootstraps only together with it: %w", founder, a.err)
+			"this pod bootstraps only together with it: %w", bootstrapPod, status.err)
 	}
 	own, err := config.Flags(c).Founders() // the server reports invalid flags
-	if err == nil && own.Cluster != a.cluster {
+	if err == nil && own.Cluster != status.clusterID {
 		return fmt.Errorf("pod %s has cluster ID %x, but this pod would bootstrap %x; if this "+
 			"persists, give all pods the same ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_TOKEN",
-			founder, a.cluster, own.Cluster)
+			bootstrapPod, status.clusterID, own.Cluster)
 	}
 	return nil
 }

@@ -8,9 +8,9 @@ import (
 
 // switches are the yes/no variables that enable a feature.
 var switches = []struct {
-	name     string
-	protects bool     // if it were off by mistake, the cluster would start without its data
-	details  []string // variables that have no effect without it
+	name         string
+	protectsData bool     // if it were off by mistake, the cluster would start without its data
+	dependents   []string // variables that have no effect without it
 }{
 	{"ETCD_ON_K8S", false, []string{"ETCD_CLUSTER_DOMAIN"}},
 	{"ETCD_DISASTER_RECOVERY", true, []string{"ETCD_SNAPSHOTS_DIR"}},
@@ -20,24 +20,24 @@ var switches = []struct {
 
 // checkSwitches refuses a switch that is neither on nor off. A detail without its switch only gets
 // a warning, as other programs use such names too.
-func checkSwitches(set map[string]string) (warnings []string, err error) {
+func checkSwitches(values map[string]string) (warnings []string, err error) {
 	for _, s := range switches {
-		value, given := set[s.name]
-		if yes(value) || no(value) {
+		value, isSet := values[s.name]
+		if isYes(value) || isNo(value) {
 			continue
 		}
-		if value != "" || given && s.protects {
+		if value != "" || isSet && s.protectsData {
 			return nil, fmt.Errorf("%s=%q: set it to yes or no", s.name, value)
 		}
-		for _, detail := range s.details {
-			if set[detail] != "" {
-				warnings = append(warnings, detail+" has no effect without "+s.name+"=yes")
+		for _, dependent := range s.dependents {
+			if values[dependent] != "" {
+				warnings = append(warnings, dependent+" has no effect without "+s.name+"=yes")
 			}
 		}
 	}
 	return warnings, nil
 }
 
-func no(value string) bool {
+func isNo(value string) bool {
 	return slices.Contains([]string{"no", "n", "false", "off", "0"}, strings.ToLower(value))
 }

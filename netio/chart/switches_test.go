@@ -25,24 +25,24 @@ func TestVariables_FailClosed(t *testing.T) {
 	start := "ETCD_START_FROM_SNAPSHOT=yes"
 	inDir := "ETCD_INIT_SNAPSHOTS_DIR=" + dir
 	named := "ETCD_INIT_SNAPSHOT_FILENAME=file"
-	restores := func(e *Environment) bool { return e.snapshot == snapshot }
+	restores := func(e *Environment) bool { return e.initSnapshot == snapshot }
 	rows := map[string]struct {
 		value      string
 		needs, bad []string
 		effect     func(*Environment) bool
 	}{
 		"ALLOW_NONE_AUTHENTICATION": {"yes", nil, []string{"no", "yse"},
-			func(e *Environment) bool { return e.image }},
+			func(e *Environment) bool { return e.useImageDefaults }},
 		"ETCD_ROOT_PASSWORD": {"p", nil, []string{""},
 			func(e *Environment) bool { return e.password == "p" }},
 		"ETCD_ON_K8S": {"True", nil, []string{"yse"},
-			func(e *Environment) bool { return e.kubernetes }},
+			func(e *Environment) bool { return e.onKubernetes }},
 		"ETCD_CLUSTER_DOMAIN": {"d", []string{"ETCD_ON_K8S=yes"}, nil,
 			func(e *Environment) bool { return e.domain == "d" }},
 		"ETCD_DISASTER_RECOVERY": {"1", nil, []string{"", "enabled", `"yes"`},
-			func(e *Environment) bool { return e.snapshots == snapshotsDir }},
+			func(e *Environment) bool { return e.snapshotDir == snapshotsDir }},
 		"ETCD_SNAPSHOTS_DIR": {dir, []string{"ETCD_DISASTER_RECOVERY=yes"}, nil,
-			func(e *Environment) bool { return e.snapshots == dir }},
+			func(e *Environment) bool { return e.snapshotDir == dir }},
 		"ETCD_START_FROM_SNAPSHOT":    {"yes", []string{inDir, named}, []string{"", "y"}, restores},
 		"ETCD_INIT_SNAPSHOT_FILENAME": {"file", []string{start, inDir}, []string{""}, restores},
 		"ETCD_INIT_SNAPSHOTS_DIR":     {dir, []string{start, named}, []string{dir + "x"}, restores},
@@ -53,7 +53,7 @@ func TestVariables_FailClosed(t *testing.T) {
 			t.Errorf("%q: error %v", environ, err)
 		}
 	}
-	for _, name := range variables {
+	for _, name := range supportedVariables {
 		row, found := rows[name]
 		if !found {
 			t.Fatalf("%s has no row", name)
@@ -79,8 +79,8 @@ func TestVariables_FailClosed(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range filed {
-		if !slices.Contains(without, name) {
+	for _, name := range fileVariables {
+		if !slices.Contains(ignoredVariables, name) {
 			refused(name, name+"_FILE="+tempFile(t, ""))
 			refused(name, name+"_FILE="+filepath.Join(dir, "missing"))
 		}

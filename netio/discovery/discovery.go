@@ -40,7 +40,7 @@ func (c *Config) Wanted() bool { return c.Domain != "" || c.Registers() }
 // the addresses that this member advertises. The others get numbers for names: names are for people, and each member sees others here.
 func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (string, error) {
 	var found []string
-	var failed []error
+	var errs []error
 	for _, kind := range []struct{ scheme, service string }{{"https", "etcd-server-ssl"}, {"http", "etcd-server"}} {
 		service := kind.service
 		if c.Service != "" {
@@ -48,19 +48,19 @@ func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (stri
 		}
 		members, err := srv.GetCluster(kind.scheme, service, name, c.Domain, types.URLs(advertised))
 		if err != nil {
-			failed = append(failed, err)
+			errs = append(errs, err)
 			continue
 		}
-		if err := c.complete(service, len(members)); err != nil {
+		if err := c.checkAllResolved(service, len(members)); err != nil {
 			return "", err
 		}
 		log.Info("found members in DNS", zap.String("service", service), zap.String("discovery-srv", c.Domain), zap.Strings("members", members))
 		found = append(found, members...)
 	}
 	if len(found) == 0 {
-		return "", fmt.Errorf("--discovery-srv=%s: %w", c.Domain, errors.Join(failed...))
+		return "", fmt.Errorf("--discovery-srv=%s: %w", c.Domain, errors.Join(errs...))
 	}
-	cluster := distinct(found, name)
+	cluster := renumber(found, name)
 	if !strings.HasPrefix(cluster, name+"=") && !strings.Contains(cluster, ","+name+"=") {
 		return "", fmt.Errorf("cannot find local etcd member %q in SRV records: none of %s "+
 			"resolves to an address in --initial-advertise-peer-urls", name, cluster)
@@ -68,9 +68,9 @@ func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (stri
 	return cluster, nil
 }
 
-// complete refuses a part of the members. The library leaves out those whose hosts have no address yet. Members that begin with different lists would begin different
+// checkAllResolved refuses a part of the members. The library leaves out those whose hosts have no address yet. Members that begin with different lists would begin different
 // clusters.
-func (c *Config) complete(service string, found int) error {
+func (c *Config) checkAllResolved(service string, found int) error {
 	_, records, err := net.LookupSRV(service, "tcp", c.Domain)
 	if err != nil {
 		return err
@@ -86,11 +86,11 @@ func (c *Config) complete(service string, found int) error {
 		service, c.Domain, strings.Join(hosts, ", "), found)
 }
 
-// distinct gives numbers anew to the members that have no name. The library begins with 0 for each kind of record, and a member with TLS would be the same as one without.
-func distinct(members []string, name string) string {
+// renumber gives numbers anew to the members that have no name. The library begins with 0 for each kind of record, and a member with TLS would be the same as one without.
+func renumber(members []string, name string) string {
 	next := 0
 	for i, m := range members {
-		if found, address, _ := strings.Cut(m, "="); found != name {
+		if memberName, address, _ := strings.Cut(m, "="); memberName != name {
 			members[i] = fmt.Sprintf("%d=%s", next, address)
 			next++
 		}
@@ -116,14 +116,14 @@ func (c *Config) Register(ctx context.Context, id uint64, name string, advertise
 	}()
 	select {
 	case r := <-done:
-		return r.cluster, c.explain(r.err)
+		return r.cluster, c.withAdvice(r.err)
 	case <-ctx.Done():
 		return "", fmt.Errorf("cluster discovery: %w", context.Cause(ctx))
 	}
 }
 
-// explain adds what to do.
-func (c *Config) explain(err error) error {
+// withAdvice adds what to do.
+func (c *Config) withAdvice(err error) error {
 	token := c.Registry.Token
 	switch {
 	case err == nil:

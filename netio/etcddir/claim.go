@@ -23,9 +23,9 @@ import (
 // Claim opens a directory for a start that wants to take it over, and changes nothing in it. Unlike
 // Open it keeps everybody else out, and not only a start of etcd. limits are the member's.
 func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error) {
-	var held []io.Closer
+	var closers []io.Closer
 	release := func() (err error) {
-		for _, c := range held {
+		for _, c := range closers {
 			err = errors.Join(err, c.Close())
 		}
 		return err
@@ -37,7 +37,7 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 	}()
 	// A restore may be copied into the directory of a detcd that still runs.
 	if lock, err := disk.Share(filepath.Join(dataDir, datadir.LockName)); err == nil {
-		held = append(held, lock)
+		closers = append(closers, lock)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -45,11 +45,11 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 	logDir := cmp.Or(walDir, filepath.Join(dataDir, "member", "wal"))
 	segments, err := fileutil.ReadDir(logDir, fileutil.WithExt(".wal"))
 	// A restore script may omit the service's --wal-dir. The start then moves the converted WAL.
-	inside := filepath.Join(dataDir, "member", "wal")
-	misplaced := walDir != "" && len(segments) == 0 && fileutil.Exist(inside)
+	defaultWALDir := filepath.Join(dataDir, "member", "wal")
+	misplaced := walDir != "" && len(segments) == 0 && fileutil.Exist(defaultWALDir)
 	if misplaced {
 		walDir = ""
-		logDir = inside
+		logDir = defaultWALDir
 		segments, err = fileutil.ReadDir(logDir, fileutil.WithExt(".wal"))
 	}
 	if err != nil {
@@ -62,17 +62,17 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 		} else if err != nil {
 			return nil, err
 		}
-		held = append(held, lock)
+		closers = append(closers, lock)
 	}
 	d, err := Open(dataDir, walDir)
-	if _, own := datadir.FindLog(disk.System, logDir); err != nil && walDir != "" && own {
+	if _, hasDetcdWAL := datadir.FindLog(disk.System, logDir); err != nil && walDir != "" && hasDetcdWAL {
 		return nil, fmt.Errorf("%w: %s holds an earlier WAL of detcd. After a restore, move its "+
 			"contents away", err, walDir)
 	}
 	if err != nil {
 		return nil, err
 	}
-	held = append(held, d)
+	closers = append(closers, d)
 	if misplaced && (!d.Restored() || d.Stored > d.End.Index) {
 		return nil, errors.New("--wal-dir has no WAL of etcd: mount its disk, or correct the flag")
 	}
@@ -87,41 +87,41 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 // describe tells a start what there is to take over.
 func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 	etcd := &boot.Etcd{Restored: d.Restored()}
-	etcd.Who = boot.Identity{Self: port.MemberID(d.Self.ID), Cluster: d.cluster}
+	etcd.Who = boot.Identity{Self: port.MemberID(d.Self.ID), Cluster: d.clusterID}
 	etcd.State = func(b offline.Beginning) (*statemachine.Machine, error) {
 		if etcd.Restored { // the very state that detcdutl makes of the backup, for other members
-			return d.stored(b.Change)
+			return d.importDatabase(b.Change)
 		}
 		return d.State(b.Change, b.TokenKey)
 	}
 	if etcd.Who.Founding, err = d.Members(); err != nil {
 		return nil, err
 	}
-	if !etcd.Restored && len(d.members) > 0 && !d.names(d.Self.ID) {
+	if !etcd.Restored && len(d.members) > 0 && !d.hasMember(d.Self.ID) {
 		return nil, fmt.Errorf("the WAL in %s belongs to member %x, which is not in the database",
 			d.walDir, d.Self.ID)
 	}
-	if has, err := d.hasKeysOfV2(); has || err != nil {
+	if has, err := d.hasV2Keys(); has || err != nil {
 		return nil, cmp.Or(err, errors.New("it has v2 API keys, which detcd does not serve"))
 	}
-	etcd.WALDir, err = logApart(filepath.Join(dataDir, "member"), d.walDir)
+	etcd.WALDir, err = separateWALDir(filepath.Join(dataDir, "member"), d.walDir)
 	return etcd, err
 }
 
-// logApart returns the absolute path of the log's directory; empty: it is member/wal.
-func logApart(member, walDir string) (path string, err error) {
-	inside := filepath.Join(member, "wal")
+// separateWALDir returns the absolute path of the log's directory; empty: it is member/wal.
+func separateWALDir(member, walDir string) (path string, err error) {
+	defaultWALDir := filepath.Join(member, "wal")
 	if path, err = filepath.Abs(walDir); err != nil {
 		return "", err
 	}
-	real, err := filepath.EvalSymlinks(path)
+	resolved, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return "", err
 	}
-	if sameFile(real, inside) {
+	if sameFile(resolved, defaultWALDir) {
 		return "", nil
 	}
-	for dir := real; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	for dir := resolved; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if sameFile(dir, member) {
 			return "", fmt.Errorf("--wal-dir is inside %s, which would be moved aside", member)
 		}
@@ -130,7 +130,7 @@ func logApart(member, walDir string) (path string, err error) {
 }
 
 func sameFile(a, b string) bool {
-	one, errA := os.Stat(a)
-	other, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(one, other)
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }

@@ -57,7 +57,7 @@ func begun(t *testing.T) *statemachine.Machine {
 
 // apply applies requests as entries of detcd's own log.
 func apply(m *statemachine.Machine, requests ...*pb.InternalRaftRequest) {
-	t := newTail(m, 7, nil)
+	t := newReplayer(m, 7, nil)
 	for _, r := range requests {
 		t.propose(statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r}))
 	}

@@ -18,27 +18,27 @@ import (
 	detcdwal "github.com/detcd/detcd/node/wal"
 )
 
-// etcdLog is etcd's log after one of its snapshots. It is read by the rules of etcd's ReadAll, but
+// etcdWAL is etcd's log after one of its snapshots. It is read by the rules of etcd's ReadAll, but
 // entry by entry: there may be 100,000 of them, with all their values.
-type etcdLog struct {
-	paths []string
-	begin uint64
-	end   detcdwal.LogEnd
+type etcdWAL struct {
+	paths      []string
+	startIndex uint64
+	end        detcdwal.LogEnd
 	// committed is the last entry of which the log says that it is.
 	committed uint64
-	// final has, for each entry after begin, the number of the record that counts. Earlier ones were
+	// liveRecords has, for each entry after begin, the number of the record that counts. Earlier ones were
 	// written over by another leader.
-	final []int
+	liveRecords []int
 }
 
-// openLog reads the log once, and returns the record that says whose it is.
-func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, err error) {
-	l = &etcdLog{begin: begin.GetIndex()}
-	l.end = detcdwal.LogEnd{Index: begin.GetIndex(), Term: begin.GetTerm()}
-	if l.paths, err = segmentsAfter(dir, l.begin); err != nil {
+// openWAL reads the log once, and returns the record that says whose it is.
+func openWAL(dir string, start *walpb.Snapshot) (l *etcdWAL, metadata []byte, err error) {
+	l = &etcdWAL{startIndex: start.GetIndex()}
+	l.end = detcdwal.LogEnd{Index: start.GetIndex(), Term: start.GetTerm()}
+	if l.paths, err = segmentsAfter(dir, l.startIndex); err != nil {
 		return nil, nil, err
 	}
-	err = l.records(func(number int, r *walpb.Record) error {
+	err = l.visitRecords(func(number int, r *walpb.Record) error {
 		switch r.GetType() {
 		case wal.MetadataType:
 			if metadata != nil && !bytes.Equal(metadata, r.GetData()) {
@@ -47,13 +47,13 @@ func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, er
 			metadata = r.GetData()
 		case wal.EntryType:
 			e := &raftpb.Entry{}
-			if err := proto.Unmarshal(r.GetData(), e); err != nil || e.GetIndex() <= l.begin {
+			if err := proto.Unmarshal(r.GetData(), e); err != nil || e.GetIndex() <= l.startIndex {
 				return err
 			}
 			if e.GetIndex() > l.end.Index+1 {
 				return fmt.Errorf("unexpected entry %d after entry %d", e.GetIndex(), l.end.Index)
 			}
-			l.final = append(l.final[:e.GetIndex()-l.begin-1], number)
+			l.liveRecords = append(l.liveRecords[:e.GetIndex()-l.startIndex-1], number)
 			l.end = detcdwal.LogEnd{Index: e.GetIndex(), Term: e.GetTerm()}
 		case wal.StateType:
 			state := &raftpb.HardState{}
@@ -96,11 +96,11 @@ func segmentsAfter(dir string, index uint64) (paths []string, err error) {
 	return paths, nil
 }
 
-// entries visits the entries after an index, in order.
-func (l *etcdLog) entries(after uint64, visit func(*raftpb.Entry) error) error {
-	wanted := l.final[after-l.begin:]
-	return l.records(func(number int, r *walpb.Record) error {
-		if _, counts := slices.BinarySearch(wanted, number); !counts {
+// visitEntries visits the entries after an index, in order.
+func (l *etcdWAL) visitEntries(after uint64, visit func(*raftpb.Entry) error) error {
+	wanted := l.liveRecords[after-l.startIndex:]
+	return l.visitRecords(func(number int, r *walpb.Record) error {
+		if _, found := slices.BinarySearch(wanted, number); !found {
 			return nil
 		}
 		e := &raftpb.Entry{}
@@ -111,11 +111,11 @@ func (l *etcdLog) entries(after uint64, visit func(*raftpb.Entry) error) error {
 	})
 }
 
-// records visits all records but the checksums between files. A torn write ends the log.
-func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) (err error) {
+// visitRecords visits all records but the checksums between files. A torn write ends the log.
+func (l *etcdWAL) visitRecords(visit func(number int, r *walpb.Record) error) (err error) {
 	number, crc := 0, uint32(0)
 	for i, path := range l.paths {
-		crc, err = fileRecords(path, crc, func(r *walpb.Record) error {
+		crc, err = readSegment(path, crc, func(r *walpb.Record) error {
 			number++
 			return visit(number, r)
 		})
@@ -136,9 +136,9 @@ func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) (err er
 
 var errTorn = errors.New("incomplete record")
 
-// fileRecords is records for one file. It takes the checksum of the log before that file (0: there
+// readSegment is records for one file. It takes the checksum of the log before that file (0: there
 // is none), and returns the one after it.
-func fileRecords(path string, crc uint32, visit func(*walpb.Record) error) (uint32, error) {
+func readSegment(path string, crc uint32, visit func(*walpb.Record) error) (uint32, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, err

@@ -20,7 +20,7 @@ import (
 // Restored says that the directory is as `etcdutl snapshot restore` leaves it. That writes an entry
 // of the first term for each member, and a snapshot of the last of them. So does Write.
 func (d *Dir) Restored() bool {
-	return d.End.Term == 1 && d.End.Index > 0 && d.begin.GetIndex() == d.End.Index
+	return d.End.Term == 1 && d.End.Index > 0 && d.startSnapshot.GetIndex() == d.End.Index
 }
 
 // Members returns, in the order of their ids, all who may be members or learners by the whole log:
@@ -30,13 +30,13 @@ func (d *Dir) Members() ([]node.Peer, error) {
 	log, members := d.log, map[uint64]node.Peer{}
 	if d.Restored() { // the entries before the snapshot have names and URLs
 		var err error
-		if log, _, err = openLog(d.walDir, nil); err != nil {
+		if log, _, err = openWAL(d.walDir, nil); err != nil {
 			return nil, err
 		}
-	} else if err := d.membersAtBegin(members); err != nil {
+	} else if err := d.addSnapshotMembers(members); err != nil {
 		return nil, err
 	}
-	err := log.entries(log.begin, func(e *raftpb.Entry) error {
+	err := log.visitEntries(log.startIndex, func(e *raftpb.Entry) error {
 		if e.GetType() == raftpb.EntryNormal {
 			return nil
 		}
@@ -47,7 +47,7 @@ func (d *Dir) Members() ([]node.Peer, error) {
 		switch id := change.GetNodeId(); change.GetType() {
 		case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
 			// What was applied and is not in the database, etcd has rejected, or removed since.
-			if e.GetIndex() > d.Stored || d.Restored() || d.names(id) {
+			if e.GetIndex() > d.Stored || d.Restored() || d.hasMember(id) {
 				members[id] = peerOf(change)
 			}
 		case raftpb.ConfChangeRemoveNode:
@@ -57,19 +57,19 @@ func (d *Dir) Members() ([]node.Peer, error) {
 		}
 		return nil
 	})
-	if self, is := members[d.Self.ID]; is && !d.Restored() && len(d.Self.PeerURLs) > 0 {
+	if self, ok := members[d.Self.ID]; ok && !d.Restored() && len(d.Self.PeerURLs) > 0 {
 		self.Name, self.PeerURLs = d.Self.Name, d.Self.PeerURLs // they may have been changed
 		members[d.Self.ID] = self
 	}
-	var all []node.Peer
+	var peers []node.Peer
 	for _, id := range slices.Sorted(maps.Keys(members)) {
-		all = append(all, members[id])
+		peers = append(peers, members[id])
 	}
-	return all, err
+	return peers, err
 }
 
-// names says whether the database has a member.
-func (d *Dir) names(id uint64) bool {
+// hasMember says whether the database has a member.
+func (d *Dir) hasMember(id uint64) bool {
 	return slices.ContainsFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == id })
 }
 
@@ -83,11 +83,11 @@ func peerOf(change *raftpb.ConfChange) node.Peer {
 	return node.Peer{ID: port.MemberID(change.GetNodeId()), Name: m.Name, PeerURLs: m.PeerURLs}
 }
 
-// membersAtBegin adds the members as of the snapshot at which the log is read.
-func (d *Dir) membersAtBegin(members map[uint64]node.Peer) error {
-	state := d.begin.GetConfState()
-	if state == nil && d.begin.GetIndex() > 0 { // the log of 3.4 does not say
-		snapshot, err := d.snapshotAtBegin()
+// addSnapshotMembers adds the members as of the snapshot at which the log is read.
+func (d *Dir) addSnapshotMembers(members map[uint64]node.Peer) error {
+	state := d.startSnapshot.GetConfState()
+	if state == nil && d.startSnapshot.GetIndex() > 0 { // the log of 3.4 does not say
+		snapshot, err := d.readStartSnapshot()
 		if err != nil {
 			return fmt.Errorf("read the cluster membership: %w", err)
 		}
@@ -99,9 +99,9 @@ func (d *Dir) membersAtBegin(members map[uint64]node.Peer) error {
 	return nil
 }
 
-// snapshotAtBegin reads the file *.snap at which the log is read.
-func (d *Dir) snapshotAtBegin() (*raftpb.Snapshot, error) {
-	path := filepath.Join(d.snapDir, snapshotName(d.begin))
+// readStartSnapshot reads the file *.snap at which the log is read.
+func (d *Dir) readStartSnapshot() (*raftpb.Snapshot, error) {
+	path := filepath.Join(d.snapDir, snapshotName(d.startSnapshot))
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err

@@ -14,26 +14,26 @@ import (
 	"github.com/detcd/detcd/statemachine/auth"
 )
 
-// withPassword is a request that gives a user a password.
-type withPassword interface {
+// passwordRequest is a request that gives a user a password.
+type passwordRequest interface {
 	GetName() string
 	GetPassword() string
 	GetHashedPassword() string
 }
 
-// passwordBytesMax is the longest password that bcrypt takes.
-const passwordBytesMax = 72
+// maxPasswordBytes is the longest password that bcrypt takes.
+const maxPasswordBytes = 72
 
-// hashed is the hash of a password as a state has it. The request is in entry e, and has the given
+// passwordHash is the hash of a password as a state has it. The request is in entry e, and has the given
 // id there. etcd writes the hash in base64, and 3.4 has the password itself in the log.
 // ok is false for a request that etcd refused when it applied the entry.
-func hashed(e *raftpb.Entry, id uint64, r withPassword) (hash string, ok bool) {
+func passwordHash(e *raftpb.Entry, id uint64, r passwordRequest) (hash string, ok bool) {
 	password := r.GetPassword()
 	if r.GetHashedPassword() != "" || password == "" {
 		hash, err := auth.DecodeHash(r.GetHashedPassword())
 		return hash, err == nil
 	}
-	if len(password) > passwordBytesMax {
+	if len(password) > maxPasswordBytes {
 		return auth.LockedHash, true // nobody can log in with it, with etcd neither
 	}
 	// Each member of a cluster is imported by itself, and all must get the same state. So the salt

@@ -30,13 +30,13 @@ type Dir struct {
 	Stored uint64
 	// End is the last entry of the log. Of a cluster's directories, the one whose log is the latest has all that was acknowledged.
 	End             detcdwal.LogEnd
-	cluster         uint64
+	clusterID       uint64
 	members         []statemachine.MemberInfo // as the database has them
 	snapDir, walDir string
-	begin           *walpb.Snapshot // from which the log is read
+	startSnapshot   *walpb.Snapshot // from which the log is read
 	file            *os.File
 	database        *backup.File
-	log             *etcdLog
+	log             *etcdWAL
 	lock            io.Closer
 }
 
@@ -67,32 +67,32 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 			err = errors.Join(err, d.Close())
 		}
 	}()
-	marks, err := wal.ValidSnapshotEntries(zap.NewNop(), walDir)
+	snapshots, err := wal.ValidSnapshotEntries(zap.NewNop(), walDir)
 	if err != nil {
 		return nil, fmt.Errorf("read etcd's WAL in %s: %w", walDir, err)
 	}
-	about, err := d.open(path)
-	if err == nil && len(marks) > 0 && marks[len(marks)-1].GetIndex() > about.Index {
+	summary, err := d.openDatabase(path)
+	if err == nil && len(snapshots) > 0 && snapshots[len(snapshots)-1].GetIndex() > summary.Index {
 		// It ended before it had put a snapshot of its leader's in the place of the old database.
-		about, err = d.open(filepath.Join(snap, fmt.Sprintf("%016x.snap.db", marks[len(marks)-1].GetIndex())))
+		summary, err = d.openDatabase(filepath.Join(snap, fmt.Sprintf("%016x.snap.db", snapshots[len(snapshots)-1].GetIndex())))
 	}
 	if err != nil {
 		return nil, err
 	}
-	d.Stored, d.members = about.Index, about.Members
-	for _, m := range marks {
+	d.Stored, d.members = summary.Index, summary.Members
+	for _, m := range snapshots {
 		if m.GetIndex() <= d.Stored {
-			d.begin = m
+			d.startSnapshot = m
 		}
 	}
-	if err := d.readLog(); err != nil {
+	if err := d.readWAL(); err != nil {
 		return nil, fmt.Errorf("read etcd's WAL in %s: %w", walDir, err)
 	}
 	return d, nil
 }
 
-// open opens a database file, in the place of the one before.
-func (d *Dir) open(path string) (about *statemachine.Imported, err error) {
+// openDatabase opens a database file, in the place of the one before.
+func (d *Dir) openDatabase(path string) (summary *statemachine.Imported, err error) {
 	if d.file != nil {
 		_ = d.file.Close() // it was opened for reading, so an error of Close loses nothing
 	}
@@ -104,40 +104,40 @@ func (d *Dir) open(path string) (about *statemachine.Imported, err error) {
 		return nil, err
 	}
 	if d.database, err = backup.Open(d.file, info.Size()); err == nil {
-		about, err = d.database.About()
+		summary, err = d.database.About()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return about, nil
+	return summary, nil
 }
 
-// readLog reads what the log has after the database. It begins at a snapshot that is not later than that.
-func (d *Dir) readLog() error {
-	log, metadata, err := openLog(d.walDir, d.begin)
+// readWAL reads what the log has after the database. It begins at a snapshot that is not later than that.
+func (d *Dir) readWAL() error {
+	log, metadata, err := openWAL(d.walDir, d.startSnapshot)
 	if err != nil {
 		return err
 	}
 	d.log, d.End = log, log.end
-	var who pb.Metadata
-	if err := proto.Unmarshal(metadata, &who); err != nil {
+	var walMetadata pb.Metadata
+	if err := proto.Unmarshal(metadata, &walMetadata); err != nil {
 		return fmt.Errorf("invalid WAL metadata: %w", err)
 	}
-	d.Self.ID, d.cluster = who.GetNodeID(), who.GetClusterID()
+	d.Self.ID, d.clusterID = walMetadata.GetNodeID(), walMetadata.GetClusterID()
 	if i := slices.IndexFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
 		d.Self = d.members[i]
 	}
 	if d.End.Index < d.Stored {
 		return fmt.Errorf("it ends with entry %d, and the database has entry %d", d.End.Index, d.Stored)
 	}
-	return log.entries(d.Stored, func(e *raftpb.Entry) error {
-		d.learn(e)
+	return log.visitEntries(d.Stored, func(e *raftpb.Entry) error {
+		d.updateSelf(e)
 		return nil
 	})
 }
 
-// learn takes from an entry who the member itself is, where the database did not say so yet.
-func (d *Dir) learn(e *raftpb.Entry) {
+// updateSelf takes from an entry who the member itself is, where the database did not say so yet.
+func (d *Dir) updateSelf(e *raftpb.Entry) {
 	if e.GetType() == raftpb.EntryNormal {
 		r := &pb.InternalRaftRequest{}
 		if proto.Unmarshal(e.GetData(), r) == nil && r.GetClusterMemberAttrSet().GetMember_ID() == d.Self.ID {
@@ -165,8 +165,8 @@ func (d *Dir) Close() error {
 	return d.lock.Close()
 }
 
-// stored makes a state of the database alone.
-func (d *Dir) stored(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
+// importDatabase makes a state of the database alone.
+func (d *Dir) importDatabase(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
 	m, err := d.database.Import(change)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", d.file.Name(), err)
@@ -179,15 +179,15 @@ func (d *Dir) stored(change func(*statemachine.Imported) error) (*statemachine.M
 // All entries of the log count, also those of which the member did not know yet that they are committed. It notes that a moment after it has acknowledged a write, so the last ones may
 // be acknowledged. Those that are not belong to requests whose clients don't know the outcome.
 func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*statemachine.View) string) (*statemachine.Machine, error) {
-	m, err := d.stored(change)
+	m, err := d.importDatabase(change)
 	if err != nil {
 		return nil, err
 	}
-	begun := m.Published()
-	index, term := begun.Applied()
-	members, confState := begun.Members(), begun.ConfState()
-	t := newTail(m, members[0].ID, tokenKey)
-	if err := d.log.entries(d.Stored, func(e *raftpb.Entry) error {
+	initial := m.Published()
+	index, term := initial.Applied()
+	members, confState := initial.Members(), initial.ConfState()
+	t := newReplayer(m, members[0].ID, tokenKey)
+	if err := d.log.visitEntries(d.Stored, func(e *raftpb.Entry) error {
 		if e.GetType() != raftpb.EntryNormal {
 			return nil
 		}

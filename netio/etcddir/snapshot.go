@@ -82,10 +82,10 @@ func v2Membership(self statemachine.MemberInfo) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := fmt.Sprintf("/0/members/%x", self.ID)
-	member := v2Dir(at,
-		v2Node{Path: at + "/raftAttributes", Value: string(urls)},
-		v2Node{Path: at + "/attributes", Value: string(name)})
+	memberPath := fmt.Sprintf("/0/members/%x", self.ID)
+	member := v2Dir(memberPath,
+		v2Node{Path: memberPath + "/raftAttributes", Value: string(urls)},
+		v2Node{Path: memberPath + "/attributes", Value: string(name)})
 	root := v2Dir("/", v2Dir("/0", v2Dir("/0/members", member)), v2Dir("/1"))
 	return json.Marshal(map[string]any{"Root": root})
 }

@@ -25,8 +25,8 @@ var ErrNotEmpty = errors.New("the directory is not empty")
 // partName is the name of member/ until it is complete.
 const partName = "member.part"
 
-// partBytes is how much of the database is written at once.
-const partBytes = 1 << 20
+// writeChunkBytes is how much of the database is written at once.
+const writeChunkBytes = 1 << 20
 
 // Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see offline.Holdings.Alone.
 // After an error nothing is left. When it returns, the directory is durable.
@@ -36,7 +36,7 @@ const partBytes = 1 << 20
 //
 // etcd goes on above the term shown, the last that clients have seen: Patroni takes a lower one
 // under the same cluster id for that of a stale member.
-func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err error) {
+func Write(dataDir string, state *statemachine.View, clusterID, clientTerm uint64) (err error) {
 	entries, err := os.ReadDir(dataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -66,7 +66,7 @@ func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err
 	if err := writeDatabase(database, state); err != nil {
 		return fmt.Errorf("write the database: %w", err)
 	}
-	if err := writeLog(filepath.Join(part, "wal"), state, cluster, shown); err != nil {
+	if err := writeWAL(filepath.Join(part, "wal"), state, clusterID, clientTerm); err != nil {
 		return fmt.Errorf("write the WAL: %w", err)
 	}
 	// Move makes the names durable, too.
@@ -89,9 +89,9 @@ func writeDatabase(path string, state *statemachine.View) error {
 		return err
 	}
 	for w.Remaining() > 0 && err == nil { // the hash after it is only for backups
-		part := w.Next(partBytes)
+		chunk := w.Next(writeChunkBytes)
 		if err = w.Err(); err == nil {
-			_, err = f.Write(part)
+			_, err = f.Write(chunk)
 		}
 	}
 	if err == nil {
@@ -100,18 +100,18 @@ func writeDatabase(path string, state *statemachine.View) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeLog writes a log with the entry that adds the only member, and its snapshot record.
-func writeLog(dir string, state *statemachine.View, cluster, shown uint64) error {
+// writeWAL writes a log with the entry that adds the only member, and its snapshot record.
+func writeWAL(dir string, state *statemachine.View, clusterID, clientTerm uint64) error {
 	self := state.Members()[0]
-	metadata, err := proto.Marshal(&pb.Metadata{NodeID: &self.ID, ClusterID: &cluster})
+	metadata, err := proto.Marshal(&pb.Metadata{NodeID: &self.ID, ClusterID: &clusterID})
 	if err != nil {
 		return err
 	}
-	about, err := json.Marshal(map[string]any{"id": self.ID, "peerURLs": self.PeerURLs, "name": self.Name})
+	memberJSON, err := json.Marshal(map[string]any{"id": self.ID, "peerURLs": self.PeerURLs, "name": self.Name})
 	if err != nil {
 		return err
 	}
-	change, err := proto.Marshal(&raftpb.ConfChange{Type: raftpb.ConfChangeAddNode.Enum(), NodeId: &self.ID, Context: about})
+	change, err := proto.Marshal(&raftpb.ConfChange{Type: raftpb.ConfChangeAddNode.Enum(), NodeId: &self.ID, Context: memberJSON})
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func writeLog(dir string, state *statemachine.View, cluster, shown uint64) error
 	if err != nil {
 		return err
 	}
-	err = w.Save(&raftpb.HardState{Term: &shown, Vote: &self.ID, Commit: &index}, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Term: &term, Index: &index, Data: change}})
+	err = w.Save(&raftpb.HardState{Term: &clientTerm, Vote: &self.ID, Commit: &index}, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Term: &term, Index: &index, Data: change}})
 	if err == nil {
 		err = w.SaveSnapshot(snapshotRecord(state))
 	}

@@ -46,23 +46,23 @@ var ErrNotFound = errors.New("not found")
 
 // Try sends a request with a body of JSON, and decodes the answer into answer, unless that is nil.
 // The body of a PATCH is a merge patch.
-func (c *Cluster) Try(method, path, body string, answer any) error {
+func (c *Cluster) Try(method, path, body string, response any) error {
 	stream, err := c.open(method, path, body)
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
-	if answer == nil {
+	if response == nil {
 		return nil
 	}
-	return json.NewDecoder(stream).Decode(answer)
+	return json.NewDecoder(stream).Decode(response)
 }
 
 // Do is Try for a request that must succeed, and is answered with an object.
-func (c *Cluster) Do(method, path, body string) (answer Object) {
+func (c *Cluster) Do(method, path, body string) (response Object) {
 	c.t.Helper()
-	c.must(c.Try(method, path, body, &answer))
-	return answer
+	c.must(c.Try(method, path, body, &response))
+	return response
 }
 
 // List returns the objects at a path.
@@ -97,16 +97,16 @@ type Event struct {
 // its next event, and fails the test if the watch has ended, or none comes.
 func (c *Cluster) Watching(path, after string) (next func() Event) {
 	c.t.Helper()
-	stream, err := c.openFor(0, "GET", path+"?watch=true&resourceVersion="+after, "")
+	stream, err := c.openWithTimeout(0, "GET", path+"?watch=true&resourceVersion="+after, "")
 	c.must(err)
 	c.t.Cleanup(func() { stream.Close() })
 	// The API server ends a watch that is not read.
-	events, ended := make(chan Event, 1<<16), error(nil)
+	events, watchErr := make(chan Event, 1<<16), error(nil)
 	go func() {
 		defer close(events)
-		for from := json.NewDecoder(stream); len(events) < cap(events); {
+		for decoder := json.NewDecoder(stream); len(events) < cap(events); {
 			var event Event
-			if ended = from.Decode(&event); ended != nil {
+			if watchErr = decoder.Decode(&event); watchErr != nil {
 				return
 			}
 			events <- event
@@ -117,11 +117,11 @@ func (c *Cluster) Watching(path, after string) (next func() Event) {
 		open := false
 		select {
 		case event, open = <-events:
-		case <-time.After(patience):
-			c.t.Fatalf("the watch of %s has no event within %v", path, patience)
+		case <-time.After(waitTimeout):
+			c.t.Fatalf("the watch of %s has no event within %v", path, waitTimeout)
 		}
 		if !open {
-			c.t.Fatalf("the watch of %s has ended: %v", path, ended)
+			c.t.Fatalf("the watch of %s has ended: %v", path, watchErr)
 		}
 		return event
 	}
@@ -148,19 +148,19 @@ func (c *Cluster) Metric(name string) (sum float64) {
 // open returns the body of a successful answer. Each request has a connection of its own, so none
 // outlives the API server that it was made to.
 func (c *Cluster) open(method, path, body string) (io.ReadCloser, error) {
-	return c.openFor(patience, method, path, body)
+	return c.openWithTimeout(waitTimeout, method, path, body)
 }
 
-// openFor is open for an answer that may take so long; 0: any time.
-func (c *Cluster) openFor(limit time.Duration, method, path, body string) (io.ReadCloser, error) {
-	authority, err := os.ReadFile(c.path(certificate))
+// openWithTimeout is open for an answer that may take so long; 0: any time.
+func (c *Cluster) openWithTimeout(timeout time.Duration, method, path, body string) (io.ReadCloser, error) {
+	caPEM, err := os.ReadFile(c.path(certFile))
 	if err != nil {
 		return nil, err
 	}
-	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(authority)
-	client := http.Client{Timeout: limit, Transport: &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: trusted}, DisableKeepAlives: true,
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(caPEM)
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true,
 	}}
 	request, err := http.NewRequest(method, "https://"+c.address+path, strings.NewReader(body))
 	if err != nil {
@@ -170,17 +170,17 @@ func (c *Cluster) openFor(limit time.Duration, method, path, body string) (io.Re
 	if request.Header.Set("Content-Type", "application/json"); method == "PATCH" {
 		request.Header.Set("Content-Type", "application/merge-patch+json")
 	}
-	answer, err := client.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		return nil, err
 	}
-	if answer.StatusCode < 300 {
-		return answer.Body, nil
+	if response.StatusCode < 300 {
+		return response.Body, nil
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode == http.StatusNotFound {
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusNotFound {
 		return nil, fmt.Errorf("%s %s: %w", method, path, ErrNotFound)
 	}
-	text, _ := io.ReadAll(answer.Body) // it only adds to the status
-	return nil, fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
+	text, _ := io.ReadAll(response.Body) // it only adds to the status
+	return nil, fmt.Errorf("%s %s: %s: %s", method, path, response.Status, text)
 }

@@ -27,18 +27,18 @@ import (
 	"github.com/detcd/detcd/netio/processtest"
 )
 
-// programsVariable names the directory with the programs.
-const programsVariable = "KUBE_BIN"
+// binDirVariable names the directory with the programs.
+const binDirVariable = "KUBE_BIN"
 
-// patience is how long a test waits for what must come. No healthy cluster needs it.
-const patience = 3 * time.Minute
+// waitTimeout is how long a test waits for what must come. No healthy cluster needs it.
+const waitTimeout = 3 * time.Minute
 
 // Cluster is a control plane. Its programs can be stopped and started again, also on another store.
 type Cluster struct {
-	t             testing.TB
-	programs, dir string
-	address       string // of the API server
-	token         string // of its administrator
+	t           testing.TB
+	binDir, dir string
+	address     string // of the API server
+	token       string // of its administrator
 
 	apiServer, controllers, scheduler *processtest.Process // nil: not started
 }
@@ -46,12 +46,12 @@ type Cluster struct {
 // New prepares a cluster, and starts nothing. It skips the test if nobody has named the programs.
 func New(t testing.TB) *Cluster {
 	t.Helper()
-	programs := os.Getenv(programsVariable)
-	if programs == "" {
+	binDir := os.Getenv(binDirVariable)
+	if binDir == "" {
 		t.Skip("needs Kubernetes' programs: run it by `make kube-test`")
 	}
 	c := &Cluster{
-		t: t, programs: programs, dir: t.TempDir(),
+		t: t, binDir: binDir, dir: t.TempDir(),
 		address: processtest.Addresses(t, 1)[0], token: rand.Text(),
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -64,7 +64,7 @@ func New(t testing.TB) *Cluster {
 		"clusters": [{"name": "c", "cluster": {"server": "https://%s", "certificate-authority": %q}}],
 		"users": [{"name": "c", "user": {"token": %q}}],
 		"contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}]}`,
-		c.address, c.path(certificate), c.token))
+		c.address, c.path(certFile), c.token))
 	t.Cleanup(func() {
 		if t.Failed() {
 			c.showLogs()
@@ -73,8 +73,8 @@ func New(t testing.TB) *Cluster {
 	return c
 }
 
-// certificate is the file that the API server makes for itself, with its authority.
-const certificate = "apiserver.crt"
+// certFile is the file that the API server makes for itself, with its authority.
+const certFile = "apiserver.crt"
 
 // StartAPIServer starts kube-apiserver on the store at a URL, and waits until it is ready.
 func (c *Cluster) StartAPIServer(store string, flags ...string) {
@@ -109,7 +109,7 @@ var controllers = []string{
 func (c *Cluster) StartControllers(flags ...string) {
 	c.t.Helper()
 	c.controllers = c.start("kube-controller-manager", slices.Concat([]string{
-		"--kubeconfig=" + c.path("kubeconfig"), "--root-ca-file=" + c.path(certificate),
+		"--kubeconfig=" + c.path("kubeconfig"), "--root-ca-file=" + c.path(certFile),
 		"--secure-port=0", // by default it listens on all interfaces
 		"--controllers=" + strings.Join(controllers, ","),
 		"--kube-api-qps=100", "--kube-api-burst=100",
@@ -139,27 +139,27 @@ func stop(p **processtest.Process) {
 }
 
 // Eventually calls try until it returns nil. It gives up at once if a program has ended by itself.
-func (c *Cluster) Eventually(what string, try func() error) {
+func (c *Cluster) Eventually(description string, try func() error) {
 	c.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(250 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(250 * time.Millisecond) {
 		err := try()
 		if err == nil {
 			return
 		}
 		for _, p := range []*processtest.Process{c.apiServer, c.controllers, c.scheduler} {
 			if p != nil && !p.Runs() {
-				c.t.Fatalf("%s: a program of Kubernetes has ended (%v): %v", what, p.State, err)
+				c.t.Fatalf("%s: a program of Kubernetes has ended (%v): %v", description, p.State, err)
 			}
 		}
 		if time.Now().After(deadline) {
-			c.t.Fatalf("%s: still not after %v: %v", what, patience, err)
+			c.t.Fatalf("%s: still not after %v: %v", description, waitTimeout, err)
 		}
 	}
 }
 
 func (c *Cluster) start(program string, flags []string) *processtest.Process {
 	c.t.Helper()
-	cmd := exec.Command(filepath.Join(c.programs, program), flags...)
+	cmd := exec.Command(filepath.Join(c.binDir, program), flags...)
 	cmd.Env = []string{"HOME=" + c.dir} // no variable names a proxy, or another cluster
 	p, err := processtest.Start(cmd, c.path(program+".log"))
 	c.must(err)

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// endingFor is how long a process may take that was told to end already.
-var endingFor = 10 * time.Second
+// exitTimeout is how long a process may take that was told to end already.
+var exitTimeout = 10 * time.Second
 
-func endWithUs(c *exec.Cmd) {
+func killOnParentExit(c *exec.Cmd) {
 	if c.SysProcAttr == nil {
 		c.SysProcAttr = &syscall.SysProcAttr{}
 	}
@@ -29,19 +29,19 @@ func adoptOrphans() {
 	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // a system that can't leaves them to others: then only `make test` sees them
 }
 
-// endChildren returns what still runs that this process or its children have started, and kills it.
-func endChildren() (left []string) {
-	for deadline := time.Now().Add(endingFor); len(children(os.Getpid())) > 0 && time.Now().Before(deadline); {
+// killChildren returns what still runs that this process or its children have started, and kills it.
+func killChildren() (leaked []string) {
+	for deadline := time.Now().Add(exitTimeout); len(children(os.Getpid())) > 0 && time.Now().Before(deadline); {
 		time.Sleep(10 * time.Millisecond)
 	}
 	// The children of one that is killed come to this process, so the next round sees them.
 	for {
 		found := children(os.Getpid())
 		if len(found) == 0 {
-			return left
+			return leaked
 		}
 		for _, pid := range found {
-			left = append(left, fmt.Sprintf("%d %s", pid, commandLine(pid)))
+			leaked = append(leaked, fmt.Sprintf("%d %s", pid, commandLine(pid)))
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended by now
 			_, _ = syscall.Wait4(pid, nil, 0, nil)
 		}

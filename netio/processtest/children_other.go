@@ -4,8 +4,8 @@ package processtest
 
 import "os/exec"
 
-func endWithUs(*exec.Cmd) {}
+func killOnParentExit(*exec.Cmd) {}
 
 func adoptOrphans() {}
 
-func endChildren() []string { return nil }
+func killChildren() []string { return nil }

@@ -74,11 +74,11 @@ func (p *Process) Runs() bool {
 }
 
 // EndsWithin waits for the end of the process, and says whether that has come in time.
-func (p *Process) EndsWithin(patience time.Duration) bool {
+func (p *Process) EndsWithin(timeout time.Duration) bool {
 	select {
 	case <-p.Ended:
 		return true
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		return false
 	}
 }

@@ -18,7 +18,7 @@ import (
 // The system looks at the thread that has started the process. So a goroutine that has locked its
 // thread must not end before the tests do.
 func EndWithUs(c *exec.Cmd) {
-	endWithUs(c)
+	killOnParentExit(c)
 }
 
 // Main runs the tests of a package. If they leave processes behind, it names them, ends them, and
@@ -26,8 +26,8 @@ func EndWithUs(c *exec.Cmd) {
 func Main(run func() int) int {
 	adoptOrphans()
 	code := run()
-	if left := endChildren(); len(left) > 0 {
-		fmt.Fprintf(os.Stderr, "FAIL: the tests have ended, but these processes that they started had not:\n\t%s\n", strings.Join(left, "\n\t"))
+	if leaked := killChildren(); len(leaked) > 0 {
+		fmt.Fprintf(os.Stderr, "FAIL: the tests have ended, but these processes that they started had not:\n\t%s\n", strings.Join(leaked, "\n\t"))
 		return max(code, 1)
 	}
 	return code

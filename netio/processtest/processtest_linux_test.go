@@ -16,7 +16,7 @@ const role = "PROCESSTEST_ROLE"
 func TestMain(m *testing.M) {
 	switch os.Getenv(role) {
 	case "leaves": // two processes whose parent has ended
-		endingFor = 0
+		exitTimeout = 0
 		os.Exit(Main(func() int {
 			if err := exec.Command("sh", "-c", "sleep 1001 & exec sleep 1002 &").Run(); err != nil {
 				panic(err)

@@ -10,14 +10,14 @@ import (
 
 // Terminal opens a pseudo terminal until the test ends. It returns the side of a person and that
 // of a command.
-func Terminal(t testing.TB) (person, command *os.File) {
+func Terminal(t testing.TB) (master, slave *os.File) {
 	t.Helper()
-	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Skipf("no pseudo terminals: %v", err)
 	}
-	t.Cleanup(func() { person.Close() })
-	fd := int(person.Fd())
+	t.Cleanup(func() { master.Close() })
+	fd := int(master.Fd())
 	if err := unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -25,10 +25,10 @@ func Terminal(t testing.TB) (person, command *os.File) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command, err = os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	slave, err = os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { command.Close() })
-	return person, command
+	t.Cleanup(func() { slave.Close() })
+	return master, slave
 }

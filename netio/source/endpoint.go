@@ -23,9 +23,9 @@ import (
 
 // address is where a URL leads.
 type address struct {
-	network, where string // as net.Dial takes them
-	host           string // that its certificate must name
-	secure         bool
+	network, addr string // as net.Dial takes them
+	host          string // that its certificate must name
+	secure        bool
 }
 
 // parseAddress does not repeat the URL in its errors: it may hold a password.
@@ -51,8 +51,8 @@ func parseAddress(raw string) (address, error) {
 // endpoint is the one connection to a member of the source.
 type endpoint struct {
 	address
-	tls   *tls.Credentials
-	login *login
+	tls  *tls.Credentials
+	auth *authenticator
 
 	mu     sync.Mutex
 	conn   *grpc.ClientConn // nil: nothing was asked yet
@@ -61,9 +61,9 @@ type endpoint struct {
 
 var errClosed = errors.New("the connections to the source are closed")
 
-// window is how many bytes may be on their way. That it is fixed spares the source the pings with
+// flowControlWindow is how many bytes may be on their way. That it is fixed spares the source the pings with
 // which gRPC would measure the line.
-const window = 8 << 20
+const flowControlWindow = 8 << 20
 
 func (e *endpoint) connection() (_ *grpc.ClientConn, err error) {
 	e.mu.Lock()
@@ -74,17 +74,17 @@ func (e *endpoint) connection() (_ *grpc.ClientConn, err error) {
 	if e.conn != nil {
 		return e.conn, nil
 	}
-	security, authority := insecure.NewCredentials(), e.where
+	creds, authority := insecure.NewCredentials(), e.addr
 	if e.secure {
-		security = handshaker{e.tls, e.host}
+		creds = tlsHandshaker{e.tls, e.host}
 	}
 	if e.network == "unix" {
 		authority = e.host
 	}
 	e.conn, err = grpc.NewClient("passthrough:///source",
-		grpc.WithAuthority(authority), grpc.WithTransportCredentials(security),
+		grpc.WithAuthority(authority), grpc.WithTransportCredentials(creds),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, e.network, e.where)
+			return new(net.Dialer).DialContext(ctx, e.network, e.addr)
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			MinConnectTimeout: port.SourcePatience,
@@ -95,7 +95,7 @@ func (e *endpoint) connection() (_ *grpc.ClientConn, err error) {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: 10 * time.Second, Timeout: 10 * time.Second}),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithUserAgent("detcd-shadow"),
-		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(2*window),
+		grpc.WithStaticStreamWindowSize(flowControlWindow), grpc.WithStaticConnWindowSize(2*flowControlWindow),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 	return e.conn, err
 }
@@ -110,15 +110,15 @@ func (e *endpoint) close() {
 	}
 }
 
-// handshaker gives gRPC the TLS of netio/tls. It can't be hidden in the dialer: gRPC would then say
+// tlsHandshaker gives gRPC the TLS of netio/tls. It can't be hidden in the dialer: gRPC would then say
 // that its scheme is http, and etcd would not look at the certificate's name.
-type handshaker struct {
+type tlsHandshaker struct {
 	tls  *tls.Credentials
 	host string
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (h handshaker) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (
+func (h tlsHandshaker) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (
 	net.Conn, credentials.AuthInfo, error) {
 	secure, err := h.tls.Client(ctx, conn, h.host, "h2")
 	if err != nil {
@@ -130,17 +130,17 @@ func (h handshaker) ClientHandshake(ctx context.Context, _ string, conn net.Conn
 }
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (handshaker) ServerHandshake(net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (tlsHandshaker) ServerHandshake(net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errors.ErrUnsupported
 }
 
 // Info implements credentials.TransportCredentials.
-func (handshaker) Info() credentials.ProtocolInfo {
+func (tlsHandshaker) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
 // Clone implements credentials.TransportCredentials.
-func (h handshaker) Clone() credentials.TransportCredentials { return h }
+func (h tlsHandshaker) Clone() credentials.TransportCredentials { return h }
 
 // OverrideServerName implements credentials.TransportCredentials.
-func (handshaker) OverrideServerName(string) error { return errors.ErrUnsupported }
+func (tlsHandshaker) OverrideServerName(string) error { return errors.ErrUnsupported }

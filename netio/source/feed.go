@@ -18,18 +18,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// linger is the least time between two small answers of Next. Each becomes an entry of the shadow's
+// minBatchInterval is the least time between two small answers of Next. Each becomes an entry of the shadow's
 // log, and a sync on all its members.
-const linger = 5 * time.Millisecond
+const minBatchInterval = 5 * time.Millisecond
 
 // feed implements port.Feed. One goroutine receives into the spool, and one for each Next takes
 // from it. Responses wait there as they have come, not decoded.
 type feed struct {
-	inTurn func(func())
-	cancel context.CancelFunc
-	spool  *spool
-	from   int64     // the next revision; belongs to the goroutine that receives
-	gaveAt time.Time // belongs to the Next that is under way
+	runInLoop    func(func())
+	cancel       context.CancelFunc
+	spool        *spool
+	nextRevision int64     // the next revision; belongs to the goroutine that receives
+	lastBatchAt  time.Time // belongs to the Next that is under way
 }
 
 var (
@@ -37,51 +37,51 @@ var (
 	errFeedEnded  = errors.New("the source has ended the watch")
 )
 
-// wholeMost is the size of the largest response that is taken whole. etcd is asked for fragments
+// maxUnfragmentedBytes is the size of the largest response that is taken whole. etcd is asked for fragments
 // only beyond it, as it measures a fragment anew for each event that it adds: a delete of 100,000
 // keys costs it minutes of processor time that way.
-const wholeMost = 256 << 20
+const maxUnfragmentedBytes = 256 << 20
 
 // Watch implements port.Source.
 func (s *Source) Watch(url string, from int64) port.Feed {
 	ctx, cancel := context.WithCancel(s.ctx)
-	f := &feed{inTurn: s.config.InTurn, cancel: cancel, spool: newSpool(s.spool, s.config.Scratch),
-		from: from}
+	f := &feed{runInLoop: s.config.InTurn, cancel: cancel, spool: newSpool(s.spoolLimits, s.config.Scratch),
+		nextRevision: from}
 	context.AfterFunc(ctx, func() { f.spool.discard(errFeedClosed) })
-	watch := func(fragment bool, most int) error {
+	watch := func(fragment bool, maxBytes int) error {
 		return s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) error {
-			return f.receive(ctx, conn, fragment, most)
+			return f.receive(ctx, conn, fragment, maxBytes)
 		})
 	}
 	go func() {
-		err := watch(false, s.whole)
+		err := watch(false, s.maxUnfragmentedBytes)
 		if status.Code(err) == codes.ResourceExhausted {
 			err = watch(true, math.MaxInt32)
 		}
-		f.spool.end(err)
+		f.spool.finish(err)
 	}()
 	return f
 }
 
 // receive fills the spool until the stream ends, and says why it has. Another stream can go on from
 // there, unless this one has left a revision unfinished.
-func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool, most int) error {
+func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool, maxBytes int) error {
 	ctx, cancel := context.WithCancel(requireLeader(ctx))
 	defer cancel()
-	stream, err := pb.NewWatchClient(conn).Watch(ctx, grpc.MaxCallRecvMsgSize(most))
+	stream, err := pb.NewWatchClient(conn).Watch(ctx, grpc.MaxCallRecvMsgSize(maxBytes))
 	if err != nil {
 		return err
 	}
 	// If this fails, the stream has ended, and the next receive says why.
 	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 		CreateRequest: &pb.WatchCreateRequest{
-			Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: f.from, Fragment: fragment}}})
-	for begun := false; ; {
+			Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: f.nextRevision, Fragment: fragment}}})
+	for receivedEvents := false; ; {
 		var message emptypb.Empty // it keeps all fields as unknown ones
 		if err := stream.RecvMsg(&message); errors.Is(err, io.EOF) {
 			return errFeedEnded
-		} else if err != nil && begun && fragment {
-			return midway{err}
+		} else if err != nil && receivedEvents && fragment {
+			return partialRevisionError{err}
 		} else if err != nil {
 			return err
 		}
@@ -91,15 +91,15 @@ func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool
 			if err != nil {
 				return err
 			}
-			begun, f.from = true, revision+1
-			fragments(raw, f.spool.bounds.batch, f.spool.add)
+			receivedEvents, f.nextRevision = true, revision+1
+			splitIntoFragments(raw, f.spool.limits.batch, f.spool.add)
 			continue
 		}
 		r := &pb.WatchResponse{}
 		switch err := proto.Unmarshal(raw, r); {
 		case err != nil:
 			return err
-		case r.GetCanceled() && !begun && aboutLogin(errors.New(r.GetCancelReason())):
+		case r.GetCanceled() && !receivedEvents && isAuthError(errors.New(r.GetCancelReason())):
 			return errors.New(r.GetCancelReason())
 		case r.GetCanceled() || r.GetCompactRevision() > 0:
 			f.spool.add(raw)
@@ -108,26 +108,26 @@ func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool
 	}
 }
 
-// midway is the error of a stream that may have left a revision unfinished. It is not tried again
+// partialRevisionError is the error of a stream that may have left a revision unfinished. It is not tried again
 // with a new token.
-type midway struct{ error }
+type partialRevisionError struct{ error }
 
-func (m midway) Unwrap() error { return m.error }
+func (m partialRevisionError) Unwrap() error { return m.error }
 
 // Next implements port.Feed.
 func (f *feed) Next(done func([]*pb.WatchResponse, error)) {
 	go func() {
-		all, err := f.next()
-		f.inTurn(func() { done(all, err) })
+		responses, err := f.next()
+		f.runInLoop(func() { done(responses, err) })
 	}()
 }
 
-func (f *feed) next() (all []*pb.WatchResponse, err error) {
-	if !f.spool.hasWholeBatch() {
-		time.Sleep(linger - time.Since(f.gaveAt))
+func (f *feed) next() (responses []*pb.WatchResponse, err error) {
+	if !f.spool.hasFullBatch() {
+		time.Sleep(minBatchInterval - time.Since(f.lastBatchAt))
 	}
 	batch, err := f.spool.take()
-	f.gaveAt = time.Now()
+	f.lastBatchAt = time.Now()
 	for len(batch) > 0 && err == nil {
 		raw, n := protowire.ConsumeBytes(batch)
 		if n < 0 {
@@ -135,14 +135,14 @@ func (f *feed) next() (all []*pb.WatchResponse, err error) {
 			break
 		}
 		r := &pb.WatchResponse{}
-		all, batch, err = append(all, r), batch[n:], proto.Unmarshal(raw, r)
+		responses, batch, err = append(responses, r), batch[n:], proto.Unmarshal(raw, r)
 	}
 	if err != nil {
 		f.spool.discard(err) // what comes after a hole is of no use
 		f.cancel()
 		return nil, err
 	}
-	return all, nil
+	return responses, nil
 }
 
 // Close implements port.Feed.

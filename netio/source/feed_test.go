@@ -47,11 +47,11 @@ func TestFeed_KeepsWhatNobodyAsksForAndEndsAfterIt(t *testing.T) {
 		return rpctypes.ErrGRPCNoLeader
 	}}).serve(t)
 	s, files := open(t, Config{Endpoints: []string{f.url}})
-	s.spool = spoolBounds{batch: 1000, memory: 3000, file: 10_000}
+	s.spoolLimits = spoolLimits{batch: 1000, memory: 3000, file: 10_000}
 	feed := s.Watch(f.url, 1)
 	files.await(t, 1)
 	all, err := drain(feed)
-	if len(all) != revisions || !says(err, rpctypes.ErrGRPCNoLeader) {
+	if len(all) != revisions || !matchesMessage(err, rpctypes.ErrGRPCNoLeader) {
 		t.Fatalf("%d responses, error %v", len(all), err)
 	}
 	for i, r := range all {
@@ -107,7 +107,7 @@ func TestFeed_GivesLargeRevisionsInFragments(t *testing.T) {
 			stream.Send(&pb.WatchResponse{Header: h, Events: events[150:]}))
 	}}).serve(t)
 	s, _ := open(t, Config{Endpoints: []string{f.url}})
-	s.spool.batch, s.whole = 1000, 10_000
+	s.spoolLimits.batch, s.maxUnfragmentedBytes = 1000, 10_000
 	all, err := drain(s.Watch(f.url, 2))
 	var joined []*pb.WatchResponse
 	var events []*mvccpb.Event
@@ -144,7 +144,7 @@ func (w watched) WriteAt(p []byte, at int64) (int, error) {
 
 func TestSpool_KeepsOrderAndBoundsWhateverTheDiskDoes(t *testing.T) {
 	const messages = 20_000
-	bounds, files := spoolBounds{batch: 100, memory: 200, file: 700}, &files{dir: t.TempDir()}
+	bounds, files := spoolLimits{batch: 100, memory: 200, file: 700}, &files{dir: t.TempDir()}
 	s := newSpool(bounds, func() (port.File, error) {
 		file, err := files.scratch()
 		return watched{file, t, bounds.file}, err
@@ -154,7 +154,7 @@ func TestSpool_KeepsOrderAndBoundsWhateverTheDiskDoes(t *testing.T) {
 		for i := range messages {
 			s.add([]byte(message(i)))
 		}
-		s.end(errFeedEnded)
+		s.finish(errFeedEnded)
 	}()
 	files.await(t, 1)
 	for i := 0; ; {

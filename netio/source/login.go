@@ -18,15 +18,15 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// loginPause is the time between two logins that are unlikely to help. Each costs the source a hash
+// loginRetryInterval is the time between two logins that are unlikely to help. Each costs the source a hash
 // of the password, which is made to be slow.
-const loginPause = 3 * time.Second
+const loginRetryInterval = 3 * time.Second
 
-// login keeps the token for one endpoint: a member of etcd forgets its tokens when it restarts.
-type login struct {
+// authenticator keeps the token for one endpoint: a member of etcd forgets its tokens when it restarts.
+type authenticator struct {
 	user, passwordFile string
-	// turn is held while last is read or made, so that calls share a login.
-	turn chan struct{}
+	// lock is held while last is read or made, so that calls share a login.
+	lock chan struct{}
 	last *session // nil: there was none
 	// others are the remaining endpoints, and next is the one that a learner's login tries first.
 	others []*endpoint
@@ -37,23 +37,23 @@ type login struct {
 
 // session is what has come of a login.
 type session struct {
-	at    time.Time
-	token string // empty: the source's authentication was off
-	// denied says that the source did not take password.
-	denied   error
-	password string
+	createdAt time.Time
+	token     string // empty: the source's authentication was off
+	// deniedErr says that the source did not take password.
+	deniedErr error
+	password  string
 }
 
-func newLogin(user, passwordFile string) *login {
-	return &login{user: user, passwordFile: passwordFile, turn: make(chan struct{}, 1)}
+func newAuthenticator(user, passwordFile string) *authenticator {
+	return &authenticator{user: user, passwordFile: passwordFile, lock: make(chan struct{}, 1)}
 }
 
-// with makes a call with the token. If that is refused, the call has had no effect, and is made
+// callWithToken makes a call with the token. If that is refused, the call has had no effect, and is made
 // once more with a new one.
-func (l *login) with(ctx context.Context, conn *grpc.ClientConn, do attempt) error {
+func (l *authenticator) callWithToken(ctx context.Context, conn *grpc.ClientConn, do callFunc) error {
 	if l.user == "" {
 		err := do(ctx, conn)
-		if says(err, rpctypes.ErrGRPCUserEmpty) {
+		if matchesMessage(err, rpctypes.ErrGRPCUserEmpty) {
 			return fmt.Errorf("the source wants a user; give --follow-user and "+
 				"--follow-password-file: %w", err)
 		}
@@ -65,79 +65,79 @@ func (l *login) with(ctx context.Context, conn *grpc.ClientConn, do attempt) err
 		if err != nil {
 			return err
 		}
-		within := ctx
+		callCtx := ctx
 		if s.token != "" {
-			within = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token)
+			callCtx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token)
 		}
-		if err = do(within, conn); refused != nil || !s.refusedBy(err) {
+		if err = do(callCtx, conn); refused != nil || !s.needsNewToken(err) {
 			return err
 		}
 		refused = s
 	}
 }
 
-// refusedBy says whether another token may help against an error.
-func (s *session) refusedBy(err error) bool {
-	if !aboutLogin(err) || errors.As(err, new(midway)) {
+// needsNewToken says whether another token may help against an error.
+func (s *session) needsNewToken(err error) bool {
+	if !isAuthError(err) || errors.As(err, new(partialRevisionError)) {
 		return false
 	}
 	// These are about a certificate's name if there is no token. And etcd 3.4 has no other words
 	// for a watch with an old one.
-	doubtful := says(err, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
-	return !doubtful || s.token == "" || time.Since(s.at) > loginPause
+	ambiguous := matchesMessage(err, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
+	return !ambiguous || s.token == "" || time.Since(s.createdAt) > loginRetryInterval
 }
 
-// aboutLogin says whether an error is about who has asked.
-func aboutLogin(err error) bool {
-	return says(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision,
+// isAuthError says whether an error is about who has asked.
+func isAuthError(err error) bool {
+	return matchesMessage(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision,
 		rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
 }
 
 // session returns the last one, or a new one if the last is of no use.
-func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (
+func (l *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (
 	*session, error) {
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case l.lock <- struct{}{}:
+		defer func() { <-l.lock }()
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	last := l.last
-	if last != nil && last != refused && last.denied == nil {
+	if last != nil && last != refused && last.deniedErr == nil {
 		return last, nil
 	}
 	password, err := readPassword(l.passwordFile)
 	if err != nil {
 		return nil, err
 	}
-	if last != nil && last.denied != nil && last.password == password &&
-		time.Since(last.at) < loginPause {
-		return nil, last.denied
+	if last != nil && last.deniedErr != nil && last.password == password &&
+		time.Since(last.createdAt) < loginRetryInterval {
+		return nil, last.deniedErr
 	}
 	ctx, cancel := context.WithTimeout(ctx, port.SourcePatience) // that of a watch has no end
 	defer cancel()
 	request := &pb.AuthenticateRequest{Name: l.user, Password: password}
 	r, err := l.authenticate(requireLeader(ctx), conn, request)
-	s := &session{at: time.Now(), token: r.GetToken()}
+	s := &session{createdAt: time.Now(), token: r.GetToken()}
 	switch {
 	case err == nil:
 		l.tokens.Add(1)
-	case says(err, rpctypes.ErrGRPCAuthFailed):
+	case matchesMessage(err, rpctypes.ErrGRPCAuthFailed):
 		s.password = password
-		s.denied = fmt.Errorf("can't log in; look at --follow-user and --follow-password-file: %w", err)
-	case err != nil && !says(err, rpctypes.ErrGRPCAuthNotEnabled):
+		s.deniedErr = fmt.Errorf("can't log in; look at --follow-user and --follow-password-file: %w", err)
+	case err != nil && !matchesMessage(err, rpctypes.ErrGRPCAuthNotEnabled):
 		return nil, err
 	}
 	l.last = s
-	return s, s.denied
+	return s, s.deniedErr
 }
 
 // authenticate logs in at another member if this one is a learner. A learner refuses logins, but
 // wants a token for its status. The others take turns, so one that hangs does not block every try.
-func (l *login) authenticate(ctx context.Context, conn *grpc.ClientConn,
+func (l *authenticator) authenticate(ctx context.Context, conn *grpc.ClientConn,
 	request *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	r, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
-	if !says(err, rpctypes.ErrGRPCNotSupportedForLearner) {
+	if !matchesMessage(err, rpctypes.ErrGRPCNotSupportedForLearner) {
 		return r, err
 	}
 	for range l.others {
@@ -148,7 +148,7 @@ func (l *login) authenticate(ctx context.Context, conn *grpc.ClientConn,
 		l.next = (l.next + 1) % len(l.others)
 		r, err = pb.NewAuthClient(conn).Authenticate(ctx, request)
 		if err == nil || ctx.Err() != nil ||
-			says(err, rpctypes.ErrGRPCAuthFailed, rpctypes.ErrGRPCAuthNotEnabled) {
+			matchesMessage(err, rpctypes.ErrGRPCAuthFailed, rpctypes.ErrGRPCAuthNotEnabled) {
 			break
 		}
 	}
@@ -172,10 +172,10 @@ func readPassword(file string) (string, error) {
 	return password, nil
 }
 
-// says looks at the words alone: the code differs between calls and versions, and a watch has none.
-func says(err error, these ...error) bool {
-	for _, one := range these {
-		if err != nil && strings.HasSuffix(err.Error(), status.Convert(one).Message()) {
+// matchesMessage looks at the words alone: the code differs between calls and versions, and a watch has none.
+func matchesMessage(err error, targets ...error) bool {
+	for _, target := range targets {
+		if err != nil && strings.HasSuffix(err.Error(), status.Convert(target).Message()) {
 			return true
 		}
 	}

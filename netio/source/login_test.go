@@ -32,7 +32,7 @@ func TestAsk_AnEmptyLoginShowsWhetherAuthenticationIsEnabled(t *testing.T) {
 		"": rpctypes.ErrGRPCAuthNotEnabled, "secret": rpctypes.ErrGRPCAuthFailed,
 	} {
 		f.setPassword(password)
-		if _, err := ask(s, f.url, &pb.AuthenticateRequest{}); !says(err, want) {
+		if _, err := ask(s, f.url, &pb.AuthenticateRequest{}); !matchesMessage(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}

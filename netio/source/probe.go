@@ -28,19 +28,19 @@ func (s *Source) Probe(url string, done func(refused bool)) {
 
 func (s *Source) refuses(ctx context.Context, a address) bool {
 	if a.network == "unix" {
-		err := s.knock(ctx, a.network, a.where)
+		err := s.probeDial(ctx, a.network, a.addr)
 		return isRefusal(err) || errors.Is(err, fs.ErrNotExist)
 	}
-	_, number, _ := net.SplitHostPort(a.where)
+	_, portNumber, _ := net.SplitHostPort(a.addr)
 	hosts, err := s.lookup(ctx, a.host)
-	return err == nil && s.allRefuse(ctx, hosts, number)
+	return err == nil && s.allRefuse(ctx, hosts, portNumber)
 }
 
 // allRefuse dials each by itself: a dial of the name would tell the first one's error alone.
 // It skips addresses that this machine cannot use at all.
-func (s *Source) allRefuse(ctx context.Context, hosts []string, number string) (refused bool) {
+func (s *Source) allRefuse(ctx context.Context, hosts []string, portNumber string) (refused bool) {
 	for _, host := range hosts {
-		switch err := s.knock(ctx, "tcp", net.JoinHostPort(host, number)); {
+		switch err := s.probeDial(ctx, "tcp", net.JoinHostPort(host, portNumber)); {
 		case isRefusal(err):
 			refused = true
 		case !isUnusable(host, err):
@@ -77,17 +77,17 @@ func (s *Source) checkAddresses(e *endpoint) error {
 	if len(hosts) == 1 {
 		return nil // requests use it too
 	}
-	_, number, _ := net.SplitHostPort(e.where)
+	_, portNumber, _ := net.SplitHostPort(e.addr)
 	for _, host := range slices.Sorted(slices.Values(hosts)) {
-		where := net.JoinHostPort(host, number)
-		if at, ok := s.reachedAt.Load(where); ok && time.Since(at.(time.Time)) < recheckInterval {
+		addr := net.JoinHostPort(host, portNumber)
+		if at, ok := s.reachedAt.Load(addr); ok && time.Since(at.(time.Time)) < recheckInterval {
 			continue
 		}
-		err := s.knock(ctx, "tcp", where)
+		err := s.probeDial(ctx, "tcp", addr)
 		if err != nil && !isRefusal(err) && !isUnusable(host, err) {
 			return fmt.Errorf("its address %s is unreachable", host)
 		}
-		s.reachedAt.Store(where, time.Now())
+		s.reachedAt.Store(addr, time.Now())
 	}
 	return nil
 }
@@ -99,8 +99,8 @@ func isUnusable(host string, err error) bool {
 		errors.Is(err, syscall.EAFNOSUPPORT) || ip.IsLoopback() && errors.Is(err, syscall.ENETUNREACH))
 }
 
-func knock(ctx context.Context, network, where string) error {
-	conn, err := new(net.Dialer).DialContext(ctx, network, where)
+func probeDial(ctx context.Context, network, addr string) error {
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err == nil {
 		_ = conn.Close() // it has answered, which is all that counts
 	}

@@ -42,7 +42,7 @@ func TestCheckProbe_FailsIfAStopWouldGoUnseen(t *testing.T) {
 			return []string{ipv6, "127.0.0.1"}, nil
 		}
 		var ipv4Err error
-		s.knock = func(_ context.Context, _, where string) error {
+		s.probeDial = func(_ context.Context, _, where string) error {
 			if strings.Contains(where, ipv6) {
 				return ipv6Err
 			}

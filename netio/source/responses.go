@@ -12,8 +12,8 @@ import (
 // These are the numbers of its fields.
 const fragmentField, eventsField = 7, 11
 
-// fields visits each field with its tag. False: the response is malformed.
-func fields(response []byte, visit func(event bool, field []byte)) bool {
+// visitFields visits each field with its tag. False: the response is malformed.
+func visitFields(response []byte, visit func(isEvent bool, field []byte)) bool {
 	for len(response) > 0 {
 		number, _, n := protowire.ConsumeField(response)
 		if n < 0 {
@@ -27,8 +27,8 @@ func fields(response []byte, visit func(event bool, field []byte)) bool {
 
 // lastEvent returns the field of the last event; nil: there is none, or the response is malformed.
 func lastEvent(response []byte) (last []byte) {
-	if !fields(response, func(event bool, field []byte) {
-		if event {
+	if !visitFields(response, func(isEvent bool, field []byte) {
+		if isEvent {
 			last = field
 		}
 	}) {
@@ -46,29 +46,29 @@ func revisionOf(event []byte) (int64, error) {
 	return r.GetEvents()[0].GetKv().GetModRevision(), nil
 }
 
-// fragments cuts a response with events into some of about size bytes, as the source would. A
+// splitIntoFragments cuts a response with events into some of about size bytes, as the source would. A
 // fragment is good until give returns.
-func fragments(response []byte, size int, give func([]byte)) {
+func splitIntoFragments(response []byte, size int, emit func([]byte)) {
 	if len(response) <= size {
-		give(response)
+		emit(response)
 		return
 	}
-	var piece []byte
-	fields(response, func(event bool, field []byte) {
-		if !event {
-			piece = append(piece, field...)
+	var fragment []byte
+	visitFields(response, func(isEvent bool, field []byte) {
+		if !isEvent {
+			fragment = append(fragment, field...)
 		}
 	})
-	shared := len(piece)
-	fields(response, func(event bool, field []byte) {
-		if !event {
+	headerLen := len(fragment)
+	visitFields(response, func(isEvent bool, field []byte) {
+		if !isEvent {
 			return
 		}
-		if len(piece) > shared && len(piece)+len(field) > size {
-			give(protowire.AppendVarint(protowire.AppendTag(piece, fragmentField, protowire.VarintType), 1))
-			piece = piece[:shared]
+		if len(fragment) > headerLen && len(fragment)+len(field) > size {
+			emit(protowire.AppendVarint(protowire.AppendTag(fragment, fragmentField, protowire.VarintType), 1))
+			fragment = fragment[:headerLen]
 		}
-		piece = append(piece, field...)
+		fragment = append(fragment, field...)
 	})
-	give(piece)
+	emit(fragment)
 }

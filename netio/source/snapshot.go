@@ -15,56 +15,56 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// stallMost is how long a snapshot may bring nothing.
-const stallMost = 30 * time.Second
+// snapshotStallTimeout is how long a snapshot may bring nothing.
+const snapshotStallTimeout = 30 * time.Second
 
 // Snapshot implements port.Source.
 func (s *Source) Snapshot(url string, done func(port.SourceFile, error)) {
 	go func() {
-		file, err := s.fetch(url)
+		file, err := s.fetchSnapshot(url)
 		s.config.InTurn(func() { done(file, err) })
 	}()
 }
 
-func (s *Source) fetch(url string) (port.SourceFile, error) {
+func (s *Source) fetchSnapshot(url string) (port.SourceFile, error) {
 	file, err := s.config.Scratch()
 	if err != nil {
 		return nil, err
 	}
 	// The file goes with the Source, too: a member that has ended is not told of it.
-	kept, remove := context.WithCancel(s.ctx)
-	context.AfterFunc(kept, func() { _ = file.Close() }) // nothing in it is needed any more
+	fileCtx, remove := context.WithCancel(s.ctx)
+	context.AfterFunc(fileCtx, func() { _ = file.Close() }) // nothing in it is needed any more
 
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
-	stalled := fmt.Errorf("the snapshot has brought nothing for %v", s.stall)
-	timer := time.AfterFunc(s.stall, func() { cancel(stalled) })
+	errStalled := fmt.Errorf("the snapshot has brought nothing for %v", s.stallTimeout)
+	timer := time.AfterFunc(s.stallTimeout, func() { cancel(errStalled) })
 	defer timer.Stop()
 	var size int64
 	err = s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		size, err = download(ctx, conn, file, func() { timer.Reset(s.stall) })
+		size, err = download(ctx, conn, file, func() { timer.Reset(s.stallTimeout) })
 		return err
 	})
 	if err != nil {
-		if remove(); errors.Is(context.Cause(ctx), stalled) {
-			err = stalled
+		if remove(); errors.Is(context.Cause(ctx), errStalled) {
+			err = errStalled
 		}
 		return nil, err
 	}
-	return database{io.NewSectionReader(file, 0, size), remove}, nil
+	return snapshotFile{io.NewSectionReader(file, 0, size), remove}, nil
 }
 
 // download writes the database into a file, and returns its size. The stream ends with its hash.
-func download(ctx context.Context, conn *grpc.ClientConn, to port.File, moved func()) (
+func download(ctx context.Context, conn *grpc.ClientConn, file port.File, onProgress func()) (
 	int64, error) {
 	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
 	if err != nil {
 		return 0, err
 	}
 	hash := sha256.New()
-	out := io.MultiWriter(hash, io.NewOffsetWriter(to, 0))
+	out := io.MultiWriter(hash, io.NewOffsetWriter(file, 0))
 	var size int64
-	var held []byte // may be the hash
+	var tail []byte // may be the hash
 	for {
 		r, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
@@ -72,25 +72,25 @@ func download(ctx context.Context, conn *grpc.ClientConn, to port.File, moved fu
 		} else if err != nil {
 			return 0, err
 		}
-		held = append(held, r.GetBlob()...)
-		n := max(0, len(held)-sha256.Size)
-		if _, err := out.Write(held[:n]); err != nil {
+		tail = append(tail, r.GetBlob()...)
+		n := max(0, len(tail)-sha256.Size)
+		if _, err := out.Write(tail[:n]); err != nil {
 			return 0, fmt.Errorf("can't keep it beside the data directory: %w", err)
 		}
-		size, held = size+int64(n), append(held[:0], held[n:]...)
-		moved()
+		size, tail = size+int64(n), append(tail[:0], tail[n:]...)
+		onProgress()
 	}
-	if !bytes.Equal(held, hash.Sum(nil)) {
+	if !bytes.Equal(tail, hash.Sum(nil)) {
 		return 0, errors.New("the snapshot does not end with its SHA-256: it is cut short, or damaged")
 	}
 	return size, nil
 }
 
-// database implements port.SourceFile.
-type database struct {
+// snapshotFile implements port.SourceFile.
+type snapshotFile struct {
 	*io.SectionReader
 	remove func()
 }
 
 // Close does not wait: to free a large file takes a while.
-func (d database) Close() { d.remove() }
+func (d snapshotFile) Close() { d.remove() }

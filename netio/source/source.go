@@ -50,12 +50,12 @@ type Source struct {
 	// reachedAt maps HOST:PORT to the time at which it last passed CheckProbe.
 	reachedAt sync.Map
 	// Tests replace the resolver and the dialer of the probes.
-	lookup func(ctx context.Context, host string) ([]string, error)
-	knock  func(ctx context.Context, network, where string) error
+	lookup    func(ctx context.Context, host string) ([]string, error)
+	probeDial func(ctx context.Context, network, addr string) error
 	// Tests make these smaller.
-	spool spoolBounds
-	stall time.Duration
-	whole int
+	spoolLimits          spoolLimits
+	stallTimeout         time.Duration
+	maxUnfragmentedBytes int
 }
 
 var (
@@ -66,8 +66,8 @@ var (
 // Open checks the configuration and reads its files. Its errors repeat no secret.
 func Open(c Config) (*Source, error) {
 	s := &Source{config: c, endpoints: map[string]*endpoint{},
-		lookup: net.DefaultResolver.LookupHost, knock: knock,
-		spool: defaultBounds, stall: stallMost, whole: wholeMost}
+		lookup: net.DefaultResolver.LookupHost, probeDial: probeDial,
+		spoolLimits: defaultSpoolLimits, stallTimeout: snapshotStallTimeout, maxUnfragmentedBytes: maxUnfragmentedBytes}
 	credentials, err := tls.Open(c.TLS, c.Logger)
 	if err != nil {
 		return nil, err
@@ -79,21 +79,21 @@ func Open(c Config) (*Source, error) {
 	}
 	secure := false
 	for i, url := range c.Endpoints {
-		at, err := parseAddress(url)
+		addr, err := parseAddress(url)
 		if err != nil {
 			return nil, fmt.Errorf("URL number %d %w", i+1, err)
 		}
 		if s.endpoints[url] != nil {
 			return nil, fmt.Errorf("%s is listed twice", url)
 		}
-		login := newLogin(c.User, c.PasswordFile)
-		s.endpoints[url] = &endpoint{address: at, tls: credentials, login: login}
-		secure = secure || at.secure
+		auth := newAuthenticator(c.User, c.PasswordFile)
+		s.endpoints[url] = &endpoint{address: addr, tls: credentials, auth: auth}
+		secure = secure || addr.secure
 	}
 	for url, e := range s.endpoints {
 		for _, other := range c.Endpoints {
 			if other != url {
-				e.login.others = append(e.login.others, s.endpoints[other])
+				e.auth.others = append(e.auth.others, s.endpoints[other])
 			}
 		}
 	}
@@ -116,13 +116,13 @@ func (s *Source) Close() {
 // Logins counts the tokens obtained. Each shows that the source had authentication enabled.
 func (s *Source) Logins() (n uint64) {
 	for _, e := range s.endpoints {
-		n += e.login.tokens.Load()
+		n += e.auth.tokens.Load()
 	}
 	return n
 }
 
 // call runs do with the connection to an endpoint, and a context that has the token.
-func (s *Source) call(ctx context.Context, url string, do attempt) error {
+func (s *Source) call(ctx context.Context, url string, do callFunc) error {
 	e := s.endpoints[url]
 	if e == nil {
 		return errors.New("this member was not given that endpoint")
@@ -131,43 +131,43 @@ func (s *Source) call(ctx context.Context, url string, do attempt) error {
 	if err != nil {
 		return err
 	}
-	return e.login.with(ctx, conn, do)
+	return e.auth.callWithToken(ctx, conn, do)
 }
 
-// attempt is a call at the source.
-type attempt func(context.Context, *grpc.ClientConn) error
+// callFunc is a call at the source.
+type callFunc func(context.Context, *grpc.ClientConn) error
 
-// hashMost is how long HashKV may take, for which the source reads all that it stores.
-const hashMost = 5 * time.Minute
+// hashKVTimeout is how long HashKV may take, for which the source reads all that it stores.
+const hashKVTimeout = 5 * time.Minute
 
 // Ask implements port.Source.
 func (s *Source) Ask(url string, request proto.Message, done func(proto.Message, error)) {
-	patience := port.SourcePatience
-	if _, long := request.(*pb.HashKVRequest); long {
-		patience = hashMost
+	timeout := port.SourcePatience
+	if _, isHashKV := request.(*pb.HashKVRequest); isHashKV {
+		timeout = hashKVTimeout
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	go func() {
 		defer cancel()
-		method, answer, leader := methodOf(request)
+		method, response, needsLeader := methodOf(request)
 		err := s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) error {
-			if answer == nil {
+			if response == nil {
 				return fmt.Errorf("a shadow does not send a %T", request)
 			}
-			if leader {
+			if needsLeader {
 				ctx = requireLeader(ctx)
 			}
-			return conn.Invoke(ctx, method, request, answer)
+			return conn.Invoke(ctx, method, request, response)
 		})
 		if err != nil {
-			answer = nil
+			response = nil
 		}
-		s.config.InTurn(func() { done(answer, err) })
+		s.config.InTurn(func() { done(response, err) })
 	}()
 }
 
 // methodOf says how a request is sent, and whether only a member with a leader can answer it.
-func methodOf(request proto.Message) (method string, answer proto.Message, leader bool) {
+func methodOf(request proto.Message) (method string, response proto.Message, needsLeader bool) {
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		return pb.KV_Range_FullMethodName, &pb.RangeResponse{}, !r.GetSerializable()

@@ -104,7 +104,7 @@ func TestLogin_AWrongPasswordIsNotTriedWithEachCall(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if logins := f.setPassword("right"); logins > 1+int(time.Since(begin)/loginPause) {
+	if logins := f.setPassword("right"); logins > 1+int(time.Since(begin)/loginRetryInterval) {
 		t.Errorf("%d logins", logins)
 	}
 	writePassword(t, dir, "right")
@@ -151,7 +151,7 @@ func TestSnapshot_Fails(t *testing.T) {
 		s, files := open(t, Config{Endpoints: []string{f.url}})
 		want, _, spoiled := strings.Cut(name, ":")
 		if !spoiled {
-			s.stall = 50 * time.Millisecond
+			s.stallTimeout = 50 * time.Millisecond
 		}
 		file, err := snapshot(s, f.url)
 		if file != nil || err == nil || !strings.Contains(err.Error(), want) {

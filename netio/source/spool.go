@@ -12,10 +12,10 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// spoolBounds are in bytes.
-type spoolBounds struct{ batch, memory, file int }
+// spoolLimits are in bytes.
+type spoolLimits struct{ batch, memory, file int }
 
-var defaultBounds = spoolBounds{batch: 1 << 20, memory: 8 << 20, file: 1 << 30}
+var defaultSpoolLimits = spoolLimits{batch: 1 << 20, memory: 8 << 20, file: 1 << 30}
 
 var errSpoolDamaged = errors.New("the temporary file with the source's events is damaged")
 
@@ -24,30 +24,30 @@ var errSpoolDamaged = errors.New("the temporary file with the source's events is
 //
 // Concurrency: the lock is held while the file is read or written, so no turn may call a spool.
 type spool struct {
-	bounds  spoolBounds
-	scratch func() (port.File, error)
+	limits     spoolLimits
+	createTemp func() (port.File, error)
 
 	mu      sync.Mutex
 	changed sync.Cond
 	// sealed are older than open, to which messages are added. Each message follows its length.
-	sealed   []batch
-	open     []byte
-	inMemory int // of sealed
+	sealed      []batch
+	open        []byte
+	memoryBytes int // of sealed
 	// file is nil while no batch lies there. The oldest begins at first, and the newest ends at last.
-	file        port.File
-	first, last int
-	ended       error // nothing more is added
+	file       port.File
+	head, tail int
+	endErr     error // nothing more is added
 }
 
 // batch is in memory, or else in the file.
 type batch struct {
-	data     []byte
-	at, size int
-	sum      uint32
+	data         []byte
+	offset, size int
+	crc          uint32
 }
 
-func newSpool(bounds spoolBounds, scratch func() (port.File, error)) *spool {
-	s := &spool{bounds: bounds, scratch: scratch}
+func newSpool(limits spoolLimits, createTemp func() (port.File, error)) *spool {
+	s := &spool{limits: limits, createTemp: createTemp}
 	s.changed.L = &s.mu
 	return s
 }
@@ -56,10 +56,10 @@ func newSpool(bounds spoolBounds, scratch func() (port.File, error)) *spool {
 func (s *spool) add(message []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.ended == nil && len(s.open) > 0 && len(s.open)+len(message) > s.bounds.batch && !s.seal() {
+	for s.endErr == nil && len(s.open) > 0 && len(s.open)+len(message) > s.limits.batch && !s.seal() {
 		s.changed.Wait()
 	}
-	if s.ended == nil {
+	if s.endErr == nil {
 		s.open = protowire.AppendBytes(s.open, message)
 		s.changed.Broadcast()
 	}
@@ -68,9 +68,9 @@ func (s *spool) add(message []byte) {
 // seal moves the open batch to the sealed ones. False: there is no room.
 func (s *spool) seal() bool {
 	b := batch{size: len(s.open)}
-	if s.inMemory+b.size <= s.bounds.memory {
+	if s.memoryBytes+b.size <= s.limits.memory {
 		b.data = s.open
-		s.inMemory += b.size
+		s.memoryBytes += b.size
 	} else if !s.write(&b) {
 		return false
 	}
@@ -80,35 +80,35 @@ func (s *spool) seal() bool {
 
 // write puts the open batch into the file. A failure loses nothing: the source keeps the rest.
 func (s *spool) write(b *batch) bool {
-	switch wrapped := s.last <= s.first; {
+	switch wrapped := s.tail <= s.head; {
 	case s.file == nil:
-	case wrapped && s.last+b.size <= s.first, !wrapped && s.last+b.size <= s.bounds.file:
-		b.at = s.last
-	case wrapped || b.size > s.first:
+	case wrapped && s.tail+b.size <= s.head, !wrapped && s.tail+b.size <= s.limits.file:
+		b.offset = s.tail
+	case wrapped || b.size > s.head:
 		return false
 	}
 	file := s.file
 	if file == nil {
 		var err error
-		if file, err = s.scratch(); err != nil {
+		if file, err = s.createTemp(); err != nil {
 			return false
 		}
 	}
-	if _, err := file.WriteAt(s.open, int64(b.at)); err != nil {
+	if _, err := file.WriteAt(s.open, int64(b.offset)); err != nil {
 		if s.file == nil {
 			_ = file.Close() // it holds nothing
 		}
 		return false
 	}
-	s.file, s.last, b.sum = file, b.at+b.size, crc32.ChecksumIEEE(s.open)
+	s.file, s.tail, b.crc = file, b.offset+b.size, crc32.ChecksumIEEE(s.open)
 	return true
 }
 
-// hasWholeBatch says that waiting would not make the next batch larger.
-func (s *spool) hasWholeBatch() bool {
+// hasFullBatch says that waiting would not make the next batch larger.
+func (s *spool) hasFullBatch() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.sealed) > 0 || s.ended != nil
+	return len(s.sealed) > 0 || s.endErr != nil
 }
 
 // take waits for the oldest batch. After the last one it says why the spool has ended.
@@ -116,8 +116,8 @@ func (s *spool) take() (data []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.sealed)+len(s.open) == 0 {
-		if s.ended != nil {
-			return nil, s.ended
+		if s.endErr != nil {
+			return nil, s.endErr
 		}
 		s.changed.Wait()
 	}
@@ -131,22 +131,22 @@ func (s *spool) take() (data []byte, err error) {
 	if b.data == nil {
 		return s.read(b)
 	}
-	s.inMemory -= b.size
+	s.memoryBytes -= b.size
 	return b.data, nil
 }
 
 // read takes the oldest batch of the file, and gives up its room.
 func (s *spool) read(b batch) ([]byte, error) {
 	data := make([]byte, b.size)
-	if n, err := s.file.ReadAt(data, int64(b.at)); n < b.size {
+	if n, err := s.file.ReadAt(data, int64(b.offset)); n < b.size {
 		return nil, fmt.Errorf("can't read the temporary file with the source's events: %w", err)
 	}
-	if crc32.ChecksumIEEE(data) != b.sum {
+	if crc32.ChecksumIEEE(data) != b.crc {
 		return nil, errSpoolDamaged
 	}
 	for _, next := range s.sealed {
 		if next.data == nil {
-			s.first = next.at
+			s.head = next.offset
 			return data, nil
 		}
 	}
@@ -158,22 +158,22 @@ func (s *spool) closeFile() {
 	if s.file != nil {
 		_ = s.file.Close() // nothing in it is needed any more
 	}
-	s.file, s.first, s.last = nil, 0, 0
+	s.file, s.head, s.tail = nil, 0, 0
 }
 
-// end says that nothing more comes, and why.
-func (s *spool) end(why error) {
+// finish says that nothing more comes, and why.
+func (s *spool) finish(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ended = cmp.Or(s.ended, why)
+	s.endErr = cmp.Or(s.endErr, cause)
 	s.changed.Broadcast()
 }
 
 // discard is end, and drops what was not taken.
-func (s *spool) discard(why error) {
+func (s *spool) discard(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sealed, s.open, s.ended = nil, nil, why
+	s.sealed, s.open, s.endErr = nil, nil, cause
 	s.closeFile()
 	s.changed.Broadcast()
 }

@@ -14,19 +14,19 @@ const decodeName = "decode"
 
 // Anybody may post, so these and the decoder's own limits bound what it costs a member.
 const (
-	decodesMax = 2                // values that are read, decoded or answered at a time
-	decodeWait = 10 * time.Second // for a place among these, and again for the client
+	maxConcurrentDecodes = 2                // values that are read, decoded or answered at a time
+	decodeTimeout        = 10 * time.Second // for a place among these, and again for the client
 )
 
 // decoder answers a posted value with a decode.Stored as JSON. It reads nothing of the store, so
 // it tells nobody more than they have sent.
 type decoder struct {
-	places chan struct{} // has an item for each value at hand
-	wait   time.Duration
+	permits chan struct{} // has an item for each value at hand
+	timeout time.Duration
 }
 
 func newDecoder() *decoder {
-	return &decoder{places: make(chan struct{}, decodesMax), wait: decodeWait}
+	return &decoder{permits: make(chan struct{}, maxConcurrentDecodes), timeout: decodeTimeout}
 }
 
 // ServeHTTP implements http.Handler.
@@ -37,16 +37,16 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	select {
-	case d.places <- struct{}{}:
-		defer func() { <-d.places }()
+	case d.permits <- struct{}{}:
+		defer func() { <-d.permits }()
 	case <-r.Context().Done():
 		return
-	case <-time.After(d.wait):
+	case <-time.After(d.timeout):
 		http.Error(w, "too many concurrent decode requests; retry later", http.StatusServiceUnavailable)
 		return
 	}
 	// A client that stalls must not keep its place. A writer without deadlines is a test's.
-	control, deadline := http.NewResponseController(w), time.Now().Add(d.wait)
+	control, deadline := http.NewResponseController(w), time.Now().Add(d.timeout)
 	_ = control.SetReadDeadline(deadline)
 	_ = control.SetWriteDeadline(deadline)
 	// With one byte more than it takes, the decoder says that the value is too large.
@@ -63,9 +63,9 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
-	answer := json.NewEncoder(w)
-	answer.SetEscapeHTML(false) // that could make the answer six times as large
-	if err := answer.Encode(stored); err != nil {
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false) // that could make the answer six times as large
+	if err := encoder.Encode(stored); err != nil {
 		http.Error(w, "the value is nested too deeply", http.StatusBadRequest) // or the client has gone
 	}
 }

@@ -44,16 +44,16 @@ func TestDecode_ReadsNoMoreThanItDecodes(t *testing.T) {
 
 func TestDecode_TakesFewValuesAtATime(t *testing.T) {
 	d := newDecoder()
-	d.wait = time.Millisecond
-	for range decodesMax {
-		d.places <- struct{}{}
+	d.timeout = time.Millisecond
+	for range maxConcurrentDecodes {
+		d.permits <- struct{}{}
 	}
 	body := strings.NewReader("k8s:enc:")
 	if got := post(d, body); !strings.HasPrefix(got, "503 ") || body.Len() == 0 {
 		t.Errorf("without a free place it has left %d bytes unread, and says %s", body.Len(), got)
 	}
-	<-d.places
-	d.wait = time.Minute
+	<-d.permits
+	d.timeout = time.Minute
 	if got := post(d, body); !strings.HasPrefix(got, "200 ") {
 		t.Errorf("with a free place it says %s", got)
 	}
@@ -61,7 +61,7 @@ func TestDecode_TakesFewValuesAtATime(t *testing.T) {
 
 func TestDecode_AClientThatStallsLosesItsPlace(t *testing.T) {
 	d := newDecoder()
-	d.wait = 100 * time.Millisecond
+	d.timeout = 100 * time.Millisecond
 	server := httptest.NewServer(d)
 	defer server.Close()
 	conn, err := net.Dial("tcp", server.Listener.Addr().String())
@@ -71,7 +71,7 @@ func TestDecode_AClientThatStallsLosesItsPlace(t *testing.T) {
 	defer conn.Close()
 	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 100\r\n\r\nk8s")
 	_ = conn.SetReadDeadline(time.Now().Add(30 * time.Second))
-	if _, err := io.ReadAll(conn); err != nil || len(d.places) > 0 {
-		t.Errorf("%d places are taken; the connection: %v", len(d.places), err)
+	if _, err := io.ReadAll(conn); err != nil || len(d.permits) > 0 {
+		t.Errorf("%d places are taken; the connection: %v", len(d.permits), err)
 	}
 }

@@ -23,33 +23,33 @@ import (
 const Path = "/ui/"
 
 //go:embed dist
-var built embed.FS
+var dist embed.FS
 
-// policy has the browser refuse everything but the page's own files and its own server: text that
+// contentSecurityPolicy has the browser refuse everything but the page's own files and its own server: text that
 // somebody stored as a value can't become a script, even if the page had a hole.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 // file is one file of the page as it is sent.
 type file struct {
-	kind, tag     string
-	plain, packed []byte
+	contentType, etag string
+	plain, gzipped    []byte
 }
 
 // files are all files of the page by their path. They are packed when somebody first looks.
 var files = sync.OnceValue(func() map[string]*file {
 	all := map[string]*file{}
-	err := fs.WalkDir(built, "dist", func(name string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(dist, "dist", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		plain, err := built.ReadFile(name)
+		plain, err := dist.ReadFile(name)
 		if err != nil {
 			return err
 		}
 		sum := sha256.Sum256(plain)
 		all[strings.TrimPrefix(name, "dist/")] = &file{
-			kind: kindOf(name), tag: `"` + hex.EncodeToString(sum[:8]) + `"`, plain: plain, packed: pack(plain),
+			contentType: contentTypeOf(name), etag: `"` + hex.EncodeToString(sum[:8]) + `"`, plain: plain, gzipped: compress(plain),
 		}
 		return nil
 	})
@@ -59,19 +59,19 @@ var files = sync.OnceValue(func() map[string]*file {
 	return all
 })
 
-// kindOf does not ask the machine's own table first, which may say anything of .js.
-func kindOf(name string) string {
-	switch ending := path.Ext(name); ending {
+// contentTypeOf does not ask the machine's own table first, which may say anything of .js.
+func contentTypeOf(name string) string {
+	switch ext := path.Ext(name); ext {
 	case ".js":
 		return "text/javascript; charset=utf-8"
 	case ".svg":
 		return "image/svg+xml"
 	default:
-		return mime.TypeByExtension(ending)
+		return mime.TypeByExtension(ext)
 	}
 }
 
-func pack(plain []byte) []byte {
+func compress(plain []byte) []byte {
 	var b bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // the level is a valid one
 	_, _ = w.Write(plain)                                 // to memory: it can't fail
@@ -83,8 +83,8 @@ func pack(plain []byte) []byte {
 func Handler() http.Handler {
 	decoder := newDecoder()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name, below := strings.CutPrefix(r.URL.Path, Path)
-		if below && name == decodeName {
+		name, hasPrefix := strings.CutPrefix(r.URL.Path, Path)
+		if hasPrefix && name == decodeName {
 			decoder.ServeHTTP(w, r)
 			return
 		}
@@ -92,7 +92,7 @@ func Handler() http.Handler {
 			name = "index.html"
 		}
 		f := files()[name]
-		if !below || f == nil {
+		if !hasPrefix || f == nil {
 			http.NotFound(w, r)
 			return
 		}
@@ -106,28 +106,28 @@ func Handler() http.Handler {
 }
 
 // serve sends the file. One that is named after what it holds never changes.
-func (f *file) serve(w http.ResponseWriter, r *http.Request, named bool) {
+func (f *file) serve(w http.ResponseWriter, r *http.Request, immutable bool) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cache-Control", "no-cache")
-	if named {
+	if immutable {
 		h.Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
-	h.Set("Content-Type", f.kind)
-	h.Set("ETag", f.tag)
+	h.Set("Content-Type", f.contentType)
+	h.Set("ETag", f.etag)
 	h.Add("Vary", "Accept-Encoding")
-	if r.Header.Get("If-None-Match") == f.tag {
+	if r.Header.Get("If-None-Match") == f.etag {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
 	body := f.plain
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
-		body = f.packed
+		body = f.gzipped
 	}
 	if r.Method == http.MethodHead {
 		return

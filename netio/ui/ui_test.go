@@ -26,7 +26,7 @@ func ask(method, path string, header ...string) *httptest.ResponseRecorder {
 func TestPage_IsSmall(t *testing.T) {
 	size := 0
 	for _, f := range files() {
-		size += len(f.packed)
+		size += len(f.gzipped)
 	}
 	if size < 10<<10 || size > mostBytes {
 		t.Errorf("the page has %d bytes, packed; want at most %d", size, mostBytes)

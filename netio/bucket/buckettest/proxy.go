@@ -108,10 +108,10 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		p.forward(w, r, false)
 		return
 	case SlowDown:
-		refuse(w, r, http.StatusServiceUnavailable, "SlowDown")
+		writeError(w, r, http.StatusServiceUnavailable, "SlowDown")
 		return
 	case Deny:
-		refuse(w, r, http.StatusForbidden, "AccessDenied")
+		writeError(w, r, http.StatusForbidden, "AccessDenied")
 		return
 	case BreakOff, Stall:
 		p.forward(w, r, true)
@@ -125,7 +125,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 	panic(http.ErrAbortHandler)
 }
 
-func refuse(w http.ResponseWriter, r *http.Request, status int, code string) {
+func writeError(w http.ResponseWriter, r *http.Request, status int, code string) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	http.Error(w, "<Error><Code>"+code+"</Code></Error>", status)
 }

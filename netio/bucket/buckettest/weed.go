@@ -48,8 +48,8 @@ func startWeed(t testing.TB, weed string) string {
 	}
 	t.Cleanup(func() {
 		if !p.Runs() {
-			said, _ := os.ReadFile(log)
-			t.Errorf("SeaweedFS has ended:\n%s", said[max(0, len(said)-2000):])
+			output, _ := os.ReadFile(log)
+			t.Errorf("SeaweedFS has ended:\n%s", output[max(0, len(output)-2000):])
 		}
 		p.End()
 	})

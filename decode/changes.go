@@ -39,7 +39,7 @@ type pair struct {
 // compare yields the changes at and below a path. It returns false when no more are wanted.
 func compare(path Path, before, after any, yield func(Change) bool) bool {
 	absent := before == Absent{} || after == Absent{}
-	if !hasParts(before) && !hasParts(after) {
+	if !hasChildren(before) && !hasChildren(after) {
 		return reflect.DeepEqual(before, after) || yield(Change{path, before, after})
 	}
 	if !absent && reflect.TypeOf(before) != reflect.TypeOf(after) {
@@ -53,7 +53,7 @@ func compare(path Path, before, after any, yield func(Change) bool) bool {
 	return true
 }
 
-func hasParts(tree any) bool {
+func hasChildren(tree any) bool {
 	object, _ := tree.(map[string]any)
 	items, _ := tree.([]any)
 	return len(object)+len(items) > 0
@@ -67,15 +67,15 @@ func fieldPairs(before, after any) (pairs []pair) {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		step := "." + name
-		if quoted := quoteOdd(name); quoted != name {
+		if quoted := quoteIfNeeded(name); quoted != name {
 			step = "[" + quoted + "]"
 		}
-		pairs = append(pairs, pair{step, lookUp(a, name), lookUp(b, name)})
+		pairs = append(pairs, pair{step, fieldOrAbsent(a, name), fieldOrAbsent(b, name)})
 	}
 	return pairs
 }
 
-func lookUp(object map[string]any, name string) any {
+func fieldOrAbsent(object map[string]any, name string) any {
 	if value, ok := object[name]; ok {
 		return value
 	}
@@ -111,8 +111,8 @@ func itemPairs(before, after any) (pairs []pair) {
 // namedPairs pairs items by a field. ok is false if that does not tell them apart, or if their
 // order has changed: that would not show.
 func namedPairs(a, b []any, key string) (pairs []pair, ok bool) {
-	namesA, byNameA := named(a, key)
-	namesB, byNameB := named(b, key)
+	namesA, byNameA := indexByName(a, key)
+	namesB, byNameB := indexByName(b, key)
 	if len(byNameA) != len(a) || len(byNameB) != len(b) {
 		return nil, false
 	}
@@ -128,14 +128,14 @@ func namedPairs(a, b []any, key string) (pairs []pair, ok bool) {
 		default:
 			return nil, false
 		}
-		step := "[" + key + "=" + quoteOdd(name) + "]"
-		pairs = append(pairs, pair{step, lookUp(byNameA, name), lookUp(byNameB, name)})
+		step := "[" + key + "=" + quoteIfNeeded(name) + "]"
+		pairs = append(pairs, pair{step, fieldOrAbsent(byNameA, name), fieldOrAbsent(byNameB, name)})
 	}
 	return pairs, true
 }
 
-// named returns the items that have a string in this field.
-func named(items []any, key string) (names []string, byName map[string]any) {
+// indexByName returns the items that have a string in this field.
+func indexByName(items []any, key string) (names []string, byName map[string]any) {
 	byName = map[string]any{}
 	for _, item := range items {
 		object, _ := item.(map[string]any)
@@ -146,10 +146,10 @@ func named(items []any, key string) (names []string, byName map[string]any) {
 	return names, byName
 }
 
-// quoteOdd quotes a name unless it has only letters, digits, - and _.
-func quoteOdd(name string) string {
-	const usual = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
-	if name == "" || strings.TrimLeft(name, usual) != "" {
+// quoteIfNeeded quotes a name unless it has only letters, digits, - and _.
+func quoteIfNeeded(name string) string {
+	const plainChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+	if name == "" || strings.TrimLeft(name, plainChars) != "" {
 		return strconv.Quote(name)
 	}
 	return name

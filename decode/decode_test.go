@@ -66,7 +66,7 @@ func TestKubernetes_HostileValues(t *testing.T) {
 		nested = pb.Field(2, nested)
 	}
 	fill := func(s string) string { return strings.Repeat(s, (BytesMax-100)/len(s)) }
-	messageOf("") // the table is read once
+	lookupMessage("") // the table is read once
 	for name, c := range map[string]struct{ value, note string }{
 		"empty items": {pb.Object("v1", "Pod", pb.Field(2, fill(pb.Field(2)))), ""},
 		"long names":  {pb.Object("v1", "Pod", pb.Field(2, fill(pb.Field(2, pb.Field(13, "x"))))), "too large"},
@@ -83,10 +83,10 @@ func TestKubernetes_HostileValues(t *testing.T) {
 		if !strings.HasSuffix(got.Note, c.note) || c.note == "" && !json.Valid(got.JSON) {
 			t.Errorf("%s: %d bytes of JSON, and the note %q", name, len(got.JSON), got.Note)
 		}
-		if n := strings.Count(string(got.JSON), `"field 2":{`); n > depthMax {
+		if n := strings.Count(string(got.JSON), `"field 2":{`); n > maxDepth {
 			t.Errorf("%s: it has gone %d levels deep", name, n)
 		}
-		if all := after.TotalAlloc - before.TotalAlloc; all > 8*jsonBytesMax { // with the garbage
+		if all := after.TotalAlloc - before.TotalAlloc; all > 8*maxJSONBytes { // with the garbage
 			t.Errorf("%s: it has allocated %d MiB", name, all>>20)
 		}
 	}

@@ -46,12 +46,12 @@ func Kubernetes(value []byte) (s Stored, ok bool) {
 		return Stored{}, false
 	}
 	// The envelope is a runtime.Unknown: the type, and the object's own message.
-	typ, body := pick(envelope, 1).bytes, pick(envelope, 2)
-	apiVersion, kind := pick(typ, 1).bytes, pick(typ, 2).bytes
+	typ, body := findItem(envelope, 1).bytes, findItem(envelope, 2)
+	apiVersion, kind := findItem(typ, 1).bytes, findItem(typ, 2).bytes
 	var err error
 	switch {
 	case len(value) > BytesMax:
-		err = errLarge
+		err = errTooLarge
 	case !wellFormed(envelope) || len(kind) == 0 || !body.isBytes:
 		err = errDamaged
 	default:

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// depthMax is how deep objects and lists may lie in each other.
-	depthMax = 100
-	// jsonBytesMax is how large the JSON of an object may become.
-	jsonBytesMax = 8 << 20
+	// maxDepth is how deep objects and lists may lie in each other.
+	maxDepth = 100
+	// maxJSONBytes is how large the JSON of an object may become.
+	maxJSONBytes = 8 << 20
 )
 
 var (
-	errDamaged = errors.New("it is damaged")
-	errLarge   = errors.New("it is too large")
+	errDamaged  = errors.New("it is damaged")
+	errTooLarge = errors.New("it is too large")
 )
 
 // writer turns protobuf into JSON. It builds no tree, so it needs no memory but for the JSON.
@@ -31,22 +31,22 @@ type writer struct {
 	err   error
 }
 
-// anyKind is what all kinds have in common.
-func anyKind() message { return message{1: {name: "metadata", typ: "meta/v1.ObjectMeta"}} }
+// genericMessage is what all kinds have in common.
+func genericMessage() message { return message{1: {name: "metadata", typ: "meta/v1.ObjectMeta"}} }
 
 // toJSON returns the JSON of an object. Fields that the table lacks are named by their numbers.
 func toJSON(apiVersion, kind, body []byte) ([]byte, error) {
-	m := messageOf(string(apiVersion) + "." + string(kind))
+	m := lookupMessage(string(apiVersion) + "." + string(kind))
 	if m == nil {
-		m = anyKind()
+		m = genericMessage()
 	}
 	w := writer{out: []byte{'{'}}
 	w.name([]byte("apiVersion"))
-	w.text(apiVersion)
+	w.str(apiVersion)
 	w.name([]byte("kind"))
-	w.text(kind)
+	w.str(kind)
 	w.fields(m, body)
-	if w.put("}"); !w.ok() {
+	if w.raw("}"); !w.ok() {
 		return nil, w.err
 	}
 	return w.out, nil
@@ -54,15 +54,15 @@ func toJSON(apiVersion, kind, body []byte) ([]byte, error) {
 
 // ok says whether to go on.
 func (w *writer) ok() bool {
-	if len(w.out) > jsonBytesMax {
-		w.err = errLarge
+	if len(w.out) > maxJSONBytes {
+		w.err = errTooLarge
 	}
 	return w.err == nil
 }
 
 // expect notes an error unless something holds, and says whether to go on.
-func (w *writer) expect(holds bool) bool {
-	if !holds {
+func (w *writer) expect(cond bool) bool {
+	if !cond {
 		w.err = errDamaged
 	}
 	return w.ok()
@@ -71,7 +71,7 @@ func (w *writer) expect(holds bool) bool {
 // fields writes the fields of a message into the object that is open.
 func (w *writer) fields(m message, b []byte) {
 	w.depth++
-	w.expect(w.depth <= depthMax && wellFormed(b))
+	w.expect(w.depth <= maxDepth && wellFormed(b))
 	for len(b) > 0 && w.ok() {
 		first, items, rest := cutField(b)
 		f, known := m[first.number]
@@ -84,20 +84,20 @@ func (w *writer) fields(m message, b []byte) {
 		}
 		if f.shape == list || f.shape == mapping {
 			w.name([]byte(f.name))
-			w.many(f, items)
+			w.repeated(f, items)
 		} else if w.expect(len(more) == 0) {
-			w.one(f, first)
+			w.singular(f, first)
 		}
 	}
 	w.depth--
 }
 
-// one writes a field that has a single value, unless Kubernetes' JSON has none for it.
-func (w *writer) one(f field, it item) {
+// singular writes a field that has a single value, unless Kubernetes' JSON has none for it.
+func (w *writer) singular(f field, it item) {
 	switch {
 	case f.name == "":
 		if w.expect(it.isBytes) {
-			w.fields(messageOf(f.typ), it.bytes)
+			w.fields(lookupMessage(f.typ), it.bytes)
 		}
 	case f.shape == omitZero && it.integer == 0 && len(it.bytes) == 0:
 	default:
@@ -109,30 +109,30 @@ func (w *writer) one(f field, it item) {
 	}
 }
 
-// many writes a list or a map. An item of a map is a message of its key and its value.
-func (w *writer) many(f field, items []byte) {
+// repeated writes a list or a map. An item of a map is a message of its key and its value.
+func (w *writer) repeated(f field, items []byte) {
 	brackets := "[]"
 	if f.shape == mapping {
 		brackets = "{}"
 	}
-	w.put(brackets[:1])
+	w.raw(brackets[:1])
 	for len(items) > 0 && w.ok() {
 		var it item
 		if it, items, _ = cutItem(items); f.shape == list {
 			w.comma()
 			w.value(f.typ, it)
 		} else if w.expect(it.isBytes && wellFormed(it.bytes)) {
-			w.name(pick(it.bytes, 1).bytes)
-			w.value(f.typ, pick(it.bytes, 2))
+			w.name(findItem(it.bytes, 1).bytes)
+			w.value(f.typ, findItem(it.bytes, 2))
 		}
 	}
-	w.put(brackets[1:])
+	w.raw(brackets[1:])
 }
 
 // value writes one value of a type of the table.
 func (w *writer) value(typ string, it item) {
 	if typ == "unknown" {
-		w.guess(it)
+		w.unknownValue(it)
 		return
 	}
 	missing := it.number == 0 // a key of a map without its value: that is the zero value
@@ -145,7 +145,7 @@ func (w *writer) value(typ string, it item) {
 	case "bool":
 		w.out = strconv.AppendBool(w.out, it.integer != 0)
 	case "string":
-		w.text(it.bytes)
+		w.str(it.bytes)
 	case "bytes":
 		w.base64(it.bytes)
 	default:
@@ -157,44 +157,44 @@ func (w *writer) value(typ string, it item) {
 
 // message writes a value that is stored as a message. For most of them JSON has an object.
 func (w *writer) message(typ string, b []byte) {
-	switch first := pick(b, 1); typ {
+	switch first := findItem(b, 1); typ {
 	case "time":
 		w.time(b, time.RFC3339)
 	case "microtime":
 		w.time(b, "2006-01-02T15:04:05.000000Z07:00")
 	case "duration":
-		w.text([]byte(time.Duration(first.integer).String()))
+		w.str([]byte(time.Duration(first.integer).String()))
 	case "quantity":
-		w.text(first.bytes)
+		w.str(first.bytes)
 	case "intorstring":
 		if first.integer == 0 {
-			w.integer(pick(b, 2).integer)
+			w.integer(findItem(b, 2).integer)
 		} else {
-			w.text(pick(b, 3).bytes)
+			w.str(findItem(b, 3).bytes)
 		}
 	case "strings":
-		w.many(field{shape: list, typ: "string"}, b)
+		w.repeated(field{shape: list, typ: "string"}, b)
 	case "json":
 		w.json(first.bytes)
 	default:
-		w.object(messageOf(typ), b)
+		w.object(lookupMessage(typ), b)
 	}
 }
 
 func (w *writer) object(m message, b []byte) {
-	w.put("{")
+	w.raw("{")
 	w.fields(m, b)
-	w.put("}")
+	w.raw("}")
 }
 
-// guess writes a value whose type is not known, as what it looks like.
-func (w *writer) guess(it item) {
+// unknownValue writes a value whose type is not known, as what it looks like.
+func (w *writer) unknownValue(it item) {
 	switch b := it.bytes; {
 	case !it.isBytes:
 		w.integer(it.integer)
 	case utf8.Valid(b) && !bytes.ContainsFunc(b, unicode.IsControl):
-		w.text(b)
-	case w.depth < depthMax/4 && wellFormed(b): // each level looks at its bytes once more
+		w.str(b)
+	case w.depth < maxDepth/4 && wellFormed(b): // each level looks at its bytes once more
 		w.object(nil, b)
 	default:
 		w.base64(b)
@@ -203,18 +203,18 @@ func (w *writer) guess(it item) {
 
 func (w *writer) time(b []byte, layout string) {
 	if len(b) == 0 {
-		w.put("null")
+		w.raw("null")
 		return
 	}
-	at := time.Unix(pick(b, 1).integer, pick(b, 2).integer)
-	w.text([]byte(at.UTC().Format(layout)))
+	t := time.Unix(findItem(b, 1).integer, findItem(b, 2).integer)
+	w.str([]byte(t.UTC().Format(layout)))
 }
 
 // json writes what is stored as JSON already.
 func (w *writer) json(b []byte) {
 	switch {
 	case len(b) == 0:
-		w.put("null")
+		w.raw("null")
 	case utf8.Valid(b) && json.Valid(b):
 		w.out = append(w.out, bytes.TrimSpace(b)...)
 	default:
@@ -222,7 +222,7 @@ func (w *writer) json(b []byte) {
 	}
 }
 
-func (w *writer) put(s string) { w.out = append(w.out, s...) }
+func (w *writer) raw(s string) { w.out = append(w.out, s...) }
 
 func (w *writer) integer(n int64) { w.out = strconv.AppendInt(w.out, n, 10) }
 
@@ -233,20 +233,20 @@ func (w *writer) base64(b []byte) {
 // comma parts what follows from what came before in the same object or list.
 func (w *writer) comma() {
 	if last := w.out[len(w.out)-1]; last != '{' && last != '[' {
-		w.put(",")
+		w.raw(",")
 	}
 }
 
 func (w *writer) name(name []byte) {
 	w.comma()
-	w.text(name)
-	w.put(":")
+	w.str(name)
+	w.raw(":")
 }
 
-// text writes a string. Unlike encoding/json it stops at the limit: an escape takes six bytes.
-func (w *writer) text(b []byte) {
+// str writes a string. Unlike encoding/json it stops at the limit: an escape takes six bytes.
+func (w *writer) str(b []byte) {
 	const hex = "0123456789abcdef"
-	w.put(`"`)
+	w.raw(`"`)
 	for len(b) > 0 && w.ok() {
 		c, size := utf8.DecodeRune(b)
 		switch b = b[size:]; {
@@ -258,5 +258,5 @@ func (w *writer) text(b []byte) {
 			w.out = utf8.AppendRune(w.out, c)
 		}
 	}
-	w.put(`"`)
+	w.raw(`"`)
 }

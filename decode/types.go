@@ -47,8 +47,8 @@ var types struct {
 	byName map[string]message
 }
 
-// messageOf returns the struct of this name; nil: there is none.
-func messageOf(name string) message {
+// lookupMessage returns the struct of this name; nil: there is none.
+func lookupMessage(name string) message {
 	types.once.Do(func() {
 		types.byName = map[string]message{}
 		for line := range strings.Lines(typesText) {
@@ -62,7 +62,7 @@ func messageOf(name string) message {
 func parseMessage(line string) (name string, m message) {
 	parts := strings.Split(line, ",")
 	name, m = parts[0], message{}
-	home := name[:strings.LastIndexByte(name, '.')]
+	pkg := name[:strings.LastIndexByte(name, '.')]
 	for _, part := range parts[1:] {
 		words := strings.Fields(part)
 		number, _ := strconv.Atoi(words[0]) // the table is part of the program
@@ -77,7 +77,7 @@ func parseMessage(line string) (name string, m message) {
 			f.shape = mapping
 		}
 		if f.typ[0] == '.' {
-			f.typ = home + f.typ
+			f.typ = pkg + f.typ
 		}
 		m[protowire.Number(number)] = f
 	}

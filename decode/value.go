@@ -37,21 +37,21 @@ func Read(key, value []byte) Value {
 		if stored.JSON != nil {
 			v.Note = "an object of Kubernetes that can't be decoded: it is nested too deeply"
 		}
-		v.Secret = v.Secret || stored.JSON != nil || namesSecret(text)
+		v.Secret = v.Secret || stored.JSON != nil || mentionsSecretKind(text)
 		return v
 	}
 	object, _ := v.Tree.(map[string]any)
 	_, hasVersion := object["apiVersion"].(string)
 	kind, hasKind := object["kind"].(string)
 	v.Kubernetes = hasVersion && hasKind
-	v.Secret = v.Secret || kind == "Secret" || holdsSecret(v.Tree)
+	v.Secret = v.Secret || kind == "Secret" || containsSecret(v.Tree)
 	return v
 }
 
 // parse returns the tree of a JSON object or list; nil: it is none, or too large or too deep.
 func parse(text []byte) (tree any) {
 	text = bytes.TrimSpace(text)
-	if len(text) == 0 || len(text) > jsonBytesMax || text[0] != '{' && text[0] != '[' {
+	if len(text) == 0 || len(text) > maxJSONBytes || text[0] != '{' && text[0] != '[' {
 		return nil
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
@@ -59,23 +59,23 @@ func parse(text []byte) (tree any) {
 	if d.Decode(&tree) != nil || d.InputOffset() != int64(len(text)) {
 		return nil
 	}
-	if anywhere(tree, 0, func(_ any, depth int) bool { return depth > depthMax }) {
+	if anyNode(tree, 0, func(_ any, depth int) bool { return depth > maxDepth }) {
 		return nil
 	}
 	return tree
 }
 
-// anywhere says whether something holds for a tree, or for a part of it.
-func anywhere(tree any, depth int, holds func(part any, depth int) bool) bool {
-	if holds(tree, depth) {
+// anyNode says whether something holds for a tree, or for a part of it.
+func anyNode(tree any, depth int, match func(node any, depth int) bool) bool {
+	if match(tree, depth) {
 		return true
 	}
 	switch tree := tree.(type) {
 	case []any:
-		return slices.ContainsFunc(tree, func(p any) bool { return anywhere(p, depth+1, holds) })
+		return slices.ContainsFunc(tree, func(p any) bool { return anyNode(p, depth+1, match) })
 	case map[string]any:
-		for _, part := range tree {
-			if anywhere(part, depth+1, holds) {
+		for _, node := range tree {
+			if anyNode(node, depth+1, match) {
 				return true
 			}
 		}
@@ -83,17 +83,17 @@ func anywhere(tree any, depth int, holds func(part any, depth int) bool) bool {
 	return false
 }
 
-// holdsSecret finds a Secret within another object, such as a list or a template. A reference to
+// containsSecret finds a Secret within another object, such as a list or a template. A reference to
 // a Secret has that kind, too, but no data.
-func holdsSecret(tree any) bool {
-	return anywhere(tree, 0, func(part any, _ int) bool {
-		o, _ := part.(map[string]any)
+func containsSecret(tree any) bool {
+	return anyNode(tree, 0, func(node any, _ int) bool {
+		o, _ := node.(map[string]any)
 		return o["kind"] == "Secret" && (o["data"] != nil || o["stringData"] != nil)
 	})
 }
 
-// namesSecret finds the kind Secret in YAML, and in JSON that can't be parsed.
-func namesSecret(text []byte) bool {
+// mentionsSecretKind finds the kind Secret in YAML, and in JSON that can't be parsed.
+func mentionsSecretKind(text []byte) bool {
 	return bytes.Contains(text, []byte("Secret")) &&
 		regexp.MustCompile(`\bkind["']?\s*:\s*["']?Secret\b`).Match(text)
 }

@@ -14,23 +14,23 @@ type item struct {
 // cutItem takes the first item off a message. ok is false at the end, and before what Kubernetes
 // does not write: it has only varints and bytes.
 func cutItem(b []byte) (it item, rest []byte, ok bool) {
-	number, kind, head := protowire.ConsumeTag(b)
+	number, kind, tagLen := protowire.ConsumeTag(b)
 	size := -1
 	switch {
-	case head < 0:
+	case tagLen < 0:
 	case kind == protowire.VarintType:
 		var n uint64
-		n, size = protowire.ConsumeVarint(b[head:])
+		n, size = protowire.ConsumeVarint(b[tagLen:])
 		it.integer = int64(n)
 	case kind == protowire.BytesType:
 		it.isBytes = true
-		it.bytes, size = protowire.ConsumeBytes(b[head:])
+		it.bytes, size = protowire.ConsumeBytes(b[tagLen:])
 	}
 	if size < 0 {
 		return item{}, nil, false
 	}
 	it.number = number
-	return it, b[head+size:], true
+	return it, b[tagLen+size:], true
 }
 
 // wellFormed says whether b is a message as Kubernetes writes one: with its fields in the order of
@@ -58,8 +58,8 @@ func cutField(b []byte) (first item, items, rest []byte) {
 	}
 }
 
-// pick returns a message's item of this number. One that is missing has the number 0.
-func pick(b []byte, number protowire.Number) item {
+// findItem returns a message's item of this number. One that is missing has the number 0.
+func findItem(b []byte, number protowire.Number) item {
 	for {
 		it, rest, ok := cutItem(b)
 		if !ok || it.number == number {

@@ -17,7 +17,7 @@ func backupSettings(t *testing.T, args ...string) (server.Config, error) {
 	if err := o.parseCommandLine(args, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	cfg, _, err := o.settings()
+	cfg, _, err := o.serverConfig()
 	return cfg, err
 }
 
@@ -60,9 +60,9 @@ func TestBackupKeep_NumberInFile(t *testing.T) {
 		o := newOptions()
 		_, err := o.parseFile(tempFile(t, "backup-to: /b\nbackup-keep: "+text))
 		if err == nil {
-			err = o.validateOwn()
+			err = o.validateDetcdFlags()
 		}
-		got := o.duration("backup-keep")
+		got := o.getDuration("backup-keep")
 		if err != nil && strings.Contains(err.Error(), "30d") {
 			got = refused
 		}

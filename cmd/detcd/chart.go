@@ -9,11 +9,11 @@ import (
 	"github.com/detcd/detcd/netio/chart"
 )
 
-// offer takes what the environment of the widely used chart says of flags. It comes after the
+// applyChartDefaults takes what the environment of the widely used chart says of flags. It comes after the
 // command line, and before the environment is read for flags.
-func (o options) offer(d chart.Defaults) error {
+func (o options) applyChartDefaults(d chart.Defaults) error {
 	for name, value := range d.Flags {
-		if opt := o[name]; opt.from == fromDefault {
+		if opt := o[name]; opt.source == fromDefault {
 			if err := opt.assign(value, fromDefault); err != nil {
 				return fmt.Errorf("invalid value %q for --%s: %w", value, name, err)
 			}
@@ -30,26 +30,26 @@ func (o options) offer(d chart.Defaults) error {
 			d.Warn(w)
 		}
 		for name, opt := range file {
-			if opt.from == fromFile && o[name].from != fromCommandLine {
+			if opt.source == fromFile && o[name].source != fromCommandLine {
 				*o[name] = *opt
 			}
 		}
 	}
 	for _, variable := range slices.Sorted(maps.Keys(d.Settings)) {
-		opt := o.named(variable)
+		opt := o.forChartVariable(variable)
 		if opt == nil {
-			if err := refuseMisspelledKey(strings.TrimPrefix(variable, "ETCD_CFG_")); err != nil {
+			if err := checkMisspelledKey(strings.TrimPrefix(variable, "ETCD_CFG_")); err != nil {
 				return fmt.Errorf("%s: %w", variable, err)
 			}
 		}
 		switch {
-		case d.Settings[variable] == "" && (opt == nil || !opt.protects()):
+		case d.Settings[variable] == "" && (opt == nil || !opt.protectsData()):
 		case opt == nil && chart.Guards(variable):
 			return fmt.Errorf("%s looks like a security setting, but matches no flag: unset it, "+
 				"or use the equivalent flag (see --help)", variable)
 		case opt == nil:
 			d.Warn(variable + " has no effect: unknown setting")
-		case opt.from == fromCommandLine:
+		case opt.source == fromCommandLine:
 			d.Warn(fmt.Sprintf("environment variable %s is shadowed by the flag --%s", variable, opt.name))
 		default:
 			if err := opt.assign(d.Settings[variable], fromFile); err != nil {
@@ -61,17 +61,17 @@ func (o options) offer(d chart.Defaults) error {
 	return nil
 }
 
-// named is the flag that a variable ETCD_CFG_* stands for; nil: there is none. The image writes
+// forChartVariable is the flag that a variable ETCD_CFG_* stands for; nil: there is none. The image writes
 // most of them into the configuration file under their names, and those that begin with CLIENT_ or
 // PEER_ into the sections for TLS: ETCD_CFG_CLIENT_CERT_FILE is cert-file there, which the flag
 // --client-cert-file is not.
-func (o options) named(variable string) *option {
+func (o options) forChartVariable(variable string) *option {
 	name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, "ETCD_CFG_"), "_", "-"))
 	for _, side := range []string{"client", "peer"} {
 		section := side + "-transport-security"
 		if key, ok := strings.CutPrefix(name, side+"-"); ok {
-			flag := flagIn(section, key)
-			if in, _ := insideOnly(flag); in == section && o[flag] != nil {
+			flag := flagForKey(section, key)
+			if required, _ := requiredSection(flag); required == section && o[flag] != nil {
 				return o[flag]
 			}
 		}

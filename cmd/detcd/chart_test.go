@@ -35,7 +35,7 @@ func TestChart_SettingsAreFlags(t *testing.T) {
 		"ETCD_CFG_ENABLE_V2":                    "",
 		"ETCD_CFG_VERSION":                      "",
 	} {
-		opt := newOptions().named(variable)
+		opt := newOptions().forChartVariable(variable)
 		if opt == nil && flag != "" || opt != nil && opt.name != flag {
 			t.Errorf("%s is %+v, not --%s", variable, opt, flag)
 		}
@@ -58,7 +58,7 @@ func TestChart_WhatComesFirst(t *testing.T) {
 	if err := o.parseCommandLine([]string{"--max-request-bytes=4"}, os.Stderr); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.offer(d); err != nil {
+	if err := o.applyChartDefaults(d); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := o.parseEnvironment([]string{"ETCD_NAME=variable", "ETCD_MAX_LEARNERS=3", "ETCD_MAX_REQUEST_BYTES=3", "ETCD_DATA_DIR=variable"}); err != nil {
@@ -67,8 +67,8 @@ func TestChart_WhatComesFirst(t *testing.T) {
 	for flag, want := range map[string]string{
 		"max-request-bytes": "4", "max-learners": "2", "name": "file", "max-txn-ops": "1", "client-cert-auth": "true", "data-dir": "variable", "wal-dir": "offered",
 	} {
-		if o.text(flag) != want {
-			t.Errorf("--%s is %s, not %s", flag, o.text(flag), want)
+		if o.getString(flag) != want {
+			t.Errorf("--%s is %s, not %s", flag, o.getString(flag), want)
 		}
 	}
 	if all := strings.Join(warnings, "\n"); len(warnings) != 4 || !strings.Contains(all, "configuration file: "+file) || !strings.Contains(all, "no-such-key") ||
@@ -84,7 +84,7 @@ func TestChart_WhatIsAboutSecurityIsNotDropped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := newOptions().offer(theirs.Defaults()); err == nil || !strings.Contains(err.Error(), variable) {
+		if err := newOptions().applyChartDefaults(theirs.Defaults()); err == nil || !strings.Contains(err.Error(), variable) {
 			t.Errorf("%s=%s: error %v", variable, value, err)
 		}
 	}

@@ -49,17 +49,17 @@ discovery-config:
 	if warnings, err := o.parseFile(file); err != nil || len(warnings) > 0 {
 		t.Fatalf("%q, %v", warnings, err)
 	}
-	if cfg, _, err := o.settings(); err != nil || !reflect.DeepEqual(cfg.Discovery, registry) {
+	if cfg, _, err := o.serverConfig(); err != nil || !reflect.DeepEqual(cfg.Discovery, registry) {
 		t.Errorf("from the file: %+v, error %v", cfg.Discovery, err)
 	}
 }
 
 func TestDiscovery_SecretsAreNotLogged(t *testing.T) {
 	args := strings.Fields("--name a -discovery-user=u:p --discovery-password secret --discovery-token=tkn --data-dir discovery-user")
-	if got := strings.Join(withoutSecrets(args), " "); got != "--name a --discovery-user=*** --discovery-password *** --discovery-token=tkn --data-dir discovery-user" {
+	if got := strings.Join(redactArgs(args), " "); got != "--name a --discovery-user=*** --discovery-password *** --discovery-token=tkn --data-dir discovery-user" {
 		t.Errorf("%q", got)
 	}
-	if got := withoutSecrets([]string{"--follow-user", "root:secret"}); got[1] != "***" {
+	if got := redactArgs([]string{"--follow-user", "root:secret"}); got[1] != "***" {
 		t.Errorf("%q", got)
 	}
 }

@@ -41,16 +41,16 @@ var sections = map[string]struct {
 	}},
 }
 
-// flagIn is the flag that a key in a section stands for. There may be none of that name.
-func flagIn(section, key string) string {
+// flagForKey is the flag that a key in a section stands for. There may be none of that name.
+func flagForKey(section, key string) string {
 	if flag, ok := sections[section].keys[key]; ok {
 		return flag
 	}
 	return sections[section].prefix + key
 }
 
-// insideOnly says which section a flag belongs to that is no key of its own in etcd's files. There such a key is unknown, and does nothing.
-func insideOnly(name string) (section string, inside bool) {
+// requiredSection says which section a flag belongs to that is no key of its own in etcd's files. There such a key is unknown, and does nothing.
+func requiredSection(name string) (section string, ok bool) {
 	switch {
 	case strings.HasPrefix(name, "socket-"):
 		return "socket-options", true
@@ -59,8 +59,8 @@ func insideOnly(name string) (section string, inside bool) {
 	case name == "peer-skip-client-san-verification":
 		return "peer-transport-security", true
 	}
-	bare, peer := strings.CutPrefix(name, "peer-")
-	switch bare {
+	base, peer := strings.CutPrefix(name, "peer-")
+	switch base {
 	case "cert-file", "key-file", "client-cert-auth", "client-cert-file", "client-key-file", "client-crl-file", "crl-file", "client-cert-allowed-hostname",
 		"cert-allowed-cn", "cert-allowed-hostname", "trusted-ca-file", "auto-tls":
 		if peer {
@@ -82,7 +82,7 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 	if err := yaml.Unmarshal(data, &keys); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if err := o.refuseHiddenKeys(data, keys); err != nil {
+	if err := o.checkHiddenKeys(data, keys); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	for _, opt := range o {
@@ -90,12 +90,12 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 	}
 	for _, key := range sortedKeys(keys) {
 		if _, nested := sections[key]; !nested {
-			if section, inside := insideOnly(key); inside {
+			if section, ok := requiredSection(key); ok {
 				warnings = append(warnings, fmt.Sprintf("unknown key in %s: %s (it belongs in "+
 					"the section %s)", path, key, section))
 				continue
 			}
-			w, err := o.fromFile(path, key, key, keys[key])
+			w, err := o.setFromFile(path, key, key, keys[key])
 			if err != nil {
 				return warnings, err
 			}
@@ -112,7 +112,7 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 		flat := map[string]any{}
 		flatten(flat, "", inner)
 		for _, k := range sortedKeys(flat) {
-			w, err := o.fromFile(path, key+": "+k, flagIn(key, k), flat[k])
+			w, err := o.setFromFile(path, key+": "+k, flagForKey(key, k), flat[k])
 			if err != nil {
 				return warnings, err
 			}
@@ -123,44 +123,44 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 }
 
 // flatten adds the values of a section, those of sections within it, too.
-func flatten(to map[string]any, prefix string, section map[any]any) {
+func flatten(dst map[string]any, prefix string, section map[any]any) {
 	for k, v := range section {
 		key := prefix + fmt.Sprint(k)
 		if inner, ok := v.(map[any]any); ok {
-			flatten(to, key+".", inner)
+			flatten(dst, key+".", inner)
 			continue
 		}
-		to[key] = v
+		dst[key] = v
 	}
 }
 
-// fromFile sets one flag from a value in a file; key is how the file calls it.
-func (o options) fromFile(path, key, name string, value any) (warnings []string, err error) {
+// setFromFile sets one flag from a value in a file; key is how the file calls it.
+func (o options) setFromFile(path, key, name string, value any) (warnings []string, err error) {
 	opt, ok := o[name]
 	if !ok || name == "version" || name == "config-file" {
 		return []string{fmt.Sprintf("unknown key in %s: %s", path, key)},
-			wrap(path, key, refuseMisspelledKey(name))
+			wrapKeyError(path, key, checkMisspelledKey(name))
 	}
-	if opt.protects() && (value == nil || value == "") {
-		return nil, wrap(path, key, opt.assign("", fromFile)) // for validateOwn to refuse
+	if opt.protectsData() && (value == nil || value == "") {
+		return nil, wrapKeyError(path, key, opt.assign("", fromFile)) // for validateDetcdFlags to refuse
 	}
-	if opt.own() && (value == false || value == 0 && opt.meansOff("0")) {
+	if opt.isDetcdSpecific() && (value == false || value == 0 && opt.meansOff("0")) {
 		value = "off" // YAML reads a bare off as false
 	}
 	if value == nil {
 		return nil, nil // a key without a value keeps the default
 	}
-	if words, ok := value.([]any); ok {
-		return nil, wrap(path, key, opt.assignWords(words))
+	if items, ok := value.([]any); ok {
+		return nil, wrapKeyError(path, key, opt.assignList(items))
 	}
 	text, err := fileValue(opt.kind, value)
 	switch {
 	case err != nil:
-		return nil, wrap(path, key, err)
+		return nil, wrapKeyError(path, key, err)
 	case text == "" && opt.kind != kindString: // where it means "not set"
 		return nil, nil
 	case opt.kind == kindV2: // deprecated; stock looks at its value on the command line only
-		opt.value, opt.from = text, fromFile
+		opt.value, opt.source = text, fromFile
 		return nil, nil
 	}
 	if err := opt.assign(text, fromFile); err != nil {
@@ -169,37 +169,37 @@ func (o options) fromFile(path, key, name string, value any) (warnings []string,
 	return nil, nil
 }
 
-func wrap(path, key string, err error) error {
+func wrapKeyError(path, key string, err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%s: %s: %w", path, key, err)
 }
 
-// assignWords sets a flag from a list in a file. Its words are kept as they are, commas in them, too.
-func (o *option) assignWords(list []any) error {
+// assignList sets a flag from a list in a file. Its words are kept as they are, commas in them, too.
+func (o *option) assignList(list []any) error {
 	if o.kind != kindList && o.kind != kindURLs {
 		return errors.New("expected a single value, not a list")
 	}
-	words := make([]string, len(list))
+	items := make([]string, len(list))
 	for i, v := range list {
-		text, err := textValue(v)
+		text, err := stringValue(v)
 		if err != nil {
 			return err
 		}
-		words[i] = text
+		items[i] = text
 	}
-	if err := o.assign(strings.Join(words, ","), fromFile); err != nil {
+	if err := o.assign(strings.Join(items, ","), fromFile); err != nil {
 		return err
 	}
 	if !o.off {
-		o.words = words
+		o.items = items
 	}
 	return nil
 }
 
-// plain tells the kinds whose value is a number, a truth value or a time.
-func (k kind) plain() bool {
+// isNumericOrBool tells the kinds whose value is a number, a truth value or a time.
+func (k kind) isNumericOrBool() bool {
 	switch k {
 	case kindBool, kindUint, kindUint32, kindInt, kindDuration, kindPeriod, kindSize, kindBytes:
 		return true
@@ -209,11 +209,11 @@ func (k kind) plain() bool {
 
 // fileValue renders a YAML value as a flag's.
 func fileValue(k kind, value any) (string, error) {
-	if k == kindAnything {
+	if k == kindAny {
 		return fmt.Sprint(value), nil
 	}
-	if !k.plain() {
-		return textValue(value)
+	if !k.isNumericOrBool() {
+		return stringValue(value)
 	}
 	switch v := value.(type) {
 	case float64:
@@ -234,9 +234,9 @@ func fileValue(k kind, value any) (string, error) {
 	return fmt.Sprint(value), nil
 }
 
-// textValue takes text only. YAML reads on, 007 and 1e3 as something else, and what was written is lost: a name or a token would not be the one
+// stringValue takes text only. YAML reads on, 007 and 1e3 as something else, and what was written is lost: a name or a token would not be the one
 // that was meant. Stock etcd refuses them, too.
-func textValue(value any) (string, error) {
+func stringValue(value any) (string, error) {
 	text, ok := value.(string)
 	if !ok {
 		return "", fmt.Errorf("expected a string, but YAML parses the value as %v; put it in "+

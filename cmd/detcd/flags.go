@@ -17,17 +17,17 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// fate says what becomes of a flag that a user gives.
-type fate uint8
+// support says what becomes of a flag that a user gives.
+type support uint8
 
 const (
-	// effective flags do what they say.
-	effective fate = iota
-	// moot flags steer something that detcd does not have: they are accepted, with one warning that says why.
-	moot
-	// missing flags ask for behaviour that a user would rely on and that is not there: any value but the default is an
+	// supported flags do what they say.
+	supported support = iota
+	// noEffect flags steer something that detcd does not have: they are accepted, with one warning that says why.
+	noEffect
+	// unsupported flags ask for behaviour that a user would rely on and that is not there: any value but the default is an
 	// error at start, never silently ignored.
-	missing
+	unsupported
 )
 
 // kind is the form of a flag's value.
@@ -49,16 +49,16 @@ const (
 	kindFallback      // exit or proxy
 	kindV2            // phases of the v2 store's removal
 	kindGates         // feature gates: Name=true|false,...
-	kindAnything      // flags of the etcd of ten years ago, accepted whatever they say
+	kindAny           // flags of the etcd of ten years ago, accepted whatever they say
 )
 
 // spec is one row of the table of flags (table.go).
 type spec struct {
-	group string
-	name  string
-	kind  kind
-	def   string
-	fate  fate
+	group   string
+	name    string
+	kind    kind
+	def     string
+	support support
 	// help describes an effective flag; for the others it is the reason that the warning or the error gives.
 	help string
 	// field names the one of server.Config that takes the value. Empty: settings.go reads the flag.
@@ -67,11 +67,11 @@ type spec struct {
 	alias string
 }
 
-// origin says where a flag's value comes from; later ones win.
-type origin uint8
+// valueSource says where a flag's value comes from; later ones win.
+type valueSource uint8
 
 const (
-	fromDefault origin = iota
+	fromDefault valueSource = iota
 	fromEnvironment
 	fromCommandLine
 	fromFile
@@ -80,15 +80,15 @@ const (
 // option is a flag with its value.
 type option struct {
 	*spec
-	value string
-	from  origin
-	words []string // of a list in a file; nil: value holds them, with commas between
+	value  string
+	source valueSource
+	items  []string // of a list in a file; nil: value holds them, with commas between
 	// chartVariable is the ETCD_CFG_* variable that gave the value, if one did.
 	chartVariable string
 	// off is set if the setting was given as "off". value is then the one that disables it.
 	off bool
-	// invalid is why the value of a backup setting was not taken. See dropUnused.
-	invalid error
+	// parseErr is why the value of a backup setting was not taken. See resetUnused.
+	parseErr error
 }
 
 // String and Set make an option a flag.Value.
@@ -101,7 +101,7 @@ func (o *option) String() string {
 
 // Set takes a value from the command line. Repeating one of detcd's own lists adds to it.
 func (o *option) Set(v string) error {
-	if o.own() && o.kind == kindList && o.from == fromCommandLine && v != o.value &&
+	if o.isDetcdSpecific() && o.kind == kindList && o.source == fromCommandLine && v != o.value &&
 		!o.off && !o.meansOff(v) {
 		v = o.value + "," + v
 	}
@@ -110,23 +110,23 @@ func (o *option) Set(v string) error {
 
 // IsBoolFlag lets a boolean stand as a bare word.
 func (o *option) IsBoolFlag() bool {
-	return o.spec != nil && (o.kind == kindBool || o.kind == kindAnything)
+	return o.spec != nil && (o.kind == kindBool || o.kind == kindAny)
 }
 
-func (o *option) assign(v string, from origin) error {
+func (o *option) assign(v string, source valueSource) error {
 	o.off = o.meansOff(v)
 	if o.off {
 		v = offValues[o.kind]
 	}
 	v, err := o.kind.canonical(v)
-	if o.requires() == "backup-to" && from != fromCommandLine {
-		o.invalid = err
+	if o.requiredFlag() == "backup-to" && source != fromCommandLine {
+		o.parseErr = err
 		err = nil
 	}
 	if err != nil {
 		return err
 	}
-	o.value, o.from, o.words = v, from, nil
+	o.value, o.source, o.items = v, source, nil
 	return nil
 }
 
@@ -217,9 +217,9 @@ func parseURLs(list string) ([]url.URL, error) {
 type options map[string]*option
 
 func newOptions() options {
-	o := make(options, len(table))
-	for i := range table {
-		s := &table[i]
+	o := make(options, len(flagTable))
+	for i := range flagTable {
+		s := &flagTable[i]
 		o[s.name] = &option{spec: s, value: s.def}
 	}
 	return o
@@ -231,8 +231,8 @@ func (o options) parseCommandLine(args []string, stderr io.Writer) error {
 	fs := flag.NewFlagSet("detcd", flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	fs.Usage = func() { fmt.Fprint(stderr, usage) }
-	for i := range table {
-		fs.Var(o[table[i].name], table[i].name, table[i].help)
+	for i := range flagTable {
+		fs.Var(o[flagTable[i].name], flagTable[i].name, flagTable[i].help)
 	}
 	if err := fs.Parse(args); err != nil {
 		return err
@@ -244,9 +244,9 @@ func (o options) parseCommandLine(args []string, stderr io.Writer) error {
 }
 
 // argumentError is a word on the command line that is no flag.
-type argumentError struct{ word string }
+type argumentError struct{ arg string }
 
-func (e *argumentError) Error() string { return fmt.Sprintf("%q is not a valid flag", e.word) }
+func (e *argumentError) Error() string { return fmt.Sprintf("%q is not a valid flag", e.arg) }
 
 // environmentName is the variable that can stand for a flag.
 func environmentName(flag string) string {
@@ -271,14 +271,14 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 		switch {
 		case opt == nil || opt.name == "version":
 			warnings = append(warnings, "unrecognized environment variable "+name)
-		case value == "" && !opt.protects():
+		case value == "" && !opt.protectsData():
 		case value == "" && opt.name == "follow": // an existing shadow refuses to run without it
 			warnings = append(warnings, name+" is empty, and is ignored: set the source's URLs, "+
 				"or off")
-		case opt.from == fromCommandLine:
+		case opt.source == fromCommandLine:
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by the flag --%s", name, opt.name))
-		case opt.from == fromFile: // of the chart's image, which has it come first
-			if opt.own() {
+		case opt.source == fromFile: // of the chart's image, which has it come first
+			if opt.isDetcdSpecific() {
 				warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by "+
 					"ETCD_CFG_* or the chart's configuration file", name))
 			}
@@ -293,13 +293,13 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 
 // resolveAliases hands values given under older spellings on to today's flags, unless those are given themselves.
 func (o options) resolveAliases() error {
-	for i := range table {
-		old := o[table[i].name]
-		if old.alias == "" || old.from == fromDefault {
+	for i := range flagTable {
+		old := o[flagTable[i].name]
+		if old.alias == "" || old.source == fromDefault {
 			continue
 		}
-		if now := o[old.alias]; now.from == fromDefault {
-			if err := now.assign(old.value, old.from); err != nil {
+		if current := o[old.alias]; current.source == fromDefault {
+			if err := current.assign(old.value, old.source); err != nil {
 				return fmt.Errorf("invalid value %q for flag -%s: %w", old.value, old.name, err)
 			}
 		}
@@ -307,51 +307,51 @@ func (o options) resolveAliases() error {
 	return nil
 }
 
-// judge goes through the flags that were given: it returns a warning for each that has no meaning here, and an error for
+// checkSupport goes through the flags that were given: it returns a warning for each that has no meaning here, and an error for
 // one that asks for what is not there.
-func (o options) judge() (warnings []string, err error) {
-	for i := range table {
-		opt := o[table[i].name]
-		if opt.from == fromDefault || opt.alias != "" {
+func (o options) checkSupport() (warnings []string, err error) {
+	for i := range flagTable {
+		opt := o[flagTable[i].name]
+		if opt.source == fromDefault || opt.alias != "" {
 			continue
 		}
-		switch opt.fate {
-		case effective:
-		case moot:
+		switch opt.support {
+		case supported:
+		case noEffect:
 			if line, ok := deprecations[opt.name]; ok {
 				warnings = append(warnings, line)
 				continue
 			}
-			if !opt.atDefault() {
+			if !opt.isDefault() {
 				warnings = append(warnings, fmt.Sprintf("--%s has no effect: %s", opt.name, opt.help))
 			}
-		case missing:
-			if !opt.atDefault() {
+		case unsupported:
+			if !opt.isDefault() {
 				return warnings, fmt.Errorf("--%s=%s is not supported: %s", opt.name, opt.value, opt.help)
 			}
 		}
 	}
-	warnings = append(warnings, o.judgeAuth()...)
-	warnings = append(warnings, o.dropUnused()...)
-	gates, err := o.judgeGates()
+	warnings = append(warnings, o.authWarnings()...)
+	warnings = append(warnings, o.resetUnused()...)
+	gates, err := o.checkGates()
 	return append(warnings, gates...), err
 }
 
-// judgeAuth names what etcd passes over in silence.
-func (o options) judgeAuth() (warnings []string) {
-	if kind, _, more := strings.Cut(o.text("auth-token"), ","); more && kind != "jwt" {
+// authWarnings names what etcd passes over in silence.
+func (o options) authWarnings() (warnings []string) {
+	if kind, _, hasOptions := strings.Cut(o.getString("auth-token"), ","); hasOptions && kind != "jwt" {
 		warnings = append(warnings, "--auth-token=simple takes no options, so they have no "+
 			"effect: set the token lifetime with --auth-token-ttl")
 	}
-	if cost := o.integer("bcrypt-cost"); cost < 4 || cost > 31 {
+	if cost := o.getInt("bcrypt-cost"); cost < 4 || cost > 31 {
 		warnings = append(warnings, fmt.Sprintf("--bcrypt-cost=%d is not between 4 and 31; using "+
 			"10", cost))
 	}
 	return warnings
 }
 
-// atDefault tells whether the value means what the default means, however it is written.
-func (o *option) atDefault() bool {
+// isDefault tells whether the value means what the default means, however it is written.
+func (o *option) isDefault() bool {
 	switch o.kind {
 	case kindBool:
 		a, _ := strconv.ParseBool(o.value)
@@ -367,63 +367,63 @@ func (o *option) atDefault() bool {
 
 // The getters take values that check has let pass, so nothing is left to go wrong.
 
-// fill puts values into the fields of cfg that the table names for them.
-func (o options) fill(cfg *server.Config) {
+// fillConfig puts values into the fields of cfg that the table names for them.
+func (o options) fillConfig(cfg *server.Config) {
 	fields := reflect.ValueOf(cfg).Elem()
-	for _, s := range table {
+	for _, s := range flagTable {
 		if s.field == "" {
 			continue
 		}
 		switch f := fields.FieldByName(s.field).Addr().Interface().(type) {
 		case *string:
-			*f = o.text(s.name)
+			*f = o.getString(s.name)
 		case *bool:
-			*f = o.is(s.name)
+			*f = o.getBool(s.name)
 		case *int:
-			*f = int(o.integer(s.name))
+			*f = int(o.getInt(s.name))
 		case *int64:
-			*f = o.integer(s.name)
+			*f = o.getInt(s.name)
 		case *uint:
-			*f = uint(o.number(s.name))
+			*f = uint(o.getUint(s.name))
 		case *uint32:
-			*f = uint32(o.number(s.name))
+			*f = uint32(o.getUint(s.name))
 		case *uint64:
-			*f = o.number(s.name)
+			*f = o.getUint(s.name)
 		case *time.Duration:
-			*f = o.duration(s.name)
+			*f = o.getDuration(s.name)
 		case *[]url.URL:
-			*f = o.urls(s.name)
+			*f = o.getURLs(s.name)
 		case *[]string:
-			*f = o.list(s.name)
+			*f = o.getList(s.name)
 		default:
 			panic(fmt.Sprintf("--%s: no flag has values for a %T", s.name, f))
 		}
 	}
 }
 
-func (o options) text(name string) string { return o[name].value }
+func (o options) getString(name string) string { return o[name].value }
 
-func (o options) is(name string) bool {
+func (o options) getBool(name string) bool {
 	b, _ := strconv.ParseBool(o[name].value)
 	return b
 }
 
-func (o options) number(name string) uint64 {
+func (o options) getUint(name string) uint64 {
 	n, _ := strconv.ParseUint(o[name].value, 0, 64)
 	return n
 }
 
-func (o options) integer(name string) int64 {
+func (o options) getInt(name string) int64 {
 	n, _ := strconv.ParseInt(o[name].value, 0, 64)
 	return n
 }
 
-func (o options) duration(name string) time.Duration {
+func (o options) getDuration(name string) time.Duration {
 	d, _ := time.ParseDuration(o[name].value)
 	return d
 }
 
-func (o options) urls(name string) []url.URL {
+func (o options) getURLs(name string) []url.URL {
 	if o[name].value == "" {
 		return nil
 	}
@@ -431,15 +431,15 @@ func (o options) urls(name string) []url.URL {
 	return urls
 }
 
-func (o options) list(name string) []string {
-	words := slices.Clone(o[name].words)
-	if words != nil {
-		return words
+func (o options) getList(name string) []string {
+	items := slices.Clone(o[name].items)
+	if items != nil {
+		return items
 	}
 	for _, w := range strings.Split(o[name].value, ",") {
 		if w = strings.TrimSpace(w); w != "" {
-			words = append(words, w)
+			items = append(items, w)
 		}
 	}
-	return words
+	return items
 }

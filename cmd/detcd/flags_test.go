@@ -35,17 +35,17 @@ func settings(t *testing.T, args []string, environ []string) (server.Config, []s
 	if err != nil {
 		return server.Config{}, nil, err
 	}
-	warnings, err := o.judge()
+	warnings, err := o.checkSupport()
 	if err != nil {
 		return server.Config{}, warnings, err
 	}
-	cfg, _, err := o.settings()
+	cfg, _, err := o.serverConfig()
 	return cfg, warnings, err
 }
 
 func TestTable_NamesAreUniqueAndDefaultsValid(t *testing.T) {
 	seen := map[string]bool{}
-	for _, s := range table {
+	for _, s := range flagTable {
 		if seen[s.name] {
 			t.Errorf("--%s is in the table twice", s.name)
 		}
@@ -57,7 +57,7 @@ func TestTable_NamesAreUniqueAndDefaultsValid(t *testing.T) {
 			t.Errorf("--%s has no text", s.name)
 		}
 	}
-	for _, s := range table {
+	for _, s := range flagTable {
 		if s.alias == "" {
 			continue
 		}
@@ -344,7 +344,7 @@ no-such-key: 7
 	if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "no-such-key") {
 		t.Fatalf("warnings %q, error %v", warnings, err)
 	}
-	cfg, _, err := o.settings()
+	cfg, _, err := o.serverConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -360,7 +360,7 @@ no-such-key: 7
 	if strings.Join(cfg.PeerTLS.AllowedCNs, " ") != "one two" || cfg.PeerTLS.CheckAddress {
 		t.Errorf("peer TLS %+v", cfg.PeerTLS)
 	}
-	if got := o.list("log-outputs"); strings.Join(got, " ") != "stderr stdout" {
+	if got := o.getList("log-outputs"); strings.Join(got, " ") != "stderr stdout" {
 		t.Errorf("log outputs %q", got)
 	}
 }
@@ -426,11 +426,11 @@ func TestConfigFile_KeepsWhatIsWritten(t *testing.T) {
 		_, err := o.parseFile(path)
 		switch {
 		case c.want == "" && err == nil:
-			t.Errorf("%q: %s is %q; it should be refused", c.text, c.flag, o.text(c.flag))
+			t.Errorf("%q: %s is %q; it should be refused", c.text, c.flag, o.getString(c.flag))
 		case c.want != "" && err != nil:
 			t.Errorf("%q: %v", c.text, err)
-		case c.want != "" && o.text(c.flag) != c.want && strings.Join(o.list(c.flag), "|") != c.want:
-			t.Errorf("%q: %s is %q, want %q", c.text, c.flag, o.text(c.flag), c.want)
+		case c.want != "" && o.getString(c.flag) != c.want && strings.Join(o.getList(c.flag), "|") != c.want:
+			t.Errorf("%q: %s is %q, want %q", c.text, c.flag, o.getString(c.flag), c.want)
 		}
 		if c.want == "" && err != nil && !strings.Contains(err.Error(), path) {
 			t.Errorf("%q: the error does not name the file: %v", c.text, err)
@@ -451,12 +451,12 @@ func TestConfigFile_KeysOfSectionsAreUnknownAtTheTop(t *testing.T) {
 		}
 		o := newOptions()
 		warnings, err := o.parseFile(path)
-		if err != nil || o[key].from != fromDefault || len(warnings) != 1 || !strings.Contains(warnings[0], section) {
-			t.Errorf("%s: %q, warnings %q, %v", key, o.text(key), warnings, err)
+		if err != nil || o[key].source != fromDefault || len(warnings) != 1 || !strings.Contains(warnings[0], section) {
+			t.Errorf("%s: %q, warnings %q, %v", key, o.getString(key), warnings, err)
 		}
 	}
 	for _, key := range []string{"discovery-srv", "self-signed-cert-validity", "cipher-suites", "tls-min-version"} {
-		if _, inside := insideOnly(key); inside {
+		if _, inside := requiredSection(key); inside {
 			t.Errorf("%s is a key of its own", key)
 		}
 	}

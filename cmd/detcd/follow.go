@@ -23,8 +23,8 @@ func (o options) validateFollow(cfg *server.Config) error {
 
 // followURLs are the endpoints of --follow, as URLs.
 func (o options) followURLs() (urls []string) {
-	secure := o.text("follow-cacert") != "" || o.text("follow-cert") != ""
-	for _, endpoint := range o.list("follow") {
+	secure := o.getString("follow-cacert") != "" || o.getString("follow-cert") != ""
+	for _, endpoint := range o.getList("follow") {
 		urls = append(urls, parse.Endpoint(endpoint, secure))
 	}
 	return urls

@@ -28,7 +28,7 @@ var gates = []gate{
 	{"PriorityRequest", false, "administrative requests always have priority"},
 	{"SetMemberLocalAddr", false, ""},
 	{"StopGRPCServiceOnDefrag", false, "defragmentation does not interrupt the service"},
-	{"TxnModeWriteWithSharedBuffer", true, noBackend},
+	{"TxnModeWriteWithSharedBuffer", true, reasonNoBackend},
 }
 
 // parseGates reads Name=true|false,... Of a gate that is named twice the last value counts.
@@ -56,9 +56,9 @@ func parseGates(text string) (map[string]bool, error) {
 	return values, nil
 }
 
-// judgeGates does for --feature-gates what judge does for flags.
-func (o options) judgeGates() (warnings []string, err error) {
-	values, err := parseGates(o.text("feature-gates"))
+// checkGates does for --feature-gates what judge does for flags.
+func (o options) checkGates() (warnings []string, err error) {
+	values, err := parseGates(o.getString("feature-gates"))
 	if err != nil {
 		return nil, err
 	}
@@ -66,17 +66,17 @@ func (o options) judgeGates() (warnings []string, err error) {
 		return nil, errors.New("enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint")
 	}
 	for _, g := range gates {
-		if on, given := values[g.name]; given && on != g.def && g.help != "" {
+		if on, isSet := values[g.name]; isSet && on != g.def && g.help != "" {
 			warnings = append(warnings, fmt.Sprintf("--feature-gates=%s=%t has no effect: %s", g.name, on, g.help))
 		}
 	}
 	return warnings, nil
 }
 
-// gate tells whether a gate is on.
-func (o options) gate(name string) bool {
-	values, _ := parseGates(o.text("feature-gates")) // they were checked
-	if on, given := values[name]; given {
+// gateEnabled tells whether a gate is on.
+func (o options) gateEnabled(name string) bool {
+	values, _ := parseGates(o.getString("feature-gates")) // they were checked
+	if on, isSet := values[name]; isSet {
 		return on
 	}
 	return findGate(name).def

@@ -22,12 +22,12 @@ func (noExit) OnWrite(*zapcore.CheckedEntry, []zapcore.Field) {}
 // nonDefault returns the settings that differ from their defaults, from any source, for the log.
 func (o options) nonDefault() []string {
 	var flags []string
-	for _, s := range table {
-		if s.alias == "" && s.fate == effective && !o[s.name].atDefault() {
-			flags = append(flags, "--"+s.name+"="+o.text(s.name))
+	for _, s := range flagTable {
+		if s.alias == "" && s.support == supported && !o[s.name].isDefault() {
+			flags = append(flags, "--"+s.name+"="+o.getString(s.name))
 		}
 	}
-	return withoutSecrets(flags)
+	return redactArgs(flags)
 }
 
 // embeddedSecret matches credentials in a URL, and a misplaced private key.

@@ -51,53 +51,53 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	}
 	o := newOptions()
 	argErr := o.parseCommandLine(args, stderr)
-	var stray *argumentError
+	var strayArg *argumentError
 	switch {
-	case argErr == nil || errors.As(argErr, &stray):
+	case argErr == nil || errors.As(argErr, &strayArg):
 	case errors.Is(argErr, flag.ErrHelp):
 		printFlags(stdout)
 		return exitOK
 	default:
 		return exitUsage
 	}
-	if stray == nil && o.is("version") {
+	if strayArg == nil && o.getBool("version") {
 		printVersion(stdout, program)
 		return exitOK
 	}
-	person := isTerminal(stderr) && !namedEtcd(program)
-	theirs, environ, err := chart.Read(environ)
+	interactive := isTerminal(stderr) && !invokedAsEtcd(program)
+	chartEnv, environ, err := chart.Read(environ)
 	if err == nil {
-		err = o.offer(theirs.Defaults())
+		err = o.applyChartDefaults(chartEnv.Defaults())
 	}
 	if argErr == nil {
 		argErr = err
 	}
-	cfg, logger, err := configure(o, argErr, args, environ, person)
+	cfg, logger, err := configure(o, argErr, args, environ, interactive)
 	if err != nil {
 		// This configuration is always valid.
 		fallback, _, _ := logging.New(logging.Config{
-			Format: logFormat("", nil, person), Queued: true,
+			Format: logFormat("", nil, interactive), Queued: true,
 		})
 		return fatal(fallback, "failed to verify flags", zap.Error(err))
 	}
 	defer logger.Sync()
-	for _, w := range theirs.Warnings() {
+	for _, w := range chartEnv.Warnings() {
 		logger.Warn(w)
 	}
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
-	return serve(cfg, theirs, logger)
+	return serve(cfg, chartEnv, logger)
 }
 
 // configure gathers the configuration from wherever it stands. Warnings go to the logger that it describes.
 // person says that somebody reads stderr.
-func configure(o options, argErr error, args, environ []string, person bool) (server.Config, *zap.Logger, error) {
+func configure(o options, argErr error, args, environ []string, interactive bool) (server.Config, *zap.Logger, error) {
 	if argErr != nil {
 		return server.Config{}, nil, argErr
 	}
-	if err := refuseMisspelledVariables(environ); err != nil {
+	if err := checkMisspelledVariables(environ); err != nil {
 		return server.Config{}, nil, err
 	}
-	file := o.text("config-file")
+	file := o.getString("config-file")
 	if file == "" {
 		for _, e := range environ {
 			if v, ok := strings.CutPrefix(e, "ETCD_CONFIG_FILE="); ok {
@@ -108,7 +108,7 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	var warnings []string
 	var err error
 	if file != "" {
-		warnings, err = o.parseFileAndOwn(file, environ)
+		warnings, err = o.parseFileWithDetcdFlags(file, environ)
 	} else {
 		warnings, err = o.parseEnvironment(environ)
 	}
@@ -118,27 +118,27 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 	if err != nil {
 		return server.Config{}, nil, err
 	}
-	judged, err := o.judge()
+	supportWarnings, err := o.checkSupport()
 	if err != nil {
 		return server.Config{}, nil, err
 	}
-	cfg, notes, err := o.settings()
+	cfg, notes, err := o.serverConfig()
 	if err != nil {
 		return server.Config{}, nil, err
 	}
-	format, outputs := o.text("log-format"), o.list("log-outputs")
-	if o["log-format"].from == fromDefault {
-		format = logFormat(format, outputs, person)
+	format, outputs := o.getString("log-format"), o.getList("log-outputs")
+	if o["log-format"].source == fromDefault {
+		format = logFormat(format, outputs, interactive)
 	}
 	logger, _, err := logging.New(logging.Config{
-		Level: o.text("log-level"), Format: format, Outputs: outputs, Rotation: o.rotation(),
+		Level: o.getString("log-level"), Format: format, Outputs: outputs, Rotation: o.logRotationConfig(),
 		Queued: true,
 	})
 	if err != nil {
 		return server.Config{}, nil, err
 	}
 	cfg.Logger, cfg.RepairCommand = logger, repairCommand(os.Args[0], args, file)
-	logger.Info("starting detcd", zap.String("etcd-version", version.Version), zap.String("detcd-version", build.Version), zap.String("commit", build.Commit()), zap.Strings("args", withoutSecrets(args)))
+	logger.Info("starting detcd", zap.String("etcd-version", version.Version), zap.String("detcd-version", build.Version), zap.String("commit", build.Commit()), zap.Strings("args", redactArgs(args)))
 	settings := o.nonDefault()
 	if len(settings) > 0 {
 		logger.Info("non-default settings", zap.Strings("settings", settings))
@@ -147,7 +147,7 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 		logger.Info("loaded server configuration, other configuration command line flags and environment variables will be ignored if provided",
 			zap.String("path", file), zap.String("except", "detcd's own settings"))
 	}
-	for _, w := range append(warnings, judged...) {
+	for _, w := range append(warnings, supportWarnings...) {
 		logger.Warn(w)
 	}
 	for _, n := range notes {
@@ -159,12 +159,12 @@ func configure(o options, argErr error, args, environ []string, person bool) (se
 
 // repairCommand is the command that starts this member with --repair-from-peers, for a shell. Where a file has the configuration, a flag might contradict it: then that file gets another line first.
 func repairCommand(program string, args []string, file string) string {
-	words := append([]string{program}, withoutSecrets(args)...)
+	words := append([]string{program}, redactArgs(args)...)
 	if file == "" && !slices.Contains(args, "--repair-from-peers") {
 		words = append(words, "--repair-from-peers")
 	}
 	for i, w := range words {
-		if w == "" || strings.ContainsFunc(w, func(r rune) bool { return !plain(r) }) {
+		if w == "" || strings.ContainsFunc(w, func(r rune) bool { return !isShellSafe(r) }) {
 			words[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 		}
 	}
@@ -175,44 +175,44 @@ func repairCommand(program string, args []string, file string) string {
 	return command
 }
 
-// plain says whether a shell takes a character for nothing but itself.
-func plain(r rune) bool {
+// isShellSafe says whether a shell takes a character for nothing but itself.
+func isShellSafe(r rune) bool {
 	return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)
 }
 
-// withoutSecrets returns the arguments as the log may have them.
-func withoutSecrets(args []string) []string {
-	shown, secret := slices.Clone(args), false
-	for i, arg := range shown {
-		name, _, valued := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+// redactArgs returns the arguments as the log may have them.
+func redactArgs(args []string) []string {
+	redacted, redactNext := slices.Clone(args), false
+	for i, arg := range redacted {
+		name, _, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 		isSecret := strings.HasPrefix(arg, "-") &&
 			(name == "discovery-password" || name == "discovery-user" || name == "follow-user")
 		switch {
-		case secret:
-			shown[i], secret = "***", false
-		case isSecret && valued:
-			shown[i] = "--" + name + "=***"
+		case redactNext:
+			redacted[i], redactNext = "***", false
+		case isSecret && hasValue:
+			redacted[i] = "--" + name + "=***"
 		case isSecret:
-			secret = true // the next one
+			redactNext = true // the next one
 		default:
-			shown[i] = embeddedSecret.ReplaceAllString(arg, "${1}***${2}")
+			redacted[i] = embeddedSecret.ReplaceAllString(arg, "${1}***${2}")
 		}
 	}
-	return shown
+	return redacted
 }
 
-// rotation is how the file of the log is rotated; empty: not at all.
-func (o options) rotation() string {
-	if !o.is("enable-log-rotation") {
+// logRotationConfig is how the file of the log is rotated; empty: not at all.
+func (o options) logRotationConfig() string {
+	if !o.getBool("enable-log-rotation") {
 		return ""
 	}
-	return o.text("log-rotation-config-json")
+	return o.getString("log-rotation-config-json")
 }
 
 // logFormat is the format for a person where one reads the log, unless another was asked for.
-func logFormat(format string, outputs []string, person bool) string {
+func logFormat(format string, outputs []string, interactive bool) string {
 	onTerminal := !slices.ContainsFunc(outputs, func(o string) bool { return o != "stderr" && o != "default" })
-	if person && onTerminal {
+	if interactive && onTerminal {
 		return logging.Person
 	}
 	return format
@@ -225,29 +225,29 @@ func isTerminal(w io.Writer) bool {
 }
 
 // serveOnce runs one server, and returns an exit code or mustRejoin. A signal ends starting.
-func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Config,
-	theirs *chart.Environment, logger *zap.Logger) int {
-	pacing, rest := context.WithCancel(context.Background())
-	defer rest()
-	go pace(pacing)
+func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Config,
+	chartEnv *chart.Environment, logger *zap.Logger) int {
+	runCtx, stop := context.WithCancel(context.Background())
+	defer stop()
+	go paceGC(runCtx)
 	if !cfg.Profiles {
 		runtime.MemProfileRate = 0 // nobody can ask for the samples, which take a megabyte
 	}
-	protector := theirs.Protector(&cfg)
+	protector := chartEnv.Protector(&cfg)
 	var s *server.Server
-	err := theirs.Begin(starting, &cfg)
+	err := chartEnv.Begin(startCtx, &cfg)
 	if err == nil {
-		s, err = server.StartWithin(starting, cfg)
+		s, err = server.StartWithin(startCtx, cfg)
 	}
-	if err != nil && starting.Err() != nil {
+	if err != nil && startCtx.Err() != nil {
 		logger.Info("received signal before the member was started")
 		return exitOK
 	}
 	removed := errors.Is(err, node.ErrRemoved) || errors.Is(err, call.ErrRemovedBefore)
-	if removed && theirs.CanRejoin(&cfg) {
+	if removed && chartEnv.CanRejoin(&cfg) {
 		return mustRejoin
 	}
-	if err != nil && theirs.CanRejoin(&cfg) && mayBeRemoved(err, cfg.DataDir) {
+	if err != nil && chartEnv.CanRejoin(&cfg) && mayBeRemoved(err, cfg.DataDir) {
 		logger.Warn("failed to start; trying to rejoin as a new member", zap.Error(err))
 		return mustRejoin
 	}
@@ -257,20 +257,20 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 	go func() {
 		select {
 		case <-s.Ready():
-		case <-pacing.Done():
+		case <-runCtx.Done():
 			return
 		}
 		if s.HasLargeValues() {
-			giveBackStart()
+			releaseStartupMemory()
 		}
 		if err := notifySystemd(os.Getenv("NOTIFY_SOCKET")); err != nil {
 			logger.Warn("failed to notify systemd of readiness", zap.Error(err))
 		}
-		protector.Run(pacing)
+		protector.Run(runCtx)
 	}()
 	select {
 	case err := <-s.Failed():
-		if errors.Is(err, node.ErrRemoved) && theirs.CanRejoin(&cfg) {
+		if errors.Is(err, node.ErrRemoved) && chartEnv.CanRejoin(&cfg) {
 			return closeRemovedPod(s, signals, logger)
 		}
 		if errors.Is(err, node.ErrRemoved) {
@@ -284,31 +284,31 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 				"repair it (docs/corruption.md)", zap.Error(err))
 			s.Quarantine()
 			logger.Info("received signal; shutting down", zap.String("signal", (<-signals).String()))
-			_ = s.Close(expired())
+			_ = s.Close(canceledContext())
 			return exitOK
 		}
 		// The member is stopped already: after a failed disk nothing more may be written or promised.
-		what := "the member failed; shutting down"
+		msg := "the member failed; shutting down"
 		if errors.Is(err, node.ErrBootstrapped) {
-			what = "the member cannot start: its data is missing"
+			msg = "the member cannot start: its data is missing"
 		}
 		if errors.Is(err, node.ErrFollowFlag) {
-			what = "the member cannot start: --follow does not match the cluster's state"
+			msg = "the member cannot start: --follow does not match the cluster's state"
 		}
 		fields := []zap.Field{zap.Error(err)}
 		var bug *driver.Bug
 		if errors.As(err, &bug) {
 			fields = append(fields, zap.ByteString("stack", bug.Stack))
 		}
-		defer s.Close(expired())
-		return fatal(logger, what, fields...)
+		defer s.Close(canceledContext())
+		return fatal(logger, msg, fields...)
 	case sig := <-signals:
 		logger.Info("received signal; shutting down", zap.String("signal", sig.String()))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), config.StopTimeout(&cfg))
 	defer cancel()
 	go func() {
-		if impatient(ctx, signals, time.After(sameSignal)) {
+		if awaitSecondSignal(ctx, signals, time.After(duplicateSignalWindow)) {
 			cancel()
 		}
 	}()
@@ -318,32 +318,32 @@ func serveOnce(starting context.Context, signals <-chan os.Signal, cfg server.Co
 	return exitOK
 }
 
-// sameSignal is how long another signal counts as the first one sent again. coreutils' timeout, and
+// duplicateSignalWindow is how long another signal counts as the first one sent again. coreutils' timeout, and
 // others who end a whole group, send two at once.
-const sameSignal = 500 * time.Millisecond
+const duplicateSignalWindow = 500 * time.Millisecond
 
-// impatient waits for a signal that comes after settled. It returns false when the stop is through
+// awaitSecondSignal waits for a signal that comes after settled. It returns false when the stop is through
 // before.
-func impatient(ctx context.Context, signals <-chan os.Signal, settled <-chan time.Time) bool {
-	for asked := false; ; {
+func awaitSecondSignal(ctx context.Context, signals <-chan os.Signal, windowEnd <-chan time.Time) bool {
+	for armed := false; ; {
 		select {
 		case <-signals:
-			if asked {
+			if armed {
 				return true
 			}
-		case <-settled:
+		case <-windowEnd:
 			for len(signals) > 0 { // they came before, though this goroutine comes late
 				<-signals
 			}
-			asked = true
+			armed = true
 		case <-ctx.Done():
 			return false
 		}
 	}
 }
 
-// expired is a context for a stop that waits for nothing.
-func expired() context.Context {
+// canceledContext is a context for a stop that waits for nothing.
+func canceledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx

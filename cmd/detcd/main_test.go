@@ -14,7 +14,7 @@ func TestImpatient_OnlyWhoSendsAnotherSignalLater(t *testing.T) {
 	signals, settled := make(chan os.Signal, 2), make(chan time.Time)
 	ctx, stopped := context.WithCancel(t.Context())
 	said := make(chan bool)
-	wait := func() { said <- impatient(ctx, signals, settled) }
+	wait := func() { said <- awaitSecondSignal(ctx, signals, settled) }
 
 	go wait()
 	signals <- syscall.SIGTERM

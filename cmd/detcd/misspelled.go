@@ -16,31 +16,31 @@ import (
 // chartSwitches are the chart's variables that protect data, written like flags.
 var chartSwitches = []string{"root-password", "disaster-recovery", "start-from-snapshot"}
 
-func protectsData(name string) bool {
-	return slices.Contains(chartSwitches, name) || (&spec{name: name}).protects()
+func isProtectiveSetting(name string) bool {
+	return slices.Contains(chartSwitches, name) || (&spec{name: name}).protectsData()
 }
 
-// refuseMisspelledVariables checks an environment from which the chart's variables were removed.
+// checkMisspelledVariables checks an environment from which the chart's variables were removed.
 // It matches closely: Kubernetes and scripts set names such as ETCD_BACKUP_PORT for their own use.
-func refuseMisspelledVariables(environ []string) error {
+func checkMisspelledVariables(environ []string) error {
 	for _, entry := range environ {
 		variable, _, _ := strings.Cut(entry, "=")
 		name, prefixed := strings.CutPrefix(strings.TrimPrefix(variable, "D"), "ETCD_")
 		if !prefixed {
 			continue
 		}
-		meant := resembled(name)
-		if protectsData(meant) && variable != environmentName(meant) && !hasOtherWord(name, meant) {
+		intended := closestSetting(name)
+		if isProtectiveSetting(intended) && variable != environmentName(intended) && !hasDifferentWord(name, intended) {
 			return fmt.Errorf("unknown variable %s: use %s, or unset it", variable,
-				environmentName(meant))
+				environmentName(intended))
 		}
 	}
 	return nil
 }
 
-// hasOtherWord reports whether a variable's name differs from a setting in so much of one word that
+// hasDifferentWord reports whether a variable's name differs from a setting in so much of one word that
 // it is no typo: BACKUP_TZ is not backup-to, and HOST_PASSWORD is not root-password.
-func hasOtherWord(name, setting string) bool {
+func hasDifferentWord(name, setting string) bool {
 	got := strings.Split(strings.TrimSuffix(strings.ToLower(name), "_file"), "_")
 	want := strings.Split(strings.TrimSuffix(setting, "-file"), "-")
 	if len(got) != len(want) {
@@ -49,29 +49,29 @@ func hasOtherWord(name, setting string) bool {
 	const lettersPerTypo = 3
 	for i, word := range want {
 		typos := len(word) / lettersPerTypo
-		jumbled := typos == 0 && strings.Trim(got[i], word+"0") == "" // OT, TOO, T0
-		if !jumbled && !withinEdits(got[i], word, typos) {
+		transposed := typos == 0 && strings.Trim(got[i], word+"0") == "" // OT, TOO, T0
+		if !transposed && !withinEdits(got[i], word, typos) {
 			return true
 		}
 	}
 	return false
 }
 
-// refuseMisspelledKey checks the name of a file key or ETCD_CFG_* variable that sets nothing.
-func refuseMisspelledKey(key string) error {
-	meant := resembled(key)
+// checkMisspelledKey checks the name of a file key or ETCD_CFG_* variable that sets nothing.
+func checkMisspelledKey(key string) error {
+	intended := closestSetting(key)
 	switch {
-	case slices.Contains(chartSwitches, meant):
-		return fmt.Errorf("unknown setting: use the variable %s", environmentName(meant))
-	case protectsData(meant):
-		return fmt.Errorf("unknown setting: use %s, or remove it", meant)
+	case slices.Contains(chartSwitches, intended):
+		return fmt.Errorf("unknown setting: use the variable %s", environmentName(intended))
+	case isProtectiveSetting(intended):
+		return fmt.Errorf("unknown setting: use %s, or remove it", intended)
 	}
 	return nil
 }
 
-// refuseHiddenKeys finds own settings that decoding a file into top has dropped: those that are
+// checkHiddenKeys finds own settings that decoding a file into top has dropped: those that are
 // indented under another key, repeated, or in a later YAML document.
-func (o options) refuseHiddenKeys(data []byte, top map[string]any) error {
+func (o options) checkHiddenKeys(data []byte, top map[string]any) error {
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	for {
 		var document yaml.MapSlice
@@ -90,7 +90,7 @@ func (o options) hiddenKey(section yaml.MapSlice, top map[string]any) string {
 		key := fmt.Sprint(item.Key)
 		// repairCommand appends its line to a file that may have the key already.
 		appended := key == "repair-from-peers" && top[key] == true
-		if o[key] != nil && o[key].own() && !appended && !reflect.DeepEqual(item.Value, top[key]) {
+		if o[key] != nil && o[key].isDetcdSpecific() && !appended && !reflect.DeepEqual(item.Value, top[key]) {
 			return key
 		}
 		inner, _ := item.Value.(yaml.MapSlice)
@@ -101,20 +101,20 @@ func (o options) hiddenKey(section yaml.MapSlice, top map[string]any) string {
 	return ""
 }
 
-// resembled returns the own or chart setting that name is, apart from case, separators, a suffix
+// closestSetting returns the own or chart setting that name is, apart from case, separators, a suffix
 // "file" and a typo or two. It returns "" if there is none.
-func resembled(name string) string {
+func closestSetting(name string) string {
 	known := slices.Clone(chartSwitches)
-	for _, s := range table {
-		if s.own() {
+	for _, s := range flagTable {
+		if s.isDetcdSpecific() {
 			known = append(known, s.name)
 		}
 	}
 	const lettersPerTypo = 6
 	for typos := range 3 { // the closest first
 		for _, candidate := range known {
-			want := squash(candidate)
-			if typos <= len(want)/lettersPerTypo && withinEdits(squash(name), want, typos) {
+			want := normalizeName(candidate)
+			if typos <= len(want)/lettersPerTypo && withinEdits(normalizeName(name), want, typos) {
 				return candidate
 			}
 		}
@@ -124,7 +124,7 @@ func resembled(name string) string {
 
 var separators = strings.NewReplacer("-", "", "_", "", ".", "", " ", "")
 
-func squash(name string) string {
+func normalizeName(name string) string {
 	return strings.TrimSuffix(separators.Replace(strings.ToLower(name)), "file")
 }
 

@@ -41,7 +41,7 @@ func (in input) load(t *testing.T) (server.Config, error) {
 		defaults.File = tempFile(t, in.chartFile)
 		defaults.Warn = func(string) {}
 	}
-	cfg, _, err := configure(o, o.offer(defaults), args, environ, false)
+	cfg, _, err := configure(o, o.applyChartDefaults(defaults), args, environ, false)
 	return cfg, err
 }
 
@@ -129,8 +129,8 @@ func with(settings values, name, value string) values {
 // Each of detcd's own settings, from each source, takes effect or stops the start.
 func TestOwnSettings_FailClosed(t *testing.T) {
 	rows := ownRows(t)
-	for _, s := range table {
-		if !s.own() {
+	for _, s := range flagTable {
+		if !s.isDetcdSpecific() {
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {
@@ -149,11 +149,11 @@ func TestOwnSettings_FailClosed(t *testing.T) {
 				refused = append(refused, everySource(with(row.needs, s.name, bad))...)
 			}
 			for _, in := range everySource(values{s.name: row.value}) {
-				if s.requires() == "follow" || row.needs != nil && in.args != nil && in.file == "" {
+				if s.requiredFlag() == "follow" || row.needs != nil && in.args != nil && in.file == "" {
 					refused = append(refused, in)
 				}
 			}
-			if s.protects() {
+			if s.protectsData() {
 				typo := s.name[:2] + s.name[3:]
 				refused = append(refused, everySource(values{typo: row.value})...)
 			}
@@ -219,8 +219,8 @@ func TestOwnSettings_Accepted(t *testing.T) {
 			t.Errorf("%+v: %s is %s, error %v; want %s", c.in, c.field, got, err, c.want)
 		}
 	}
-	for _, s := range table {
-		if err := refuseMisspelledVariables([]string{environmentName(s.name) + "=1"}); err != nil {
+	for _, s := range flagTable {
+		if err := checkMisspelledVariables([]string{environmentName(s.name) + "=1"}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -249,7 +249,7 @@ func TestOwnSettings_CanBeTurnedOff(t *testing.T) {
 		want := cmp.Or(nonDefault[name], fieldOf(server.DefaultConfig(), row.field))
 		overridden := input{args: []string{"--" + name + "=" + row.value, "--" + name + "=off"}}
 		inputs := append(everySource(values{name: "off"}), overridden)
-		feature := newOptions()[name].requires()
+		feature := newOptions()[name].requiredFlag()
 		if feature != "" { // its other settings may stay
 			inputs = append(inputs, everySource(values{feature: "off", name: row.value})...)
 		}

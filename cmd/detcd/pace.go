@@ -14,27 +14,27 @@ import (
 const (
 	// A GC cycle takes some milliseconds even for a small heap. So the garbage may reach what is
 	// allocated in cycleInterval, within these bounds in bytes.
-	garbageLeast  = 8 << 20
-	garbageMost   = 32 << 20
-	cycleInterval = 500 * time.Millisecond
-	// garbagePart is the part of what is in use that garbage may come to.
-	garbagePart = 8
-	// paceInterval is how often the process is looked at for rest.
-	paceInterval = time.Second
-	// restTicks is for how many intervals the process must have allocated less than restBytes in each to be at rest, and worthwhile what it must have allocated since it last gave memory back.
-	restTicks  = 3
-	restBytes  = 1 << 20
-	worthwhile = 16 << 20
+	minGarbageBytes = 8 << 20
+	maxGarbageBytes = 32 << 20
+	cycleInterval   = 500 * time.Millisecond
+	// garbageDivisor is the part of what is in use that garbage may come to.
+	garbageDivisor = 8
+	// idleCheckInterval is how often the process is looked at for rest.
+	idleCheckInterval = time.Second
+	// idleTicks is for how many intervals the process must have allocated less than idleBytes in each to be at rest, and worthwhile what it must have allocated since it last gave memory back.
+	idleTicks       = 3
+	idleBytes       = 1 << 20
+	minReleaseBytes = 16 << 20
 )
 
-// garbagePercent is what GOGC has to be where so many bytes are in use, and so many of them
+// gcPercent is what GOGC has to be where so many bytes are in use, and so many of them
 // have pointers. allocated is the bytes that the process allocates per cycleInterval. A cycle takes
 // long if many bytes have pointers, as with many leases, so the garbage may reach twice those too.
-func garbagePercent(live, pointers, allocated uint64) int {
+func gcPercent(live, pointers, allocated uint64) int {
 	live = max(live, 1)
-	room := min(max(allocated, 2*pointers, garbageLeast), garbageMost)
-	room = max(min(room, live), live/garbagePart) // a small heap stays small
-	return int(max(1, 100*room/live))
+	headroom := min(max(allocated, 2*pointers, minGarbageBytes), maxGarbageBytes)
+	headroom = max(min(headroom, live), live/garbageDivisor) // a small heap stays small
+	return int(max(1, 100*headroom/live))
 }
 
 // allocationRate measures the bytes allocated per cycleInterval.
@@ -54,76 +54,78 @@ func (a *allocationRate) update(now time.Time, total uint64) uint64 {
 	return a.rate
 }
 
-// pace keeps the process small until ctx ends. Who has set GOGC has decided otherwise.
-func pace(ctx context.Context) {
+// paceGC keeps the process small until ctx ends. Who has set GOGC has decided otherwise.
+func paceGC(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	r, percent, tick := rest{}, 100, time.NewTicker(paceInterval)
+	idle, percent, tick := idleDetector{}, 100, time.NewTicker(idleCheckInterval)
 	defer tick.Stop()
 	allocations := allocationRate{since: time.Now()}
-	for collected := nextCollection(); ; {
+	for collected := nextGC(); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-collected: // not by the clock: in one second a start can double the heap several times
-			collected = nextCollection()
+			collected = nextGC()
 		case <-tick.C:
-			if r.giveBack(figure("/gc/heap/allocs:bytes")) {
+			if idle.shouldRelease(readMetric("/gc/heap/allocs:bytes")) {
 				runtime.GC() // buffers that were kept for use again (sync.Pool) are garbage when nobody has used them between two looks
 				debug.FreeOSMemory()
 			}
 		}
-		rate := allocations.update(time.Now(), figure("/gc/heap/allocs:bytes"))
-		p := garbagePercent(figure("/gc/heap/live:bytes"), figure("/gc/scan/heap:bytes"), rate)
-		if worthSetting(percent, p) {
+		rate := allocations.update(time.Now(), readMetric("/gc/heap/allocs:bytes"))
+		p := gcPercent(readMetric("/gc/heap/live:bytes"), readMetric("/gc/scan/heap:bytes"), rate)
+		if shouldSetGCPercent(percent, p) {
 			percent = p
 			debug.SetGCPercent(p)
 		}
 	}
 }
 
-// worthSetting says whether a pace is off by more than a tenth. To set it stops all goroutines.
-func worthSetting(is, wanted int) bool { return 10*max(is-wanted, wanted-is) > wanted }
+// shouldSetGCPercent says whether a pace is off by more than a tenth. To set it stops all goroutines.
+func shouldSetGCPercent(current, target int) bool {
+	return 10*max(current-target, target-current) > target
+}
 
-// nextCollection returns a channel that is closed soon after Go has next collected garbage.
-func nextCollection() <-chan struct{} {
+// nextGC returns a channel that is closed soon after Go has next collected garbage.
+func nextGC() <-chan struct{} {
 	c := make(chan struct{})
 	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, c)
 	return c
 }
 
-// figure reads one of the runtime's metrics.
-func figure(name string) uint64 {
+// readMetric reads one of the runtime's metrics.
+func readMetric(name string) uint64 {
 	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
 
-// rest notices when a busy process has come to rest.
-type rest struct {
-	allocated, given uint64 // bytes, when last looked at, and when memory was last given back
-	ticks            int
+// idleDetector notices when a busy process has come to rest.
+type idleDetector struct {
+	allocated, allocatedAtRelease uint64 // bytes, when last looked at, and when memory was last given back
+	ticks                         int
 }
 
-// giveBack says whether now is the time to give unused memory back to the system. allocated is all that the process has ever allocated, in bytes.
-func (r *rest) giveBack(allocated uint64) bool {
-	if r.ticks++; allocated-r.allocated > restBytes {
+// shouldRelease says whether now is the time to give unused memory back to the system. allocated is all that the process has ever allocated, in bytes.
+func (r *idleDetector) shouldRelease(allocated uint64) bool {
+	if r.ticks++; allocated-r.allocated > idleBytes {
 		r.ticks = 0
 	}
 	r.allocated = allocated
-	if r.ticks < restTicks || allocated-r.given < worthwhile {
+	if r.ticks < idleTicks || allocated-r.allocatedAtRelease < minReleaseBytes {
 		return false
 	}
-	r.given = allocated
+	r.allocatedAtRelease = allocated
 	return true
 }
 
-// giveBackStart gives back what a start has taken, where that is more than what is in use. It is for
+// releaseStartupMemory gives back what a start has taken, where that is more than what is in use. It is for
 // members with large values, which leave the memory. Others keep it: reads will want it again.
-func giveBackStart() {
+func releaseStartupMemory() {
 	runtime.GC()
-	if figure("/memory/classes/heap/free:bytes") > figure("/gc/heap/live:bytes") {
+	if readMetric("/memory/classes/heap/free:bytes") > readMetric("/gc/heap/live:bytes") {
 		debug.FreeOSMemory()
 	}
 }

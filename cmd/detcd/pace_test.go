@@ -8,7 +8,7 @@ import (
 
 func TestNextCollection_IsToldOfEach(t *testing.T) {
 	for range 3 {
-		collected := nextCollection()
+		collected := nextGC()
 		runtime.GC()
 		select {
 		case <-collected:
@@ -27,7 +27,7 @@ func TestGarbagePercent(t *testing.T) {
 		{40, 0, 20, 50}, {40, 0, 500, 80},
 		{40, 3, 0, 20}, {40, 12, 0, 60}, {40, 30, 0, 80},
 	} {
-		if got := garbagePercent(c.live<<20, c.pointers<<20, c.allocated<<20); got != c.want {
+		if got := gcPercent(c.live<<20, c.pointers<<20, c.allocated<<20); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}
@@ -49,12 +49,12 @@ func TestAllocationRate_IgnoresShortIntervals(t *testing.T) {
 
 // A process that was busy gives memory back once, after some quiet intervals. One that is busy, or has done nothing since, does not.
 func TestRest_GivesBackOnceAfterWork(t *testing.T) {
-	r := rest{}
+	r := idleDetector{}
 	for i, c := range []struct {
 		allocated uint64 // MiB in this interval
 		want      bool
 	}{{100, false}, {100, false}, {0, false}, {0, false}, {0, true}, {0, false}, {0, false}, {0, false}, {0, false}, {2, false}, {0, false}, {0, false}, {0, false}, {30, false}, {0, false}, {0, false}, {0, true}} {
-		if got := r.giveBack(r.allocated + c.allocated<<20); got != c.want {
+		if got := r.shouldRelease(r.allocated + c.allocated<<20); got != c.want {
 			t.Errorf("interval %d: %v, want %v", i, got, c.want)
 		}
 	}

@@ -27,7 +27,7 @@ func runProxy(args, environ []string, stderr io.Writer) int {
 			"github.com/detcd/detcd/cmd/%s@latest`.\n", args[0], proxyProgram, proxyProgram)
 		return exitFailed
 	}
-	code, err := replaceBy(path, args, environ)
+	code, err := execProgram(path, args, environ)
 	if err != nil {
 		fmt.Fprintf(stderr, "detcd %s: %v\n", args[0], err)
 		return exitFailed
@@ -36,11 +36,11 @@ func runProxy(args, environ []string, stderr io.Writer) int {
 }
 
 func findProxy() (string, error) {
-	if own, err := os.Executable(); err == nil {
-		if real, err := filepath.EvalSymlinks(own); err == nil {
-			own = real
+	if exe, err := os.Executable(); err == nil {
+		if resolved, err := filepath.EvalSymlinks(exe); err == nil {
+			exe = resolved
 		}
-		if path, err := exec.LookPath(filepath.Join(filepath.Dir(own), proxyProgram)); err == nil { // with the system's ending of programs
+		if path, err := exec.LookPath(filepath.Join(filepath.Dir(exe), proxyProgram)); err == nil { // with the system's ending of programs
 			return path, nil
 		}
 	}

@@ -4,8 +4,8 @@ package main
 
 import "syscall"
 
-// replaceBy makes this process run another program. So signals, and who waits for the process, find
+// execProgram makes this process run another program. So signals, and who waits for the process, find
 // that one.
-func replaceBy(path string, args, environ []string) (int, error) {
+func execProgram(path string, args, environ []string) (int, error) {
 	return 0, syscall.Exec(path, append([]string{proxyProgram}, args...), environ)
 }

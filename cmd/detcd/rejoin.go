@@ -21,17 +21,17 @@ import (
 const mustRejoin = -1
 
 // serve runs the server until a signal or a failure ends it, and returns the exit code.
-func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int {
+func serve(cfg server.Config, chartEnv *chart.Environment, logger *zap.Logger) int {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer cancel()
 	for {
-		code := serveOnce(ctx, signals, cfg, theirs, logger)
+		code := serveOnce(ctx, signals, cfg, chartEnv, logger)
 		if code != mustRejoin {
 			return code
 		}
-		err := theirs.Rejoin(ctx, &cfg)
+		err := chartEnv.Rejoin(ctx, &cfg)
 		if ctx.Err() != nil {
 			logger.Info("received signal before the member was started")
 			return exitOK
@@ -44,16 +44,16 @@ func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int
 
 // mayBeRemoved reports whether a start was refused by the verdict on a wiped disk. That member
 // never runs, so no peer can tell it of its removal. Rejoin asks, and refuses if it is still listed.
-func mayBeRemoved(refusal error, dataDir string) bool {
+func mayBeRemoved(startErr error, dataDir string) bool {
 	_, known, _ := boot.IdentityIn(disk.System, dataDir)
-	return known && errors.Is(refusal, node.ErrBootstrapped)
+	return known && errors.Is(startErr, node.ErrBootstrapped)
 }
 
 // closeRemovedPod closes the server of a pod whose member was removed. If it was serving, a
 // scale-down is under way, and the pod waits for that. Had it exited, Kubernetes would restart it,
 // it would rejoin, and the scale-down would take a voter away.
 func closeRemovedPod(s *server.Server, signals <-chan os.Signal, logger *zap.Logger) int {
-	defer s.Close(expired()) // the member has stopped already
+	defer s.Close(canceledContext()) // the member has stopped already
 	select {
 	case <-s.Ready():
 	default:

@@ -8,19 +8,19 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// bareRetainMin is the least number without a unit that counts as bytes: one WAL segment. A smaller
+// minUnitlessRetainBytes is the least number without a unit that counts as bytes: one WAL segment. A smaller
 // one retains next to nothing, and was probably meant as seconds, of which this is two years.
-const bareRetainMin = 64 << 20
+const minUnitlessRetainBytes = 64 << 20
 
-// retained reads the value of --retain-log: a time, a size, or both.
-func retained(text string) (r node.Retained, err error) {
+// parseRetainLog reads the value of --retain-log: a time, a size, or both.
+func parseRetainLog(text string) (r node.Retained, err error) {
 	if text == "" {
 		return r, nil
 	}
 	for part := range strings.SplitSeq(text, ",") {
 		part = strings.TrimSpace(part)
 		age, errTime := parse.Duration(part)
-		size, errSize := parse.SizeFrom(strings.TrimLeft(part, "0"), bareRetainMin) // never octal
+		size, errSize := parse.SizeFrom(strings.TrimLeft(part, "0"), minUnitlessRetainBytes) // never octal
 		switch {
 		case errTime == nil && age > 0 && r.For == 0:
 			r.For = age

@@ -15,23 +15,23 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// electionMax is etcd's bound on --election-timeout, in milliseconds.
-const electionMax = 50000
+// maxElectionMs is etcd's bound on --election-timeout, in milliseconds.
+const maxElectionMs = 50000
 
-// nameMax is how many bytes a member's name may have. All members keep it, and write it into each
+// maxNameBytes is how many bytes a member's name may have. All members keep it, and write it into each
 // snapshot.
-const nameMax = 4096
+const maxNameBytes = 4096
 
-// settings turns the values of all flags into a server's configuration, checking them against each other as etcd does.
+// serverConfig turns the values of all flags into a server's configuration, checking them against each other as etcd does.
 // notes are lines for the log. What a flag says in another way than server.Config is translated here, and defaults that depend on other flags are found.
-func (o options) settings() (cfg server.Config, notes []string, err error) {
+func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 	if err := o.validate(); err != nil {
 		return cfg, nil, err
 	}
-	if err := o.validateOwn(); err != nil {
+	if err := o.validateDetcdFlags(); err != nil {
 		return cfg, nil, err
 	}
-	o.fill(&cfg)
+	o.fillConfig(&cfg)
 	cfg.Follow = o.followURLs()
 	// Before the arguments are logged: a URL or a key that is refused may hold a secret.
 	if err := server.CheckBackups(&cfg); err != nil {
@@ -40,22 +40,22 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 	if err := o.validateFollow(&cfg); err != nil {
 		return cfg, nil, err
 	}
-	cfg.JoinExisting = o.text("initial-cluster-state") == "existing"
-	cfg.AuthTokenTTL = time.Duration(o.integer("auth-token-ttl")) * time.Second
-	cfg.History = o.history()
-	cfg.HeartbeatInterval = time.Duration(o.number("heartbeat-interval")) * time.Millisecond
-	cfg.ElectionTimeout = time.Duration(o.number("election-timeout")) * time.Millisecond
-	cfg.KeepAlarms = !o.is("alarm-auto-disarm")
-	cfg.Profiles = o.is("enable-pprof") || o.text("log-level") == "debug"
-	cfg.ExtensiveMetrics = o.text("metrics") == "extensive"
-	cfg.SetMemberLocalAddr = o.gate("SetMemberLocalAddr") || o.is("experimental-set-member-localaddr")
-	cfg.CorruptCheckTime = max(0, o.duration("corrupt-check-time"))
-	cfg.InitialCorruptCheck = o.gate("InitialCorruptCheck") || o.is("experimental-initial-corrupt-check")
-	if o.gate("CompactHashCheck") || o.is("experimental-compact-hash-check-enabled") {
-		cfg.CompactHashCheckTime = o.duration("compact-hash-check-time")
+	cfg.JoinExisting = o.getString("initial-cluster-state") == "existing"
+	cfg.AuthTokenTTL = time.Duration(o.getInt("auth-token-ttl")) * time.Second
+	cfg.History = o.compactionPolicy()
+	cfg.HeartbeatInterval = time.Duration(o.getUint("heartbeat-interval")) * time.Millisecond
+	cfg.ElectionTimeout = time.Duration(o.getUint("election-timeout")) * time.Millisecond
+	cfg.KeepAlarms = !o.getBool("alarm-auto-disarm")
+	cfg.Profiles = o.getBool("enable-pprof") || o.getString("log-level") == "debug"
+	cfg.ExtensiveMetrics = o.getString("metrics") == "extensive"
+	cfg.SetMemberLocalAddr = o.gateEnabled("SetMemberLocalAddr") || o.getBool("experimental-set-member-localaddr")
+	cfg.CorruptCheckTime = max(0, o.getDuration("corrupt-check-time"))
+	cfg.InitialCorruptCheck = o.gateEnabled("InitialCorruptCheck") || o.getBool("experimental-initial-corrupt-check")
+	if o.gateEnabled("CompactHashCheck") || o.getBool("experimental-compact-hash-check-enabled") {
+		cfg.CompactHashCheckTime = o.getDuration("compact-hash-check-time")
 	}
-	if o["snapshot-count"].from != fromDefault {
-		cfg.SnapshotEntries = o.number("snapshot-count")
+	if o["snapshot-count"].source != fromDefault {
+		cfg.SnapshotEntries = o.getUint("snapshot-count")
 	}
 	if cfg.WarnApplyDuration == 0 {
 		cfg.WarnApplyDuration = server.DefaultConfig().WarnApplyDuration
@@ -67,13 +67,13 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 		cfg.DataDir = cfg.Name + ".etcd"
 		notes = append(notes, "'data-dir' was empty; using default")
 	}
-	if o.is("enable-distributed-tracing") {
+	if o.getBool("enable-distributed-tracing") {
 		cfg.Tracing = tracing.Config{
-			Address: o.text("distributed-tracing-address"), Service: o.text("distributed-tracing-service-name"),
-			Instance: o.text("distributed-tracing-instance-id"), PerMillion: o.integer("distributed-tracing-sampling-rate"),
+			Address: o.getString("distributed-tracing-address"), Service: o.getString("distributed-tracing-service-name"),
+			Instance: o.getString("distributed-tracing-instance-id"), PerMillion: o.getInt("distributed-tracing-sampling-rate"),
 		}
 	}
-	if cfg.RetainLog, err = retained(o.text("retain-log")); err != nil {
+	if cfg.RetainLog, err = parseRetainLog(o.getString("retain-log")); err != nil {
 		return cfg, notes, err
 	}
 	if cfg.ClientTLS, err = o.clientTLS(); err != nil {
@@ -82,21 +82,21 @@ func (o options) settings() (cfg server.Config, notes []string, err error) {
 	if cfg.PeerTLS, err = o.peerTLS(); err != nil {
 		return cfg, notes, err
 	}
-	if cfg.PeerTLS.Auto && cfg.PeerTLS.CertFile == "" && (o.is("peer-client-cert-auth") || o.text("peer-trusted-ca-file") != "") {
+	if cfg.PeerTLS.Auto && cfg.PeerTLS.CertFile == "" && (o.getBool("peer-client-cert-auth") || o.getString("peer-trusted-ca-file") != "") {
 		notes = append(notes, "peer certificates are not verified: --peer-auto-tls uses "+
 			"self-signed certificates")
 	}
-	if o.number("bootstrap-defrag-threshold-megabytes") > 0 {
+	if o.getUint("bootstrap-defrag-threshold-megabytes") > 0 {
 		notes = append(notes, "Skipping defragmentation") // in etcd's words, which tests wait for: there is never anything to defragment
 	}
-	notes = append(notes, o.advertiseHost(&cfg)...)
-	cfg.Discovery = o.discovery()
+	notes = append(notes, o.setDefaultAdvertiseHost(&cfg)...)
+	cfg.Discovery = o.discoveryConfig()
 	if cfg.Discovery.Domain != "" && cfg.PeerTLS.TrustedCAFile == "" {
 		// Where no authority is named, a member's certificate must be the domain's, as with etcd: changed records alone don't lead to strangers.
 		cfg.PeerTLS.ServerName = cfg.Discovery.Domain
 	}
-	if cfg.InitialCluster == "" && !o.discovers() {
-		cfg.InitialCluster = initialCluster(cfg.Name, cfg.AdvertisePeerURLs, o["initial-advertise-peer-urls"].from != fromDefault)
+	if cfg.InitialCluster == "" && !o.usesDiscovery() {
+		cfg.InitialCluster = initialCluster(cfg.Name, cfg.AdvertisePeerURLs, o["initial-advertise-peer-urls"].source != fromDefault)
 	}
 	return cfg, notes, nil
 }
@@ -117,44 +117,44 @@ func initialCluster(name string, advertised []url.URL, changed bool) string {
 // validate checks values against each other, in etcd's words.
 func (o options) validate() error {
 	for _, name := range []string{"listen-peer-urls", "listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"} {
-		for _, u := range o.urls(name) {
+		for _, u := range o.getURLs(name) {
 			if err := checkBind(u); err != nil {
 				return err
 			}
 		}
 	}
-	for _, u := range o.urls("initial-advertise-peer-urls") {
+	for _, u := range o.getURLs("initial-advertise-peer-urls") {
 		if u.Hostname() == "" && !isUnix(u) {
-			return fmt.Errorf(`--initial-advertise-peer-urls %q must be "host:port" (unexpected empty host (%s))`, o.text("initial-advertise-peer-urls"), u.String())
+			return fmt.Errorf(`--initial-advertise-peer-urls %q must be "host:port" (unexpected empty host (%s))`, o.getString("initial-advertise-peer-urls"), u.String())
 		}
 	}
-	for _, u := range o.urls("advertise-client-urls") {
+	for _, u := range o.getURLs("advertise-client-urls") {
 		if u.Hostname() == "" && !isUnix(u) {
-			return fmt.Errorf(`--advertise-client-urls %q must be in the format "host:port", "unix:/path/to/socket" or "unixs:/path/to/socket" (unexpected empty host (%s))`, o.text("advertise-client-urls"), u.String())
+			return fmt.Errorf(`--advertise-client-urls %q must be in the format "host:port", "unix:/path/to/socket" or "unixs:/path/to/socket" (unexpected empty host (%s))`, o.getString("advertise-client-urls"), u.String())
 		}
 	}
 	if err := o.validateDiscovery(); err != nil {
 		return err
 	}
-	tick, election := o.number("heartbeat-interval"), o.number("election-timeout")
+	tick, election := o.getUint("heartbeat-interval"), o.getUint("election-timeout")
 	switch {
-	case len(o.text("name")) > nameMax:
+	case len(o.getString("name")) > maxNameBytes:
 		return fmt.Errorf("--name is %d bytes long; the maximum is %d",
-			len(o.text("name")), nameMax)
+			len(o.getString("name")), maxNameBytes)
 	case tick == 0:
 		return fmt.Errorf("--heartbeat-interval must be >0 (set to %dms)", tick)
 	case election == 0:
 		return fmt.Errorf("--election-timeout must be >0 (set to %dms)", election)
-	case election > electionMax:
-		return fmt.Errorf("--election-timeout[%vms] is too long, and should be set less than %vms", election, electionMax)
+	case election > maxElectionMs:
+		return fmt.Errorf("--election-timeout[%vms] is too long, and should be set less than %vms", election, maxElectionMs)
 	case 5*tick > election:
 		return fmt.Errorf("--election-timeout[%vms] should be at least as 5 times as --heartbeat-interval[%vms]", election, tick)
 	}
-	given := o["listen-client-urls"].from
-	if (given == fromCommandLine || given == fromEnvironment) && o["advertise-client-urls"].from == fromDefault {
+	listenSource := o["listen-client-urls"].source
+	if (listenSource == fromCommandLine || listenSource == fromEnvironment) && o["advertise-client-urls"].source == fromDefault {
 		return errors.New("--advertise-client-urls is required when --listen-client-urls is set explicitly")
 	}
-	switch m := o.text("auto-compaction-mode"); m {
+	switch m := o.getString("auto-compaction-mode"); m {
 	case "periodic", "revision":
 	case "":
 		return errors.New("undefined auto-compaction-mode")
@@ -164,26 +164,26 @@ func (o options) validate() error {
 	if _, err := o.compactionRetention(); err != nil {
 		return err
 	}
-	if rate := o.integer("distributed-tracing-sampling-rate"); o.is("enable-distributed-tracing") && (rate < 0 || rate > 1000000) {
+	if rate := o.getInt("distributed-tracing-sampling-rate"); o.getBool("enable-distributed-tracing") && (rate < 0 || rate > 1000000) {
 		return fmt.Errorf("--distributed-tracing-sampling-rate=%d must be between 0 and 1000000", rate)
 	}
-	if _, err := secrets.NewTokens(o.text("auth-token"), 0, 0); err != nil {
+	if _, err := secrets.NewTokens(o.getString("auth-token"), 0, 0); err != nil {
 		return err
 	}
-	if n := o.integer("max-learners"); n < 0 {
+	if n := o.getInt("max-learners"); n < 0 {
 		return fmt.Errorf("--max-learners must not be negative (set to %d)", n)
 	}
-	if o.duration("compact-hash-check-time") <= 0 {
-		return fmt.Errorf("--compact-hash-check-time must be >0 (set to %v)", o.duration("compact-hash-check-time"))
+	if o.getDuration("compact-hash-check-time") <= 0 {
+		return fmt.Errorf("--compact-hash-check-time must be >0 (set to %v)", o.getDuration("compact-hash-check-time"))
 	}
-	switch l := o.text("logger"); l {
+	switch l := o.getString("logger"); l {
 	case "zap":
 	case "capnslog":
 		return errors.New("--logger=capnslog is removed in v3.5")
 	default:
 		return fmt.Errorf("unknown logger option %q", l)
 	}
-	if f := o.text("log-format"); f != "json" && f != "console" && f != "" {
+	if f := o.getString("log-format"); f != "json" && f != "console" && f != "" {
 		return fmt.Errorf("unknown log format: %s, supported values json, console", f)
 	}
 	return nil
@@ -191,12 +191,12 @@ func (o options) validate() error {
 
 // compactionRetention is how much history is kept: revisions, or a time. A plain number means hours if the mode is periodic.
 func (o options) compactionRetention() (time.Duration, error) {
-	text := o.text("auto-compaction-retention")
+	text := o.getString("auto-compaction-retention")
 	if text == "" {
 		return 0, nil
 	}
 	if n, err := strconv.Atoi(text); err == nil && n >= 0 {
-		if o.text("auto-compaction-mode") == "revision" {
+		if o.getString("auto-compaction-mode") == "revision" {
 			return time.Duration(n), nil
 		}
 		return time.Duration(n) * time.Hour, nil
@@ -208,10 +208,10 @@ func (o options) compactionRetention() (time.Duration, error) {
 	return d, nil
 }
 
-// history is what is kept when the leader compacts by itself. Nothing is, with a retention that is zero or negative.
-func (o options) history() (h node.History) {
+// compactionPolicy is what is kept when the leader compacts by itself. Nothing is, with a retention that is zero or negative.
+func (o options) compactionPolicy() (h node.History) {
 	keep, _ := o.compactionRetention() // validate has refused what can't be read
-	if keep = max(keep, 0); o.text("auto-compaction-mode") == "revision" {
+	if keep = max(keep, 0); o.getString("auto-compaction-mode") == "revision" {
 		h.Revisions = int64(keep)
 	} else {
 		h.Time = keep
@@ -229,11 +229,11 @@ func checkBind(u url.URL) error {
 	return fmt.Errorf("expected IP in URL for binding (%s)", u.String())
 }
 
-// advertiseHost puts this machine's address into advertised URLs that were left at their default while the member listens on all
+// setDefaultAdvertiseHost puts this machine's address into advertised URLs that were left at their default while the member listens on all
 // addresses: others could not reach it at localhost.
-func (o options) advertiseHost(cfg *server.Config) []string {
+func (o options) setDefaultAdvertiseHost(cfg *server.Config) []string {
 	replace := func(advertised []url.URL, listen []url.URL, flag string) bool {
-		if o[flag].from != fromDefault || len(listen) == 0 || listen[0].Hostname() != "0.0.0.0" {
+		if o[flag].source != fromDefault || len(listen) == 0 || listen[0].Hostname() != "0.0.0.0" {
 			return false
 		}
 		host, ok := outboundHost()

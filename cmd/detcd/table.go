@@ -11,19 +11,19 @@ const (
 	groupTracing    = "Distributed tracing"
 	groupFeatures   = "Features"
 	groupUnsafe     = "Unsafe features"
-	groupOwn        = "detcd-specific flags"
-	groupOlder      = "Deprecated aliases"
+	groupDetcd      = "detcd-specific flags"
+	groupDeprecated = "Deprecated aliases"
 )
 
 // groups is the order of --help. detcd's own flags come first: etcd's users know the others.
-var groups = []string{groupOwn, groupMember, groupClustering, groupSecurity, groupAuth,
-	groupMonitoring, groupLogging, groupTracing, groupFeatures, groupUnsafe, groupOlder}
+var groups = []string{groupDetcd, groupMember, groupClustering, groupSecurity, groupAuth,
+	groupMonitoring, groupLogging, groupTracing, groupFeatures, groupUnsafe, groupDeprecated}
 
 // Reasons that several flags share.
 const (
-	noBackend  = "there is no bbolt backend"
-	ancient    = "etcd also ignores this obsolete flag"
-	smallSteps = "compaction always runs incrementally between requests"
+	reasonNoBackend             = "there is no bbolt backend"
+	reasonObsolete              = "etcd also ignores this obsolete flag"
+	reasonIncrementalCompaction = "compaction always runs incrementally between requests"
 )
 
 // deprecations are etcd's words about flags that it will drop, too. Tools look for them in the log.
@@ -32,10 +32,10 @@ var deprecations = map[string]string{
 	"v2-deprecation": "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input.",
 }
 
-// table is every flag of etcd 3.7, and the experimental-* spellings of 3.4 to 3.6, with its fate here, and the flags that only detcd has. A flag that
+// flagTable is every flag of etcd 3.7, and the experimental-* spellings of 3.4 to 3.6, with its fate here, and the flags that only detcd has. A flag that
 // becomes meaningful changes its row, which names the field of config.Member that takes the value. Where the two say it differently, settings.go puts one
 // into the other.
-var table = []spec{
+var flagTable = []spec{
 	{group: groupMember, name: "name", kind: kindString, def: "default", field: "Name",
 		help: "Human-readable name of this member. It must match its entry in --initial-cluster."},
 	{group: groupMember, name: "data-dir", kind: kindString, def: "", field: "DataDir",
@@ -51,8 +51,8 @@ var table = []spec{
 		help: "Time without a heartbeat before a follower starts an election, in milliseconds. " +
 			"It must be at least 5 times --heartbeat-interval, and at most 50000."},
 	{group: groupMember, name: "initial-election-tick-advance", kind: kindBool, def: "true",
-		fate: moot,
-		help: "election ticks are not fast-forwarded at startup"},
+		support: noEffect,
+		help:    "election ticks are not fast-forwarded at startup"},
 	{group: groupMember, name: "listen-peer-urls", kind: kindURLs, def: "http://localhost:2380",
 		field: "ListenPeerURLs",
 		help:  "Comma-separated URLs to listen on for peer traffic."},
@@ -63,17 +63,17 @@ var table = []spec{
 	{group: groupMember, name: "listen-client-http-urls", kind: kindURLs, def: "",
 		field: "ListenClientHTTPURLs",
 		help:  "Comma-separated URLs to listen on for HTTP client traffic only."},
-	{group: groupMember, name: "max-snapshots", kind: kindUint, def: "5", fate: moot,
+	{group: groupMember, name: "max-snapshots", kind: kindUint, def: "5", support: noEffect,
 		help: "snapshots are deleted as soon as they are no longer needed"},
-	{group: groupMember, name: "max-wals", kind: kindUint, def: "5", fate: moot,
+	{group: groupMember, name: "max-wals", kind: kindUint, def: "5", support: noEffect,
 		help: "WAL segments are deleted as soon as they are no longer needed; see --retain-log"},
-	{group: groupMember, name: "memory-mlock", kind: kindBool, def: "false", fate: moot, help: noBackend},
+	{group: groupMember, name: "memory-mlock", kind: kindBool, def: "false", support: noEffect, help: reasonNoBackend},
 	{group: groupMember, name: "quota-backend-bytes", kind: kindInt, def: "0", field: "QuotaBytes",
 		help: "Storage quota in bytes. Exceeding it raises the NOSPACE alarm, which rejects " +
 			"puts. 0 means 2 GiB, and a negative value disables the quota."},
-	{group: groupMember, name: "backend-bbolt-freelist-type", kind: kindString, def: "map", fate: moot, help: noBackend},
-	{group: groupMember, name: "backend-batch-interval", kind: kindDuration, def: "0s", fate: moot, help: noBackend},
-	{group: groupMember, name: "backend-batch-limit", kind: kindInt, def: "0", fate: moot, help: noBackend},
+	{group: groupMember, name: "backend-bbolt-freelist-type", kind: kindString, def: "map", support: noEffect, help: reasonNoBackend},
+	{group: groupMember, name: "backend-batch-interval", kind: kindDuration, def: "0s", support: noEffect, help: reasonNoBackend},
+	{group: groupMember, name: "backend-batch-limit", kind: kindInt, def: "0", support: noEffect, help: reasonNoBackend},
 	{group: groupMember, name: "max-txn-ops", kind: kindUint, def: "128", field: "MaxTxnOps",
 		help: "Maximum number of operations in a transaction."},
 	{group: groupMember, name: "max-request-bytes", kind: kindUint, def: "1572864",
@@ -98,9 +98,9 @@ var table = []spec{
 	{group: groupMember, name: "socket-reuse-address", kind: kindBool, def: "false", field: "ReuseAddress", help: "Set SO_REUSEADDR on listeners."},
 	{group: groupMember, name: "enable-grpc-gateway", kind: kindBool, def: "true", field: "Gateway",
 		help: "Serve the v3 API as JSON over HTTP, under /v3/."},
-	{group: groupMember, name: "raft-read-timeout", kind: kindDuration, def: "5s", fate: moot,
+	{group: groupMember, name: "raft-read-timeout", kind: kindDuration, def: "5s", support: noEffect,
 		help: "the peer transport detects dead connections with its own heartbeats"},
-	{group: groupMember, name: "raft-write-timeout", kind: kindDuration, def: "5s", fate: moot,
+	{group: groupMember, name: "raft-write-timeout", kind: kindDuration, def: "5s", support: noEffect,
 		help: "the peer transport detects dead connections with its own heartbeats"},
 	{group: groupMember, name: "feature-gates", kind: kindGates, def: "",
 		help: "Comma-separated NAME=true or NAME=false pairs. InitialCorruptCheck compares " +
@@ -158,8 +158,8 @@ var table = []spec{
 	{group: groupClustering, name: "discovery-password", kind: kindString, def: "",
 		help: "Password for --discovery-user."},
 	{group: groupClustering, name: "discovery-fallback", kind: kindFallback, def: "exit",
-		fate: missing,
-		help: "the v2 proxy was removed, so 'exit' is the only fallback"},
+		support: unsupported,
+		help:    "the v2 proxy was removed, so 'exit' is the only fallback"},
 	{group: groupClustering, name: "discovery-srv", kind: kindString, def: "",
 		help: "DNS domain whose SRV records (_etcd-server._tcp, _etcd-server-ssl._tcp) list the " +
 			"members to bootstrap with. Replaces --initial-cluster. Without " +
@@ -178,7 +178,7 @@ var table = []spec{
 			"periodic mode, or a number of revisions in revision mode. 0 disables it."},
 	{group: groupClustering, name: "auto-compaction-mode", kind: kindString, def: "periodic",
 		help: "How to interpret --auto-compaction-retention: 'periodic' or 'revision'."},
-	{group: groupClustering, name: "v2-deprecation", kind: kindV2, def: "write-only", fate: moot, help: "there is no v2 store"},
+	{group: groupClustering, name: "v2-deprecation", kind: kindV2, def: "write-only", support: noEffect, help: "there is no v2 store"},
 
 	{group: groupSecurity, name: "cert-file", kind: kindString, def: "",
 		help: "Path to the server certificate for the client URLs. Certificate, key and CA files " +
@@ -188,9 +188,9 @@ var table = []spec{
 	{group: groupSecurity, name: "client-cert-auth", kind: kindBool, def: "false",
 		help: "Require client certificates (mTLS), verified against --trusted-ca-file or else " +
 			"the system's CAs. With authentication enabled, the common name is the user."},
-	{group: groupSecurity, name: "client-cert-file", kind: kindString, def: "", fate: moot,
+	{group: groupSecurity, name: "client-cert-file", kind: kindString, def: "", support: noEffect,
 		help: "the JSON gateway calls the server in-process and needs no certificate"},
-	{group: groupSecurity, name: "client-key-file", kind: kindString, def: "", fate: moot,
+	{group: groupSecurity, name: "client-key-file", kind: kindString, def: "", support: noEffect,
 		help: "the JSON gateway calls the server in-process and needs no certificate"},
 	{group: groupSecurity, name: "client-crl-file", kind: kindString, def: "",
 		help: "Path to the certificate revocation list (CRL) for clients, in DER or PEM."},
@@ -299,8 +299,8 @@ var table = []spec{
 	{group: groupFeatures, name: "compact-hash-check-time", kind: kindDuration, def: "1m0s",
 		help: "Interval between comparisons of the members' compaction hashes. Requires " +
 			"--feature-gates=CompactHashCheck=true."},
-	{group: groupFeatures, name: "compaction-batch-limit", kind: kindInt, def: "1000", fate: moot, help: smallSteps},
-	{group: groupFeatures, name: "compaction-sleep-interval", kind: kindDuration, def: "0s", fate: moot, help: smallSteps},
+	{group: groupFeatures, name: "compaction-batch-limit", kind: kindInt, def: "1000", support: noEffect, help: reasonIncrementalCompaction},
+	{group: groupFeatures, name: "compaction-sleep-interval", kind: kindDuration, def: "0s", support: noEffect, help: reasonIncrementalCompaction},
 	{group: groupFeatures, name: "watch-progress-notify-interval", kind: kindDuration, def: "10m0s",
 		field: "WatchProgressInterval",
 		help:  "Interval between progress notifications to idle watchers that requested them."},
@@ -308,10 +308,10 @@ var table = []spec{
 		field: "WarnApplyDuration",
 		help: "Log a warning, and increment etcd_server_slow_apply_total, when applying an entry " +
 			"takes longer than this. 0 means the default."},
-	{group: groupFeatures, name: "bootstrap-defrag-threshold-megabytes", kind: kindUint, def: "0", fate: moot, help: noBackend},
+	{group: groupFeatures, name: "bootstrap-defrag-threshold-megabytes", kind: kindUint, def: "0", support: noEffect, help: reasonNoBackend},
 	{group: groupFeatures, name: "max-learners", kind: kindInt, def: "1", field: "MaxLearners",
 		help: "Maximum number of learners in the cluster."},
-	{group: groupFeatures, name: "downgrade-check-time", kind: kindDuration, def: "5s", fate: moot,
+	{group: groupFeatures, name: "downgrade-check-time", kind: kindDuration, def: "5s", support: noEffect,
 		help: "detcd does not poll the downgrade status"},
 	{group: groupFeatures, name: "snapshot-catchup-entries", kind: kindUint, def: "5000",
 		field: "CatchUpEntries",
@@ -327,122 +327,122 @@ var table = []spec{
 		help: "Disable fsync. For tests only: a power loss or OS crash loses acknowledged " +
 			"writes, and can corrupt the data."},
 
-	{group: groupOwn, name: "alarm-auto-disarm", kind: kindBool, def: "true",
+	{group: groupDetcd, name: "alarm-auto-disarm", kind: kindBool, def: "true",
 		help: "Clear the NOSPACE alarm automatically once there is enough free space. If false, " +
 			"it must be disarmed manually, as in etcd."},
-	{group: groupOwn, name: "ui", kind: kindBool, def: "false", field: "UI",
+	{group: groupDetcd, name: "ui", kind: kindBool, def: "false", field: "UI",
 		help: "Serve the web UI under /ui/. It acts with the permissions of the logged-in user. " +
 			"Requires --enable-grpc-gateway."},
-	{group: groupOwn, name: "learner-auto-promote", kind: kindBool, def: "false",
+	{group: groupDetcd, name: "learner-auto-promote", kind: kindBool, def: "false",
 		field: "PromoteLearners",
 		help: "Promote a learner automatically once it has kept up with the leader for 5 s. Set " +
 			"it on all members, because the leader's setting applies."},
-	{group: groupOwn, name: "avoid-leadership", kind: kindBool, def: "false",
+	{group: groupDetcd, name: "avoid-leadership", kind: kindBool, def: "false",
 		field: "AvoidLeadership",
 		help: "Campaign last, and as leader transfer leadership to a healthy member without this " +
 			"flag. For a member in a distant site. It still leads if no such member is healthy."},
-	{group: groupOwn, name: "memory-limit", kind: kindSize, def: "0", field: "MemoryLimit",
+	{group: groupDetcd, name: "memory-limit", kind: kindSize, def: "0", field: "MemoryLimit",
 		help: "Memory limit, such as 2GiB. Requests in flight share a third of it. The member " +
 			"refuses to start if its data does not fit. 0 uses the cgroup limit or " +
 			"GOMEMLIMIT, and a negative value disables the limit. See docs/sizing.md."},
-	{group: groupOwn, name: "memory-budget-bytes", kind: kindBytes, def: "0", field: "MemoryBudget",
+	{group: groupDetcd, name: "memory-budget-bytes", kind: kindBytes, def: "0", field: "MemoryBudget",
 		help: "Memory for keys, small values and history. Above it, values of 256 bytes or more " +
 			"move to disk. 0 means half the memory limit, or a quarter of the machine's memory " +
 			"without a limit, with 12 MiB of it for history. A negative value disables the " +
 			"budget."},
-	{group: groupOwn, name: "retain-log", kind: kindString, def: "",
+	{group: groupDetcd, name: "retain-log", kind: kindString, def: "",
 		help: "WAL retention for point-in-time recovery with 'detcdutl restore': a duration " +
 			"(24h), a size (10GiB), or both (24h,10GiB), whichever is reached first. See " +
 			"docs/undo.md."},
-	{group: groupOwn, name: "backup-to", kind: kindString, def: "", field: "BackupTo",
+	{group: groupDetcd, name: "backup-to", kind: kindString, def: "", field: "BackupTo",
 		help: "Enable continuous backup to s3://BUCKET/PREFIX or file:///DIRECTORY. The leader " +
 			"uploads, so use the same value on all members. See docs/backup-restore.md."},
-	{group: groupOwn, name: "backup-keep", kind: kindPeriod, def: "168h0m0s", field: "BackupKeep",
+	{group: groupDetcd, name: "backup-keep", kind: kindPeriod, def: "168h0m0s", field: "BackupKeep",
 		help: "Backup retention period, such as 30d. 0 keeps backups forever."},
-	{group: groupOwn, name: "backup-recipient", kind: kindList, def: "", field: "BackupRecipients",
+	{group: groupDetcd, name: "backup-recipient", kind: kindList, def: "", field: "BackupRecipients",
 		help: "Encrypt backups to these comma-separated public keys (age1... or ssh-...) or key " +
 			"files. Any one of the private keys can restore them. The flag can be repeated."},
-	{group: groupOwn, name: "backup-metadata-credentials", kind: kindBool, def: "false",
+	{group: groupDetcd, name: "backup-metadata-credentials", kind: kindBool, def: "false",
 		field: "BackupMetadataCredentials",
 		help: "Allow fetching S3 credentials from the cloud metadata service (EC2, ECS, EKS Pod " +
 			"Identity) if no others are found. See docs/object-storage.md."},
-	{group: groupOwn, name: "follow", kind: kindList, def: "",
+	{group: groupDetcd, name: "follow", kind: kindList, def: "",
 		help: "Run as a shadow cluster that replicates a running etcd, the source. List the " +
 			"client URLs of all source members, with ports and without a load balancer. Start " +
 			"all members with the same value and empty data directories. See docs/shadow.md."},
-	{group: groupOwn, name: "follow-cacert", kind: kindString, def: "", field: "FollowCACert",
+	{group: groupDetcd, name: "follow-cacert", kind: kindString, def: "", field: "FollowCACert",
 		help: "Path to the CA bundle that verifies the source. If empty, the system's CAs are " +
 			"used."},
-	{group: groupOwn, name: "follow-cert", kind: kindString, def: "", field: "FollowCert",
+	{group: groupDetcd, name: "follow-cert", kind: kindString, def: "", field: "FollowCert",
 		help: "Path to the client certificate for the source. The TLS files are read at each new " +
 			"connection."},
-	{group: groupOwn, name: "follow-key", kind: kindString, def: "", field: "FollowKey",
+	{group: groupDetcd, name: "follow-key", kind: kindString, def: "", field: "FollowKey",
 		help: "Path to the private key for --follow-cert."},
-	{group: groupOwn, name: "follow-user", kind: kindString, def: "", field: "FollowUser",
+	{group: groupDetcd, name: "follow-user", kind: kindString, def: "", field: "FollowUser",
 		help: "User with the root role on the source, unless --follow-cert names one. It may be " +
 			"set while the source has authentication disabled."},
-	{group: groupOwn, name: "follow-password-file", kind: kindString, def: "",
+	{group: groupDetcd, name: "follow-password-file", kind: kindString, def: "",
 		field: "FollowPasswordFile",
 		help:  "Path to a file with the password for --follow-user. It is read at each login."},
-	{group: groupOwn, name: "follow-compare-interval", kind: kindPeriod, def: "10m0s",
+	{group: groupDetcd, name: "follow-compare-interval", kind: kindPeriod, def: "10m0s",
 		field: "FollowCompare",
 		help: "Interval at which hashes are compared with the source, and users are copied from " +
 			"its snapshot. Each time, one source member reads all its data."},
-	{group: groupOwn, name: "repair-from-peers", kind: kindBool, def: "false",
+	{group: groupDetcd, name: "repair-from-peers", kind: kindBool, def: "false",
 		field: "RepairFromPeers",
 		help: "If this member's data is corrupt or lost, rejoin under a new member ID and " +
 			"replicate the data from the peers, which must have quorum. The old files are kept. " +
 			"It has no effect on intact data. See docs/disaster-recovery.md."},
 
-	{group: groupOlder, name: "experimental-initial-corrupt-check", kind: kindBool, def: "false",
+	{group: groupDeprecated, name: "experimental-initial-corrupt-check", kind: kindBool, def: "false",
 		help: "Alias of --feature-gates=InitialCorruptCheck=true."},
-	{group: groupOlder, name: "experimental-corrupt-check-time", kind: kindDuration, def: "0s", alias: "corrupt-check-time"},
-	{group: groupOlder, name: "experimental-compact-hash-check-enabled", kind: kindBool, def: "false",
+	{group: groupDeprecated, name: "experimental-corrupt-check-time", kind: kindDuration, def: "0s", alias: "corrupt-check-time"},
+	{group: groupDeprecated, name: "experimental-compact-hash-check-enabled", kind: kindBool, def: "false",
 		help: "Alias of --feature-gates=CompactHashCheck=true."},
-	{group: groupOlder, name: "experimental-compact-hash-check-time", kind: kindDuration, def: "1m0s", alias: "compact-hash-check-time"},
-	{group: groupOlder, name: "experimental-enable-v2v3", kind: kindString, def: "", fate: missing, help: "there is no v2 API"},
-	{group: groupOlder, name: "experimental-backend-bbolt-freelist-type", kind: kindString, def: "map", alias: "backend-bbolt-freelist-type"},
-	{group: groupOlder, name: "experimental-enable-lease-checkpoint", kind: kindBool, def: "false",
-		fate: moot,
-		help: "remaining lease TTLs are always checkpointed"},
-	{group: groupOlder, name: "experimental-enable-lease-checkpoint-persist", kind: kindBool, def: "false",
-		fate: moot,
-		help: "remaining lease TTLs are always checkpointed"},
-	{group: groupOlder, name: "experimental-compaction-batch-limit", kind: kindInt, def: "1000", alias: "compaction-batch-limit"},
-	{group: groupOlder, name: "experimental-compaction-sleep-interval", kind: kindDuration, def: "0s", alias: "compaction-sleep-interval"},
-	{group: groupOlder, name: "experimental-peer-skip-client-san-verification", kind: kindBool, def: "false", alias: "peer-skip-client-san-verification"},
-	{group: groupOlder, name: "experimental-watch-progress-notify-interval", kind: kindDuration, def: "10m0s", alias: "watch-progress-notify-interval"},
-	{group: groupOlder, name: "experimental-downgrade-check-time", kind: kindDuration, def: "5s", alias: "downgrade-check-time"},
-	{group: groupOlder, name: "experimental-warning-apply-duration", kind: kindDuration, def: "100ms", alias: "warning-apply-duration"},
-	{group: groupOlder, name: "experimental-warning-unary-request-duration", kind: kindDuration, def: "300ms", alias: "warning-unary-request-duration"},
-	{group: groupOlder, name: "experimental-memory-mlock", kind: kindBool, def: "false", alias: "memory-mlock"},
-	{group: groupOlder, name: "experimental-txn-mode-write-with-shared-buffer", kind: kindBool, def: "true", fate: moot, help: noBackend},
-	{group: groupOlder, name: "experimental-bootstrap-defrag-threshold-megabytes", kind: kindUint, def: "0", alias: "bootstrap-defrag-threshold-megabytes"},
-	{group: groupOlder, name: "experimental-max-learners", kind: kindInt, def: "1", alias: "max-learners"},
-	{group: groupOlder, name: "experimental-wait-cluster-ready-timeout", kind: kindDuration, def: "5s",
-		fate: moot,
-		help: "the wait for the cluster at startup is not configurable"},
-	{group: groupOlder, name: "experimental-snapshot-catchup-entries", kind: kindUint, def: "5000", alias: "snapshot-catchup-entries"},
-	{group: groupOlder, name: "experimental-stop-grpc-service-on-defrag", kind: kindBool, def: "false", fate: moot, help: "defragmentation does not interrupt the service"},
-	{group: groupOlder, name: "experimental-set-member-localaddr", kind: kindBool, def: "false",
+	{group: groupDeprecated, name: "experimental-compact-hash-check-time", kind: kindDuration, def: "1m0s", alias: "compact-hash-check-time"},
+	{group: groupDeprecated, name: "experimental-enable-v2v3", kind: kindString, def: "", support: unsupported, help: "there is no v2 API"},
+	{group: groupDeprecated, name: "experimental-backend-bbolt-freelist-type", kind: kindString, def: "map", alias: "backend-bbolt-freelist-type"},
+	{group: groupDeprecated, name: "experimental-enable-lease-checkpoint", kind: kindBool, def: "false",
+		support: noEffect,
+		help:    "remaining lease TTLs are always checkpointed"},
+	{group: groupDeprecated, name: "experimental-enable-lease-checkpoint-persist", kind: kindBool, def: "false",
+		support: noEffect,
+		help:    "remaining lease TTLs are always checkpointed"},
+	{group: groupDeprecated, name: "experimental-compaction-batch-limit", kind: kindInt, def: "1000", alias: "compaction-batch-limit"},
+	{group: groupDeprecated, name: "experimental-compaction-sleep-interval", kind: kindDuration, def: "0s", alias: "compaction-sleep-interval"},
+	{group: groupDeprecated, name: "experimental-peer-skip-client-san-verification", kind: kindBool, def: "false", alias: "peer-skip-client-san-verification"},
+	{group: groupDeprecated, name: "experimental-watch-progress-notify-interval", kind: kindDuration, def: "10m0s", alias: "watch-progress-notify-interval"},
+	{group: groupDeprecated, name: "experimental-downgrade-check-time", kind: kindDuration, def: "5s", alias: "downgrade-check-time"},
+	{group: groupDeprecated, name: "experimental-warning-apply-duration", kind: kindDuration, def: "100ms", alias: "warning-apply-duration"},
+	{group: groupDeprecated, name: "experimental-warning-unary-request-duration", kind: kindDuration, def: "300ms", alias: "warning-unary-request-duration"},
+	{group: groupDeprecated, name: "experimental-memory-mlock", kind: kindBool, def: "false", alias: "memory-mlock"},
+	{group: groupDeprecated, name: "experimental-txn-mode-write-with-shared-buffer", kind: kindBool, def: "true", support: noEffect, help: reasonNoBackend},
+	{group: groupDeprecated, name: "experimental-bootstrap-defrag-threshold-megabytes", kind: kindUint, def: "0", alias: "bootstrap-defrag-threshold-megabytes"},
+	{group: groupDeprecated, name: "experimental-max-learners", kind: kindInt, def: "1", alias: "max-learners"},
+	{group: groupDeprecated, name: "experimental-wait-cluster-ready-timeout", kind: kindDuration, def: "5s",
+		support: noEffect,
+		help:    "the wait for the cluster at startup is not configurable"},
+	{group: groupDeprecated, name: "experimental-snapshot-catchup-entries", kind: kindUint, def: "5000", alias: "snapshot-catchup-entries"},
+	{group: groupDeprecated, name: "experimental-stop-grpc-service-on-defrag", kind: kindBool, def: "false", support: noEffect, help: "defragmentation does not interrupt the service"},
+	{group: groupDeprecated, name: "experimental-set-member-localaddr", kind: kindBool, def: "false",
 		help: "Alias of --feature-gates=SetMemberLocalAddr=true."},
-	{group: groupOlder, name: "experimental-enable-distributed-tracing", kind: kindBool, def: "false", alias: "enable-distributed-tracing"},
-	{group: groupOlder, name: "experimental-distributed-tracing-address", kind: kindString, def: "localhost:4317", alias: "distributed-tracing-address"},
-	{group: groupOlder, name: "experimental-distributed-tracing-service-name", kind: kindString, def: "etcd", alias: "distributed-tracing-service-name"},
-	{group: groupOlder, name: "experimental-distributed-tracing-instance-id", kind: kindString, def: "", alias: "distributed-tracing-instance-id"},
-	{group: groupOlder, name: "experimental-distributed-tracing-sampling-rate", kind: kindInt, def: "0", alias: "distributed-tracing-sampling-rate"},
+	{group: groupDeprecated, name: "experimental-enable-distributed-tracing", kind: kindBool, def: "false", alias: "enable-distributed-tracing"},
+	{group: groupDeprecated, name: "experimental-distributed-tracing-address", kind: kindString, def: "localhost:4317", alias: "distributed-tracing-address"},
+	{group: groupDeprecated, name: "experimental-distributed-tracing-service-name", kind: kindString, def: "etcd", alias: "distributed-tracing-service-name"},
+	{group: groupDeprecated, name: "experimental-distributed-tracing-instance-id", kind: kindString, def: "", alias: "distributed-tracing-instance-id"},
+	{group: groupDeprecated, name: "experimental-distributed-tracing-sampling-rate", kind: kindInt, def: "0", alias: "distributed-tracing-sampling-rate"},
 
-	{group: groupOlder, name: "cluster-active-size", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "cluster-remove-delay", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "cluster-sync-interval", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "config", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "force", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "max-result-buffer", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "max-retry-attempts", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "peer-heartbeat-interval", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "peer-election-timeout", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "retry-interval", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "snapshot", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "v", kind: kindAnything, fate: moot, help: ancient},
-	{group: groupOlder, name: "vv", kind: kindAnything, fate: moot, help: ancient},
+	{group: groupDeprecated, name: "cluster-active-size", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "cluster-remove-delay", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "cluster-sync-interval", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "config", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "force", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "max-result-buffer", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "max-retry-attempts", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "peer-heartbeat-interval", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "peer-election-timeout", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "retry-interval", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "snapshot", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "v", kind: kindAny, support: noEffect, help: reasonObsolete},
+	{group: groupDeprecated, name: "vv", kind: kindAny, support: noEffect, help: reasonObsolete},
 }

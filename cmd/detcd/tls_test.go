@@ -44,7 +44,7 @@ func TestTLS_EachFlagFindsItsPlace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg, notes, err := o.settings()
+		cfg, notes, err := o.serverConfig()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -38,22 +38,22 @@ type flagSection struct {
 }
 
 // flagSections groups the flags. Those without effect come last, so that they hide no others.
-func flagSections() (all []flagSection) {
+func flagSections() (result []flagSection) {
 	ignored := flagSection{title: "Accepted for compatibility"}
 	for _, group := range groups {
 		section := flagSection{title: group}
-		for _, s := range table {
+		for _, s := range flagTable {
 			switch {
 			case s.group != group:
-			case s.fate == effective:
+			case s.support == supported:
 				section.flags = append(section.flags, s)
 			default:
 				ignored.flags = append(ignored.flags, s)
 			}
 		}
-		all = append(all, section)
+		result = append(result, section)
 	}
-	return append(all, ignored)
+	return append(result, ignored)
 }
 
 // description says what a flag does, or why it does nothing.
@@ -61,9 +61,9 @@ func (s *spec) description() string {
 	switch {
 	case s.alias != "":
 		return "Alias of --" + s.alias + "."
-	case s.fate == moot:
+	case s.support == noEffect:
 		return "No effect: " + s.help + "."
-	case s.fate == missing:
+	case s.support == unsupported:
 		return "Only the default is accepted: " + s.help + "."
 	}
 	return s.help

@@ -71,12 +71,12 @@ func TestHelp_ListsEveryFlagWithOwnFlagsFirst(t *testing.T) {
 	help := out.String()
 	top, _, _ := strings.Cut(help, "\n"+groupMember+":\n")
 	words := strings.Join(strings.Fields(help), " ")
-	for _, s := range table {
+	for _, s := range flagTable {
 		entry := fmt.Sprintf("--%s '%s'", s.name, s.def)
 		if n := strings.Count(words, entry+" "+s.description()); n != 1 {
 			t.Errorf("--%s is described %d times", s.name, n)
 		}
-		if strings.Contains(top, entry) != s.own() {
+		if strings.Contains(top, entry) != s.isDetcdSpecific() {
 			t.Errorf("--%s is in the wrong section", s.name)
 		}
 	}

@@ -19,14 +19,14 @@ func printVersion(w io.Writer, program string) {
 	fmt.Fprintf(w, "Go Version: %s\n", runtime.Version())
 	fmt.Fprintf(w, "Go OS/Arch: %s/%s\n", runtime.GOOS, runtime.GOARCH)
 	label := "detcd Version"
-	if namedEtcd(program) {
+	if invokedAsEtcd(program) {
 		label = "detcd Build" // scripts grep for "etcd Version", and expect one line
 	}
 	fmt.Fprintf(w, "%s: %s\n", label, build.Version)
 }
 
-// namedEtcd reports whether the server was started under etcd's name. Its output is then read by
+// invokedAsEtcd reports whether the server was started under etcd's name. Its output is then read by
 // programs that were written for etcd, even on a terminal, which containers often have.
-func namedEtcd(program string) bool {
+func invokedAsEtcd(program string) bool {
 	return strings.TrimSuffix(filepath.Base(program), ".exe") == "etcd"
 }

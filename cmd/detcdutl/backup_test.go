@@ -31,7 +31,7 @@ func TestBackup_OfARealMember(t *testing.T) {
 			"etcdutl  "+history.History+"/etcd/")
 	})
 	t.Run("verify", func(t *testing.T) {
-		points := count(len(filesOf(t, bucket, "*/log/*")), "hash check")
+		points := pluralize(len(filesOf(t, bucket, "*/log/*")), "hash check")
 		mentions(t, says(t, "backup verify", from), " "+points+" passed", "All objects are in order.\n")
 	})
 	t.Run("progress keeps out of the answer", func(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 )
 
 // backupListCommand tells what a bucket offers, by the names of its objects.
-func backupListCommand(p *printing) *cobra.Command {
-	var from source
+func backupListCommand(p *output) *cobra.Command {
+	var src bucketSource
 	c := &cobra.Command{
 		Use:   "list URL",
 		Short: "Show what can be restored from a bucket, and the gaps",
@@ -31,36 +31,36 @@ Only object names are read, so this needs no key and detects no corruption.
 Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			return from.with(args[0], 0, c.ErrOrStderr(), func(b openBucket, all []*archive.Catalog) error {
+			return src.withCatalogs(args[0], 0, c.ErrOrStderr(), func(b retryingBucket, catalogs []*archive.Catalog) error {
 				var text strings.Builder
-				histories := []listing{}
-				for _, c := range all {
+				histories := []seriesListing{}
+				for _, c := range catalogs {
 					l := listingOf(c, c.Spans())
 					l.write(&text)
 					histories = append(histories, l)
 				}
-				if len(all) == 0 {
+				if len(catalogs) == 0 {
 					fmt.Fprintf(&text, "%v.\n", errNoBackups(b))
 				}
 				return p.print(show.Told(text.String(), map[string]any{"histories": histories}))
 			})
 		},
 	}
-	from.listingFlags(c.Flags())
+	src.addListFlags(c.Flags())
 	return c
 }
 
-// listing is what is told of a history, to people and to programs.
-type listing struct {
+// seriesListing is what is told of a history, to people and to programs.
+type seriesListing struct {
 	History string       `json:"history"`
 	Objects int          `json:"objects"`
 	Bytes   int64        `json:"bytes"`
 	Spans   []listedSpan `json:"spans"`
 	// Gaps has one after each span but the last.
-	Gaps []stretch `json:"gaps"`
+	Gaps []interval `json:"gaps"`
 	// Beyond is what no span leads to, at the end.
-	Beyond    *beyond      `json:"beyond,omitempty"`
-	EtcdFiles []listedFile `json:"etcdFiles"`
+	Beyond    *unrestorableTail `json:"beyond,omitempty"`
+	EtcdFiles []listedFile      `json:"etcdFiles"`
 }
 
 // point is an archive.Point as programs are told it.
@@ -76,18 +76,18 @@ func (p point) String() string {
 	return archive.Point{Index: p.Entry, Revision: p.Revision, UnixMs: p.Time.UnixMilli()}.String()
 }
 
-type stretch struct {
+type interval struct {
 	From point `json:"from"`
 	To   point `json:"to"`
 }
 
 type listedSpan struct {
-	stretch
+	interval
 	Bases int `json:"bases"`
 }
 
-// beyond are the objects that end after the last span.
-type beyond struct {
+// unrestorableTail are the objects that end after the last span.
+type unrestorableTail struct {
 	Objects int   `json:"objects"`
 	To      point `json:"to"`
 	// Missing says what would lead on from the last span.
@@ -101,16 +101,16 @@ type listedFile struct {
 }
 
 // listingOf describes a history of which these spans can be restored.
-func listingOf(c *archive.Catalog, spans []archive.Span) listing {
+func listingOf(c *archive.Catalog, spans []archive.Span) seriesListing {
 	objects := slices.Concat(c.Bases, c.Logs, c.Etcds)
-	l := listing{History: c.History, Objects: len(objects), Bytes: c.Stored(),
-		Spans: []listedSpan{}, Gaps: []stretch{}, EtcdFiles: []listedFile{}}
+	l := seriesListing{History: c.History, Objects: len(objects), Bytes: c.Stored(),
+		Spans: []listedSpan{}, Gaps: []interval{}, EtcdFiles: []listedFile{}}
 	var end archive.Point
 	for i, s := range spans {
 		if i > 0 {
-			l.Gaps = append(l.Gaps, stretch{pointOf(end), pointOf(s.From)})
+			l.Gaps = append(l.Gaps, interval{pointOf(end), pointOf(s.From)})
 		}
-		l.Spans = append(l.Spans, listedSpan{stretch{pointOf(s.From), pointOf(s.To)}, len(s.Bases)})
+		l.Spans = append(l.Spans, listedSpan{interval{pointOf(s.From), pointOf(s.To)}, len(s.Bases)})
 		end = s.To
 	}
 	for _, o := range c.Etcds {
@@ -118,7 +118,7 @@ func listingOf(c *archive.Catalog, spans []archive.Span) listing {
 	}
 	later := slices.DeleteFunc(objects, func(o archive.Object) bool { return o.Index <= end.Index })
 	if len(later) > 0 {
-		l.Beyond = &beyond{len(later), pointOf(newest(c)), missingAfter(c, end)}
+		l.Beyond = &unrestorableTail{len(later), pointOf(newestPoint(c)), missingAfter(c, end)}
 	}
 	return l
 }
@@ -128,12 +128,12 @@ func missingAfter(c *archive.Catalog, end archive.Point) string {
 	if end.Index == 0 {
 		return fmt.Sprintf("a base in %s/%s/", c.History, archive.Base)
 	}
-	last := cmp.Or(c.MissingAfter(end.Index), newest(c).Index)
+	last := cmp.Or(c.MissingAfter(end.Index), newestPoint(c).Index)
 	return fmt.Sprintf("entries %d to %d in %s/%s/", end.Index+1, last, c.History, archive.Log)
 }
 
-func (l *listing) write(w io.Writer) {
-	fmt.Fprintf(w, "History %s: %s, %s\n", l.History, count(l.Objects, "object"), size(l.Bytes))
+func (l *seriesListing) write(w io.Writer) {
+	fmt.Fprintf(w, "History %s: %s, %s\n", l.History, pluralize(l.Objects, "object"), formatBytes(l.Bytes))
 	for i, s := range l.Spans {
 		if i > 0 {
 			gap := l.Gaps[i-1]
@@ -141,21 +141,21 @@ func (l *listing) write(w io.Writer) {
 				gap.To.Time.Sub(gap.From.Time).Round(time.Second))
 		}
 		fmt.Fprintf(w, "  span     from %v\n           to   %v, with %s\n", s.From, s.To,
-			count(s.Bases, "full backup"))
+			pluralize(s.Bases, "full backup"))
 	}
 	if b := l.Beyond; b != nil {
 		fmt.Fprintf(w, "  BEYOND   %s that no span leads to, up to %v\n           missing: %s\n",
-			count(b.Objects, "object"), b.To, b.Missing)
+			pluralize(b.Objects, "object"), b.To, b.Missing)
 	}
 	for _, f := range l.EtcdFiles {
-		fmt.Fprintf(w, "  etcdutl  %s, %s\n", f.Name, size(f.Bytes))
+		fmt.Fprintf(w, "  etcdutl  %s, %s\n", f.Name, formatBytes(f.Bytes))
 	}
 }
 
-func size(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
+func formatBytes(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
 
-// count puts a number before a noun whose plural ends in s.
-func count(n int, noun string) string {
+// pluralize puts a number before a noun whose plural ends in s.
+func pluralize(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}

@@ -26,9 +26,9 @@ import (
 func urlOf(dir string) string { return "file:///" + strings.TrimPrefix(filepath.ToSlash(dir), "/") }
 
 // listed is what `backup list` tells programs.
-func listed(t *testing.T, bucket string) []listing {
+func listed(t *testing.T, bucket string) []seriesListing {
 	t.Helper()
-	var all struct{ Histories []listing }
+	var all struct{ Histories []seriesListing }
 	if err := json.Unmarshal([]byte(says(t, "backup list -w json", urlOf(bucket))), &all); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func startedWith(t *testing.T, c server.Config) *server.Server {
 
 // ship runs a member until a bucket has so many histories, and the last leads to a revision and has
 // its file for etcdutl. A new leader ships at once, so no test waits for the interval.
-func ship(t *testing.T, c server.Config, bucket string, histories int, revision int64) listing {
+func ship(t *testing.T, c server.Config, bucket string, histories int, revision int64) seriesListing {
 	t.Helper()
 	c.BackupTo = urlOf(bucket)
 	s := startedWith(t, c)

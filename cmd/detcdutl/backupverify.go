@@ -16,8 +16,8 @@ import (
 )
 
 // backupVerifyCommand reads all that a bucket has.
-func backupVerifyCommand(p *printing) *cobra.Command {
-	var from source
+func backupVerifyCommand(p *output) *cobra.Command {
+	var src bucketSource
 	c := &cobra.Command{
 		Use:   "verify URL",
 		Short: "Read all backups in a bucket, replay them, and compare the hashes",
@@ -32,26 +32,26 @@ Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			// A format that can't be printed is refused before the work, which may take hours.
-			if err := (&printing{io.Discard, p.format}).print(show.Told("", nil)); err != nil {
+			if err := (&output{io.Discard, p.format}).print(show.Told("", nil)); err != nil {
 				return err
 			}
-			return from.with(args[0], 0, c.ErrOrStderr(), func(b openBucket, all []*archive.Catalog) error {
-				if len(all) == 0 {
+			return src.withCatalogs(args[0], 0, c.ErrOrStderr(), func(b retryingBucket, catalogs []*archive.Catalog) error {
+				if len(catalogs) == 0 {
 					return errNoBackups(b)
 				}
-				var verdicts []verdict
-				for _, history := range all {
-					shipped, stop := watched(b, history)
+				var results []verifyResult
+				for _, history := range catalogs {
+					shipped, stop := withProgress(b, history)
 					replayed, err := atrest.VerifyShipped(shipped)
 					stop()
 					warnIfOverdue(b.stderr, history)
-					verdicts = append(verdicts, verdictOn(history, replayed, err))
+					results = append(results, newVerifyResult(history, replayed, err))
 				}
-				return tellVerdicts(p, b, verdicts)
+				return printVerifyResults(p, b, results)
 			})
 		},
 	}
-	from.readingFlags(c.Flags())
+	src.addReadFlags(c.Flags())
 	return c
 }
 
@@ -78,9 +78,9 @@ const repairAdvice = "If the cluster is running, move any corrupt objects out of
 	"restart the leader. It makes the latest state restorable again. " +
 	"See docs/backup-restore.md#verify-backups"
 
-// verdict is what came of reading a history. Its spans are those that are left without Bad.
-type verdict struct {
-	listing
+// verifyResult is what came of reading a history. Its spans are those that are left without Bad.
+type verifyResult struct {
+	seriesListing
 	Hashes int         `json:"hashes"`
 	Bad    []badObject `json:"bad"`
 	// Unread says why not all was read, such as that a key is missing. Other histories may have
@@ -93,19 +93,19 @@ type badObject struct {
 	Reason string `json:"reason"`
 }
 
-func verdictOn(c *archive.Catalog, replayed offline.Replayed, unread error) verdict {
-	v := verdict{listing: listingOf(c, replayed.Spans), Hashes: replayed.Hashes, Bad: []badObject{}}
+func newVerifyResult(c *archive.Catalog, replayed offline.Replayed, readErr error) verifyResult {
+	v := verifyResult{seriesListing: listingOf(c, replayed.Spans), Hashes: replayed.Hashes, Bad: []badObject{}}
 	for _, bad := range replayed.Bad {
 		v.Bad = append(v.Bad, badObject{bad.Object.Name(), bad.Err.Error()})
 	}
-	if unread != nil {
-		v.Unread = unread.Error()
+	if readErr != nil {
+		v.Unread = readErr.Error()
 	}
 	return v
 }
 
-// faults has a line for each thing that is wrong.
-func (v *verdict) faults() (lines []string) {
+// problems has a line for each thing that is wrong.
+func (v *verifyResult) problems() (lines []string) {
 	for _, bad := range v.Bad {
 		lines = append(lines, "BAD: "+bad.Name+": "+bad.Reason)
 	}
@@ -118,26 +118,26 @@ func (v *verdict) faults() (lines []string) {
 	return lines
 }
 
-// tellVerdicts prints what can be restored. What is wrong is its error.
-func tellVerdicts(p *printing, b openBucket, verdicts []verdict) error {
+// printVerifyResults prints what can be restored. What is wrong is its error.
+func printVerifyResults(p *output, b retryingBucket, results []verifyResult) error {
 	var text strings.Builder
-	var faults []string
-	for _, v := range verdicts {
+	var problems []string
+	for _, v := range results {
 		v.write(&text)
-		fmt.Fprintf(&text, "  replay   %s passed\n", count(v.Hashes, "hash check"))
-		faults = append(faults, v.faults()...)
+		fmt.Fprintf(&text, "  replay   %s passed\n", pluralize(v.Hashes, "hash check"))
+		problems = append(problems, v.problems()...)
 	}
-	if slices.ContainsFunc(verdicts, func(v verdict) bool { return len(v.Bad) > 0 || v.Beyond != nil }) {
-		faults = append(faults, repairAdvice)
+	if slices.ContainsFunc(results, func(v verifyResult) bool { return len(v.Bad) > 0 || v.Beyond != nil }) {
+		problems = append(problems, repairAdvice)
 	}
-	if len(faults) == 0 {
+	if len(problems) == 0 {
 		text.WriteString("All objects are in order.\n")
 	}
 	err := p.print(show.Told(text.String(),
-		map[string]any{"ok": len(faults) == 0, "histories": verdicts}))
-	if err == nil && len(faults) > 0 {
+		map[string]any{"ok": len(problems) == 0, "histories": results}))
+	if err == nil && len(problems) > 0 {
 		err = fmt.Errorf("the backups in %s failed verification:\n%s",
-			b, strings.Join(faults, "\n"))
+			b, strings.Join(problems, "\n"))
 	}
 	return err
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // hashKVCommand hashes what a data directory holds, with etcd's formula.
-func hashKVCommand(p *printing) *cobra.Command {
+func hashKVCommand(p *output) *cobra.Command {
 	var walDir string
 	var revision int64
 	var drop bool
@@ -30,7 +30,7 @@ In a data directory, only entries known to be committed are hashed. Corrupt valu
 stderr. The hash covers them as originally written, so it still matches the other members'.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			state, err := stateIn(args[0], walDir, drop, c.ErrOrStderr()) // the answer is for programs
+			state, err := readState(args[0], walDir, drop, c.ErrOrStderr()) // the answer is for programs
 			if err != nil {
 				return err
 			}
@@ -46,12 +46,12 @@ stderr. The hash covers them as originally written, so it still matches the othe
 	}
 	c.Flags().Int64Var(&revision, "rev", 0, "maximum revision to hash (default: latest revision)")
 	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
-	dropFlag(c.Flags(), &drop)
+	addDropFlag(c.Flags(), &drop)
 	return c
 }
 
-// stateIn reads a backup or a data directory, and writes to doubts what speaks against its state.
-func stateIn(path, walDir string, drop bool, doubts io.Writer) (*statemachine.View, error) {
+// readState reads a backup or a data directory, and writes to doubts what speaks against its state.
+func readState(path, walDir string, drop bool, warnings io.Writer) (*statemachine.View, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		return atrest.ReadBackup(path)
 	}
@@ -61,19 +61,19 @@ func stateIn(path, walDir string, drop bool, doubts io.Writer) (*statemachine.Vi
 	}
 	defer data.Close() // the hash needs no values
 	if data.Early != nil {
-		fmt.Fprintln(doubts, data.Early)
+		fmt.Fprintln(warnings, data.Early)
 	}
 	if data.Corrupt != nil {
-		fmt.Fprintln(doubts, data.Corrupt)
+		fmt.Fprintln(warnings, data.Corrupt)
 	}
 	if drop {
 		if err := data.Whole(true); err != nil {
 			return nil, err
 		}
-		tellDropped(doubts, &data.Dropped)
+		printDropped(warnings, &data.Dropped)
 		return data.State, nil
 	}
 	loss, err := data.Loss()
-	tellLost(doubts, "LOST", &loss)
+	printLost(warnings, "LOST", &loss)
 	return data.State, err
 }

@@ -22,7 +22,7 @@ import (
 func importCommand(out io.Writer) *cobra.Command {
 	var from, fromWAL, peerURLs string
 	var others []string
-	var how atrest.Restoration
+	var opts atrest.Restoration
 	c := &cobra.Command{
 		Use:   "import --from ETCDDIR --data-dir DIR",
 		Short: "Import an etcd data directory",
@@ -47,32 +47,32 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 			if err != nil {
 				return err
 			}
-			how.Name = cmp.Or(how.Name, dir.Self.Name, "default")
+			opts.Name = cmp.Or(opts.Name, dir.Self.Name, "default")
 			peerURLs = cmp.Or(peerURLs, strings.Join(dir.Self.PeerURLs, ","))
-			if how.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
+			if opts.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
 				return err
 			}
-			if how.InitialCluster == "" {
-				how.InitialCluster = how.Name + "=" + strings.ReplaceAll(peerURLs, ",", ","+how.Name+"=")
-				if err := requireSingleMember(dir, how.InitialCluster); err != nil {
+			if opts.InitialCluster == "" {
+				opts.InitialCluster = opts.Name + "=" + strings.ReplaceAll(peerURLs, ",", ","+opts.Name+"=")
+				if err := requireSingleMember(dir, opts.InitialCluster); err != nil {
 					return fmt.Errorf("%s: %w", from, err)
 				}
 			}
 			var members []statemachine.MemberInfo // of etcd's cluster
-			how.State = func(b offline.Beginning) (*statemachine.Machine, error) {
-				return dir.State(func(all *statemachine.Imported) error {
-					members = slices.Clone(all.Members)
-					return b.Change(all)
+			opts.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+				return dir.State(func(imported *statemachine.Imported) error {
+					members = slices.Clone(imported.Members)
+					return b.Change(imported)
 				}, b.TokenKey)
 			}
-			done, err := atrest.RestoreBackup(how)
+			result, err := atrest.RestoreBackup(opts)
 			if err != nil {
 				return err
 			}
-			warnIfFrozen(c.ErrOrStderr(), done)
-			tellCompared(out, compared, offline.Uncompared(members, dir.Self.ID, compared))
+			warnIfFrozen(c.ErrOrStderr(), result)
+			printCompared(out, compared, offline.Uncompared(members, dir.Self.ID, compared))
 			fmt.Fprintf(out, "%s holds what %s had, up to entry %d of term %d: it is member %x of cluster %x, at revision %d.\n",
-				how.DataDir, from, dir.End.Index, dir.End.Term, uint64(done.Member), done.Cluster, done.Revision)
+				opts.DataDir, from, dir.End.Index, dir.End.Term, uint64(result.Member), result.Cluster, result.Revision)
 			if n := dir.End.Index - dir.Stored; n > 0 {
 				fmt.Fprintf(out, "The last entries (%d) came from etcd's WAL. All were applied, including any not yet marked as committed.\n", n)
 			}
@@ -83,26 +83,26 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 	f.StringVar(&from, "from", "", "data directory of etcd")
 	f.StringVar(&fromWAL, "from-wal-dir", "", "etcd's --wal-dir, if it had one")
 	f.StringArrayVar(&others, "compare-with", nil, "data directory of another member of etcd's cluster, or a copy; repeatable")
-	f.StringVar(&how.DataDir, "data-dir", "", "data directory to create")
-	f.StringVar(&how.WALDir, "wal-dir", "", "separate WAL directory to create")
-	f.StringVar(&how.Name, "name", "", "this member's name (default: its name in etcd)")
+	f.StringVar(&opts.DataDir, "data-dir", "", "data directory to create")
+	f.StringVar(&opts.WALDir, "wal-dir", "", "separate WAL directory to create")
+	f.StringVar(&opts.Name, "name", "", "this member's name (default: its name in etcd)")
 	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "",
 		"this member's peer URLs (default: its URLs in etcd)")
-	f.StringVar(&how.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
-	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token that distinguishes the new cluster from others with the same members")
+	f.StringVar(&opts.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
+	f.StringVar(&opts.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token that distinguishes the new cluster from others with the same members")
 	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir")) // there are such flags
 	return c
 }
 
-func warnIfFrozen(stderr io.Writer, done atrest.Restored) {
-	if done.Frozen {
+func warnIfFrozen(stderr io.Writer, result atrest.Restored) {
+	if result.Frozen {
 		fmt.Fprintf(stderr, "Warning: %s.\n", boot.FrozenWarning)
 	}
 }
 
 // requireSingleMember refuses the default --initial-cluster, alone, if etcd had other members. The
 // same command on each of them would split the cluster.
-func requireSingleMember(dir *etcddir.Dir, alone string) error {
+func requireSingleMember(dir *etcddir.Dir, singleMemberCluster string) error {
 	members, err := dir.Members()
 	if err != nil {
 		return fmt.Errorf("--initial-cluster is required, as etcd's membership is unknown: %w", err)
@@ -116,7 +116,7 @@ func requireSingleMember(dir *etcddir.Dir, alone string) error {
 		"written. Stop all members. Then either import the same directory once for each member, "+
 		"with all of them in --initial-cluster; or import on ONE machine only, with "+
 		"--initial-cluster=%s and add the others with empty directories. See docs/offline.md, "+
-		"or docs/migration.md for kubeadm", alone)
+		"or docs/migration.md for kubeadm", singleMemberCluster)
 }
 
 // compareEtcd refuses a directory if another one of the cluster has later entries.
@@ -137,8 +137,8 @@ func compareEtcd(dir *etcddir.Dir, from string, others []string) (compared []off
 	return compared, nil
 }
 
-// tellCompared says which other directories were compared, and of which members there was none.
-func tellCompared(out io.Writer, compared []offline.Versus, uncompared string) {
+// printCompared says which other directories were compared, and of which members there was none.
+func printCompared(out io.Writer, compared []offline.Versus, uncompared string) {
 	for _, v := range compared {
 		fmt.Fprintf(out, "%s.\n", v)
 	}
@@ -180,8 +180,8 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 			if err := etcddir.Write(to, state, data.Identity.Cluster, term); err != nil {
 				return err
 			}
-			tellCompared(out, data.Compared, offline.Uncompared(data.Members, self, data.Compared))
-			tellDropped(out, &data.Dropped)
+			printCompared(out, data.Compared, offline.Uncompared(data.Members, self, data.Compared))
+			printDropped(out, &data.Dropped)
 			if data.Early != nil {
 				fmt.Fprintf(out, "%s.\n", data.Early)
 			}
@@ -190,11 +190,11 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 			return nil
 		},
 	}
-	dataDirFlag(c, &dataDir)
+	addDataDirFlag(c, &dataDir)
 	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
 	c.Flags().StringVar(&to, "to", "", "etcd's --data-dir (Debian: /var/lib/etcd/default); must be empty or absent")
-	compareFlag(c.Flags(), &others)
-	dropFlag(c.Flags(), &drop)
+	addCompareFlag(c.Flags(), &others)
+	addDropFlag(c.Flags(), &drop)
 	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // there is such a flag
 	return c
 }

@@ -9,27 +9,27 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// dropFlag lets a command go on where values are lost.
-func dropFlag(f *pflag.FlagSet, drop *bool) {
+// addDropFlag lets a command go on where values are lost.
+func addDropFlag(f *pflag.FlagSet, drop *bool) {
 	f.BoolVar(drop, "drop-lost-keys", false,
 		"delete keys whose values are corrupt, and compact the affected history")
 }
 
-// tellLost names each lost value in a line that begins with a word.
-func tellLost(out io.Writer, word string, loss *statemachine.Loss) {
+// printLost names each lost value in a line that begins with a word.
+func printLost(out io.Writer, label string, loss *statemachine.Loss) {
 	for _, v := range loss.Values {
-		what := "an older value of key"
+		description := "an older value of key"
 		if v.Present {
-			what = "key"
+			description = "key"
 		}
-		fmt.Fprintf(out, "%s: %s %q, written at revision %d\n", word, what, v.Key, v.Revision.Main)
+		fmt.Fprintf(out, "%s: %s %q, written at revision %d\n", label, description, v.Key, v.Revision.Main)
 	}
 }
 
-// tellDropped says what --drop-lost-keys has done.
-func tellDropped(out io.Writer, loss *statemachine.Loss) {
+// printDropped says what --drop-lost-keys has done.
+func printDropped(out io.Writer, loss *statemachine.Loss) {
 	if loss.Any() {
-		tellLost(out, "DROPPED", loss)
+		printLost(out, "DROPPED", loss)
 		fmt.Fprintf(out, "History before revision %d was compacted, because it contains lost "+
 			"values.\n", loss.Compact)
 	}

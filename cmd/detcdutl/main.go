@@ -28,13 +28,13 @@ const (
 	exitBadArgs    = 128
 )
 
-// failure is an error with an exit code of its own.
-type failure struct {
+// exitCodeError is an error with an exit code of its own.
+type exitCodeError struct {
 	code int
 	error
 }
 
-func (f failure) Unwrap() error { return f.error }
+func (f exitCodeError) Unwrap() error { return f.error }
 
 func main() {
 	capacity.NewMemory(0, 0, zap.NewNop()) // has Go collect garbage before the limit of its container
@@ -48,26 +48,26 @@ func main() {
 }
 
 func exitCode(err error) int {
-	if f := (failure{}); errors.As(err, &f) {
+	if f := (exitCodeError{}); errors.As(err, &f) {
 		return f.code
 	}
 	return exitError
 }
 
-// printing is how answers are shown.
-type printing struct {
+// output is how answers are shown.
+type output struct {
 	out    io.Writer
 	format string
 }
 
-func (p *printing) print(a show.Answer) error {
+func (p *output) print(a show.Answer) error {
 	printer, ok := show.New(p.out, show.Options{Format: p.format})
 	if !ok {
-		return failure{exitBadFeature, errors.New("unsupported output format")}
+		return exitCodeError{exitBadFeature, errors.New("unsupported output format")}
 	}
 	err := printer.Print(a)
-	if no := (show.ErrFormat{}); errors.As(err, &no) {
-		return failure{exitBadFeature, err}
+	if formatErr := (show.ErrFormat{}); errors.As(err, &formatErr) {
+		return exitCodeError{exitBadFeature, err}
 	}
 	return err
 }
@@ -81,7 +81,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	p := &printing{out: out}
+	p := &output{out: out}
 	flags := root.PersistentFlags()
 	flags.StringVarP(&p.format, "write-out", "w", "simple", "set the output format (fields, json, protobuf, simple, table)")
 	flags.Duration("timeout", 0, "ignored (etcdutl compatibility); a locked directory fails "+

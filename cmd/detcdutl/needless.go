@@ -15,16 +15,16 @@ import (
 
 // These commands are etcdutl's. Scripts call them, and detcd has no need of them.
 
-// ours refuses what is no data directory of detcd. Somebody may work there.
-func ours(dataDir string) error {
-	look, err := disk.OpenReadOnly(dataDir, "")
+// checkDataDir refuses what is no data directory of detcd. Somebody may work there.
+func checkDataDir(dataDir string) error {
+	dir, err := disk.OpenReadOnly(dataDir, "")
 	if errors.Is(err, disk.ErrLocked) || errors.Is(err, datadir.ErrWALPlace) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return look.Close()
+	return dir.Close()
 }
 
 func defragCommand(out io.Writer) *cobra.Command {
@@ -34,7 +34,7 @@ func defragCommand(out io.Writer) *cobra.Command {
 		Short: "Do nothing (etcdutl compatibility): detcd needs no defragmentation",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if err := ours(dataDir); err != nil {
+			if err := checkDataDir(dataDir); err != nil {
 				return err
 			}
 			fmt.Fprintf(out, "There is nothing to defragment in %s: detcd reclaims space "+
@@ -42,7 +42,7 @@ func defragCommand(out io.Writer) *cobra.Command {
 			return nil
 		},
 	}
-	dataDirFlag(c, &dataDir)
+	addDataDirFlag(c, &dataDir)
 	return c
 }
 
@@ -54,9 +54,9 @@ func migrateCommand(out io.Writer) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if err := checkTarget(target); err != nil {
-				return failure{exitBadArgs, err}
+				return exitCodeError{exitBadArgs, err}
 			}
-			if err := ours(dataDir); err != nil {
+			if err := checkDataDir(dataDir); err != nil {
 				return err
 			}
 			fmt.Fprintf(out, "There is nothing to migrate in %s: detcd's data format is "+
@@ -64,7 +64,7 @@ func migrateCommand(out io.Writer) *cobra.Command {
 			return nil
 		},
 	}
-	dataDirFlag(c, &dataDir)
+	addDataDirFlag(c, &dataDir)
 	c.Flags().StringVar(&target, "target-version", "", `version of etcd, "3.5" or later`)
 	c.Flags().Bool("force", false, "ignored (etcdutl compatibility)")
 	_ = c.MarkFlagRequired("target-version") // there is such a flag
@@ -86,7 +86,7 @@ func checkTarget(target string) error {
 	return nil
 }
 
-func dataDirFlag(c *cobra.Command, dataDir *string) {
+func addDataDirFlag(c *cobra.Command, dataDir *string) {
 	c.Flags().StringVar(dataDir, "data-dir", "", "data directory of a stopped member, or a copy")
 	_ = errors.Join(c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("data-dir")) // there is such a flag
 }

@@ -192,7 +192,7 @@ func dumps(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var put, end shown
+	var put, end dumpRecord
 	d := json.NewDecoder(strings.NewReader(out))
 	if err := errors.Join(d.Decode(&put), d.Decode(&end)); err != nil || d.More() {
 		t.Fatalf("error %v, printed\n%s", err, out)
@@ -218,7 +218,7 @@ func verifies(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var put shown
+	var put dumpRecord
 	if err := json.NewDecoder(strings.NewReader(text)).Decode(&put); err != nil {
 		t.Fatal(err)
 	}

@@ -63,7 +63,7 @@ func restoreWhatTheirBuildHad(t *testing.T, build, key string, buckets ...string
 	for _, bucket := range buckets {
 		t.Run(build+"/"+filepath.Base(bucket), func(t *testing.T) {
 			mentions(t, says(t, "backup verify", urlOf(bucket), "--identity", key),
-				" "+count(len(filesOf(t, bucket, "*/log/*")), "hash check")+" passed",
+				" "+pluralize(len(filesOf(t, bucket, "*/log/*")), "hash check")+" passed",
 				"All objects are in order.\n")
 			const peer = "http://127.0.0.1:32918" // the ids in the answers follow from it
 			dir := vacant(t)

@@ -22,11 +22,11 @@ import (
 
 // restoreCommand makes a data directory as of an earlier point in time.
 func restoreCommand(out io.Writer) *cobra.Command {
-	var how atrest.WindingBack
-	var at string
+	var opts atrest.WindingBack
+	var toTime string
 	var markCompacted bool
-	var shipped bucketRestore
-	onlyWithURL := shipped.flags()
+	var fromBucket bucketRestore
+	bucketFlags := fromBucket.flags()
 	c := &cobra.Command{
 		Use:   "restore --from DIR|URL --data-dir NEW [--to-revision N | --to-time T]",
 		Short: "Restore a point in time from a continuous backup or a member's WAL",
@@ -49,64 +49,64 @@ Clients may have seen later revisions. --bump-revision N --mark-compacted advanc
 by N and compacts the history, so that watchers reload. Always use both for Kubernetes.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if backups, found := backupsAt(how.From); found {
-				to, err := shipped.take(c.Flags(), how, at, c.ErrOrStderr())
-				if err = cmp.Or(err, checkBump(how.RevisionBump, markCompacted)); err != nil {
+			if backups, found := backupLocation(opts.From); found {
+				target, err := fromBucket.parseFlags(c.Flags(), opts, toTime, c.ErrOrStderr())
+				if err = cmp.Or(err, checkBump(opts.RevisionBump, markCompacted)); err != nil {
 					return err
 				}
-				return shipped.run(backups, to, out, c.ErrOrStderr())
+				return fromBucket.run(backups, target, out, c.ErrOrStderr())
 			}
-			if err := refuseWithDir(onlyWithURL); err != nil {
+			if err := rejectBucketFlags(bucketFlags); err != nil {
 				return err
 			}
-			if (at == "") == (how.To.Revision == 0) {
+			if (toTime == "") == (opts.To.Revision == 0) {
 				return errors.New("specify either --to-revision or --to-time")
 			}
-			if err := checkBump(how.RevisionBump, markCompacted); err != nil {
+			if err := checkBump(opts.RevisionBump, markCompacted); err != nil {
 				return err
 			}
 			var err error
-			if at != "" {
-				if how.To.Time, err = parseTime(at, c.ErrOrStderr()); err != nil {
+			if toTime != "" {
+				if opts.To.Time, err = parseTime(toTime, c.ErrOrStderr()); err != nil {
 					return err
 				}
 			}
-			done, err := atrest.WindBack(how)
+			result, err := atrest.WindBack(opts)
 			if err != nil {
 				return err
 			}
-			tellCompared(out, done.Compared, done.Uncompared())
-			tellDropped(out, &done.Dropped)
+			printCompared(out, result.Compared, result.Uncompared())
+			printDropped(out, &result.Dropped)
 			fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
-				how.DataDir, done.Cluster, uint64(done.Member))
-			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", done.Revision, done.Index, done.Term, done.Before)
-			if how.RevisionBump > 0 {
-				tellBumped(out, done.Revision+int64(how.RevisionBump))
+				opts.DataDir, result.Cluster, uint64(result.Member))
+			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", result.Revision, result.Index, result.Term, result.Before)
+			if opts.RevisionBump > 0 {
+				printBumped(out, result.Revision+int64(opts.RevisionBump))
 			}
 			return nil
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&how.From, "from", "",
+	f.StringVar(&opts.From, "from", "",
 		"backup URL, backup directory, or a member's data directory")
-	f.AddFlagSet(onlyWithURL)
-	f.StringVar(&how.FromWALDir, "from-wal-dir", "",
+	f.AddFlagSet(bucketFlags)
+	f.StringVar(&opts.FromWALDir, "from-wal-dir", "",
 		"the source member's separate WAL directory, if it was moved")
-	f.StringVar(&how.DataDir, "data-dir", "", "data directory to create")
-	compareFlag(f, &how.Others)
-	dropFlag(f, &how.DropLost)
-	f.Int64Var(&how.To.Revision, "to-revision", 0, "target `revision`")
-	f.StringVar(&at, "to-time", "", "target `time`: "+parse.TimeForms)
-	f.StringSliceVar(&how.PeerURLs, "initial-advertise-peer-urls", nil,
+	f.StringVar(&opts.DataDir, "data-dir", "", "data directory to create")
+	addCompareFlag(f, &opts.Others)
+	addDropFlag(f, &opts.DropLost)
+	f.Int64Var(&opts.To.Revision, "to-revision", 0, "target `revision`")
+	f.StringVar(&toTime, "to-time", "", "target `time`: "+parse.TimeForms)
+	f.StringSliceVar(&opts.PeerURLs, "initial-advertise-peer-urls", nil,
 		"the new member's peer URLs (default: unchanged; with a URL, http://localhost:2380)")
-	bumpFlags(f, &how.RevisionBump, &markCompacted, "the restored data")
+	addBumpFlags(f, &opts.RevisionBump, &markCompacted, "the restored data")
 	_, _ = c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir") // there are such flags
 	return c
 }
 
-// refuseWithDir refuses each of the flags for a bucket that is given.
-func refuseWithDir(onlyWithURL *pflag.FlagSet) (err error) {
-	onlyWithURL.VisitAll(func(f *pflag.Flag) {
+// rejectBucketFlags refuses each of the flags for a bucket that is given.
+func rejectBucketFlags(bucketFlags *pflag.FlagSet) (err error) {
+	bucketFlags.VisitAll(func(f *pflag.Flag) {
 		if f.Changed {
 			err = fmt.Errorf("--%s is for a bucket, but --from is not an s3:// or file:// URL",
 				f.Name)
@@ -115,7 +115,7 @@ func refuseWithDir(onlyWithURL *pflag.FlagSet) (err error) {
 	return err
 }
 
-func tellBumped(out io.Writer, revision int64) {
+func printBumped(out io.Writer, revision int64) {
 	fmt.Fprintf(out, "The new cluster begins at revision %d. Earlier revisions are compacted.\n",
 		revision)
 }
@@ -130,9 +130,9 @@ func parseTime(text string, stderr io.Writer) (time.Time, error) {
 	return t, nil
 }
 
-// backupsAt returns what bucket.Open takes for --from, if that is a URL or a directory of backups.
+// backupLocation returns what bucket.Open takes for --from, if that is a URL or a directory of backups.
 // A member's data comes first, where a directory has both.
-func backupsAt(from string) (location string, found bool) {
+func backupLocation(from string) (location string, found bool) {
 	if bucket.IsURL(from) {
 		return from, true
 	}

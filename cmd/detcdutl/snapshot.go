@@ -13,13 +13,13 @@ import (
 	"github.com/detcd/detcd/netio/atrest"
 )
 
-func snapshotCommand(p *printing) *cobra.Command {
+func snapshotCommand(p *output) *cobra.Command {
 	c := &cobra.Command{Use: "snapshot <subcommand>", Short: "Inspect or restore snapshot files"}
 	c.AddCommand(snapshotStatusCommand(p), snapshotRestoreCommand(p))
 	return c
 }
 
-func snapshotStatusCommand(p *printing) *cobra.Command {
+func snapshotStatusCommand(p *output) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status FILE",
 		Short: "Verify a snapshot file and print its status",
@@ -29,7 +29,7 @@ FILE comes from "snapshot save" on detcd or etcd, or is member/snap/db of a stop
 It is not modified.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return failure{exitBadArgs, errors.New("snapshot status requires exactly one argument")}
+				return exitCodeError{exitBadArgs, errors.New("snapshot status requires exactly one argument")}
 			}
 			status, err := atrest.BackupStatus(args[0])
 			if err != nil {
@@ -40,8 +40,8 @@ It is not modified.`,
 	}
 }
 
-func snapshotRestoreCommand(p *printing) *cobra.Command {
-	var how atrest.Restoration
+func snapshotRestoreCommand(p *output) *cobra.Command {
+	var opts atrest.Restoration
 	var peerURLs string
 	var markCompacted bool
 	c := &cobra.Command{
@@ -56,48 +56,48 @@ Clients may have seen later revisions. --bump-revision N --mark-compacted advanc
 by N and compacts the history, so that watchers reload. Always use both for Kubernetes.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) != 1 {
-				return failure{exitBadArgs, errors.New("snapshot restore requires exactly one argument")}
+				return exitCodeError{exitBadArgs, errors.New("snapshot restore requires exactly one argument")}
 			}
-			if err := checkBump(how.RevisionBump, markCompacted); err != nil {
+			if err := checkBump(opts.RevisionBump, markCompacted); err != nil {
 				return err
 			}
-			how.Path = args[0]
-			if how.DataDir == "" {
-				how.DataDir = how.Name + ".etcd"
+			opts.Path = args[0]
+			if opts.DataDir == "" {
+				opts.DataDir = opts.Name + ".etcd"
 			}
-			if how.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
+			if opts.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
 				return err
 			}
-			done, err := atrest.RestoreBackup(how)
+			result, err := atrest.RestoreBackup(opts)
 			if err != nil {
 				return err
 			}
-			warnIfFrozen(c.ErrOrStderr(), done)
-			_, err = fmt.Fprintf(p.out, "%s holds member %x of cluster %x, at revision %d.\n", how.DataDir, uint64(done.Member), done.Cluster, done.Revision)
+			warnIfFrozen(c.ErrOrStderr(), result)
+			_, err = fmt.Fprintf(p.out, "%s holds member %x of cluster %x, at revision %d.\n", opts.DataDir, uint64(result.Member), result.Cluster, result.Revision)
 			return err
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&how.DataDir, "data-dir", "", "data directory to create (default: NAME.etcd)")
-	f.StringVar(&how.WALDir, "wal-dir", "", "separate WAL directory to create")
-	f.StringVar(&how.InitialCluster, "initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as NAME=URL,...")
-	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster",
+	f.StringVar(&opts.DataDir, "data-dir", "", "data directory to create (default: NAME.etcd)")
+	f.StringVar(&opts.WALDir, "wal-dir", "", "separate WAL directory to create")
+	f.StringVar(&opts.InitialCluster, "initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as NAME=URL,...")
+	f.StringVar(&opts.InitialClusterToken, "initial-cluster-token", "etcd-cluster",
 		"unique token for the new cluster")
 	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "http://localhost:2380",
 		"this member's peer URLs")
-	f.StringVar(&how.Name, "name", "default", "this member's name")
-	f.BoolVar(&how.SkipHashCheck, "skip-hash-check", false,
+	f.StringVar(&opts.Name, "name", "default", "this member's name")
+	f.BoolVar(&opts.SkipHashCheck, "skip-hash-check", false,
 		"ignore a missing or wrong integrity hash (required for a copy of etcd's member/snap/db)")
-	bumpFlags(f, &how.RevisionBump, &markCompacted, "the snapshot")
+	addBumpFlags(f, &opts.RevisionBump, &markCompacted, "the snapshot")
 	f.Uint64("initial-memory-map-size", 0, "ignored (etcdutl compatibility)")
 	_ = c.MarkFlagDirname("data-dir") // there are such flags
 	_ = c.MarkFlagDirname("wal-dir")
 	return c
 }
 
-// bumpFlags are the flags of commands by which revisions may go back.
-func bumpFlags(f *pflag.FlagSet, bump *uint64, markCompacted *bool, than string) {
-	f.Uint64Var(bump, "bump-revision", 0, "increase the revision of "+than+" by this amount; "+
+// addBumpFlags are the flags of commands by which revisions may go back.
+func addBumpFlags(f *pflag.FlagSet, bump *uint64, markCompacted *bool, subject string) {
+	f.Uint64Var(bump, "bump-revision", 0, "increase the revision of "+subject+" by this amount; "+
 		"requires --mark-compacted")
 	f.BoolVar(markCompacted, "mark-compacted", false,
 		"compact at the bumped revision, so that watchers reload; requires --bump-revision")
@@ -106,10 +106,10 @@ func bumpFlags(f *pflag.FlagSet, bump *uint64, markCompacted *bool, than string)
 // checkBump wants both flags or neither, as etcdutl does.
 func checkBump(bump uint64, markCompacted bool) error {
 	if markCompacted != (bump > 0) {
-		return failure{exitBadArgs, errors.New("--mark-compacted required if --revision-bump > 0")}
+		return exitCodeError{exitBadArgs, errors.New("--mark-compacted required if --revision-bump > 0")}
 	}
 	if bump > 1<<60 { // revisions are signed: a larger bump could overflow, or be ignored
-		return failure{exitBadArgs, errors.New("--bump-revision is too large: 1000000000 is usual")}
+		return exitCodeError{exitBadArgs, errors.New("--bump-revision is too large: 1000000000 is usual")}
 	}
 	return nil
 }

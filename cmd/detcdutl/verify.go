@@ -12,7 +12,7 @@ import (
 )
 
 // verifyCommand checks all of a data directory.
-func verifyCommand(p *printing) *cobra.Command {
+func verifyCommand(p *output) *cobra.Command {
 	var dataDir, walDir string
 	c := &cobra.Command{
 		Use:   "verify --data-dir DIR",
@@ -28,21 +28,21 @@ Output formats: simple, json.`,
 			if err != nil {
 				return err
 			}
-			if err := p.print(show.Told(verifiedText(dataDir, v), verifiedJSON(v))); err != nil {
+			if err := p.print(show.Told(formatVerified(dataDir, v), verifiedJSON(v))); err != nil {
 				return err
 			}
 			if n := len(v.Damages); n > 0 {
-				return failure{exitDamaged, fmt.Errorf("%s is damaged in %d places", dataDir, n)}
+				return exitCodeError{exitDamaged, fmt.Errorf("%s is damaged in %d places", dataDir, n)}
 			}
 			return nil
 		},
 	}
-	dataDirFlag(c, &dataDir)
+	addDataDirFlag(c, &dataDir)
 	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
 	return c
 }
 
-func verifiedText(dataDir string, v *offline.Verified) string {
+func formatVerified(dataDir string, v *offline.Verified) string {
 	var b strings.Builder
 	if id := v.Identity; id.Member != 0 {
 		fmt.Fprintf(&b, "Member %x of cluster %x\n", id.Member, id.Cluster)
@@ -73,7 +73,7 @@ func verifiedText(dataDir string, v *offline.Verified) string {
 			b.WriteString("         The member does not need it to start\n")
 		}
 	}
-	tellLost(&b, "LOST", &v.Loss)
+	printLost(&b, "LOST", &v.Loss)
 	if v.Advice != "" {
 		fmt.Fprintf(&b, "%s.\n", v.Advice)
 	}

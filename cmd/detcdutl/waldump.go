@@ -23,14 +23,14 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-func walCommand(p *printing) *cobra.Command {
+func walCommand(p *output) *cobra.Command {
 	c := &cobra.Command{Use: "wal", Short: "Inspect the write-ahead log (WAL)"}
 	c.AddCommand(walDumpCommand(p))
 	return c
 }
 
-func walDumpCommand(p *printing) *cobra.Command {
-	d := &walDump{printing: p}
+func walDumpCommand(p *output) *cobra.Command {
+	d := &walDump{output: p}
 	var dataDir, walDir string
 	c := &cobra.Command{
 		Use:   "dump --data-dir DIR",
@@ -51,17 +51,17 @@ With -w json, each record is one object. Password hashes and token keys are omit
 The directory is not modified. The exit code is 2 if the WAL is corrupt.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if err := d.check(); err != nil {
-				return failure{exitBadArgs, err}
+			if err := d.prepare(); err != nil {
+				return exitCodeError{exitBadArgs, err}
 			}
-			about, err := atrest.ExamineLog(dataDir, walDir, wal.Examination{Visit: d.record, Damaged: d.damage})
+			summary, err := atrest.ExamineLog(dataDir, walDir, wal.Examination{Visit: d.visitRecord, Damaged: d.reportDamage})
 			if err != nil {
 				return err
 			}
-			return d.end(about)
+			return d.printEnd(summary)
 		},
 	}
-	dataDirFlag(c, &dataDir)
+	addDataDirFlag(c, &dataDir)
 	f := c.Flags()
 	f.StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
 	f.Uint64Var(&d.from, "from", 0, "first Raft index to show")
@@ -75,12 +75,12 @@ The directory is not modified. The exit code is 2 if the WAL is corrupt.`,
 
 // walDump shows the records of a log.
 type walDump struct {
-	*printing
+	*output
 	from, to    uint64
 	types       []string
 	key, prefix string
 	json        *json.Encoder // nil: lines for people
-	file        string        // of the record before
+	lastFile    string        // of the record before
 	damages     int
 }
 
@@ -93,8 +93,8 @@ const (
 	typeEmpty  = "empty"
 )
 
-// typesOfAll are all types that there are.
-func typesOfAll() []string {
+// allTypes are all types that there are.
+func allTypes() []string {
 	all := []string{typeMember, typeRaise, typeBackup, typeFollow, typeEmpty, "header", "snapshot", "hardstate", "start", "settled"}
 	fields := (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
@@ -110,8 +110,8 @@ func typeOf(f protoreflect.FieldDescriptor) string {
 	return strings.ReplaceAll(string(f.Name()), "_", "-")
 }
 
-func (d *walDump) check() error {
-	known := typesOfAll()
+func (d *walDump) prepare() error {
+	known := allTypes()
 	for _, t := range d.types {
 		if !slices.Contains(known, t) {
 			return fmt.Errorf("unknown --type %q; valid types are %s", t, strings.Join(known, ", "))
@@ -127,13 +127,17 @@ func (d *walDump) check() error {
 	return nil
 }
 
-// filtered says that only some entries are to be seen, so that other records would only be in the way.
-func (d *walDump) filtered() bool { return d.from > 0 || d.to > 0 || d.key != "" || d.prefix != "" }
+// hasEntryFilter says that only some entries are to be seen, so that other records would only be in the way.
+func (d *walDump) hasEntryFilter() bool {
+	return d.from > 0 || d.to > 0 || d.key != "" || d.prefix != ""
+}
 
-func (d *walDump) wants(kind string) bool { return len(d.types) == 0 || slices.Contains(d.types, kind) }
+func (d *walDump) includesType(kind string) bool {
+	return len(d.types) == 0 || slices.Contains(d.types, kind)
+}
 
-// shown is one record, or one request of an entry, as JSON has it.
-type shown struct {
+// dumpRecord is one record, or one request of an entry, as JSON has it.
+type dumpRecord struct {
 	File        string          `json:"file"`
 	Offset      int64           `json:"offset"`
 	Type        string          `json:"type"`
@@ -147,13 +151,13 @@ type shown struct {
 	Text        string          `json:"text,omitempty"` // of what is no request
 }
 
-func (d *walDump) record(r wal.Record) error {
-	s := shown{File: r.File, Offset: r.Offset, Type: r.Kind, Text: r.Text}
+func (d *walDump) visitRecord(r wal.Record) error {
+	s := dumpRecord{File: r.File, Offset: r.Offset, Type: r.Kind, Text: r.Text}
 	if r.Entry == nil {
-		if d.filtered() || !d.wants(r.Kind) {
+		if d.hasEntryFilter() || !d.includesType(r.Kind) {
 			return nil
 		}
-		return d.tell(&s, s.Text)
+		return d.printRecord(&s, s.Text)
 	}
 	if s.Index, s.Term = r.Entry.GetIndex(), r.Entry.GetTerm(); s.Index < d.from || d.to > 0 && s.Index > d.to {
 		return nil
@@ -163,37 +167,37 @@ func (d *walDump) record(r wal.Record) error {
 	switch {
 	case err != nil:
 		s.Type, s.Text = "unreadable", err.Error()
-		return d.tell(&s, s.Text)
+		return d.printRecord(&s, s.Text)
 	case e == nil:
 		s.Type = typeEmpty
-		return d.other(&s, "nothing: a leader begins its term, or a change was given up")
+		return d.printNonKeyEntry(&s, "nothing: a leader begins its term, or a change was given up")
 	}
 	s.Proposer, s.Incarnation, s.Sequence = fmt.Sprintf("%x", e.Proposer), e.Incarnation, e.Sequence
 	switch {
 	case e.Raise != 0:
 		s.Type = typeRaise
-		return d.other(&s, fmt.Sprintf("raise the format version to %d", e.Raise))
+		return d.printNonKeyEntry(&s, fmt.Sprintf("raise the format version to %d", e.Raise))
 	case e.Note != nil:
 		s.Type = typeBackup
-		return d.other(&s, e.Note.String())
+		return d.printNonKeyEntry(&s, e.Note.String())
 	case e.Change != nil:
 		s.Type = typeMember
-		return d.other(&s, changeText(e.Change))
+		return d.printNonKeyEntry(&s, changeText(e.Change))
 	}
-	return d.requests(&s, e)
+	return d.printRequests(&s, e)
 }
 
-// other shows an entry that is about no key.
-func (d *walDump) other(s *shown, text string) error {
-	if d.key != "" || d.prefix != "" || !d.wants(s.Type) {
+// printNonKeyEntry shows an entry that is about no key.
+func (d *walDump) printNonKeyEntry(s *dumpRecord, text string) error {
+	if d.key != "" || d.prefix != "" || !d.includesType(s.Type) {
 		return nil
 	}
 	s.Text = text
-	return d.tell(s, text)
+	return d.printRecord(s, text)
 }
 
-// requests shows those of a batch.
-func (d *walDump) requests(s *shown, e *statemachine.Envelope) error {
+// printRequests shows those of a batch.
+func (d *walDump) printRequests(s *dumpRecord, e *statemachine.Envelope) error {
 	callers := e.Callers
 	used := uint64(0)
 	for _, r := range e.Requests {
@@ -205,52 +209,52 @@ func (d *walDump) requests(s *shown, e *statemachine.Envelope) error {
 			}
 		}
 		if f := statemachine.FollowOf(r); f != nil {
-			if err := d.follow(*s, f); err != nil {
+			if err := d.printFollow(*s, f); err != nil {
 				return err
 			}
 			continue
 		}
-		name, one := operation(r)
+		name, msg := requestOperation(r)
 		s.Type = name
-		if one == nil || !d.wants(name) || !d.about(one) {
+		if msg == nil || !d.includesType(name) || !d.matchesKeyFilter(msg) {
 			continue
 		}
-		one = withoutSecrets(one)
+		msg = redact(msg)
 		if d.json != nil {
 			var err error
-			if s.Request, err = (protojson.MarshalOptions{UseProtoNames: true}).Marshal(one); err != nil {
+			if s.Request, err = (protojson.MarshalOptions{UseProtoNames: true}).Marshal(msg); err != nil {
 				return err
 			}
 		}
-		text := linearizability.Text(one)
+		text := linearizability.Text(msg)
 		if s.User != "" {
 			text += " (by " + s.User + ")"
 		}
-		if err := d.tell(s, text); err != nil {
+		if err := d.printRecord(s, text); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// follow shows a request about a shadow. It is about the keys that it changes.
-func (d *walDump) follow(s shown, f *statemachine.Follow) error {
-	about := d.key == "" && d.prefix == "" ||
+// printFollow shows a request about a shadow. It is about the keys that it changes.
+func (d *walDump) printFollow(s dumpRecord, f *statemachine.Follow) error {
+	matches := d.key == "" && d.prefix == "" ||
 		slices.ContainsFunc(f.Changes.List, func(c statemachine.Followed) bool {
-			return d.about(&pb.PutRequest{Key: c.Key})
+			return d.matchesKeyFilter(&pb.PutRequest{Key: c.Key})
 		})
-	if !about || !d.wants(typeFollow) {
+	if !matches || !d.includesType(typeFollow) {
 		return nil
 	}
 	s.Type, s.Request, s.Text = typeFollow, nil, show.Plain(f.String())
 	if s.User != "" {
-		return d.tell(&s, s.Text+" (by "+s.User+")")
+		return d.printRecord(&s, s.Text+" (by "+s.User+")")
 	}
-	return d.tell(&s, s.Text)
+	return d.printRecord(&s, s.Text)
 }
 
-// operation finds what a request of the log asks for.
-func operation(r *pb.InternalRaftRequest) (name string, one proto.Message) {
+// requestOperation finds what a request of the log asks for.
+func requestOperation(r *pb.InternalRaftRequest) (name string, msg proto.Message) {
 	fields := r.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
@@ -263,9 +267,9 @@ func operation(r *pb.InternalRaftRequest) (name string, one proto.Message) {
 	return typeEmpty, nil
 }
 
-// withoutSecrets leaves out what lets somebody in.
-func withoutSecrets(one proto.Message) proto.Message {
-	switch r := one.(type) {
+// redact leaves out what lets somebody in.
+func redact(msg proto.Message) proto.Message {
+	switch r := msg.(type) {
 	case *pb.AuthUserAddRequest:
 		r = proto.CloneOf(r)
 		r.Password, r.HashedPassword = "", ""
@@ -277,7 +281,7 @@ func withoutSecrets(one proto.Message) proto.Message {
 	case *pb.InternalAuthenticateRequest:
 		return &pb.InternalAuthenticateRequest{Name: r.GetName()}
 	}
-	return one
+	return msg
 }
 
 func changeText(c *statemachine.MemberChange) string {
@@ -307,19 +311,19 @@ func changeText(c *statemachine.MemberChange) string {
 	return fmt.Sprintf("member %x is at %s", m.ID, strings.Join(m.PeerURLs, ","))
 }
 
-// about says whether a request is about a key that is looked for.
-func (d *walDump) about(one proto.Message) bool {
+// matchesKeyFilter says whether a request is about a key that is looked for.
+func (d *walDump) matchesKeyFilter(msg proto.Message) bool {
 	switch {
 	case d.key != "":
-		return touches(one, []byte(d.key), nil)
+		return touchesRange(msg, []byte(d.key), nil)
 	case d.prefix != "":
-		return touches(one, []byte(d.prefix), behind([]byte(d.prefix)))
+		return touchesRange(msg, []byte(d.prefix), prefixEnd([]byte(d.prefix)))
 	}
 	return true
 }
 
-// behind is the first key after all those with a prefix; a zero byte alone: there is none.
-func behind(prefix []byte) []byte {
+// prefixEnd is the first key after all those with a prefix; a zero byte alone: there is none.
+func prefixEnd(prefix []byte) []byte {
 	end := slices.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {
 		if end[i] < 0xff {
@@ -330,34 +334,34 @@ func behind(prefix []byte) []byte {
 	return []byte{0}
 }
 
-// touches says whether a request, or a part of one, names a key of a range. Ranges are written as in requests.
-func touches(m proto.Message, key, end []byte) bool {
-	if named, ok := m.(interface {
+// touchesRange says whether a request, or a part of one, names a key of a range. Ranges are written as in requests.
+func touchesRange(m proto.Message, key, end []byte) bool {
+	if ranged, ok := m.(interface {
 		GetKey() []byte
 		GetRangeEnd() []byte
 	}); ok {
-		return overlap(named.GetKey(), named.GetRangeEnd(), key, end)
+		return overlap(ranged.GetKey(), ranged.GetRangeEnd(), key, end)
 	}
 	switch r := m.(type) {
 	case *pb.PutRequest:
 		return overlap(r.GetKey(), nil, key, end)
 	case *pb.RequestOp:
-		for _, one := range []proto.Message{r.GetRequestPut(), r.GetRequestRange(), r.GetRequestDeleteRange(), r.GetRequestTxn()} {
-			if one.ProtoReflect().IsValid() && touches(one, key, end) {
+		for _, op := range []proto.Message{r.GetRequestPut(), r.GetRequestRange(), r.GetRequestDeleteRange(), r.GetRequestTxn()} {
+			if op.ProtoReflect().IsValid() && touchesRange(op, key, end) {
 				return true
 			}
 		}
 	case *pb.TxnRequest:
-		return slices.ContainsFunc(r.GetCompare(), func(c *pb.Compare) bool { return touches(c, key, end) }) ||
-			slices.ContainsFunc(slices.Concat(r.GetSuccess(), r.GetFailure()), func(o *pb.RequestOp) bool { return touches(o, key, end) })
+		return slices.ContainsFunc(r.GetCompare(), func(c *pb.Compare) bool { return touchesRange(c, key, end) }) ||
+			slices.ContainsFunc(slices.Concat(r.GetSuccess(), r.GetFailure()), func(o *pb.RequestOp) bool { return touchesRange(o, key, end) })
 	}
 	return false
 }
 
-func overlap(a, aEnd, b, bEnd []byte) bool { return !before(a, aEnd, b) && !before(b, bEnd, a) }
+func overlap(a, aEnd, b, bEnd []byte) bool { return !endsBefore(a, aEnd, b) && !endsBefore(b, bEnd, a) }
 
-// before says whether a range ends before a key.
-func before(from, end, key []byte) bool {
+// endsBefore says whether a range ends before a key.
+func endsBefore(from, end, key []byte) bool {
 	switch {
 	case len(end) == 0:
 		return bytes.Compare(from, key) < 0
@@ -367,51 +371,51 @@ func before(from, end, key []byte) bool {
 	return bytes.Compare(end, key) <= 0
 }
 
-// tell writes one record.
-func (d *walDump) tell(s *shown, text string) error {
+// printRecord writes one record.
+func (d *walDump) printRecord(s *dumpRecord, text string) error {
 	if d.json != nil {
 		return d.json.Encode(s)
 	}
-	if s.File != d.file {
-		d.file = s.File
+	if s.File != d.lastFile {
+		d.lastFile = s.File
 		fmt.Fprintf(d.out, "%s\n", s.File)
 	}
-	place := s.Type
+	position := s.Type
 	if s.Index > 0 {
-		place = fmt.Sprintf("%d/%d", s.Index, s.Term)
+		position = fmt.Sprintf("%d/%d", s.Index, s.Term)
 	}
-	_, err := fmt.Fprintf(d.out, "  %-12s %s\n", place, text)
+	_, err := fmt.Fprintf(d.out, "  %-12s %s\n", position, text)
 	return err
 }
 
-func (d *walDump) damage(c *wal.CorruptError, _ bool) {
+func (d *walDump) reportDamage(c *wal.CorruptError, _ bool) {
 	d.damages++
 	if d.json != nil {
-		_ = d.json.Encode(shown{File: c.File, Offset: c.Offset, Type: "damaged", Text: c.Reason}) // the next record meets the error again
+		_ = d.json.Encode(dumpRecord{File: c.File, Offset: c.Offset, Type: "damaged", Text: c.Reason}) // the next record meets the error again
 		return
 	}
 	fmt.Fprintf(d.out, "DAMAGED: %s at offset %d: %s\n", c.File, c.Offset, c.Reason)
-	d.file = ""
+	d.lastFile = ""
 }
 
-// end says where the log ends, and why there.
-func (d *walDump) end(about *wal.Summary) error {
-	if about != nil {
-		why := "nothing was written after it"
-		if about.TornBytes > 0 {
-			why = fmt.Sprintf("a write of %d bytes after it was not finished, and nobody was told of it", about.TornBytes)
+// printEnd says where the log ends, and why there.
+func (d *walDump) printEnd(summary *wal.Summary) error {
+	if summary != nil {
+		reason := "nothing was written after it"
+		if summary.TornBytes > 0 {
+			reason = fmt.Sprintf("a write of %d bytes after it was not finished, and nobody was told of it", summary.TornBytes)
 		}
-		end := shown{File: about.Stop.File, Offset: about.Stop.Offset, Type: "end", Index: about.LastIndex, Term: about.LastTerm, Text: why}
+		end := dumpRecord{File: summary.Stop.File, Offset: summary.Stop.Offset, Type: "end", Index: summary.LastIndex, Term: summary.LastTerm, Text: reason}
 		if d.json != nil {
 			if err := d.json.Encode(end); err != nil {
 				return err
 			}
 		} else {
-			fmt.Fprintf(d.out, "The log ends with entry %d of term %d, at offset %d of %s: %s.\n", end.Index, end.Term, end.Offset, end.File, why)
+			fmt.Fprintf(d.out, "The log ends with entry %d of term %d, at offset %d of %s: %s.\n", end.Index, end.Term, end.Offset, end.File, reason)
 		}
 	}
 	if d.damages > 0 {
-		return failure{exitDamaged, errors.New("the WAL is corrupt")}
+		return exitCodeError{exitDamaged, errors.New("the WAL is corrupt")}
 	}
 	return nil
 }

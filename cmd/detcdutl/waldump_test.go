@@ -36,11 +36,11 @@ func TestWALDump_ShowsWhatAShadowDoes(t *testing.T) {
 	} {
 		for _, format := range []string{"simple", "json"} {
 			var out bytes.Buffer
-			c.dump.printing = &printing{out: &out, format: format}
-			if err := c.dump.check(); err != nil {
+			c.dump.output = &output{out: &out, format: format}
+			if err := c.dump.prepare(); err != nil {
 				t.Fatal(err)
 			}
-			err := c.dump.requests(&shown{}, &e)
+			err := c.dump.printRequests(&dumpRecord{}, &e)
 			if got := out.String(); err != nil || strings.Count(got, "\n") != c.lines ||
 				!strings.Contains(got, c.has) || strings.Contains(got, "secret") {
 				t.Errorf("error %v of %+v, want %d lines with %q:\n%s", err, c.dump, c.lines, c.has, got)

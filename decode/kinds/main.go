@@ -37,8 +37,8 @@ func kinds() map[schema.GroupVersionKind]reflect.Type {
 	return all
 }
 
-// ownJSON are the types that write their JSON themselves, each with its name in the decoder.
-var ownJSON = map[reflect.Type]string{
+// customJSON are the types that write their JSON themselves, each with its name in the decoder.
+var customJSON = map[reflect.Type]string{
 	reflect.TypeFor[meta.Time]():            "time",
 	reflect.TypeFor[meta.MicroTime]():       "microtime",
 	reflect.TypeFor[meta.Duration]():        "duration",
@@ -68,8 +68,8 @@ func makeTable() string {
 	return strings.Join(slices.Sorted(maps.Values(tb.lines)), "")
 }
 
-// home is what stands before the dot in the name of a struct.
-func (tb table) home(t reflect.Type) string {
+// packageName is what stands before the dot in the name of a struct.
+func (tb table) packageName(t reflect.Type) string {
 	if version, ok := tb.versions[t.PkgPath()]; ok {
 		return version
 	}
@@ -78,7 +78,7 @@ func (tb table) home(t reflect.Type) string {
 
 // addStruct adds a struct and all that it leads to, and returns its name.
 func (tb table) addStruct(t reflect.Type) string {
-	name := tb.home(t) + "." + t.Name()
+	name := tb.packageName(t) + "." + t.Name()
 	if _, seen := tb.lines[name]; seen {
 		return name
 	}
@@ -89,7 +89,7 @@ func (tb table) addStruct(t reflect.Type) string {
 		if len(wire) < 2 || f.Type == reflect.TypeFor[meta.TypeMeta]() && isKind(t) {
 			continue // not stored, or stored in front of the object
 		}
-		line += fmt.Sprintf(",%s %s %s", wire[1], jsonName(f), tb.fieldType(tb.home(t), f))
+		line += fmt.Sprintf(",%s %s %s", wire[1], jsonName(f), tb.fieldType(tb.packageName(t), f))
 	}
 	tb.lines[name] = line + "\n"
 	return name
@@ -113,7 +113,7 @@ func jsonName(f reflect.StructField) string {
 }
 
 // fieldType is the type of a field, with the mark of its shape.
-func (tb table) fieldType(home string, f reflect.StructField) string {
+func (tb table) fieldType(pkg string, f reflect.StructField) string {
 	t, shape := f.Type, ""
 	switch {
 	case t.Kind() == reflect.Pointer:
@@ -126,8 +126,8 @@ func (tb table) fieldType(home string, f reflect.StructField) string {
 		shape = "?"
 	}
 	name := tb.typeName(t)
-	if strings.HasPrefix(name, home+".") {
-		name = name[len(home):]
+	if strings.HasPrefix(name, pkg+".") {
+		name = name[len(pkg):]
 	}
 	return shape + name
 }
@@ -138,7 +138,7 @@ func isMessage(t reflect.Type) bool {
 }
 
 func (tb table) typeName(t reflect.Type) string {
-	if name, ok := ownJSON[t]; ok {
+	if name, ok := customJSON[t]; ok {
 		return name
 	}
 	switch kind := t.Kind(); {

@@ -19,7 +19,7 @@ func TestAllow_ReachesAllThreadsUnlessASlackWasChosen(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	runtime.LockOSThread() // the program inherits this thread's slack; it ends with the test
-	for given, want := range map[uintptr]uintptr{usual: late, 1000: 1000} {
+	for given, want := range map[uintptr]uintptr{defaultSlack: timerSlack, 1000: 1000} {
 		_, _, errno := syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, given, 0)
 		if errno != 0 {
 			t.Skipf("this system has no timer slack: %v", errno)

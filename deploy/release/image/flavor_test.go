@@ -33,8 +33,8 @@ func current(t *testing.T) release {
 func TestNames_AreThoseThatAreBuilt(t *testing.T) {
 	r := current(t)
 	built := []string{"ghcr.io/detcd"}
-	for _, f := range []flavor{r.own(), r.standIn()} {
-		built = append(built, f.repository, "dist/detcd_"+r.version+"_"+f.file+"_linux_amd64.tar")
+	for _, f := range []flavor{r.detcdFlavor(), r.etcdFlavor()} {
+		built = append(built, f.repository, "dist/detcd_"+r.version+"_"+f.fileSuffix+"_linux_amd64.tar")
 		for _, tag := range f.tags {
 			built = append(built, tag, f.repository+":"+tag)
 		}
@@ -76,7 +76,7 @@ func TestRelease_PushesWhatManifestsName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pushes := "make release PUSH=" + r.own().repository + " PUSH_ETCD=" + r.standIn().repository + "\n"
+	pushes := "make release PUSH=" + r.detcdFlavor().repository + " PUSH_ETCD=" + r.etcdFlavor().repository + "\n"
 	before, _, found := strings.Cut(string(workflow), pushes)
 	if !found || !strings.Contains(before, "make release-tag TAG=") {
 		t.Errorf("release.yaml must run make release-tag, and then %s", pushes)

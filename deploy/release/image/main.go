@@ -34,8 +34,8 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// user runs the server unless the runtime says otherwise: nobody in particular, as in other images on an empty base.
-const user = 65532
+// defaultUID runs the server unless the runtime says otherwise: nobody in particular, as in other images on an empty base.
+const defaultUID = 65532
 
 // programs are the binaries, each with the name that manifests for etcd call, if there is one.
 var programs = [][2]string{{"detcd", "etcd"}, {"detcdctl", "etcdctl"}, {"detcdutl", "etcdutl"}, {"detcd-proxy", ""}}
@@ -59,9 +59,9 @@ func main() {
 	pushEtcd := flag.String("push-etcd", "", "the same for the image that stands in for etcd's")
 	flag.Parse()
 	r.created = time.Unix(*created, 0).UTC()
-	err := r.write(r.own(), *out, *push, flag.Args())
+	err := r.write(r.detcdFlavor(), *out, *push, flag.Args())
 	if err == nil {
-		err = r.write(r.standIn(), *out, *pushEtcd, flag.Args())
+		err = r.write(r.etcdFlavor(), *out, *pushEtcd, flag.Args())
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
@@ -76,7 +76,7 @@ func (r release) write(f flavor, out, push string, builds []string) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(out, fmt.Sprintf("detcd_%s_%s", r.version, f.file))
+	path := filepath.Join(out, fmt.Sprintf("detcd_%s_%s", r.version, f.fileSuffix))
 	if err := errors.Join(os.RemoveAll(path), os.MkdirAll(out, 0o755)); err != nil {
 		return err
 	}
@@ -109,10 +109,10 @@ func (r release) write(f flavor, out, push string, builds []string) error {
 	if names, err = f.references(push); err != nil {
 		return err
 	}
-	for _, to := range names {
-		err := remote.WriteIndex(to, index, remote.WithAuthFromKeychain(authn.DefaultKeychain))
+	for _, ref := range names {
+		err := remote.WriteIndex(ref, index, remote.WithAuthFromKeychain(authn.DefaultKeychain))
 		if err != nil {
-			return fmt.Errorf("push %s: %w", to, err)
+			return fmt.Errorf("push %s: %w", ref, err)
 		}
 	}
 	return nil
@@ -120,16 +120,16 @@ func (r release) write(f flavor, out, push string, builds []string) error {
 
 // image is the image for one architecture, of the binaries in dir.
 func (r release) image(f flavor, arch, dir string) (v1.Image, error) {
-	base, err := r.layer(system)
+	base, err := r.layer(addSystemFiles)
 	if err != nil {
 		return nil, err
 	}
-	materials, err := r.materials(arch, dir)
+	sbom, err := r.sbom(arch, dir)
 	if err != nil {
 		return nil, err
 	}
-	binaries, err := r.layer(func(files *files) error {
-		files.file(sbomPath, 0o644, materials)
+	binaries, err := r.layer(func(files *tarWriter) error {
+		files.file(sbomPath, 0o644, sbom)
 		return addPrograms(files, dir)
 	})
 	if err != nil {
@@ -145,7 +145,7 @@ func (r release) image(f flavor, arch, dir string) (v1.Image, error) {
 		Config: v1.Config{
 			Cmd:          []string{"/usr/local/bin/etcd"},
 			WorkingDir:   "/var/lib/etcd",
-			User:         fmt.Sprintf("%d:%d", f.user, f.user),
+			User:         fmt.Sprintf("%d:%d", f.uid, f.uid),
 			Env:          []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"},
 			ExposedPorts: map[string]struct{}{"2379/tcp": {}, "2380/tcp": {}},
 			Labels: map[string]string{
@@ -170,27 +170,27 @@ func rootFS(img v1.Image) v1.RootFS {
 	return config.RootFS
 }
 
-// system is what programs expect to find: users, authorities, a place for temporary files, and directories for data. These belong to the default user and to
+// addSystemFiles is what programs expect to find: users, authorities, a place for temporary files, and directories for data. These belong to the default user and to
 // the group 0, so that any user of that group can write there, too.
-func system(files *files) error {
-	var authorities bytes.Buffer
+func addSystemFiles(files *tarWriter) error {
+	var caBundle bytes.Buffer
 	for root := range bundle.Roots() {
 		if root.Constraint == nil { // a file can't say to what such an authority is bound
-			_ = pem.Encode(&authorities, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // into memory
+			_ = pem.Encode(&caBundle, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // into memory
 		}
 	}
 	files.dir("tmp", 0o1777, 0, 0)
 	for _, dir := range []string{"var/etcd", "var/lib/etcd", "var/lib/detcd", "bitnami/etcd"} { // the last is where the widely used chart has its volume
-		files.dir(dir, 0o775, user, 0)
+		files.dir(dir, 0o775, defaultUID, 0)
 	}
-	files.file("etc/passwd", 0o644, []byte(fmt.Sprintf("root:x:0:0:root:/root:/sbin/nologin\ndetcd:x:%d:%d:detcd:/var/lib/detcd:/sbin/nologin\n", user, user)))
-	files.file("etc/group", 0o644, []byte(fmt.Sprintf("root:x:0:\ndetcd:x:%d:\n", user)))
+	files.file("etc/passwd", 0o644, []byte(fmt.Sprintf("root:x:0:0:root:/root:/sbin/nologin\ndetcd:x:%d:%d:detcd:/var/lib/detcd:/sbin/nologin\n", defaultUID, defaultUID)))
+	files.file("etc/group", 0o644, []byte(fmt.Sprintf("root:x:0:\ndetcd:x:%d:\n", defaultUID)))
 	files.file("etc/hosts", 0o644, []byte("127.0.0.1 localhost\n::1 localhost\n")) // runtimes put their own in its place
-	files.file("etc/ssl/certs/ca-certificates.crt", 0o644, authorities.Bytes())
+	files.file("etc/ssl/certs/ca-certificates.crt", 0o644, caBundle.Bytes())
 	return nil
 }
 
-func addPrograms(files *files, dir string) error {
+func addPrograms(files *tarWriter, dir string) error {
 	for _, p := range programs {
 		content, err := os.ReadFile(filepath.Join(dir, p[0]))
 		if err != nil {
@@ -207,14 +207,14 @@ func addPrograms(files *files, dir string) error {
 }
 
 // layer makes a layer of the files that fill adds.
-func (r release) layer(fill func(*files) error) (v1.Layer, error) {
+func (r release) layer(fill func(*tarWriter) error) (v1.Layer, error) {
 	var archive bytes.Buffer
-	files := &files{to: tar.NewWriter(&archive), at: r.created, seen: map[string]bool{".": true}}
+	files := &tarWriter{w: tar.NewWriter(&archive), modTime: r.created, seen: map[string]bool{".": true}}
 	if err := fill(files); err != nil {
 		return nil, err
 	}
 	if files.err == nil {
-		files.err = files.to.Close()
+		files.err = files.w.Close()
 	}
 	if files.err != nil {
 		return nil, files.err
@@ -223,32 +223,32 @@ func (r release) layer(fill func(*files) error) (v1.Layer, error) {
 	return tarball.LayerFromOpener(opener, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 }
 
-// files writes an archive in which each file has the same time, and each directory stands before what is in it. err is the first error.
-type files struct {
-	to   *tar.Writer
-	at   time.Time
-	seen map[string]bool // directories
-	err  error
+// tarWriter writes an archive in which each file has the same time, and each directory stands before what is in it. err is the first error.
+type tarWriter struct {
+	w       *tar.Writer
+	modTime time.Time
+	seen    map[string]bool // directories
+	err     error
 }
 
-func (f *files) add(header tar.Header, content []byte) {
+func (f *tarWriter) add(header tar.Header, content []byte) {
 	if parent := filepath.Dir(strings.TrimSuffix(header.Name, "/")); !f.seen[parent] {
 		f.dir(parent, 0o755, 0, 0)
 	}
-	header.ModTime, header.Size, header.Format = f.at, int64(len(content)), tar.FormatPAX
+	header.ModTime, header.Size, header.Format = f.modTime, int64(len(content)), tar.FormatPAX
 	if f.err == nil {
-		f.err = f.to.WriteHeader(&header)
+		f.err = f.w.WriteHeader(&header)
 	}
 	if f.err == nil {
-		_, f.err = f.to.Write(content)
+		_, f.err = f.w.Write(content)
 	}
 }
 
-func (f *files) dir(name string, mode int64, uid, gid int) {
+func (f *tarWriter) dir(name string, mode int64, uid, gid int) {
 	f.seen[name] = true
 	f.add(tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: mode, Uid: uid, Gid: gid}, nil)
 }
 
-func (f *files) file(name string, mode int64, content []byte) {
+func (f *tarWriter) file(name string, mode int64, content []byte) {
 	f.add(tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode}, content)
 }

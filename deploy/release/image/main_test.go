@@ -55,11 +55,11 @@ func TestImage_IsTheSameEachTimeAndHasWhatItNeeds(t *testing.T) {
 		push               string
 		pushed             []string
 	}{
-		{r.own(), "detcd_1.2.3_image", "ghcr.io/detcd/detcd:1.2.3", "65532:65532",
+		{r.detcdFlavor(), "detcd_1.2.3_image", "ghcr.io/detcd/detcd:1.2.3", "65532:65532",
 			"/detcd", []string{"/detcd:1.2.3"}},
-		{r.own(), "detcd_1.2.3_image", "ghcr.io/detcd/detcd:1.2.3", "65532:65532",
+		{r.detcdFlavor(), "detcd_1.2.3_image", "ghcr.io/detcd/detcd:1.2.3", "65532:65532",
 			"/detcd:mine", []string{"/detcd:mine"}},
-		{r.standIn(), "detcd_1.2.3_etcd-image", "ghcr.io/detcd/etcd:v3.7.9", "0:0",
+		{r.etcdFlavor(), "detcd_1.2.3_etcd-image", "ghcr.io/detcd/etcd:v3.7.9", "0:0",
 			"/etcd", []string{"/etcd:v3.7.9", "/etcd:v3.7.9-detcd.1.2.3"}},
 	} {
 		one, two := t.TempDir(), t.TempDir()

@@ -21,26 +21,26 @@ import (
 // sbomPath is where scanners look for a bill of materials in an image.
 const sbomPath = "usr/local/share/sbom/detcd.cdx.json"
 
-// authorities is the module that the image's file of certificate authorities comes from.
-const authorities = "golang.org/x/crypto/x509roots/fallback"
+// caBundleModule is the module that the image's file of certificate authorities comes from.
+const caBundleModule = "golang.org/x/crypto/x509roots/fallback"
 
-// materials lists what the programs in dir are made of, in CycloneDX's JSON: the modules that Go has noted in each of them.
-func (r release) materials(arch, dir string) ([]byte, error) {
-	libraries, uses := map[string]cyclonedx.Component{}, []cyclonedx.Dependency{}
+// sbom lists what the programs in dir are made of, in CycloneDX's JSON: the modules that Go has noted in each of them.
+func (r release) sbom(arch, dir string) ([]byte, error) {
+	libraries, dependencies := map[string]cyclonedx.Component{}, []cyclonedx.Dependency{}
 	var applications []cyclonedx.Component
 	for _, p := range programs {
-		content, info, err := built(filepath.Join(dir, p[0]))
+		content, info, err := readBinary(filepath.Join(dir, p[0]))
 		if err != nil {
 			return nil, err
 		}
 		sum := sha256.Sum256(content)
-		it := cyclonedx.Component{
+		component := cyclonedx.Component{
 			Type: cyclonedx.ComponentTypeApplication, Name: p[0], Version: r.version, PackageURL: packageURL(info.Path, "v"+r.version),
 			Licenses: &cyclonedx.Licenses{{License: &cyclonedx.License{ID: "Apache-2.0"}}},
 			Hashes:   &[]cyclonedx.Hash{{Algorithm: cyclonedx.HashAlgoSHA256, Value: hex.EncodeToString(sum[:])}},
 		}
-		it.BOMRef = it.PackageURL
-		applications = append(applications, it)
+		component.BOMRef = component.PackageURL
+		applications = append(applications, component)
 		modules := []cyclonedx.Component{library("std", strings.TrimPrefix(info.GoVersion, "go"), "")}
 		for _, m := range info.Deps {
 			if m.Replace != nil {
@@ -53,17 +53,17 @@ func (r release) materials(arch, dir string) ([]byte, error) {
 			libraries[m.BOMRef] = m
 			refs = append(refs, m.BOMRef)
 		}
-		uses = append(uses, cyclonedx.Dependency{Ref: it.BOMRef, Dependencies: &refs})
+		dependencies = append(dependencies, cyclonedx.Dependency{Ref: component.BOMRef, Dependencies: &refs})
 	}
-	if own, ok := debug.ReadBuildInfo(); ok {
-		for _, m := range own.Deps {
-			if m.Path == authorities {
+	if selfInfo, ok := debug.ReadBuildInfo(); ok {
+		for _, m := range selfInfo.Deps {
+			if m.Path == caBundleModule {
 				libraries[m.Path] = library(m.Path, m.Version, m.Sum)
 			}
 		}
 	}
 	bom := cyclonedx.NewBOM()
-	name := r.own().repository
+	name := r.detcdFlavor().repository
 	bom.Metadata = &cyclonedx.Metadata{
 		Timestamp: r.created.Format(time.RFC3339),
 		Component: &cyclonedx.Component{BOMRef: name, Type: cyclonedx.ComponentTypeContainer, Name: name, Version: r.version, Description: "linux/" + arch},
@@ -72,14 +72,14 @@ func (r release) materials(arch, dir string) ([]byte, error) {
 	for _, ref := range slices.Sorted(maps.Keys(libraries)) {
 		components = append(components, libraries[ref])
 	}
-	bom.Components, bom.Dependencies = &components, &uses
+	bom.Components, bom.Dependencies = &components, &dependencies
 	var text bytes.Buffer
 	err := cyclonedx.NewBOMEncoder(&text, cyclonedx.BOMFileFormatJSON).SetPretty(true).Encode(bom)
 	return text.Bytes(), err
 }
 
-// built returns a program, and what Go has noted in it.
-func built(path string) ([]byte, *buildinfo.BuildInfo, error) {
+// readBinary returns a program, and what Go has noted in it.
+func readBinary(path string) ([]byte, *buildinfo.BuildInfo, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, nil, err

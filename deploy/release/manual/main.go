@@ -16,7 +16,7 @@ import (
 )
 
 // pages are the programs, each with its section of the manual and what it is.
-var pages = []struct{ program, section, is string }{
+var pages = []struct{ program, section, summary string }{
 	{"detcd", "8", "a replicated key-value store with the etcd v3 API"},
 	{"detcdctl", "1", "command-line client for detcd and etcd"},
 	{"detcdutl", "1", "offline tool for detcd data directories, snapshots and backups"},
@@ -37,17 +37,17 @@ func run(binaries, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	ask := func(words ...string) (string, error) {
-		said, err := exec.Command(filepath.Join(binaries, words[0]), append(words[1:], "--help")...).Output()
+	help := func(words ...string) (string, error) {
+		output, err := exec.Command(filepath.Join(binaries, words[0]), append(words[1:], "--help")...).Output()
 		if err != nil {
 			return "", fmt.Errorf("%s --help: %w", strings.Join(words, " "), err)
 		}
-		return string(said), nil
+		return string(output), nil
 	}
 	for _, p := range pages {
 		var page strings.Builder
-		fmt.Fprintf(&page, ".TH %s %s \"\" detcd\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n", strings.ToUpper(p.program), p.section, p.program, p.is)
-		if err := describe(&page, ask, p.program); err != nil {
+		fmt.Fprintf(&page, ".TH %s %s \"\" detcd\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n", strings.ToUpper(p.program), p.section, p.program, p.summary)
+		if err := describe(&page, help, p.program); err != nil {
 			return err
 		}
 		page.WriteString(".SH SEE ALSO\n")
@@ -65,8 +65,8 @@ func run(binaries, dir string) error {
 }
 
 // describe writes what a command says of itself, and then its own commands.
-func describe(page *strings.Builder, ask func(...string) (string, error), words ...string) error {
-	said, err := ask(words...)
+func describe(page *strings.Builder, help func(...string) (string, error), words ...string) error {
+	output, err := help(words...)
 	if err != nil {
 		return err
 	}
@@ -74,12 +74,12 @@ func describe(page *strings.Builder, ask func(...string) (string, error), words 
 		fmt.Fprintf(page, ".SS %s\n", escape(strings.Join(words, " ")))
 	}
 	page.WriteString(".nf\n")
-	for _, line := range strings.Split(strings.TrimSpace(said), "\n") {
+	for _, line := range strings.Split(strings.TrimSpace(output), "\n") {
 		page.WriteString(escape(line) + "\n")
 	}
 	page.WriteString(".fi\n")
-	for _, command := range commands(said) {
-		if err := describe(page, ask, append(words[:len(words):len(words)], command)...); err != nil {
+	for _, command := range subcommands(output) {
+		if err := describe(page, help, append(words[:len(words):len(words)], command)...); err != nil {
 			return err
 		}
 	}
@@ -88,18 +88,18 @@ func describe(page *strings.Builder, ask func(...string) (string, error), words 
 
 var (
 	hasCommands = regexp.MustCompile(`(?m)^  .* \[command\]$`)
-	entry       = regexp.MustCompile(`^  ([a-z][a-z-]*) +[A-Z]`)
+	commandLine = regexp.MustCompile(`^  ([a-z][a-z-]*) +[A-Z]`)
 )
 
-// commands finds the names of further commands in what one says, without those that every program of this kind has.
-func commands(said string) []string {
-	if !hasCommands.MatchString(said) {
+// subcommands finds the names of further commands in what one says, without those that every program of this kind has.
+func subcommands(output string) []string {
+	if !hasCommands.MatchString(output) {
 		return nil
 	}
-	said, _, _ = strings.Cut(said, "\nFlags:")
+	output, _, _ = strings.Cut(output, "\nFlags:")
 	var found []string
-	for _, line := range strings.Split(said, "\n") {
-		if m := entry.FindStringSubmatch(line); m != nil && m[1] != "help" && m[1] != "completion" {
+	for _, line := range strings.Split(output, "\n") {
+		if m := commandLine.FindStringSubmatch(line); m != nil && m[1] != "help" && m[1] != "completion" {
 			found = append(found, m[1])
 		}
 	}
@@ -117,17 +117,17 @@ func escape(line string) string {
 
 // write compresses a page, always to the same bytes.
 func write(path, page string) error {
-	var packed bytes.Buffer
-	to, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)
+	var compressed bytes.Buffer
+	w, err := gzip.NewWriterLevel(&compressed, gzip.BestCompression)
 	if err != nil {
 		return err
 	}
-	to.ModTime = time.Time{}
-	if _, err := to.Write([]byte(page)); err != nil {
+	w.ModTime = time.Time{}
+	if _, err := w.Write([]byte(page)); err != nil {
 		return err
 	}
-	if err := to.Close(); err != nil {
+	if err := w.Close(); err != nil {
 		return err
 	}
-	return os.WriteFile(path, packed.Bytes(), 0o644)
+	return os.WriteFile(path, compressed.Bytes(), 0o644)
 }

@@ -1,7 +1,8 @@
 #!/bin/sh
-# Tries what `make image packages` has made, as root: the image's files run by themselves, and in compose.yaml where docker is there; the .deb is installed on a copy of this system,
-# in which systemd runs, started as a service, and purged. Nothing of it stays, and nobody is disturbed: files, processes, devices and network are the script's own.
-# usage: try.sh DIST VERSION PACKAGED ARCH, where PACKAGED is the version as packages have it
+# Tests the output of `make image packages`, as root. It runs the image's files in a chroot, and
+# compose.yaml if docker is installed. It installs the .deb on a copy of this system that runs
+# systemd, starts the service, and purges it. It uses its own namespaces, and leaves nothing behind.
+# usage: try.sh DIST VERSION PACKAGED ARCH, where PACKAGED is the version in the packages' format
 set -eu
 dist=$(realpath "$1") version=$2 packaged=$3 arch=$4 deploy=$(realpath "$(dirname "$0")/..")
 if [ -z "${APART:-}" ]; then
@@ -9,7 +10,7 @@ if [ -z "${APART:-}" ]; then
     echo "needs systemd, for the service"
     exit 1
   fi
-  group=$(mktemp -d "$(findmnt --noheadings --first-only --output TARGET --types cgroup2)/detcd-try.XXXXXX") # what systemd takes for the whole tree of control groups
+  group=$(mktemp -d "$(findmnt --noheadings --first-only --output TARGET --types cgroup2)/detcd-try.XXXXXX") # systemd's root cgroup
   trap 'find "$group" -depth -type d -exec rmdir {} \;' EXIT
   APART=1 sh -c 'echo 0 >"$0/cgroup.procs"; exec unshare --mount --net --pid --uts --ipc --cgroup --fork --propagation private --mount-proc "$@"' "$group" "$0" "$@"
   exit
@@ -19,7 +20,7 @@ work=$(mktemp -d)
 mount -t tmpfs tmpfs "$work"
 trap 'umount -l "$work"; rmdir "$work"' EXIT
 
-await() { # a command that succeeds in the end
+await() { # retries a command until it succeeds
   for _ in $(seq 600); do
     if "$@" 2>>"$work/log"; then return; fi
     sleep 0.2
@@ -30,7 +31,7 @@ await() { # a command that succeeds in the end
 }
 
 echo "== the image"
-unpack() { # the files of an image, into $work/$1
+unpack() { # extracts an image into $work/$1
   mkdir "$work/$1.archive" "$work/$1"
   tar -C "$work/$1.archive" -xf "$dist/detcd_${version}_${1}_linux_$arch.tar"
   for layer in $(grep -o '"Layers":\[[^]]*' "$work/$1.archive/manifest.json" | grep -o '[0-9a-f]*\.tar\.gz'); do
@@ -41,7 +42,7 @@ unpack image
 in_image() { chroot --userspec=65532:65532 "$work/image" "$@"; }
 grep -q go.etcd.io/raft/v3 "$work/image/usr/local/share/sbom/detcd.cdx.json"
 in_image /usr/local/bin/etcd --version
-chroot --userspec=65532:65532 "$work/image" /usr/local/bin/etcd --data-dir /var/lib/etcd/data 2>>"$work/log" & # no function, so that the process is this one
+chroot --userspec=65532:65532 "$work/image" /usr/local/bin/etcd --data-dir /var/lib/etcd/data 2>>"$work/log" & # not in_image, so that $! is the server
 await in_image /usr/local/bin/etcdctl endpoint health
 in_image /usr/local/bin/etcdctl put from image
 in_image /usr/local/bin/etcdctl snapshot save /tmp/backup.db
@@ -51,12 +52,12 @@ wait $! || true
 
 echo "== the image in etcd's place"
 unpack etcd-image
-chroot "$work/etcd-image" etcd --data-dir=/etcd-data 2>>"$work/log" & # as kwok starts it: only root can make that directory
+chroot "$work/etcd-image" etcd --data-dir=/etcd-data 2>>"$work/log" & # as kwok starts it: only root can create that directory
 await chroot "$work/etcd-image" etcdctl put from root
 kill $!
 wait $! || true
 
-docker() { # with docker-compose, where `docker compose` is not there
+docker() { # falls back to docker-compose
   if [ "$1" = compose ] && ! command docker compose version >/dev/null 2>&1; then
     shift
     docker-compose "$@"
@@ -67,7 +68,7 @@ docker() { # with docker-compose, where `docker compose` is not there
 all_healthy() { [ "$(docker ps --quiet --filter health=healthy | wc -l)" = 3 ]; }
 if command -v dockerd >/dev/null && docker compose version; then
   echo "== compose.yaml"
-  mount -t tmpfs tmpfs /run # where it would find another docker
+  mount -t tmpfs tmpfs /run # hides the host's docker
   mount -t cgroup2 cgroup2 /sys/fs/cgroup
   export DOCKER_HOST="unix://$work/docker.sock"
   dockerd --host "$DOCKER_HOST" --data-root "$work/docker" --exec-root "$work/docker.run" --pidfile "$work/docker.pid" >>"$work/log" 2>&1 &
@@ -78,8 +79,8 @@ if command -v dockerd >/dev/null && docker compose version; then
   cd "$work/compose"
   ./certificates.sh 2>>"$work/log"
   detcdctl() { "$dist/linux-$arch/detcdctl" "$@"; }
-  export ETCDCTL_COMMAND_TIMEOUT=120s # they may come before the members
-  sed -n 's/^#   //p' compose.yaml >commands # those in its head
+  export ETCDCTL_COMMAND_TIMEOUT=120s # the members may still be starting
+  sed -n 's/^#   //p' compose.yaml >commands # the commands in its header
   . ./commands
   await all_healthy
   detcdctl put from compose
@@ -100,7 +101,7 @@ echo "== the package"
 mkdir "$work/upper" "$work/work" "$work/system"
 system=$work/system
 mount -t overlay -o "lowerdir=/,upperdir=$work/upper,workdir=$work/work" overlay "$system"
-rm -rf "$system"/etc/systemd/system/*.wants # no other service of this system
+rm -rf "$system"/etc/systemd/system/*.wants # disables the host's other services
 for own in run tmp dev; do mount -t tmpfs tmpfs "$system/$own"; done
 for device in null zero full random urandom tty; do cp -a /dev/$device "$system/dev/"; done
 mkdir "$system/dev/pts"
@@ -108,7 +109,7 @@ mount -t devpts -o newinstance,ptmxmode=0666 devpts "$system/dev/pts"
 ln -s pts/ptmx "$system/dev/ptmx"
 mount -t sysfs -o ro sysfs "$system/sys"
 mount -t cgroup2 cgroup2 "$system/sys/fs/cgroup"
-# The first process of the copy. It can't change the kernel's settings.
+# PID 1 of the copy. It cannot change kernel settings.
 unshare --mount --pid --fork env -i container=other PATH=/usr/sbin:/usr/bin:/sbin:/bin sh -euc 'cd "$0"; mount -t proc proc proc; mount -o bind,ro proc/sys proc/sys
   pivot_root . .; umount -l .; exec /lib/systemd/systemd --unit=basic.target' "$system" >>"$work/log" 2>&1 &
 unshare=$!
@@ -121,11 +122,11 @@ in_system getent passwd detcd
 in_system dpkg --listfiles detcd | grep -e man8/detcd -e completions/detcdctl
 in_system systemctl cat detcd.service | grep -v '^# /' | diff - "$deploy/systemd/detcd.service"
 if in_system systemd-analyze verify --man=no --recursive-errors=no detcd.service 2>&1 | grep detcd.service; then exit 1; fi
-if in_system systemctl is-active detcd; then exit 1; fi # whoever installs it starts it
+if in_system systemctl is-active detcd; then exit 1; fi # installing must not start it
 cp "$work/image/tmp/backup.db" "$system/"
 in_system detcdutl snapshot restore /backup.db --data-dir /var/lib/detcd # as root: systemd gives the files to the service's user
 in_system systemctl enable detcd
-if ! in_system systemctl start detcd; then # returns when the member says that it is ready
+if ! in_system systemctl start detcd; then # returns once the member is ready
   in_system journalctl --no-pager --unit detcd
   exit 1
 fi

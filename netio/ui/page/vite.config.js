@@ -1,7 +1,7 @@
 import { defineConfig } from 'vite'
 
-// The page may be served at any address, so all that it names is relative to it. Its files are
-// committed: the same sources must give the same bytes.
+// The web UI may be served under any path, so its URLs are relative. The output is committed, so
+// the build must be reproducible.
 export default defineConfig({
   base: './',
   build: {

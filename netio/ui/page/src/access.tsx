@@ -1,4 +1,4 @@
-// Users, roles, and what they may do.
+// Users, roles and their permissions.
 import { useState } from 'preact/hooks';
 import { call, user as me } from './api';
 import { type Bytes, encode, fromBase64, prefixEnd, quoted, readable } from './bytes';
@@ -35,7 +35,7 @@ function keysOf(p: Permission): string {
 
 const covers = (p: Permission, key: Bytes) => (p.end === '' ? p.key === key : p.key <= key && (p.end === '\0' || key < p.end));
 
-/** Members tell of users only with a majority. Until there is one again, this is shown. */
+/** Listing users needs a quorum. The last result is shown until there is one again. */
 let lastSeen: Awaited<ReturnType<typeof look>> | null = null;
 
 export function Access() {
@@ -75,7 +75,7 @@ export function Access() {
   );
 }
 
-/** What `role can` answers. */
+/** The equivalent of `role can`. */
 function Can({ users, roles }: { users: User[]; roles: Role[] }) {
   const [name, setName] = useState(users[0].name);
   const [kind, setKind] = useState<'read' | 'write'>('read');

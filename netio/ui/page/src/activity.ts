@@ -1,27 +1,27 @@
-// What a member tells of how it does: the answer of Inspect.Activity.
+// A member's health and metrics: the response of Inspect.Activity.
 
 export interface Problem { text: string; advice?: string; urgent?: boolean }
 export interface Busy { name?: string; writes?: string }
-/** A member as the one that is asked sees it. */
+/** A peer, as the responding member sees it. */
 export interface Peer { id: string; name?: string; reached?: boolean; match?: string }
-/** One member's numbers over time. */
+/** One member's time series. */
 export interface Recorded {
   unix_ms?: string[]; series?: { name: string; values?: (number | string)[] }[];
 }
 export interface Activity extends Recorded {
   problems?: Problem[]; prefixes?: Busy[]; users?: Busy[]; members?: Peer[];
-  /** Only a member of a shadow has it. */
+  /** Set only in a shadow cluster. */
   shadow_behind_ms?: string;
   others?: (Recorded & { member: string })[];
 }
 
-/** The values of a series; null: one that is not known. */
+/** The values of a series; null if unknown. */
 export function numbers(of: Recorded, name: string): (number | null)[] {
   const values = of.series?.find((s) => s.name === name)?.values ?? [];
   return values.map((v) => (Number.isFinite(Number(v)) ? Number(v) : null));
 }
 
-/** The newest value of a series; null: it is not known. */
+/** The newest value of a series, or null. */
 export function newest(of: Recorded | null, name: string): number | null {
   return of ? numbers(of, name).at(-1) ?? null : null;
 }

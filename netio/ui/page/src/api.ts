@@ -1,4 +1,4 @@
-// What the page asks its own server: the API as JSON, one level above the page.
+// The client of the JSON gateway, which is one level above the web UI's path.
 import { signal } from '@preact/signals';
 import { type Bytes, fromBase64, prefixEnd, toBase64 } from './bytes';
 
@@ -8,7 +8,7 @@ export class Failure extends Error {
   get unknown() { return this.code === 12 || (this.status === 404 && this.message === 'Not Found'); }
   /** The user's roles do not allow the call. */
   get denied() { return /permission denied/.test(this.message); }
-  /** No member has answered: the browser, a proxy or `detcdctl ui` says that none is reached. */
+  /** No member responded: the browser, a proxy or `detcdctl ui` could not reach one. */
   get unreached() {
     if (this.status === 0) return true;
     return this.status >= 502 && !/^(etcdserver|detcd): /.test(this.message);
@@ -17,18 +17,18 @@ export class Failure extends Error {
 
 const root = new URL('../v3/', location.href.split('#')[0]);
 
-/** Who looks. The password stays in memory, to get a new token before the old one ends. */
+/** The logged-in user. The password stays in memory, to renew the token before it expires. */
 interface Login { name: string; password?: string; token: string }
-/** Where the tab keeps name and token, so that a reload does not log out. */
+/** The tab's storage key for name and token, so that a reload does not log out. */
 const keptAs = 'login ' + root.pathname;
 let login: Login | null = null;
 try {
   login = JSON.parse(sessionStorage.getItem(keptAs) ?? 'null');
-} catch { /* the browser stores nothing for this site */ }
-/** The user's name. `detcdctl ui` says in the address as whom it asks. */
+} catch { /* storage is disabled for this site */ }
+/** The user's name. `detcdctl ui` passes its own user in the URL. */
 export const user = signal(login?.name ?? new URLSearchParams(location.search).get('user') ?? '');
 export const loggedIn = signal(login !== null);
-/** The server wants to know who asks. */
+/** The server requires a login. */
 export const asksForLogin = signal(false);
 
 function setLogin(to: Login | null) {
@@ -38,7 +38,7 @@ function setLogin(to: Login | null) {
   try {
     if (to) sessionStorage.setItem(keptAs, JSON.stringify({ name: to.name, token: to.token }));
     else sessionStorage.removeItem(keptAs);
-  } catch { /* a reload logs out, then */ }
+  } catch { /* a reload will log out */ }
 }
 
 async function send(
@@ -67,20 +67,20 @@ async function asked(path: string, body: unknown, stop?: AbortSignal): Promise<R
     return await send(path, body, stop);
   } catch (e) {
     if (!nobody(e)) throw e;
-    // Somebody may have logged in while this call was under way.
+    // A login may have happened during this call.
     if (login && (login.token !== token || await renew())) return send(path, body, stop);
     asksForLogin.value = true;
     throw e;
   }
 }
 
-/** One call with one answer. Numbers of 64 bits come as strings, and zeros are left out. */
+/** A unary call. 64-bit numbers arrive as strings, and zero values are omitted. */
 export async function call<T>(path: string, body: unknown = {}, stop?: AbortSignal): Promise<T> {
   return (await asked(path, body, stop)).json() as Promise<T>;
 }
 
 async function authenticate(name: string, password: string) {
-  // Without a token: an old one would be refused first.
+  // Send no token: an expired one would be rejected first.
   const answer = await send('auth/authenticate', { name, password }, undefined, '');
   setLogin({ name, password, token: (await answer.json() as { token: string }).token });
   renewInTime();
@@ -104,7 +104,7 @@ function renew(): Promise<boolean> {
     return Promise.resolve(false);
   }
   renewing ??= authenticate(login.name, login.password).then(() => true, (e) => {
-    // The password has changed, or the user is gone. No answer at all is no reason to log out.
+    // The password has changed, or the user was deleted. An outage is no reason to log out.
     if (e instanceof Failure && e.status !== 0 && e.status < 500) setLogin(null);
     return false;
   }).finally(() => { renewing = null; });
@@ -112,14 +112,14 @@ function renew(): Promise<boolean> {
 }
 
 let timer = 0;
-/** A token that says when it ends is renewed before. Others last as long as they are used. */
+/** Schedules a renewal: before a JWT expires, and every two minutes for other tokens. */
 function renewInTime() {
   clearTimeout(timer);
   let wait = 120_000;
   try {
     const { exp } = JSON.parse(atob(login!.token.split('.')[1].replace(/-/g, '+').replace(/_/g, '/')));
     wait = Math.max(5_000, Math.min(600_000, (exp * 1000 - Date.now()) * 0.6));
-  } catch { /* no such token */ }
+  } catch { /* not a JWT */ }
   timer = window.setTimeout(renew, wait);
 }
 
@@ -139,8 +139,8 @@ export interface Range { revision: number; keys: KeyValue[]; count: number; more
 export interface RangeOptions { end?: Bytes; limit?: number; keysOnly?: boolean; countOnly?: boolean; revision?: number; newestFirst?: boolean }
 
 /**
- * Reads what the member knows, which takes no majority. health.ts finds out whether that may be
- * stale, and a write checks that its key is still as it was read.
+ * A serializable read, which needs no quorum. health.ts detects whether it may be stale, and a
+ * write checks that its key is unchanged.
  */
 export async function range(key: Bytes, o: RangeOptions = {}, stop?: AbortSignal): Promise<Range> {
   const answer = await call<{ header: Header; kvs?: RawKeyValue[]; count?: string; more?: boolean }>('kv/range', {
@@ -156,14 +156,14 @@ export const below = (prefix: Bytes): Bytes => (prefix === '' ? '\0' : prefixEnd
 export const noLease = '0';
 
 /**
- * Writes a key if it is still as it was seen, which is null for one that was not there. Without
- * `to` it deletes the key. False: somebody else was faster.
+ * Writes a key if it is unchanged since `seen`, which is null for a missing key. Without `to` it
+ * deletes the key. Returns false on a conflict.
  */
 export async function writeIfSame(
   name: Bytes, seen: KeyValue | null, to?: { value: Bytes; lease: string },
 ): Promise<boolean> {
   const key = toBase64(name);
-  // To name a lease takes the right to write all of its keys. To keep it does not.
+  // Setting a lease requires write permission on all its keys. Keeping it does not.
   const lease = seen && seen.lease === to?.lease ? { ignore_lease: true } : { lease: to?.lease };
   const answer = await call<{ succeeded?: boolean }>('kv/txn', {
     compare: [{ key, target: 'MOD', result: 'EQUAL', mod_revision: String(seen?.mod ?? 0) }],
@@ -175,7 +175,7 @@ export async function writeIfSame(
 
 export interface Change { kind: 'put' | 'delete'; kv: KeyValue; before: KeyValue | null }
 
-/** Tells of each change below a prefix until stop. It ends with an error, or when the member goes. */
+/** Reports each change under a prefix until stop. It ends on an error, or when the member stops. */
 export async function watch(prefix: Bytes, from: number, tell: (changes: Change[], revision: number) => void, stop: AbortSignal) {
   const answer = await asked('watch', { create_request: {
     key: toBase64(prefix || '\0'), range_end: toBase64(below(prefix)), start_revision: from ? String(from) : undefined, prev_kv: true } }, stop);
@@ -197,7 +197,7 @@ export async function watch(prefix: Bytes, from: number, tell: (changes: Change[
   }
 }
 
-/** The calls that only detcd has. null: this server does not have it. */
+/** Makes a detcd-specific call. Returns null if the server lacks it. */
 const missing = new Set<string>();
 export async function own<T>(name: 'usage' | 'find' | 'history' | 'activity', body: unknown, stop?: AbortSignal): Promise<T | null> {
   if (missing.has(name)) return null;

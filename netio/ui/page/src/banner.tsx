@@ -1,4 +1,4 @@
-// What every view says in an outage: what is wrong, what to do, and where else to look.
+// The outage banner of every view: the problem, the remedy, and links to other members.
 import { useEffect, useState } from 'preact/hooks';
 import { type Activity } from './activity';
 import { asksForLogin, own } from './api';
@@ -14,7 +14,7 @@ export function Banner({ outage }: { outage: Outage }) {
   }, []);
   const me = members.value.find((m) => m.ID === status.value?.header.member_id);
   const who = me?.name ? `Member ${me.name}` : 'This member';
-  // The time is not read aloud anew each second.
+  // Screen readers must not announce the time every second.
   const time = <span aria-live="off">{duration(Math.max(1, (now - outage.since) / 1000))}</span>;
   return (
     <div class="banner" role="alert">
@@ -31,7 +31,7 @@ export function Banner({ outage }: { outage: Outage }) {
   );
 }
 
-/** Which members the one behind the page misses, if it tells. */
+/** The peers that the serving member reports as unreachable. */
 function Missing() {
   const { data } = useAsked(
     async (stop) => (asksForLogin.value ? null : own<Activity>('activity', { seconds: 1 }, stop)),
@@ -42,7 +42,7 @@ function Missing() {
   return <>{list} {names.length === 1 ? 'is' : 'are'} unreachable.</>;
 }
 
-/** Links to the same view at the other members. `detcdctl ui` goes to another one by itself. */
+/** Links to this view on the other members. `detcdctl ui` fails over by itself. */
 function Elsewhere() {
   const others = members.value.filter((m) => m.ID !== status.value?.header.member_id)
     .map((m) => ({ name: m.name, url: m.clientURLs?.find((u) => /^https?:\/\//.test(u)) }))

@@ -1,5 +1,5 @@
-// Keys and values are any bytes. The page holds them as strings of one character a byte: so they
-// compare as the server compares them, and serve as keys of a Map.
+// Keys and values are arbitrary bytes, held as strings with one character per byte. So they sort as
+// on the server, and work as Map keys.
 
 export type Bytes = string;
 
@@ -22,7 +22,7 @@ export function fromArray(array: Uint8Array): Bytes {
 
 export const encode = (text: string): Bytes => fromArray(new TextEncoder().encode(text));
 
-/** The text that b is, or null if it is none. */
+/** Decodes b as text, or returns null. */
 export function decode(b: Bytes): string | null {
   try {
     const text = decoder.decode(toArray(b));
@@ -32,14 +32,14 @@ export function decode(b: Bytes): string | null {
   }
 }
 
-/** b for people: what is no text, and what would turn the line around, shows as \x12. */
+/** Formats b for display. Non-text bytes and invisible characters are escaped. */
 export function readable(b: Bytes): string {
   const text = decode(b);
   if (text === null) return b.replace(/[^ -~]/g, (c) => '\\x' + c.charCodeAt(0).toString(16).padStart(2, '0'));
   return text.replace(/[\n\r\t\u200b-\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g, (c) => '\\u' + c.charCodeAt(0).toString(16).padStart(4, '0'));
 }
 
-/** The end of the range of all keys that begin with prefix. */
+/** The range end for all keys with this prefix. */
 export function prefixEnd(prefix: Bytes): Bytes {
   for (let i = prefix.length - 1; i >= 0; i--) {
     const c = prefix.charCodeAt(i);
@@ -48,7 +48,7 @@ export function prefixEnd(prefix: Bytes): Bytes {
   return '\0';
 }
 
-/** b as one word of a shell. */
+/** Quotes b as one shell word. */
 export function quoted(b: Bytes): string {
   const text = decode(b);
   if (text === null || /[\n\r\t]/.test(text)) {

@@ -1,4 +1,4 @@
-// A live list of what changes below a prefix.
+// A live list of changes under a prefix.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Change, Failure, watch } from './api';
 import { type Bytes, count, encode, quoted, readable, size } from './bytes';
@@ -18,9 +18,9 @@ export function Changes() {
   const [list, setList] = useState<Seen[]>([]);
   const [held, setHeld] = useState<Seen[]>([]);
   const [state, setState] = useState('Connecting…');
-  /** What the user may watch, once the user was refused all keys. */
+  /** The ranges that the user may watch, once watching all keys was denied. */
   const [allowed, setAllowed] = useState<Bytes[]>([]);
-  // While the pointer or the focus is in the list nothing moves: new changes wait behind a button.
+  // The list is frozen while it has the pointer or the focus: new changes wait behind a button.
   const still = useRef(false);
   const release = () => { still.current = false; setHeld((h) => { setList((l) => [...h, ...l].slice(0, most)); return []; }); };
 

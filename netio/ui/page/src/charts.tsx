@@ -1,4 +1,4 @@
-// The charts of the cluster: all members side by side, or all that one of them has noted.
+// The cluster's charts: all members side by side, or all series of one member.
 import { useEffect, useState } from 'preact/hooks';
 import { type Activity, numbers, type Recorded } from './activity';
 import { own } from './api';
@@ -15,7 +15,7 @@ const few = (n: number) => (n >= 10 ? count(Math.round(n)) : String(Number(n.toF
 interface Chart { title: string; show: (n: number) => string; least?: number }
 interface Drawn { times: number[]; plots: (Chart & { lines: Line[] })[] }
 
-/** The charts of one member: which series share one, and their names there. */
+/** The charts of one member: the series in each, and their labels. */
 const ofOne: (Chart & { lines: Record<string, string> })[] = [
   { title: 'Request rate', show: rate, least: 1, lines: { puts: 'puts', deletes: 'deletes', ranges: 'reads', events: 'watch events' } },
   { title: 'Latency', show: ms, lines: { write_p50_ms: 'write p50', write_p99_ms: 'write p99', sync_p99_ms: 'fsync p99' } },
@@ -53,8 +53,8 @@ function drawOne(r: Recorded): Drawn {
 const interval = 10;
 
 /**
- * Members note at different moments, by different clocks. But the last point of each is of now. So
- * points are matched by their age, on the axis of the member that has most.
+ * Members sample at different times, with different clocks, but each one's last point is current.
+ * So points are aligned by age, on the axis of the member with the most.
  */
 function drawAll(all: { name: string; recorded: Recorded }[]): Drawn {
   const times = all.map((m) => timesOf(m.recorded)).reduce((a, b) => (b.length > a.length ? b : a));
@@ -78,9 +78,9 @@ function drawAll(all: { name: string; recorded: Recorded }[]): Drawn {
   return { times, plots: plots.filter((p) => p.lines.some(known)) };
 }
 
-/** The last hour. activity is that of the member behind the page, whose id is me. */
+/** The last hour. activity is from the serving member, whose id is me. */
 export function Hour({ activity, members, me }: { activity: Activity; members: Member[]; me: string }) {
-  // A call of its own: it waits for members that hang.
+  // A separate call, as it waits for unresponsive members.
   const fetched = useAsked((stop) => own<Activity>('activity', { others: true }, stop), [], 5000).data;
   const [chosen, choose] = useState('');
   const all = members.filter((m) => m.name).map((m) => ({
@@ -112,7 +112,7 @@ export function Hour({ activity, members, me }: { activity: Activity; members: M
   );
 }
 
-/** What the page has seen itself, for servers that do not remember. */
+/** The web UI's own samples, for servers that record none. */
 const points: { at: number; revision: number; stored: number }[] = [];
 
 export function SinceOpened({ status }: { status: Status }) {

@@ -1,4 +1,4 @@
-// The cluster: who is in it, how it does, and what is wrong.
+// The cluster view: members, health and problems.
 import { type Activity, newest, type Peer, type Problem } from './activity';
 import { own } from './api';
 import { type Bytes, count, duration, fromBase64, plural, readable, size } from './bytes';
@@ -18,7 +18,7 @@ function alarmsOf(status: Status): Alarm[] {
   });
 }
 
-/** What the page can tell by itself is wrong, but for an outage: the banner tells of that. */
+/** The problems that the web UI detects itself. The banner reports outages. */
 function problemsOf(status: Status, members: Member[], alarms: Alarm[], peers: Peer[]): Problem[] {
   const found: Problem[] = [];
   const name = (id?: string) => members.find((m) => m.ID === id)?.name || 'a member';
@@ -41,7 +41,7 @@ function problemsOf(status: Status, members: Member[], alarms: Alarm[], peers: P
 }
 
 export function Cluster() {
-  // Each call is on its own, so that none waits for a slower one.
+  // The calls are independent, so that none waits for a slower one.
   const [status, members] = [health.status.value, health.members.value];
   const activity = useAsked((stop) => own<Activity>('activity', {}, stop), [null, !outage.value], 2000);
   if (!status) return <><h1>Cluster</h1><Trouble error={health.refusal.value} /></>;
@@ -85,7 +85,7 @@ export function Cluster() {
           { head: 'Peer URLs', cell: (m) => <code>{(m.peerURLs ?? []).join(' ')}</code> },
           { head: 'ID', cell: (m) => <code class="dim">{BigInt(m.ID).toString(16)}</code> },
         ]} />
-        {/* `endpoint status --cluster` needs a majority for its list of members. */}
+        {/* `endpoint status --cluster` needs a quorum for its member list. */}
         <Command line={outage.value ? 'detcdctl top --cluster' : 'detcdctl endpoint status --cluster -w table'} />
       </Card>
       {activity.data ? <Hour activity={activity.data} members={members} me={status.header.member_id} /> : <SinceOpened status={status} />}
@@ -95,7 +95,7 @@ export function Cluster() {
 }
 
 function Problems({ list, members, sure }: { list: Problem[]; members: number; sure: boolean }) {
-  if (outage.value?.kind === 'silent') return null; // the banner says so
+  if (outage.value?.kind === 'silent') return null; // the banner reports it
   if (list.length === 0) {
     if (!health.confirmed.value) return null;
     return <p class="note good" role="status">{sure ? 'The cluster is healthy.' : 'The cluster has a leader, and this member reports no problems.'}{members === 1 ? ' A single member has no fault tolerance.' : ''}</p>;

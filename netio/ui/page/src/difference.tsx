@@ -1,9 +1,9 @@
-// What differs between two texts, with some lines around.
+// A diff of two texts, with context lines.
 import { diffLines } from 'diff';
 import { useMemo } from 'preact/hooks';
 
 const around = 3;
-const most = 300_000; // characters; beyond it a browser would stand still
+const most = 300_000; // characters; more would freeze the browser
 
 interface Row { sign: '+' | '-' | ' ' | '…'; text: string }
 
@@ -47,7 +47,7 @@ export function Difference({ before, after }: { before: string; after: string })
   );
 }
 
-/** A line in which carriage returns can be seen: they may be all that differs. */
+/** A line with visible carriage returns, which may be the only difference. */
 function Text({ row }: { row: Row }) {
   const parts = row.text.split('\r');
   return <>{parts.map((part, i) => <>{i > 0 && <span class="return">\r</span>}{part}</>)}</>;

@@ -1,4 +1,4 @@
-// Changes to one key: an edit, a former version that is put back, a deletion.
+// Changes to one key: edit, restore of an earlier version, and delete.
 import { type ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { Failure, type KeyValue, noLease, writeIfSame } from './api';
@@ -10,7 +10,7 @@ import { explain, Trouble, useAsked } from './parts';
 import { typing } from './typing';
 import { comparable, type Meaning } from './value';
 
-/** What somebody wants to write. text is what an edit begins with; null: value is put back. */
+/** A pending write. text is the editor's initial content; if null, value is restored. */
 export interface Draft { text: string | null; value: Bytes; lease: string; why: string }
 
 interface Target { name: Bytes; kv: KeyValue | null; done: (what: string) => void }
@@ -51,13 +51,13 @@ export function Actions({ name, kv, lease, means, edit, done }: Target & {
   );
 }
 
-/** A write that got no answer is not known to have failed. */
+/** A write without a response may still have succeeded. */
 function ofWrite(e: Error): Error {
   if (!(e instanceof Failure) || (e.status !== 0 && e.status < 500)) return e;
   return new Error(explain(e) + ' The write may still be applied. Check the key before you retry.');
 }
 
-/** First the text, then what will differ, and only then the write, if nobody else was faster. */
+/** Shows the editor, then the diff, and then writes unless the key has changed. */
 export function Edit({ name, kv, draft, cancel, done, reload }: Target & {
   draft: Draft; cancel: () => void; reload: () => void;
 }) {
@@ -74,7 +74,7 @@ export function Edit({ name, kv, draft, cancel, done, reload }: Target & {
   const leave = <button type="button" onClick={cancel}>Cancel</button>;
   const value = useMemo(
     () => (editor && review ? encode(editor.stored(text)) : draft.value), [review, draft]);
-  // Text that is no JSON any more is compared with what the editor began with, line by line.
+  // Text that is no longer valid JSON is compared by line with the editor's initial content.
   const typed: Sides | null = broken && kv?.value === draft.value
     ? [typing(draft.text!).shown, text] : null;
   return (
@@ -100,7 +100,7 @@ export function Edit({ name, kv, draft, cancel, done, reload }: Target & {
 
 type Sides = [before: string, after: string];
 
-/** What a write would do, and the button that does it. */
+/** A write's preview, and its confirm button. */
 function Review({ name, kv, value, lease, typed, done, reload, children }: Target & {
   value: Bytes; lease: string; typed: Sides | null; reload: () => void;
   children: ComponentChildren;
@@ -155,13 +155,13 @@ function Review({ name, kv, value, lease, typed, done, reload, children }: Targe
   );
 }
 
-/** What follows from the lease of a write, and how the preview says it. */
+/** How a write's lease affects it, and the preview's text. */
 interface LeaseRule { then: 'write' | 'ask' | 'refuse'; text: string; warns?: boolean }
 
 /**
- * The rules of `detcdctl restore`: a key gets the lease that it had, and ends with it. Only one
- * that is deleted now may come back without it, as with --ended-leases. But no key that would block
- * a lock or an election is written. left is the lease's time in seconds; null: not known yet.
+ * The rules of `detcdctl restore`: a key gets its former lease, and expires with it. Only a
+ * currently deleted key may be restored without it, as with --ended-leases. A key that would block
+ * a lock or an election is never written. left is the lease's TTL in seconds, or null if unknown.
  */
 function leaseRule(
   name: Bytes, now: KeyValue | null, value: Bytes, lease: string, left: number | null,
@@ -179,7 +179,7 @@ function leaseRule(
     return { then: 'write', text, warns: true };
   }
   const queued = inQueue(name, lease);
-  if (queued && value === '') { // those of elections have the candidate's name
+  if (queued && value === '') { // election keys hold the candidate's name
     return refuse('A lock key cannot be restored. Its former owner would never release it, ' +
       'which would block all other clients.');
   }

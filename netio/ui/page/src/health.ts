@@ -1,8 +1,8 @@
-// Whether the member behind the page answers, and whether a majority is behind that member.
+// Detects whether the serving member responds, and whether it has a quorum.
 //
-// Two questions are asked all the time: one that the member answers by itself, and one that needs
-// a majority. It does not matter why an answer is late, so members that hang are noticed as soon as
-// dead ones. Views read what the member knows, and make all other calls through withMajority.
+// Two probes run continuously: one that the member serves locally, and one that needs a quorum. Any
+// late response counts, so hung members are detected as fast as dead ones. Views use serializable
+// reads, and make all other calls through withMajority.
 import { effect, signal } from '@preact/signals';
 import { asksForLogin, call, Failure, type Header } from './api';
 
@@ -13,38 +13,38 @@ export interface Status {
   header: Header; version?: string; dbSizeInUse?: string; dbSizeQuota?: string; leader?: string;
   raftIndex?: string; raftAppliedIndex?: string; raftTerm?: string; errors?: string[];
 }
-/** silent: the member does not answer. alone: it does, but no majority confirms what it says. */
+/** silent: the member does not respond. alone: it responds, but has no quorum. */
 export interface Outage { kind: 'silent' | 'alone'; since: number }
 
-/** What the member said last of itself, or why it refuses to. */
+/** The member's last status, or its error. */
 export const status = signal<Status | null>(null);
 export const refusal = signal<Error | null>(null);
 /** The members, by name. */
 export const members = signal<Member[]>([]);
-/** The member has answered once, whatever it said. */
+/** The member has responded at least once. */
 export const heard = signal(false);
-/** A majority has confirmed the member lately. */
+/** A quorum has confirmed the member recently. */
 export const confirmed = signal(false);
 export const outage = signal<Outage | null>(null);
 
-// In milliseconds. An outage is told after pause + patience at most, plus what the network takes.
+// In milliseconds. An outage is reported within pause + patience, plus network latency.
 const pause = 500;
 const patience = 1000;
-/** A question is asked anew before the member gives it up: `detcdctl ui` would leave that member. */
+/** A probe restarts before the member times it out, which would make `detcdctl ui` fail over. */
 const giveUp = 3000;
 
-/** Since when each question has no answer; 0: it has. */
+/** Since when each probe is unanswered, or 0. */
 const unanswered = { silent: 0, alone: 0 };
-/** When the member has last answered by itself. */
+/** The time of the last response to the local probe. */
 let heardAt = 0;
-/** How long the member takes for an answer. On a slow network both questions get more time. */
+/** The member's response time. On a slow network both probes get more time. */
 let roundTrip = 0;
-/** Ends the questions to a member that `detcdctl ui` has left for another one. */
+/** Aborts the probes of a member after `detcdctl ui` has failed over. */
 let sameMember = new AbortController();
 
 function note(kind: Outage['kind'], since: number) {
   unanswered[kind] = since && (unanswered[kind] || since);
-  // A member that hangs answers neither question. It is alone only if it has spoken since.
+  // A hung member fails both probes. It is alone only if it has responded since.
   const alone = unanswered.alone > 0 && heardAt >= unanswered.alone;
   const worst = unanswered.silent ? 'silent' : alone ? 'alone' : null;
   if (worst !== (outage.value?.kind ?? null)) {
@@ -53,7 +53,7 @@ function note(kind: Outage['kind'], since: number) {
   if (worst) confirmed.value = false;
 }
 
-/** Asks a question again and again while somebody looks. ask says whether it was answered. */
+/** Repeats a probe while the tab is visible. ask returns whether it succeeded. */
 async function keepAsking(kind: Outage['kind'], ask: (stop: AbortSignal) => Promise<boolean>) {
   for (;;) {
     if (!document.hidden || !heard.value) {
@@ -83,11 +83,11 @@ async function askMember(stop: AbortSignal): Promise<boolean> {
     refusal.value = e;
   }
   heardAt = Date.now();
-  // One late answer is no slow network.
+  // One late response does not imply a slow network.
   roundTrip = Math.min(heardAt - began, roundTrip + 50);
   heard.value = true;
   if (status.value && (outage.value || members.value.length === 0)) {
-    listMembers(false, stop).catch(() => {}); // the next turn asks again
+    listMembers(false, stop).catch(() => {}); // the next probe retries
   }
   return true;
 }
@@ -97,7 +97,7 @@ async function askMajority(stop: AbortSignal): Promise<boolean> {
     await listMembers(true, stop);
   } catch (e) {
     if (!(e instanceof Failure) || e.unreached || e.status >= 500) return false;
-    // Who may not ask is refused after the majority has answered. A learner refuses at once.
+    // A permission error comes after the quorum has responded. A learner rejects immediately.
     if (/learner/.test(e.message) && status.value && !status.value.leader) return false;
   }
   confirmed.value = true;
@@ -109,17 +109,17 @@ async function listMembers(linearizable: boolean, stop: AbortSignal) {
   members.value = (list.members ?? []).sort((a, b) => ((a.name ?? '') < (b.name ?? '') ? -1 : 1));
 }
 
-/** Begins to ask. It goes on as long as the page is open. */
+/** Starts the probes, which run until the tab closes. */
 export function watchHealth() {
   keepAsking('silent', askMember);
   keepAsking('alone', askMajority);
-  // Who has just logged in need not wait for the next turn.
+  // Probe immediately after a login.
   effect(() => { if (!asksForLogin.value && heard.peek()) askMember(AbortSignal.timeout(giveUp)); });
 }
 
 /**
- * Makes calls that need a majority; null: there is none. They are given up as soon as an outage is
- * known: else they would hold the browser's few connections until the member gives them up.
+ * Makes calls that need a quorum, or returns null without one. An outage aborts them, or they would
+ * hold the browser's few connections until the member times them out.
  */
 export async function withMajority<T>(
   ask: (stop: AbortSignal) => Promise<T>, stop?: AbortSignal,

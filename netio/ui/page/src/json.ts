@@ -1,11 +1,11 @@
-// JSON as it is written. Parsing it would round long numbers, and change the order of names.
+// Formats JSON without parsing it, which would round long numbers and reorder fields.
 
-/** The strings, numbers, words and signs of valid JSON, without the spaces between them. */
+/** The tokens of valid JSON, without white space. */
 export function jsonTokens(json: string): string[] {
   return json.match(/"(?:[^"\\]|\\.)*"|[[\]{}]|[,:]|[^\s[\]{},:"]+/g) ?? [];
 }
 
-/** JSON with a line for each item. Numbers and names stay as they are written. */
+/** Indents JSON, with a line for each item. Numbers and names stay verbatim. */
 export function indented(json: string): string {
   let out = '';
   let depth = 0;

@@ -1,4 +1,4 @@
-// One key: its value, who wrote it and when, what it was before, and an edit that takes care.
+// The view of one key: its value, author, time and earlier versions, and its editor.
 import { useEffect, useState } from 'preact/hooks';
 import { Failure, type KeyValue, noLease, own, range } from './api';
 import { ago, type Bytes, count, fromBase64, quoted, readable, size } from './bytes';
@@ -34,8 +34,8 @@ async function past(key: Bytes, now: KeyValue | null, before: number, stop: Abor
       mod: Number(v.mod_revision ?? 0), version: Number(v.version ?? 0), deleted: v.deleted ?? false, value: fromBase64(v.value),
       lease: v.lease ?? noLease, author: v.author ?? null })) };
   }
-  // Without this call, or a majority for it, one asks for the key as it was before each change,
-  // until that is not kept.
+  // Without this call, or a quorum for it, read the key before each change until the revision is
+  // compacted.
   const versions: Version[] = [];
   let at = before ? before - 1 : now?.mod ?? 0;
   while (at > 0 && versions.length < versionsAtOnce) {
@@ -71,9 +71,9 @@ export function Key({ name }: { name: Bytes }) {
   const hidden = secret && !shown;
   const written = (what: string) => { setDraft(null); say(what); next((n) => n + 1); refresh(); };
   const kv = data?.kv ?? null;
-  // A key of a lock is nothing without its lease, even if somebody writes it anew.
+  // A lock key is useless without its lease, even if it is written again.
   const lease = kv?.lease ?? history.data?.versions.find((v) => inQueue(name, v.lease))?.lease;
-  // What one reads does not change by itself.
+  // The displayed value never refreshes by itself.
   const newer = data !== null && latest !== null && latest.revision > data.revision && latest.mod !== (kv?.mod ?? 0);
   return (
     <article class="card" aria-label={'Key ' + readable(name)}>
@@ -98,7 +98,7 @@ export function Key({ name }: { name: Bytes }) {
   );
 }
 
-/** The key's name, whose parts lead to their folders. */
+/** The key's name, with a link to each of its folders. */
 function Parts({ name }: { name: Bytes }) {
   const parts = name.match(/[^/]*\/|[^/]+$/g) ?? [name];
   let at = '';

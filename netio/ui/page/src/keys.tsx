@@ -1,4 +1,4 @@
-// The keys: a tree and a search beside the key that is looked at.
+// The keys view: a tree and a search beside the selected key.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { below, own, range } from './api';
 import { type Bytes, count, encode, fromBase64, quoted, readable } from './bytes';
@@ -47,7 +47,7 @@ function NewKey() {
   );
 }
 
-/** The tree, as WAI-ARIA has it: one line takes the focus, and the arrows move it. */
+/** A WAI-ARIA tree: one row has the focus, and the arrow keys move it. */
 function Tree({ chosen, kind }: { chosen?: Bytes; kind: 'key' | 'folder' }) {
   const all = lines(folders.value);
   const [focus, setFocus] = useState('');
@@ -56,7 +56,7 @@ function Tree({ chosen, kind }: { chosen?: Bytes; kind: 'key' | 'folder' }) {
   let at = all.findIndex((l) => idOf(l) === focus);
   const on = all.findIndex((l) => l.kind === kind && l.name === chosen);
   if (at < 0) at = Math.max(0, on);
-  // A folder is shown with what is in it, which comes later than its own line.
+  // A folder is shown with its contents, which load after its own row.
   const filling = kind === 'folder' && (folders.value.get(chosen ?? '')?.loading ?? true);
   useEffect(() => {
     box.current?.children[on]?.scrollIntoView({ block: kind === 'folder' ? 'center' : 'nearest' });
@@ -118,14 +118,14 @@ interface FoundKey { key: string; mod_revision?: string; deleted?: boolean }
 interface Answer { keys?: FoundKey[]; next?: string; searched?: string }
 interface Hit { key: Bytes; deleted: boolean }
 
-/** What a search finds. It goes on until there is a page full, or somebody has waited long enough. */
+/** Searches until it has a full page of hits, or reaches its time limit. */
 async function search(pattern: Bytes, deleted: boolean, from: string, stop: AbortSignal) {
   const hits: Hit[] = [];
   let searched = 0;
   let next = from;
   for (const end = Date.now() + 3000; ;) {
     const a = await own<Answer>('find', { pattern: new TextDecoder().decode(Uint8Array.from(pattern, (c) => c.charCodeAt(0))), ignore_case: true, deleted, from: next, limit: 100 }, stop);
-    if (!a) { // a server without this call finds keys by how they begin
+    if (!a) { // without this call, search by prefix
       const r = await range(pattern, { end: below(pattern), limit: 100, keysOnly: true }, stop);
       return { hits: r.keys.map((k): Hit => ({ key: k.key, deleted: false })), next: '', searched: 0, only: true };
     }

@@ -1,4 +1,4 @@
-// A lease, and the keys of locks and elections that are named after it.
+// Leases, and the lock and election keys that are named after them.
 import { call, noLease } from './api';
 import { type Bytes, fromBase64 } from './bytes';
 
@@ -8,12 +8,12 @@ export interface Lease { id: string; left: number; granted: number; keys: Bytes[
 /** A lease's id as the command line prints it. */
 export const leaseName = (id: string): string => BigInt(id).toString(16);
 
-/** Whether a key is named as the client libraries name a place in a lock or an election. */
+/** Whether a key is named like a client library's lock or election key. */
 export function inQueue(key: Bytes, lease: string): boolean {
   return lease !== noLease && key.endsWith('/' + leaseName(lease));
 }
 
-/** What the leader says of a lease; null: it has ended. */
+/** The leader's state of a lease, or null if it has expired or was revoked. */
 export async function timeToLive(
   id: string, keys: boolean, stop: AbortSignal,
 ): Promise<Lease | null> {

@@ -1,21 +1,21 @@
-// Leases, and the locks and elections that are made of them.
+// Leases, and the locks and elections that use them.
 import { call, type KeyValue, noLease, range } from './api';
 import { type Bytes, count, decode, duration, plural, readable } from './bytes';
 import { outage, withMajority } from './health';
 import { inQueue, type Lease, leaseName, timeToLive } from './lease';
 import { Card, Command, KeyLink, Table, Trouble, useAsked } from './parts';
 
-/** A lock or an election: who has it is the oldest key below its name. */
+/** A lock or an election. The oldest key under its name is the holder. */
 interface Queue { name: Bytes; waiting: KeyValue[] }
 /**
- * The leases, and the names that may be those of locks. Without a majority a member lists no leases:
- * then the names come from its keys, and `partly` says that these were not all.
+ * The leases, and the possible lock names. Without a quorum a member lists no leases. The names
+ * then come from its keys, and `partly` is set if not all were read.
  */
 interface Listed { leases: { found: Lease[]; inAll: number } | null; names: Bytes[]; partly?: boolean }
 
-const most = 300; // leases that are asked for their keys
+const most = 300; // leases whose keys are fetched
 const atOnce = 3; // requests: a browser has six connections, and health.ts needs two of them
-const mostKeys = 20_000; // that are searched for locks
+const mostKeys = 20_000; // keys searched for locks
 
 const namesOf = (keys: Bytes[]) => [...new Set(keys.map((k) => k.slice(0, k.lastIndexOf('/') + 1)))];
 
@@ -31,7 +31,7 @@ async function byLeader(stop: AbortSignal): Promise<Listed> {
   return { leases: { found, inAll: leases.length }, names: namesOf(queued) };
 }
 
-/** Keys come without their leases unless their values come, too. So this goes by their names. */
+/** Finds locks by key names, as a keys-only range omits leases. */
 async function byKeys(stop: AbortSignal): Promise<Listed> {
   const { keys, more } = await range('', { end: '\0', limit: mostKeys, keysOnly: true }, stop);
   const likely = keys.map((k) => k.key).filter((k) => /\/[0-9a-f]{10,16}$/.test(k));
@@ -41,7 +41,7 @@ async function byKeys(stop: AbortSignal): Promise<Listed> {
 async function queuesOf(names: Bytes[], stop: AbortSignal): Promise<Queue[]> {
   const queues: Queue[] = [];
   for (const name of names.toSorted().slice(0, 100)) {
-    // Clients wait for every older key below the name, also for one without a lease.
+    // Clients wait for every older key under the name, even one without a lease.
     const { keys } = await range(name, { end: name.slice(0, -1) + '0', limit: 100 }, stop);
     keys.sort((a, b) => a.create - b.create);
     if (keys.some((k) => inQueue(k.key, k.lease))) queues.push({ name, waiting: keys });

@@ -1,4 +1,4 @@
-// The frame around the views: where one can go, who looks, and whether changes are allowed.
+// The frame around the views: navigation, the user, and the read-only switch.
 import { render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { signal } from '@preact/signals';
@@ -19,7 +19,7 @@ const views = { cluster: { name: 'Cluster', show: Cluster }, keys: { name: 'Keys
   leases: { name: 'Leases and locks', show: Leases }, access: { name: 'Users', show: Access }, changes: { name: 'Changes', show: Changes } };
 type View = keyof typeof views;
 
-/** The views that this server can't fill. */
+/** The views that this server does not support. */
 const without = signal<View[]>([]);
 
 function Page() {

@@ -1,10 +1,10 @@
-// What Kubernetes notes in an object of who has written it.
+// The field managers of a Kubernetes object.
 
 export interface Manager { manager: string; operation: string; time: string; subresource: string }
 
 type WithManagers = { metadata?: { managedFields?: (Partial<Manager> | null)[] } } | null;
 
-/** Who has changed an object, by its managedFields, the last first. */
+/** An object's managers, from its managedFields, newest first. */
 export function managers(object: unknown): Manager[] {
   const list = (object as WithManagers)?.metadata?.managedFields;
   if (!Array.isArray(list)) return [];
@@ -14,7 +14,7 @@ export function managers(object: unknown): Manager[] {
   })).sort((a, b) => (a.time < b.time ? 1 : -1));
 }
 
-/** The object without the long list of who manages which field. */
+/** The object without its managedFields. */
 export function withoutManagers(object: unknown): unknown {
   const o = object as WithManagers;
   if (!o?.metadata?.managedFields) return object;

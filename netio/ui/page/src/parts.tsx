@@ -1,4 +1,4 @@
-// The parts that several views are made of.
+// Components that several views share.
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { signal } from '@preact/signals';
@@ -13,9 +13,9 @@ import { link } from './state';
 export interface Asked<T> { data: T | null; error: Error | null; again: () => void }
 
 /**
- * Asks the server when deps change, and every so many milliseconds while somebody looks. What was
- * there stays until the new answer has come, unless the first of deps has changed: then it is about
- * something else. What has failed is asked again when an outage ends.
+ * Fetches when deps change, and every `every` milliseconds while the tab is visible. The old data
+ * stays until the response arrives, unless the first of deps, the subject, has changed. A failed
+ * fetch is retried when an outage ends.
  */
 export function useAsked<T>(ask: (stop: AbortSignal) => Promise<T>, deps: unknown[], every = 0): Asked<T> {
   const [state, set] = useState<{ data: T | null; error: Error | null }>({ data: null, error: null });
@@ -45,7 +45,7 @@ export function useAsked<T>(ask: (stop: AbortSignal) => Promise<T>, deps: unknow
   return { ...state, again };
 }
 
-/** What went wrong, in words that say what to do. */
+/** An error's message, with advice. */
 export function explain(e: Error): string {
   if (!(e instanceof Failure)) return e.message;
   if (e.denied) return 'Permission denied. Your roles do not allow this request.';
@@ -65,7 +65,7 @@ export function Trouble({ error }: { error: Error | null }) {
   return <p class="note bad" role="alert">{explain(error)}</p>;
 }
 
-/** The command that tells the same. */
+/** The equivalent command line. */
 export function Command({ line }: { line: string }) {
   return (
     <div class="command">
@@ -76,7 +76,7 @@ export function Command({ line }: { line: string }) {
 
 export function Copy({ text, what }: { text: string; what: string }) {
   const [done, set] = useState(false);
-  if (!navigator.clipboard) return null; // browsers have none without TLS
+  if (!navigator.clipboard) return null; // unavailable without TLS
   const copy = async () => {
     await navigator.clipboard.writeText(text);
     set(true);
@@ -92,12 +92,12 @@ export function KeyLink({ name, short }: { name: Bytes; short?: Bytes }) {
 export interface Column<T> {
   head: string;
   cell: (row: T) => ComponentChildren;
-  /** What it is sorted by; without it the column can't be sorted. */
+  /** The sort key. Without it the column is not sortable. */
   by?: (row: T) => string | number;
   number?: boolean;
 }
 
-/** A table that can be sorted by its heads. Rows keep their places until somebody sorts anew. */
+/** A table that sorts by its headers. Rows keep their order until the user sorts again. */
 export function Table<T>({ label, rows, columns, id, empty }: {
   label: string; rows: T[]; columns: Column<T>[]; id: (row: T) => string; empty?: string;
 }) {
@@ -160,7 +160,7 @@ export function Bar({ part, label }: { part: number; label: string }) {
   );
 }
 
-/** A word that stays for some seconds, read aloud too. */
+/** A notice that shows for some seconds, and that screen readers announce. */
 export const said = signal('');
 let silence = 0;
 export function say(text: string) {

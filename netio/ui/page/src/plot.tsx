@@ -9,10 +9,10 @@ const dark = matchMedia('(prefers-color-scheme: dark)');
 const scheme = signal(dark.matches);
 dark.addEventListener('change', () => { scheme.value = dark.matches; });
 
-/** How many --line-N the style sheet has. */
+/** The number of --line-N colors in the style sheet. */
 const colors = 7;
 
-/** Lines over time. times are in seconds since 1970. The axis reaches up to least at least. */
+/** A time series chart. times are Unix seconds. The axis extends to `least` or higher. */
 export function Plot({ title, times, lines, show, least = 1e-9 }: {
   title: string; times: number[]; lines: Line[]; show: (n: number) => string; least?: number;
 }) {
@@ -49,7 +49,7 @@ export function Plot({ title, times, lines, show, least = 1e-9 }: {
     return () => { resize.disconnect(); p.destroy(); plot.current = null; };
   }, [names, isDark]);
   useEffect(() => { plot.current?.setData([times, ...lines.map((l) => l.values)] as uPlot.AlignedData); }, [times, lines]);
-  // Where nobody points, the newest values are told.
+  // Without a pointer, show the newest values.
   const at = pointed !== null && pointed < times.length ? pointed : null;
   const told = (l: Line) => { const v = at === null ? l.values.findLast((n) => n !== null) : l.values[at]; return v === null || v === undefined ? '–' : show(v); };
   return (

@@ -1,4 +1,4 @@
-// What a user may read who may not read everything.
+// The readable ranges of a user with limited permissions.
 import { call, own, user } from './api';
 import { type Bytes, fromBase64, prefixEnd } from './bytes';
 import { withMajority } from './health';
@@ -26,7 +26,7 @@ async function byRoles(stop: AbortSignal): Promise<Row[]> {
   return [...rows.values()];
 }
 
-/** Roles can't be read without a majority. But a member measures only what the user may read. */
+/** Reading roles needs a quorum. But Usage counts only the keys that the user may read. */
 async function byUsage(prefix: Bytes): Promise<Row[]> {
   const question = { prefix: btoa(prefix), parts: 200, largest: 1 };
   const usage = await own<{ parts?: { prefix?: string }[] }>('usage', question);

@@ -1,4 +1,4 @@
-// What fills the store: a map whose fields are as large as what lies below a prefix.
+// Space usage: a treemap of the size under each prefix.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { hierarchy, treemap, treemapSquarify } from 'd3-hierarchy';
 import { own } from './api';
@@ -18,12 +18,12 @@ const part = (prefix: Bytes, a: Amount = {}): Part => ({
 });
 const all = (p: Part) => p.live + p.history;
 
-/** What is below a prefix, or below the only folder there, as long as there is but one. */
+/** Measures a prefix, and descends while it has only one folder. */
 async function measure(prefix: Bytes, stop: AbortSignal): Promise<[Bytes, Usage] | null> {
   for (let depth = 0; ; depth++) {
     const usage = await own<Usage>('usage', { prefix: btoa(prefix), parts: 200 }, stop);
     if (!usage) return null;
-    // A slash at the start of keys is no folder: what follows it stands beside the other parts.
+    // A leading slash is not a folder: its contents appear beside the other parts.
     const slash = prefix === '' && usage.parts?.find((p) => fromBase64(p.prefix) === '/');
     const inner = slash && await own<Usage>('usage', { prefix: btoa('/'), parts: 200 }, stop);
     if (inner) {

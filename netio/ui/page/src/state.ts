@@ -1,8 +1,8 @@
-// What the parts of the page share: where one is, and what is allowed in this tab.
+// Shared state: the current route, and this tab's write mode.
 import { signal } from '@preact/signals';
 import { type Bytes, encode } from './bytes';
 
-/** Changes are allowed in this tab. It begins read-only. */
+/** Whether this tab allows changes. It starts read-only. */
 export const writable = signal(false);
 
 export interface Place { view: string; at: Record<string, Bytes> }
@@ -11,7 +11,7 @@ const escape = (b: Bytes) => b.replace(/[^\w./:@-]/g, (c) => '%' + c.charCodeAt(
 const unescape = (s: string): Bytes =>
   encode(s).replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 
-/** The address of a view. What it shows stands in it, so it can be kept and sent on. */
+/** A view's URL. It holds the view's state, so it can be bookmarked and shared. */
 export function link(view: string, at: Record<string, Bytes | undefined> = {}): string {
   const parts = Object.entries(at).filter(([, v]) => v !== undefined && v !== '').map(([k, v]) => k + '=' + escape(v!));
   return '#/' + view + (parts.length ? '?' + parts.join('&') : '');

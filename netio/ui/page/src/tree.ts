@@ -1,5 +1,5 @@
-// The tree of keys. A folder is what keys have in common up to a slash. It is listed by leaps: one
-// look at a folder's first keys, the next behind the folder. So a million keys are never fetched.
+// The key tree. A folder is a common prefix up to a slash. A listing reads a folder's first keys,
+// and then skips past that folder, so it never fetches a million keys.
 import { signal } from '@preact/signals';
 import { below, Failure, range } from './api';
 import { type Bytes, prefixEnd } from './bytes';
@@ -8,21 +8,21 @@ import { mayRead } from './rights';
 export interface Row { name: Bytes; folder: boolean }
 export interface Folder {
   rows: Row[];
-  /** Where to go on; null: that was all. */
+  /** Where the listing continues, or null at its end. */
   next: Bytes | null;
-  /** Rows that links have led to. They are shown even if the list has not come that far. */
+  /** Rows that links have opened. They are shown even if the listing has not reached them. */
   linked: Row[];
   loading: boolean;
   open: boolean;
   error: Error | null;
 }
 
-const page = 200; // rows that one click brings
-const looks = 60; // requests that it may take
-const atOnce = 100; // keys of one request
+const page = 200; // rows per click
+const looks = 60; // maximum requests per click
+const atOnce = 100; // keys per request
 
 const none: Folder = { rows: [], next: '', linked: [], loading: false, open: false, error: null };
-/** The folders that were looked into, by prefix; '' is the root. */
+/** The loaded folders, by prefix; '' is the root. */
 export const folders = signal<ReadonlyMap<Bytes, Folder>>(new Map());
 
 function set(prefix: Bytes, change: Partial<Folder>) {
@@ -42,7 +42,7 @@ async function list(prefix: Bytes, from: Bytes, end: Bytes): Promise<{ rows: Row
   for (let i = 0; i < looks && rows.length < page; i++) {
     const { keys, more } = await range(at, { end, limit: atOnce, keysOnly: true });
     for (const { key } of keys) {
-      if (key < at) continue; // in a folder that is listed already
+      if (key < at) continue; // in an already listed folder
       const folder = folderOf(key, prefix);
       if (folder) rows.push({ name: folder, folder: true });
       else rows.push({ name: key, folder: false });
@@ -53,7 +53,7 @@ async function list(prefix: Bytes, from: Bytes, end: Bytes): Promise<{ rows: Row
   return { rows, next: at };
 }
 
-/** Looks further into a folder. */
+/** Loads more rows of a folder. */
 export async function load(prefix: Bytes) {
   const f = folders.value.get(prefix) ?? none;
   if (f.loading || f.next === null) return;
@@ -76,7 +76,7 @@ export function toggle(prefix: Bytes) {
 
 let revealed: Bytes = '';
 
-/** Opens all folders on the way to a key or folder, however many others come before them. */
+/** Opens all folders on the path to a key or folder, even beyond the loaded rows. */
 export async function reveal(key: Bytes) {
   revealed = key;
   for (let prefix: Bytes | null = ''; prefix !== null; prefix = folderOf(key, prefix)) {
@@ -91,15 +91,15 @@ export async function reveal(key: Bytes) {
 
 async function addLinked(prefix: Bytes, row: Row) {
   const { next } = folders.value.get(prefix) ?? none;
-  if (next === null || row.name < next) return; // the list has it, if it is there
+  if (next === null || row.name < next) return; // the listing covers it
   const end = row.folder ? below(row.name) : undefined;
   const found = await range(row.name, { end, limit: 1, keysOnly: true }).catch(() => null);
-  if (!found?.keys.length) return; // why not is told where the key is shown
+  if (!found?.keys.length) return; // the key's view reports why
   const others = (folders.value.get(prefix) ?? none).linked.filter((r) => r.name !== row.name);
   set(prefix, { linked: [...others, row].sort((a, b) => (a.name < b.name ? -1 : 1)) });
 }
 
-/** Looks again at all that is open, after a change. */
+/** Reloads all open folders after a change. */
 export async function refresh() {
   const open = [...folders.value].filter(([, f]) => f.open).map(([p]) => p);
   folders.value = new Map();
@@ -109,7 +109,7 @@ export async function refresh() {
 
 export interface Line { name: Bytes; level: number; parent: Bytes; kind: 'folder' | 'key' | 'more' | 'loading' | 'error' | 'empty'; open: boolean; label: Bytes }
 
-/** The tree as the lines that are to be seen. */
+/** The tree's visible rows. */
 export function lines(all: ReadonlyMap<Bytes, Folder>, prefix: Bytes = '', level = 1): Line[] {
   const f = all.get(prefix);
   if (!f) return [];

@@ -1,18 +1,18 @@
-// The way from a value to the text of an editor, and back. What nobody has edited stays as it was,
-// byte for byte, though an editor shows it otherwise.
+// Converts a value to editor text and back. Unedited parts stay byte-identical, even if the editor
+// shows them differently.
 import { diffArrays } from 'diff';
 import { indented, jsonTokens } from './json';
 
 export interface Typing {
-  /** What the editor begins with. Its lines end with \n, since browsers know no other end. */
+  /** The editor's initial text. Its lines end with \n, as browsers allow no other ending. */
   shown: string;
-  /** The text to store for what the editor has now. */
+  /** The text to store for the editor's content. */
   stored: (typed: string) => string;
-  /** Why this is no JSON any more; null: it still is, or it never was. */
+  /** The JSON syntax error, or null if the text is valid or never was JSON. */
   broken: (typed: string) => string | null;
 }
 
-/** How a text is edited. JSON in one line is shown with many, and is stored in one again. */
+/** Prepares text for editing. Single-line JSON is shown indented, and stored as one line again. */
 export function typing(text: string): Typing {
   const json = /^\s*[[{]/.test(text) && jsonError(text) === null;
   const broken = (typed: string) => (json ? jsonError(typed) : null);
@@ -43,8 +43,8 @@ function oneLine(json: string, model: string): string {
 const lineEnd = /\r\n|\r|\n/g;
 
 /**
- * typed with the line ends of original. A line that was changed has the end of the one that it
- * replaces, and a new line that of the line before it.
+ * typed with the line endings of original. A changed line takes the ending of the line that it
+ * replaces, and a new line that of the previous line.
  */
 function withEnds(typed: string, original: string): string {
   const ends: string[] = original.match(lineEnd) ?? [];
@@ -61,10 +61,10 @@ function withEnds(typed: string, original: string): string {
   }).join('');
 }
 
-/** For each of lines, which of the former lines it is or replaces; -1: it is new. */
+/** For each line, the index of the former line that it matches or replaces, or -1. */
 function originsOf(lines: string[], former: string[]): number[] {
   const parts = diffArrays(former, lines, { timeout: 1000 });
-  if (!parts) return lines.map((_, i) => i); // hardly a line is left as it was
+  if (!parts) return lines.map((_, i) => i); // timed out: almost every line changed
   const origins: number[] = [];
   let at = 0;
   let removed = 0; // lines right before at

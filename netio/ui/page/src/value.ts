@@ -1,4 +1,4 @@
-// What a value is, for people.
+// Decodes values for display.
 import { stringify } from 'yaml';
 import { type Bytes, decode, hexDump, toArray } from './bytes';
 import { indented } from './json';
@@ -7,24 +7,24 @@ import { withoutManagers } from './managers';
 export type Form = 'yaml' | 'json' | 'text' | 'hex';
 
 export interface Meaning {
-  /** The object that it holds: JSON, or one of Kubernetes. undefined: it holds none. */
+  /** The JSON or Kubernetes object in the value, or undefined. */
   object: unknown;
   text: string | null;
   kubernetes: boolean;
   forms: Form[];
-  /** Why a value of Kubernetes holds no object: it is encrypted, for example. */
+  /** Why a Kubernetes value has no object, such as encryption. */
   note?: string;
-  /** It is a secret, or it may be one. */
+  /** The value is or may be a secret. */
   secret?: boolean;
 }
 
-/** What the server makes of a value that Kubernetes has stored: Stored, of package decode. */
+/** A Kubernetes value as the server decodes it: decode.Stored. */
 type Stored = Partial<Pick<Meaning, 'object' | 'note' | 'secret'>>;
 
-/** How such values begin: protobuf, encrypted ones, and CBOR. */
+/** The prefixes of such values: protobuf, encrypted, and CBOR. */
 const binaryForm = /^(k8s\0|k8s:enc:|\xd9\xd9\xf7)/;
 
-/** Has the page's own server decode a value. It has the decoder of the command line. */
+/** Decodes a value on the server, which shares the command line's decoder. */
 async function stored(b: Bytes): Promise<Stored> {
   try {
     const answer = await fetch('decode', { method: 'POST', body: toArray(b) as BodyInit });
@@ -36,7 +36,7 @@ async function stored(b: Bytes): Promise<Stored> {
   }
 }
 
-const largest = 1 << 21; // bytes that are read as more than text
+const largest = 1 << 21; // bytes; larger values are not parsed
 
 export async function meaning(b: Bytes): Promise<Meaning> {
   if (binaryForm.test(b)) {
@@ -51,7 +51,7 @@ export async function meaning(b: Bytes): Promise<Meaning> {
       const object = JSON.parse(text, exact);
       const kubernetes = typeof object?.apiVersion === 'string' && typeof object?.kind === 'string';
       return { object, text, kubernetes, forms: kubernetes ? ['yaml', 'json', 'text', 'hex'] : ['json', 'yaml', 'text', 'hex'] };
-    } catch { /* text that only looks like it */ }
+    } catch { /* not valid JSON */ }
   }
   return { object: undefined, text, kubernetes: false, forms: ['text', 'hex'] };
 }

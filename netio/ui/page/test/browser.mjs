@@ -1,5 +1,5 @@
-// Uses the page in a browser as people do. TestUI_InABrowser (netio/e2e) starts it, with the
-// addresses and users in its first argument, and does what it is asked for on standard output.
+// Tests the web UI in a browser. TestUI_InABrowser (netio/e2e) starts it, with the addresses and
+// users in its first argument, and executes the requests that it prints on stdout.
 // DETCD_UI_STEPS=TEXT runs only the steps with that text in their names.
 import { mkdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -233,7 +233,7 @@ const steps = {
     await refused();
     await putBack('leaders/' + ends, 'could block');
     await refused();
-    await putBack(await ask('lock', 'deploy'), 'A lock key cannot be restored'); // its lease lives
+    await putBack(await ask('lock', 'deploy'), 'A lock key cannot be restored'); // its lease is alive
     await refused();
     await button(page, 'Cancel').click();
     await button(page, 'Create…').click();
@@ -241,7 +241,7 @@ const steps = {
     await shows(page.locator('[data-test=lease]'), 'A lock key cannot be restored');
     await refused();
 
-    // A lease that ends during an edit takes the key with it.
+    // A lease that expires during an edit deletes the key.
     await openKey(page, 'services/a');
     await button(page, 'Edit').click();
     await page.getByLabel('New value').fill('moved');
@@ -261,7 +261,7 @@ const steps = {
 
   async 'an edit keeps line ends, and the form of JSON'() {
     const page = await openForChanges();
-    const cases = [ // what is stored, what is replaced in the editor and by what, what is stored then
+    const cases = [ // stored value, text to replace in the editor, replacement, new stored value
       ['[a]\r\nx=1\r\n', 'x=1\n', 'x=12\ny=2\n', '[a]\r\nx=12\r\ny=2\r\n'],
       ['a\r\nb\nc\rd\r\ne', /^a\n(b\n)c/, '$1C\nnew', 'b\nC\rnew\rd\r\ne'],
       ['a\rb\n\nc', 'b\n', '', 'a\r\rc'],
@@ -336,7 +336,7 @@ const steps = {
     await go(page, '#/keys?key=/registry/deployments/default/web');
     await shows(value(page), 'kind: Deployment');
     await page.context().close();
-    const other = await open(certified); // its member lets nobody in without a certificate
+    const other = await open(certified); // its member requires a client certificate
     await shows(other.locator('[data-test=leader]'), 'm0');
     await other.context().close();
   },
@@ -348,7 +348,7 @@ const steps = {
     await leader.filter({ hasText: /^m\d$/ }).waitFor();
     const first = await leader.textContent();
     let watching = page;
-    if (first === 'm0') { // look from elsewhere, and stay here to see that the page tells
+    if (first === 'm0') { // use another member, and keep this tab open to see the banner
       watching = await open(members.m1);
       await logIn(watching, root);
       await shows(watching.locator('[data-test=leader]'), first);
@@ -371,7 +371,7 @@ const steps = {
     for (const name of ['m1', 'm2']) await ask('pause', name);
     await looksWithoutMajority(page); // it was open before
     await page.getByRole('alert').getByRole('link', { name: 'm1' }).waitFor();
-    const byCommand = await open(m0Last); // it must get past those that hang
+    const byCommand = await open(m0Last); // it must skip the hung members
     await looksWithoutMajority(byCommand);
     await byCommand.context().close();
 

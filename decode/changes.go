@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Path leads to a field. A step is `.name`, `["odd name"]`, `[2]`, or `[name=web]` for the item of
-// a list that has this name. Odd names are quoted as in Go, so all of a path can be printed.
+// Path identifies a field. A step is `.name`, `["odd name"]`, `[2]`, or `[name=web]` for the list
+// item with this name. Unusual names are quoted as in Go, so a path is always printable.
 type Path []string
 
 func (p Path) String() string { return strings.TrimPrefix(strings.Join(p, ""), ".") }
@@ -22,21 +22,21 @@ type Change struct {
 	Before, After any
 }
 
-// Absent stands for a field, or a whole tree, that is not there.
+// Absent represents a missing field or tree.
 type Absent struct{}
 
-// Changes yields the fields that differ between two trees of Read, in the order of their names.
+// Changes yields the fields that differ between two trees from Read, sorted by name.
 func Changes(before, after any) iter.Seq[Change] {
 	return func(yield func(Change) bool) { compare(nil, before, after, yield) }
 }
 
-// pair is a part of both trees.
+// pair holds corresponding subtrees of both trees.
 type pair struct {
 	step          string
 	before, after any
 }
 
-// compare yields the changes at and below a path. It returns false when no more are wanted.
+// compare yields the changes at and below a path. It returns false if yield does.
 func compare(path Path, before, after any, yield func(Change) bool) bool {
 	absent := before == Absent{} || after == Absent{}
 	if !hasChildren(before) && !hasChildren(after) {
@@ -82,8 +82,8 @@ func fieldOrAbsent(object map[string]any, name string) any {
 	return Absent{}
 }
 
-// itemPairs pairs the items of two lists: by their names where they have some, as containers and
-// conditions do. So an item that is put in does not make all that follow it differ.
+// itemPairs pairs the items of two lists, by name if they have one, as containers and conditions
+// do. So an inserted item does not make all later ones differ.
 func itemPairs(before, after any) (pairs []pair) {
 	a, _ := before.([]any)
 	b, _ := after.([]any)
@@ -108,8 +108,8 @@ func itemPairs(before, after any) (pairs []pair) {
 	return pairs
 }
 
-// namedPairs pairs items by a field. ok is false if that does not tell them apart, or if their
-// order has changed: that would not show.
+// namedPairs pairs items by a field. ok is false if the field is not unique, or if the order has
+// changed, which the pairs would hide.
 func namedPairs(a, b []any, key string) (pairs []pair, ok bool) {
 	namesA, byNameA := indexByName(a, key)
 	namesB, byNameB := indexByName(b, key)
@@ -134,7 +134,7 @@ func namedPairs(a, b []any, key string) (pairs []pair, ok bool) {
 	return pairs, true
 }
 
-// indexByName returns the items that have a string in this field.
+// indexByName indexes the items that have a string in the field key.
 func indexByName(items []any, key string) (names []string, byName map[string]any) {
 	byName = map[string]any{}
 	for _, item := range items {

@@ -1,12 +1,12 @@
-// Package decode says what a stored value holds, for the command line and for the page. It turns
-// Kubernetes' protobuf into the JSON that Kubernetes would give, knows secrets and encrypted
-// values, and tells by field what differs between two objects.
+// Package decode decodes stored values for the command line and the web UI. It converts Kubernetes'
+// protobuf to Kubernetes' JSON, recognizes secrets and encrypted values, and compares objects by
+// field.
 //
-// Values come from anybody. So no value makes it panic, and what one costs in time, memory and
-// stack is bounded. It leaves to others to escape and to cut what they show.
+// Values are untrusted. No value causes a panic, and the time, memory and stack for each are
+// bounded. Callers must escape and truncate the output.
 //
-// It links none of Kubernetes' code: the module in the folder kinds makes types.txt of Kubernetes'
-// types, and tests this package against them.
+// It links no Kubernetes code: the module in kinds generates types.txt from Kubernetes' types, and
+// tests this package against them.
 //
-// Concurrency: all functions may be called from any goroutine.
+// Concurrency: all functions are safe for concurrent use.
 package decode

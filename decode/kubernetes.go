@@ -7,24 +7,24 @@ import (
 	"slices"
 )
 
-// BytesMax is the size of the largest value that is decoded. Kubernetes stores 1.5 MiB at most,
-// unless it is told otherwise.
+// BytesMax is the size of the largest value that is decoded. By default Kubernetes stores at most
+// 1.5 MiB.
 const BytesMax = 4 << 20
 
-// How the values begin that Kubernetes does not store as JSON.
+// Prefixes of the values that Kubernetes does not store as JSON.
 const (
 	protobufPrefix  = "k8s\x00"
-	encryptedPrefix = "k8s:enc:" // and then the provider, a colon, and more
+	encryptedPrefix = "k8s:enc:" // followed by the provider and a colon
 	cborPrefix      = "\xd9\xd9\xf7"
 )
 
-// Stored is a value that Kubernetes has stored in a binary form. It has either JSON or a Note.
+// Stored is a decoded binary Kubernetes value. It has either JSON or a Note.
 type Stored struct {
 	// JSON is the object as Kubernetes would write it, but without fields that are null.
 	JSON json.RawMessage `json:"object,omitempty"`
-	// Note says what the value is, and why it has no JSON. Nothing of the value is in it.
+	// Note describes a value that has no JSON. It contains none of the value's data.
 	Note string `json:"note,omitempty"`
-	// Secret says that the value is a Secret, or that it may be one and its bytes would show it.
+	// Secret is set if the value is a Secret, or may be an unencrypted one.
 	Secret bool `json:"secret,omitempty"`
 }
 

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// maxDepth is how deep objects and lists may lie in each other.
+	// maxDepth limits the nesting of objects and lists.
 	maxDepth = 100
-	// maxJSONBytes is how large the JSON of an object may become.
+	// maxJSONBytes limits the size of an object's JSON.
 	maxJSONBytes = 8 << 20
 )
 
@@ -23,15 +23,15 @@ var (
 	errTooLarge = errors.New("it is too large")
 )
 
-// writer turns protobuf into JSON. It builds no tree, so it needs no memory but for the JSON.
-// After an error it goes no further.
+// writer converts protobuf to JSON. It builds no tree, so it allocates only the output. It stops at
+// the first error.
 type writer struct {
 	out   []byte
 	depth int
 	err   error
 }
 
-// genericMessage is what all kinds have in common.
+// genericMessage returns the fields that all kinds have.
 func genericMessage() message { return message{1: {name: "metadata", typ: "meta/v1.ObjectMeta"}} }
 
 // toJSON returns the JSON of an object. Fields that the table lacks are named by their numbers.
@@ -52,7 +52,7 @@ func toJSON(apiVersion, kind, body []byte) ([]byte, error) {
 	return w.out, nil
 }
 
-// ok says whether to go on.
+// ok enforces the size limit, and reports whether to continue.
 func (w *writer) ok() bool {
 	if len(w.out) > maxJSONBytes {
 		w.err = errTooLarge
@@ -60,7 +60,7 @@ func (w *writer) ok() bool {
 	return w.err == nil
 }
 
-// expect notes an error unless something holds, and says whether to go on.
+// expect records an error unless cond holds, and reports whether to continue.
 func (w *writer) expect(cond bool) bool {
 	if !cond {
 		w.err = errDamaged
@@ -68,7 +68,7 @@ func (w *writer) expect(cond bool) bool {
 	return w.ok()
 }
 
-// fields writes the fields of a message into the object that is open.
+// fields writes a message's fields into the open object.
 func (w *writer) fields(m message, b []byte) {
 	w.depth++
 	w.expect(w.depth <= maxDepth && wellFormed(b))
@@ -92,7 +92,7 @@ func (w *writer) fields(m message, b []byte) {
 	w.depth--
 }
 
-// singular writes a field that has a single value, unless Kubernetes' JSON has none for it.
+// singular writes a single-valued field, unless Kubernetes' JSON omits it.
 func (w *writer) singular(f field, it item) {
 	switch {
 	case f.name == "":
@@ -109,7 +109,7 @@ func (w *writer) singular(f field, it item) {
 	}
 }
 
-// repeated writes a list or a map. An item of a map is a message of its key and its value.
+// repeated writes a list or a map. A map item is a message with a key and a value.
 func (w *writer) repeated(f field, items []byte) {
 	brackets := "[]"
 	if f.shape == mapping {
@@ -129,13 +129,13 @@ func (w *writer) repeated(f field, items []byte) {
 	w.raw(brackets[1:])
 }
 
-// value writes one value of a type of the table.
+// value writes one value of a type from the table.
 func (w *writer) value(typ string, it item) {
 	if typ == "unknown" {
 		w.unknownValue(it)
 		return
 	}
-	missing := it.number == 0 // a key of a map without its value: that is the zero value
+	missing := it.number == 0 // a map entry without a value has the zero value
 	if !w.expect(missing || it.isBytes != (typ == "int" || typ == "bool")) {
 		return
 	}
@@ -155,7 +155,7 @@ func (w *writer) value(typ string, it item) {
 	}
 }
 
-// message writes a value that is stored as a message. For most of them JSON has an object.
+// message writes a value that is stored as a message. Most become JSON objects.
 func (w *writer) message(typ string, b []byte) {
 	switch first := findItem(b, 1); typ {
 	case "time":
@@ -187,14 +187,14 @@ func (w *writer) object(m message, b []byte) {
 	w.raw("}")
 }
 
-// unknownValue writes a value whose type is not known, as what it looks like.
+// unknownValue writes a value of unknown type, guessing the type from its bytes.
 func (w *writer) unknownValue(it item) {
 	switch b := it.bytes; {
 	case !it.isBytes:
 		w.integer(it.integer)
 	case utf8.Valid(b) && !bytes.ContainsFunc(b, unicode.IsControl):
 		w.str(b)
-	case w.depth < maxDepth/4 && wellFormed(b): // each level looks at its bytes once more
+	case w.depth < maxDepth/4 && wellFormed(b): // each level rescans its bytes
 		w.object(nil, b)
 	default:
 		w.base64(b)
@@ -210,7 +210,7 @@ func (w *writer) time(b []byte, layout string) {
 	w.str([]byte(t.UTC().Format(layout)))
 }
 
-// json writes what is stored as JSON already.
+// json writes a value that is stored as JSON.
 func (w *writer) json(b []byte) {
 	switch {
 	case len(b) == 0:
@@ -230,7 +230,7 @@ func (w *writer) base64(b []byte) {
 	w.out = append(base64.StdEncoding.AppendEncode(append(w.out, '"'), b), '"')
 }
 
-// comma parts what follows from what came before in the same object or list.
+// comma writes a separator, except at the start of an object or list.
 func (w *writer) comma() {
 	if last := w.out[len(w.out)-1]; last != '{' && last != '[' {
 		w.raw(",")
@@ -243,7 +243,8 @@ func (w *writer) name(name []byte) {
 	w.raw(":")
 }
 
-// str writes a string. Unlike encoding/json it stops at the limit: an escape takes six bytes.
+// str writes a string. Unlike encoding/json it stops at the size limit, as an escape takes six
+// bytes.
 func (w *writer) str(b []byte) {
 	const hex = "0123456789abcdef"
 	w.raw(`"`)

@@ -9,45 +9,45 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// typesText has a line for each struct of Kubernetes: its name, and then its fields.
+// typesText has a line for each Kubernetes struct, with its name and fields.
 //
 //	apps/v1.Deployment,1 metadata meta/v1.ObjectMeta,2 spec .DeploymentSpec
 //
-// A field has its number in protobuf, its name in JSON ("-": it is inline), and its type. That is
-// a struct, of the same apiVersion if it begins with the dot, or one that writer.value knows.
-// Before the type stands [] for a list, {} for a map, or ? if JSON leaves out the zero value.
+// A field has its protobuf number, its JSON name ("-" if inline), and its type. That is a struct,
+// of the same apiVersion if it starts with a dot, or a type that writer.value knows. The type's
+// prefix is [] for a list, {} for a map, or ? if JSON omits the zero value.
 //
 //go:embed types.txt
 var typesText string
 
-// shape says how many values a field has.
+// shape is a field's cardinality.
 type shape uint8
 
 const (
 	single   shape = iota
-	omitZero       // single, and left out if it is 0, false or empty
+	omitZero       // single, and omitted if 0, false or empty
 	list
 	mapping
 )
 
 // field is a field of a struct.
 type field struct {
-	name  string // empty: its own fields stand in its place
+	name  string // empty for an inline struct
 	shape shape
 	typ   string
 }
 
-// message is a struct's fields by their numbers.
+// message maps field numbers to a struct's fields.
 type message map[protowire.Number]field
 
-// types has the structs by their names, once somebody has asked for one. With sync.OnceValue the
-// linker would keep the table in programs that decode nothing, such as the playground.
+// types maps names to structs, and is parsed on first use. With sync.OnceValue the linker would
+// keep the table in programs that decode nothing, such as the playground.
 var types struct {
 	once   sync.Once
 	byName map[string]message
 }
 
-// lookupMessage returns the struct of this name; nil: there is none.
+// lookupMessage returns the named struct, or nil.
 func lookupMessage(name string) message {
 	types.once.Do(func() {
 		types.byName = map[string]message{}
@@ -65,7 +65,7 @@ func parseMessage(line string) (name string, m message) {
 	pkg := name[:strings.LastIndexByte(name, '.')]
 	for _, part := range parts[1:] {
 		words := strings.Fields(part)
-		number, _ := strconv.Atoi(words[0]) // the table is part of the program
+		number, _ := strconv.Atoi(words[0]) // the table is embedded
 		f := field{name: strings.TrimPrefix(words[1], "-")}
 		f.typ = strings.TrimLeft(words[2], "?[]{}")
 		switch words[2][0] {

@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// Value is what a key's value holds.
+// Value is a key's decoded value.
 type Value struct {
-	// Tree is its JSON, if that is an object or a list: maps, slices, strings, json.Number, bools
-	// and nil. Of Kubernetes' protobuf it is the JSON that Kubernetes would give.
+	// Tree is the parsed JSON, if that is an object or a list: maps, slices, strings, json.Number,
+	// bools and nil. Kubernetes' protobuf is converted to JSON first.
 	Tree any
-	// Kubernetes says that Tree is an object of Kubernetes.
+	// Kubernetes is set if Tree is a Kubernetes object.
 	Kubernetes bool
-	// Note says why a value of Kubernetes has no Tree: it is encrypted, for example.
+	// Note explains why a Kubernetes value has no Tree, such as encryption.
 	Note string
-	// Secret says that only the fields for which Public holds may be shown unasked, and only if
-	// the value is an object of Kubernetes. The Note may always be shown.
+	// Secret is set if the value is sensitive. By default only the Note and, for a Kubernetes
+	// object, the Public fields may be shown.
 	Secret bool
 }
 
@@ -48,7 +48,8 @@ func Read(key, value []byte) Value {
 	return v
 }
 
-// parse returns the tree of a JSON object or list; nil: it is none, or too large or too deep.
+// parse returns the tree of a JSON object or list. It returns nil for other, oversized or too deep
+// input.
 func parse(text []byte) (tree any) {
 	text = bytes.TrimSpace(text)
 	if len(text) == 0 || len(text) > maxJSONBytes || text[0] != '{' && text[0] != '[' {
@@ -65,7 +66,7 @@ func parse(text []byte) (tree any) {
 	return tree
 }
 
-// anyNode says whether something holds for a tree, or for a part of it.
+// anyNode reports whether match holds for any node of a tree.
 func anyNode(tree any, depth int, match func(node any, depth int) bool) bool {
 	if match(tree, depth) {
 		return true
@@ -92,14 +93,14 @@ func containsSecret(tree any) bool {
 	})
 }
 
-// mentionsSecretKind finds the kind Secret in YAML, and in JSON that can't be parsed.
+// mentionsSecretKind finds the kind Secret in YAML, and in invalid JSON.
 func mentionsSecretKind(text []byte) bool {
 	return bytes.Contains(text, []byte("Secret")) &&
 		regexp.MustCompile(`\bkind["']?\s*:\s*["']?Secret\b`).Match(text)
 }
 
-// Public says whether a field of a secret may be shown. It names what may, so that a field is
-// hidden that nobody has thought of. So are annotations: kubectl copies all data into one.
+// Public reports whether a field of a secret may be shown. It uses an allowlist, so unknown fields
+// are hidden. So are annotations: kubectl copies all data into one.
 func Public(p Path) bool {
 	if len(p) > 1 && p[0] == ".metadata" {
 		return slices.Contains(strings.Fields(`.name .generateName .namespace .uid .resourceVersion
@@ -110,8 +111,8 @@ func Public(p Path) bool {
 	return len(p) == 1 && slices.Contains(top, p[0])
 }
 
-// Managers are the programs that have written an object of Kubernetes since it was before, as far
-// as its managedFields tell: they have times in whole seconds.
+// Managers returns the field managers that wrote a Kubernetes object between two versions. It uses
+// managedFields, whose times are in whole seconds.
 func Managers(before, after Value) (names []string) {
 	known := map[[4]string]bool{}
 	for _, entry := range before.managedFields() {
@@ -126,7 +127,7 @@ func Managers(before, after Value) (names []string) {
 	return slices.Compact(names)
 }
 
-// managedFields has of each entry who wrote, how, what, and when.
+// managedFields returns each entry's manager, operation, subresource and time.
 func (v Value) managedFields() (entries [][4]string) {
 	object, _ := v.Tree.(map[string]any)
 	metadata, _ := object["metadata"].(map[string]any)

@@ -2,17 +2,17 @@ package decode
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// item is one value of a field, as it is stored.
+// item is one value of a field, in wire format.
 type item struct {
 	number protowire.Number
-	// isBytes says which of the two it has.
+	// isBytes selects between bytes and integer.
 	isBytes bool
 	bytes   []byte
 	integer int64
 }
 
-// cutItem takes the first item off a message. ok is false at the end, and before what Kubernetes
-// does not write: it has only varints and bytes.
+// cutItem splits off a message's first item. ok is false at the end, and for wire types other than
+// varint and bytes, which Kubernetes does not write.
 func cutItem(b []byte) (it item, rest []byte, ok bool) {
 	number, kind, tagLen := protowire.ConsumeTag(b)
 	size := -1
@@ -33,8 +33,8 @@ func cutItem(b []byte) (it item, rest []byte, ok bool) {
 	return it, b[tagLen+size:], true
 }
 
-// wellFormed says whether b is a message as Kubernetes writes one: with its fields in the order of
-// their numbers. So the items of a list stand together, and one pass turns them into JSON.
+// wellFormed reports whether b is a message with its fields in numeric order, as Kubernetes writes
+// them. List items are then adjacent, so one pass converts them to JSON.
 func wellFormed(b []byte) bool {
 	for last := protowire.Number(0); len(b) > 0; {
 		it, rest, ok := cutItem(b)
@@ -46,7 +46,7 @@ func wellFormed(b []byte) bool {
 	return true
 }
 
-// cutField takes all items of its first field off a well-formed message.
+// cutField splits off all items of a well-formed message's first field.
 func cutField(b []byte) (first item, items, rest []byte) {
 	first, rest, _ = cutItem(b)
 	for {
@@ -58,7 +58,7 @@ func cutField(b []byte) (first item, items, rest []byte) {
 	}
 }
 
-// findItem returns a message's item of this number. One that is missing has the number 0.
+// findItem returns a message's item with this number. A missing item has the number 0.
 func findItem(b []byte, number protowire.Number) item {
 	for {
 		it, rest, ok := cutItem(b)

@@ -1,3 +1,4 @@
-// Package deploy holds what runs detcd elsewhere than in a terminal: for systemd, compose, Kubernetes and kubeadm. README.md there lists the files.
-// Its tests hold them to what detcd is: flags, variables, ports, probes, versions.
+// Package deploy holds the deployment files for systemd, Compose, Kubernetes and kubeadm, which
+// README.md lists. Its tests check them against detcd's flags, variables, ports, probes and
+// versions.
 package deploy

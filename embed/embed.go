@@ -1,11 +1,12 @@
-// Package embed runs a member of detcd within a Go program: a program that brings its own store with it, or the tests of one that needs etcd.
+// Package embed runs a detcd member inside a Go program, such as one that bundles its own store, or
+// a test that needs etcd.
 //
 //	m, err := embed.Start(ctx, embed.Config{})
 //	...
 //	defer m.Close()
 //	m.Client().Put(ctx, "greeting", "hello")
 //
-// Client returns etcd's own client. It talks to the member without a network.
+// Client returns etcd's own client, connected to the member in-process.
 package embed
 
 import (
@@ -26,37 +27,40 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// Config says what member to run. The zero Config is one that is its whole cluster, that nobody outside of the program reaches, and whose data goes when it is closed.
+// Config configures a member. The zero Config is a single-member cluster that is reachable only
+// in-process, and whose data Close deletes.
 type Config struct {
-	// Dir holds the data. It is made if it is not there. Empty: a new directory, in memory where the system has a place for that, which Close removes.
+	// Dir is the data directory, and is created if missing. If empty, a temporary directory is
+	// used, in memory if possible, and Close removes it.
 	Dir string
-	// ClientURLs are where other programs reach the member, such as http://127.0.0.1:2379. With port 0 the system chooses one: see Endpoints.
+	// ClientURLs are the URLs to serve other programs on, such as http://127.0.0.1:2379. With port
+	// 0 the system chooses a port: see Endpoints.
 	ClientURLs []string
-	// Listeners are the caller's own listeners, which the member serves, too, and closes.
+	// Listeners are additional client listeners. The member serves and closes them.
 	Listeners []net.Listener
-	// Logger takes the member's log; nil: nobody does.
+	// Logger receives the server log. If nil, the log is discarded.
 	Logger *zap.Logger
-	// Adjust, unless nil, may change all that a member can be told, as the last one: members of a
-	// larger cluster, TLS, quotas, backups, a cluster to follow. server.Config is config.Member, which
-	// says what there is.
+	// Adjust, unless nil, is called last, and may change any setting: cluster members, TLS, quotas,
+	// backups, or a cluster to follow. server.Config is config.Member, which documents the
+	// settings.
 	Adjust func(*server.Config)
 }
 
-// Member is a member that runs.
+// Member is a running member.
 type Member struct {
 	server  *server.Server
 	client  *clientv3.Client
-	tempDir string // a directory that goes with the member
+	tempDir string // removed by Close
 }
 
 const (
-	// connBufferBytes is how many bytes of a connection within the process wait to be read, in either direction.
+	// connBufferBytes is the buffer size of an in-process connection, in each direction.
 	connBufferBytes = 256 << 10
 	// stopTimeout bounds Close.
 	stopTimeout = 5 * time.Second
 )
 
-// Start runs a member, and returns when it serves clients. It gives up when ctx ends before.
+// Start starts a member, and returns once it serves clients or ctx is canceled.
 func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	m := &Member{}
 	defer func() {
@@ -109,10 +113,10 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	return m, err
 }
 
-// memoryDir is where Linux keeps files in memory.
+// memoryDir is Linux's in-memory file system.
 const memoryDir = "/dev/shm"
 
-// makeTempDir makes a directory for data that nobody keeps.
+// makeTempDir creates a temporary data directory, in memory if possible.
 func makeTempDir() (string, error) {
 	if dir, err := os.MkdirTemp(memoryDir, "detcd-"); err == nil {
 		return dir, nil
@@ -120,10 +124,10 @@ func makeTempDir() (string, error) {
 	return os.MkdirTemp("", "detcd-")
 }
 
-// Client is a client of the member, for all of the API. Close closes it.
+// Client returns an in-process client for the whole API. Member.Close closes it.
 func (m *Member) Client() *clientv3.Client { return m.client }
 
-// Endpoints are the addresses, host:port, at which other programs reach the member.
+// Endpoints returns the host:port addresses at which other programs reach the member.
 func (m *Member) Endpoints() (endpoints []string) {
 	for _, a := range m.server.ClientAddrs() {
 		if a.Network() != "bufconn" {
@@ -133,10 +137,10 @@ func (m *Member) Endpoints() (endpoints []string) {
 	return endpoints
 }
 
-// Failed delivers an error when the member can't go on, such as when its disk fails. It serves nobody then.
+// Failed delivers an error if the member fails, for example on a disk error. It then stops serving.
 func (m *Member) Failed() <-chan error { return m.server.Failed() }
 
-// Close stops the member. Nothing that was acknowledged is lost, but for a member without a directory of its own, whose data goes.
+// Close stops the member. All acknowledged writes are kept, unless Config.Dir was empty.
 func (m *Member) Close() error {
 	var errs []error
 	if m.client != nil {

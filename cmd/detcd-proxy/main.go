@@ -1,6 +1,6 @@
-// Command detcd-proxy is etcd's two proxies, as `detcd grpc-proxy` and `detcd gateway` run them. It
-// is a program of its own, as all of etcd's server comes with them: within detcd that would cost
-// each member memory, and time at its start.
+// Command detcd-proxy contains etcd's two proxies, for `detcd grpc-proxy` and `detcd gateway`. It
+// is a separate binary, as they link all of etcd's server, which would cost each member memory and
+// startup time.
 package main
 
 import (
@@ -25,7 +25,8 @@ Add --help after start to list the flags.
 `
 
 func main() {
-	if len(os.Args) < 2 || !slices.Contains([]string{"grpc-proxy", "gateway"}, os.Args[1]) { // with anything else, etcd's server would start
+	// or etcd's server would start
+	if len(os.Args) < 2 || !slices.Contains([]string{"grpc-proxy", "gateway"}, os.Args[1]) {
 		fmt.Fprint(os.Stderr, usage)
 		os.Exit(2)
 	}

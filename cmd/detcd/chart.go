@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/netio/chart"
 )
 
-// applyChartDefaults takes what the environment of the widely used chart says of flags. It comes after the
-// command line, and before the environment is read for flags.
+// applyChartDefaults applies the flag values from the Helm chart's variables. It runs after
+// parseCommandLine, and before parseEnvironment.
 func (o options) applyChartDefaults(d chart.Defaults) error {
 	for name, value := range d.Flags {
 		if opt := o[name]; opt.source == fromDefault {
@@ -61,10 +61,9 @@ func (o options) applyChartDefaults(d chart.Defaults) error {
 	return nil
 }
 
-// forChartVariable is the flag that a variable ETCD_CFG_* stands for; nil: there is none. The image writes
-// most of them into the configuration file under their names, and those that begin with CLIENT_ or
-// PEER_ into the sections for TLS: ETCD_CFG_CLIENT_CERT_FILE is cert-file there, which the flag
-// --client-cert-file is not.
+// forChartVariable returns the flag for an ETCD_CFG_* variable, or nil. The chart's image writes
+// most variables into the configuration file under their names, but those with CLIENT_ or PEER_
+// into the TLS sections. So ETCD_CFG_CLIENT_CERT_FILE is --cert-file, not --client-cert-file.
 func (o options) forChartVariable(variable string) *option {
 	name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, "ETCD_CFG_"), "_", "-"))
 	for _, side := range []string{"client", "peer"} {

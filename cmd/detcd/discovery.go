@@ -12,12 +12,12 @@ import (
 	"github.com/detcd/detcd/netio/discovery"
 )
 
-// usesDiscovery says that the members of a new cluster are to be found, so that this member is not taken for the only one. etcd decides by these flags, too.
+// usesDiscovery reports whether the initial members come from discovery, rather than defaulting to
+// this member alone. etcd checks the same flags.
 func (o options) usesDiscovery() bool {
 	return o.getString("discovery-srv") != "" || o.getString("discovery-srv-name") != "" || len(o.getList("discovery-endpoints")) > 0
 }
 
-// discoveryConfig collects the flags about it.
 func (o options) discoveryConfig() discovery.Config {
 	user, password := o.getString("discovery-user"), o.getString("discovery-password")
 	if password == "" {
@@ -46,7 +46,7 @@ func (o options) discoveryConfig() discovery.Config {
 	}
 }
 
-// validateDiscovery allows one way to find the members.
+// validateDiscovery allows only one way to find the initial members.
 func (o options) validateDiscovery() error {
 	methods := 0
 	hasEndpoints := len(o.getList("discovery-endpoints")) > 0

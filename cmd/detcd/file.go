@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v2"
 )
 
-// sections are the nested parts of the configuration file: key of the section, key within, flag that it stands for.
-// An inner key that is not listed stands for prefix + key. A dot stands for a section within a section.
+// sections maps the configuration file's sections and their keys to flags. An unlisted key maps to
+// prefix + key. A dot separates nested sections.
 var sections = map[string]struct {
 	prefix string
 	keys   map[string]string
@@ -41,7 +41,7 @@ var sections = map[string]struct {
 	}},
 }
 
-// flagForKey is the flag that a key in a section stands for. There may be none of that name.
+// flagForKey returns the flag name for a key in a section. The flag may not exist.
 func flagForKey(section, key string) string {
 	if flag, ok := sections[section].keys[key]; ok {
 		return flag
@@ -49,7 +49,8 @@ func flagForKey(section, key string) string {
 	return sections[section].prefix + key
 }
 
-// requiredSection says which section a flag belongs to that is no key of its own in etcd's files. There such a key is unknown, and does nothing.
+// requiredSection returns the section of a flag that etcd's files do not accept at the top level.
+// There, such a key is unknown and has no effect.
 func requiredSection(name string) (section string, ok bool) {
 	switch {
 	case strings.HasPrefix(name, "socket-"):
@@ -71,8 +72,8 @@ func requiredSection(name string) (section string, ok bool) {
 	return "", false
 }
 
-// parseFile reads a configuration file in YAML. It replaces what flags and environment said. Keys that stand for no flag
-// are tolerated, as etcd does; they are returned as warnings.
+// parseFile reads a YAML configuration file, which replaces the flags and environment. Unknown keys
+// are tolerated, as in etcd, and returned as warnings.
 func (o options) parseFile(path string) (warnings []string, err error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -122,7 +123,7 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 	return warnings, nil
 }
 
-// flatten adds the values of a section, those of sections within it, too.
+// flatten adds the values of a section and its nested sections to dst.
 func flatten(dst map[string]any, prefix string, section map[any]any) {
 	for k, v := range section {
 		key := prefix + fmt.Sprint(k)
@@ -134,7 +135,7 @@ func flatten(dst map[string]any, prefix string, section map[any]any) {
 	}
 }
 
-// setFromFile sets one flag from a value in a file; key is how the file calls it.
+// setFromFile sets the flag name from a file's value. key is its name in the file.
 func (o options) setFromFile(path, key, name string, value any) (warnings []string, err error) {
 	opt, ok := o[name]
 	if !ok || name == "version" || name == "config-file" {
@@ -157,9 +158,9 @@ func (o options) setFromFile(path, key, name string, value any) (warnings []stri
 	switch {
 	case err != nil:
 		return nil, wrapKeyError(path, key, err)
-	case text == "" && opt.kind != kindString: // where it means "not set"
+	case text == "" && opt.kind != kindString: // for these kinds "" means unset
 		return nil, nil
-	case opt.kind == kindV2: // deprecated; stock looks at its value on the command line only
+	case opt.kind == kindV2: // deprecated; etcd validates it only on the command line
 		opt.value, opt.source = text, fromFile
 		return nil, nil
 	}
@@ -176,7 +177,7 @@ func wrapKeyError(path, key string, err error) error {
 	return fmt.Errorf("%s: %s: %w", path, key, err)
 }
 
-// assignList sets a flag from a list in a file. Its words are kept as they are, commas in them, too.
+// assignList sets a flag from a list in a file. Items are kept verbatim, including commas.
 func (o *option) assignList(list []any) error {
 	if o.kind != kindList && o.kind != kindURLs {
 		return errors.New("expected a single value, not a list")
@@ -198,7 +199,7 @@ func (o *option) assignList(list []any) error {
 	return nil
 }
 
-// isNumericOrBool tells the kinds whose value is a number, a truth value or a time.
+// isNumericOrBool reports whether values of kind k are numbers, booleans or durations.
 func (k kind) isNumericOrBool() bool {
 	switch k {
 	case kindBool, kindUint, kindUint32, kindInt, kindDuration, kindPeriod, kindSize, kindBytes:
@@ -207,7 +208,7 @@ func (k kind) isNumericOrBool() bool {
 	return false
 }
 
-// fileValue renders a YAML value as a flag's.
+// fileValue converts a YAML value to a flag value.
 func fileValue(k kind, value any) (string, error) {
 	if k == kindAny {
 		return fmt.Sprint(value), nil
@@ -217,7 +218,7 @@ func fileValue(k kind, value any) (string, error) {
 	}
 	switch v := value.(type) {
 	case float64:
-		if n := int64(v); float64(n) == v { // 1e3 is a way to write a number
+		if n := int64(v); float64(n) == v { // such as 1e3
 			return fileValue(k, n)
 		}
 	case int:
@@ -234,8 +235,8 @@ func fileValue(k kind, value any) (string, error) {
 	return fmt.Sprint(value), nil
 }
 
-// stringValue takes text only. YAML reads on, 007 and 1e3 as something else, and what was written is lost: a name or a token would not be the one
-// that was meant. Stock etcd refuses them, too.
+// stringValue accepts only strings, as etcd does. YAML parses on, 007 and 1e3 as other types and
+// loses their spelling, which would change a name or a token.
 func stringValue(value any) (string, error) {
 	text, ok := value.(string)
 	if !ok {

@@ -17,57 +17,58 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// support says what becomes of a flag that a user gives.
+// support describes how detcd handles a flag.
 type support uint8
 
 const (
-	// supported flags do what they say.
+	// supported flags work as documented.
 	supported support = iota
-	// noEffect flags steer something that detcd does not have: they are accepted, with one warning that says why.
+	// noEffect flags configure something that detcd lacks. They are accepted with a warning that
+	// gives the reason.
 	noEffect
-	// unsupported flags ask for behaviour that a user would rely on and that is not there: any value but the default is an
-	// error at start, never silently ignored.
+	// unsupported flags request behavior that users would rely on, but that detcd lacks. Any value
+	// but the default is a startup error.
 	unsupported
 )
 
-// kind is the form of a flag's value.
+// kind is the type of a flag's value.
 type kind uint8
 
 const (
-	kindString   kind = iota
-	kindBool          // also as a bare word
-	kindUint          // up to 64 bits
-	kindUint32        //
-	kindInt           //
-	kindDuration      // Go's notation; in a file also nanoseconds
-	kindPeriod        // see parse.Duration
-	kindSize          // see parse.Size
-	kindBytes         // see parse.Bytes
-	kindURLs          // comma-separated, each once
-	kindList          // comma-separated words
-	kindState         // new or existing
-	kindFallback      // exit or proxy
-	kindV2            // phases of the v2 store's removal
-	kindGates         // feature gates: Name=true|false,...
-	kindAny           // flags of the etcd of ten years ago, accepted whatever they say
+	kindString kind = iota
+	kindBool        // the value may be omitted
+	kindUint        // up to 64 bits
+	kindUint32
+	kindInt
+	kindDuration // Go's notation; in a file also nanoseconds
+	kindPeriod   // see parse.Duration
+	kindSize     // see parse.Size
+	kindBytes    // see parse.Bytes
+	kindURLs     // comma-separated, deduplicated
+	kindList     // comma-separated
+	kindState    // new or existing
+	kindFallback // exit or proxy
+	kindV2       // phases of the v2 store's removal
+	kindGates    // feature gates: Name=true|false,...
+	kindAny      // obsolete etcd flags, which accept any value
 )
 
-// spec is one row of the table of flags (table.go).
+// spec is one row of flagTable.
 type spec struct {
 	group   string
 	name    string
 	kind    kind
 	def     string
 	support support
-	// help describes an effective flag; for the others it is the reason that the warning or the error gives.
+	// help describes a supported flag. For the others it is the reason in the warning or error.
 	help string
-	// field names the one of server.Config that takes the value. Empty: settings.go reads the flag.
+	// field names the server.Config field for the value. If empty, settings.go reads the flag.
 	field string
-	// alias names the flag that this one is an older spelling of.
+	// alias names the flag that replaces this deprecated one.
 	alias string
 }
 
-// valueSource says where a flag's value comes from; later ones win.
+// valueSource is the source of a flag's value. Later constants take precedence.
 type valueSource uint8
 
 const (
@@ -82,12 +83,12 @@ type option struct {
 	*spec
 	value  string
 	source valueSource
-	items  []string // of a list in a file; nil: value holds them, with commas between
+	items  []string // a list from a file; if nil, split value at commas
 	// chartVariable is the ETCD_CFG_* variable that gave the value, if one did.
 	chartVariable string
 	// off is set if the setting was given as "off". value is then the one that disables it.
 	off bool
-	// parseErr is why the value of a backup setting was not taken. See resetUnused.
+	// parseErr is the error for an invalid backup setting. See resetUnused.
 	parseErr error
 }
 
@@ -108,7 +109,7 @@ func (o *option) Set(v string) error {
 	return o.assign(v, fromCommandLine)
 }
 
-// IsBoolFlag lets a boolean stand as a bare word.
+// IsBoolFlag lets a boolean flag omit its value.
 func (o *option) IsBoolFlag() bool {
 	return o.spec != nil && (o.kind == kindBool || o.kind == kindAny)
 }
@@ -130,7 +131,7 @@ func (o *option) assign(v string, source valueSource) error {
 	return nil
 }
 
-// check tells whether v has the form of kind k.
+// check returns an error unless v is a valid value of kind k.
 func (k kind) check(v string) error {
 	var err error
 	switch k {
@@ -156,7 +157,7 @@ func (k kind) check(v string) error {
 		return oneOf(v, "exit", "proxy")
 	case kindV2:
 		if oneOf(v, "write-only", "write-only-skip-check", "write-only-drop-data", "gone") != nil {
-			return fmt.Errorf("invalid value %q", v) // in etcd's words, which tests of installers wait for
+			return fmt.Errorf("invalid value %q", v) // etcd's text, which installers' tests expect
 		}
 		return nil
 	case kindGates:
@@ -181,8 +182,8 @@ func oneOf(v string, valid ...string) error {
 	return fmt.Errorf("invalid value %q, valid values are %s", v, strings.Join(valid, ", "))
 }
 
-// parseURLs reads a comma-separated list of URLs to listen on or to be reached at: schemes http and https with host and
-// port and no path, unix and unixs with a path. The result is sorted and holds each URL once.
+// parseURLs parses comma-separated listen or advertise URLs: http and https with host, port and no
+// path, or unix and unixs with a path. The result is sorted and deduplicated.
 func parseURLs(list string) ([]url.URL, error) {
 	seen := map[string]bool{}
 	var urls []url.URL
@@ -213,7 +214,7 @@ func parseURLs(list string) ([]url.URL, error) {
 	return urls, nil
 }
 
-// options is the value of every flag.
+// options maps each flag's name to its value.
 type options map[string]*option
 
 func newOptions() options {
@@ -225,8 +226,8 @@ func newOptions() options {
 	return o
 }
 
-// parseCommandLine reads args, as etcd does: one or two dashes, values after "=" or as the next word, the last of
-// two wins. It writes what is wrong, and a hint of the usage, to stderr.
+// parseCommandLine parses args as etcd does: one or two dashes, values after "=" or as the next
+// argument, and the last value wins. It writes errors and a usage hint to stderr.
 func (o options) parseCommandLine(args []string, stderr io.Writer) error {
 	fs := flag.NewFlagSet("detcd", flag.ContinueOnError)
 	fs.SetOutput(stderr)
@@ -243,18 +244,18 @@ func (o options) parseCommandLine(args []string, stderr io.Writer) error {
 	return nil
 }
 
-// argumentError is a word on the command line that is no flag.
+// argumentError reports a positional argument.
 type argumentError struct{ arg string }
 
 func (e *argumentError) Error() string { return fmt.Sprintf("%q is not a valid flag", e.arg) }
 
-// environmentName is the variable that can stand for a flag.
+// environmentName returns a flag's environment variable.
 func environmentName(flag string) string {
 	return "ETCD_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// parseEnvironment reads ETCD_ variables for all flags that the command line leaves open. It returns what to warn of:
-// variables that no flag knows, and those that a flag overrides.
+// parseEnvironment reads the ETCD_ variables of all flags that the command line does not set. It
+// returns warnings for unknown and shadowed variables.
 func (o options) parseEnvironment(environ []string) (warnings []string, err error) {
 	byVariable := make(map[string]*option, len(o))
 	for name, opt := range o {
@@ -277,7 +278,7 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 				"or off")
 		case opt.source == fromCommandLine:
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by the flag --%s", name, opt.name))
-		case opt.source == fromFile: // of the chart's image, which has it come first
+		case opt.source == fromFile: // the chart's file takes precedence, as in its image
 			if opt.isDetcdSpecific() {
 				warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by "+
 					"ETCD_CFG_* or the chart's configuration file", name))
@@ -291,7 +292,8 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 	return warnings, nil
 }
 
-// resolveAliases hands values given under older spellings on to today's flags, unless those are given themselves.
+// resolveAliases copies the values of deprecated aliases to their current flags, unless those are
+// set.
 func (o options) resolveAliases() error {
 	for i := range flagTable {
 		old := o[flagTable[i].name]
@@ -307,8 +309,8 @@ func (o options) resolveAliases() error {
 	return nil
 }
 
-// checkSupport goes through the flags that were given: it returns a warning for each that has no meaning here, and an error for
-// one that asks for what is not there.
+// checkSupport returns a warning for each given flag that has no effect, and an error for an
+// unsupported one.
 func (o options) checkSupport() (warnings []string, err error) {
 	for i := range flagTable {
 		opt := o[flagTable[i].name]
@@ -337,7 +339,7 @@ func (o options) checkSupport() (warnings []string, err error) {
 	return append(warnings, gates...), err
 }
 
-// authWarnings names what etcd passes over in silence.
+// authWarnings returns warnings for auth settings that etcd ignores silently.
 func (o options) authWarnings() (warnings []string) {
 	if kind, _, hasOptions := strings.Cut(o.getString("auth-token"), ","); hasOptions && kind != "jwt" {
 		warnings = append(warnings, "--auth-token=simple takes no options, so they have no "+
@@ -350,7 +352,7 @@ func (o options) authWarnings() (warnings []string) {
 	return warnings
 }
 
-// isDefault tells whether the value means what the default means, however it is written.
+// isDefault reports whether the value equals the default, in any spelling.
 func (o *option) isDefault() bool {
 	switch o.kind {
 	case kindBool:
@@ -362,12 +364,12 @@ func (o *option) isDefault() bool {
 		b, _ := time.ParseDuration(o.def)
 		return a == b
 	}
-	return o.value == o.def || o.value == "" // as good as not given
+	return o.value == o.def || o.value == "" // empty counts as unset
 }
 
-// The getters take values that check has let pass, so nothing is left to go wrong.
+// The getters ignore parse errors, as check has validated the values.
 
-// fillConfig puts values into the fields of cfg that the table names for them.
+// fillConfig sets the fields of cfg that flagTable names.
 func (o options) fillConfig(cfg *server.Config) {
 	fields := reflect.ValueOf(cfg).Elem()
 	for _, s := range flagTable {

@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// validateFollow refuses flags that would leave somebody believing in a shadow that is none. It
-// comes before the arguments are logged: what is refused may hold a password.
+// validateFollow rejects invalid --follow flags, lest an ordinary cluster be mistaken for a shadow.
+// It runs before the arguments are logged, as a rejected value may contain a password.
 func (o options) validateFollow(cfg *server.Config) error {
 	switch {
 	case strings.Contains(cfg.FollowUser, ":"):
@@ -21,7 +21,7 @@ func (o options) validateFollow(cfg *server.Config) error {
 	return server.CheckFollow(cfg)
 }
 
-// followURLs are the endpoints of --follow, as URLs.
+// followURLs returns the endpoints of --follow as URLs.
 func (o options) followURLs() (urls []string) {
 	secure := o.getString("follow-cacert") != "" || o.getString("follow-cert") != ""
 	for _, endpoint := range o.getList("follow") {

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// gate is one of etcd's feature gates. Most steer nothing here: given another value than its default such a gate is accepted, with one
-// warning that says why it has no effect.
+// gate is one of etcd's feature gates. Most have no effect in detcd: a non-default value is
+// accepted with a warning that gives the reason.
 type gate struct {
 	name string
 	def  bool
-	help string // empty: the gate does what it says
+	help string // why it has no effect; empty if it is supported
 }
 
 // Gates as of etcd 3.7. AllAlpha and AllBeta stand for all gates of a stage.
@@ -31,7 +31,7 @@ var gates = []gate{
 	{"TxnModeWriteWithSharedBuffer", true, reasonNoBackend},
 }
 
-// parseGates reads Name=true|false,... Of a gate that is named twice the last value counts.
+// parseGates parses Name=true|false,... If a gate is repeated, the last value wins.
 func parseGates(text string) (map[string]bool, error) {
 	values := map[string]bool{}
 	for entry := range strings.SplitSeq(text, ",") {
@@ -56,7 +56,7 @@ func parseGates(text string) (map[string]bool, error) {
 	return values, nil
 }
 
-// checkGates does for --feature-gates what judge does for flags.
+// checkGates is like checkSupport for --feature-gates.
 func (o options) checkGates() (warnings []string, err error) {
 	values, err := parseGates(o.getString("feature-gates"))
 	if err != nil {
@@ -73,9 +73,9 @@ func (o options) checkGates() (warnings []string, err error) {
 	return warnings, nil
 }
 
-// gateEnabled tells whether a gate is on.
+// gateEnabled reports whether a gate is on.
 func (o options) gateEnabled(name string) bool {
-	values, _ := parseGates(o.getString("feature-gates")) // they were checked
+	values, _ := parseGates(o.getString("feature-gates")) // already validated
 	if on, isSet := values[name]; isSet {
 		return on
 	}

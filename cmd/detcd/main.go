@@ -1,8 +1,8 @@
-// Command detcd is the server: one member of a cluster that speaks the etcd v3 API. It reads flags, environment and
-// configuration file as etcd does (table.go is the list, with what becomes of each), starts netio/server and stops it at a signal.
-// It decides nothing else.
+// Command detcd is the server: one member of a cluster that serves the etcd v3 API. It reads flags,
+// environment and configuration file as etcd does (table.go lists the flags), starts netio/server,
+// and stops it on a signal.
 //
-// Concurrency: the signal handler and pace have goroutines of their own.
+// Concurrency: the signal handler and paceGC run in their own goroutines.
 package main
 
 import (
@@ -32,7 +32,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 )
 
-// Exit codes, as etcd's.
+// Exit codes, as in etcd.
 const (
 	exitOK     = 0
 	exitFailed = 1
@@ -44,7 +44,7 @@ func main() {
 	os.Exit(run(os.Args[0], os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
 }
 
-// run is main with its surroundings handed in. It returns the exit code.
+// run is a testable main. It returns the exit code.
 func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	if isProxy(args) {
 		return runProxy(args, environ, stderr)
@@ -88,8 +88,8 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	return serve(cfg, chartEnv, logger)
 }
 
-// configure gathers the configuration from wherever it stands. Warnings go to the logger that it describes.
-// person says that somebody reads stderr.
+// configure builds the configuration and the logger, and logs the warnings. interactive is set if
+// stderr is a user's terminal.
 func configure(o options, argErr error, args, environ []string, interactive bool) (server.Config, *zap.Logger, error) {
 	if argErr != nil {
 		return server.Config{}, nil, argErr
@@ -153,11 +153,13 @@ func configure(o options, argErr error, args, environ []string, interactive bool
 	for _, n := range notes {
 		logger.Info(n, zap.String("data-dir", cfg.DataDir))
 	}
-	_ = logger.Sync() // the settings must be in the log if loading the data gets the process killed
+	_ = logger.Sync() // loading the data may get the process killed
 	return cfg, logger, nil
 }
 
-// repairCommand is the command that starts this member with --repair-from-peers, for a shell. Where a file has the configuration, a flag might contradict it: then that file gets another line first.
+// repairCommand returns the shell command that starts this member with --repair-from-peers. With a
+// configuration file, the flag might conflict, so the command appends the setting to the file
+// instead.
 func repairCommand(program string, args []string, file string) string {
 	words := append([]string{program}, redactArgs(args)...)
 	if file == "" && !slices.Contains(args, "--repair-from-peers") {
@@ -175,12 +177,12 @@ func repairCommand(program string, args []string, file string) string {
 	return command
 }
 
-// isShellSafe says whether a shell takes a character for nothing but itself.
+// isShellSafe reports whether r needs no quoting in a shell.
 func isShellSafe(r rune) bool {
 	return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)
 }
 
-// redactArgs returns the arguments as the log may have them.
+// redactArgs returns the arguments with secrets masked, for the log.
 func redactArgs(args []string) []string {
 	redacted, redactNext := slices.Clone(args), false
 	for i, arg := range redacted {
@@ -193,7 +195,7 @@ func redactArgs(args []string) []string {
 		case isSecret && hasValue:
 			redacted[i] = "--" + name + "=***"
 		case isSecret:
-			redactNext = true // the next one
+			redactNext = true
 		default:
 			redacted[i] = embeddedSecret.ReplaceAllString(arg, "${1}***${2}")
 		}
@@ -201,7 +203,7 @@ func redactArgs(args []string) []string {
 	return redacted
 }
 
-// logRotationConfig is how the file of the log is rotated; empty: not at all.
+// logRotationConfig returns the rotation settings, or "" if rotation is disabled.
 func (o options) logRotationConfig() string {
 	if !o.getBool("enable-log-rotation") {
 		return ""
@@ -209,7 +211,8 @@ func (o options) logRotationConfig() string {
 	return o.getString("log-rotation-config-json")
 }
 
-// logFormat is the format for a person where one reads the log, unless another was asked for.
+// logFormat returns the plain text format if the log goes only to a user's terminal, and otherwise
+// format.
 func logFormat(format string, outputs []string, interactive bool) string {
 	onTerminal := !slices.ContainsFunc(outputs, func(o string) bool { return o != "stderr" && o != "default" })
 	if interactive && onTerminal {
@@ -218,20 +221,20 @@ func logFormat(format string, outputs []string, interactive bool) string {
 	return format
 }
 
-// isTerminal tells whether a person reads what is written to w.
+// isTerminal reports whether w is a terminal.
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// serveOnce runs one server, and returns an exit code or mustRejoin. A signal ends starting.
+// serveOnce runs one server, and returns an exit code or mustRejoin. A signal cancels startCtx.
 func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Config,
 	chartEnv *chart.Environment, logger *zap.Logger) int {
 	runCtx, stop := context.WithCancel(context.Background())
 	defer stop()
 	go paceGC(runCtx)
 	if !cfg.Profiles {
-		runtime.MemProfileRate = 0 // nobody can ask for the samples, which take a megabyte
+		runtime.MemProfileRate = 0 // the samples would take a megabyte, unused
 	}
 	protector := chartEnv.Protector(&cfg)
 	var s *server.Server
@@ -276,7 +279,8 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 		if errors.Is(err, node.ErrRemoved) {
 			logger.Error("the member has been permanently removed from the cluster; shutting "+
 				"down. To rejoin, add it as a new member with an empty data directory",
-				zap.String("data-dir", cfg.DataDir), zap.Error(err)) // the error knows whether the disk was lost
+				// the error shows whether the disk was lost
+				zap.String("data-dir", cfg.DataDir), zap.Error(err))
 			break
 		}
 		if errors.Is(err, node.ErrDiffers) && !cfg.RepairFromPeers {
@@ -287,7 +291,8 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 			_ = s.Close(canceledContext())
 			return exitOK
 		}
-		// The member is stopped already: after a failed disk nothing more may be written or promised.
+		// The member has already stopped: after a disk failure it must not write or acknowledge
+		// anything.
 		msg := "the member failed; shutting down"
 		if errors.Is(err, node.ErrBootstrapped) {
 			msg = "the member cannot start: its data is missing"
@@ -318,12 +323,12 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 	return exitOK
 }
 
-// duplicateSignalWindow is how long another signal counts as the first one sent again. coreutils' timeout, and
-// others who end a whole group, send two at once.
+// duplicateSignalWindow is how long another signal counts as a duplicate of the first. coreutils'
+// timeout, and other tools that signal a process group, send two at once.
 const duplicateSignalWindow = 500 * time.Millisecond
 
-// awaitSecondSignal waits for a signal that comes after settled. It returns false when the stop is through
-// before.
+// awaitSecondSignal waits for a signal after windowEnd. It returns false if the shutdown finishes
+// first.
 func awaitSecondSignal(ctx context.Context, signals <-chan os.Signal, windowEnd <-chan time.Time) bool {
 	for armed := false; ; {
 		select {
@@ -332,7 +337,7 @@ func awaitSecondSignal(ctx context.Context, signals <-chan os.Signal, windowEnd 
 				return true
 			}
 		case <-windowEnd:
-			for len(signals) > 0 { // they came before, though this goroutine comes late
+			for len(signals) > 0 { // sent within the window, but not yet received
 				<-signals
 			}
 			armed = true
@@ -342,7 +347,7 @@ func awaitSecondSignal(ctx context.Context, signals <-chan os.Signal, windowEnd 
 	}
 }
 
-// canceledContext is a context for a stop that waits for nothing.
+// canceledContext returns a context for an immediate shutdown.
 func canceledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -10,8 +10,8 @@ import (
 	"go.yaml.in/yaml/v2"
 )
 
-// etcd tolerates unknown keys and variables, and so must detcd. But one that was clearly meant as
-// a setting that protects data stops the start. Any other name may belong to another program.
+// etcd tolerates unknown keys and variables, and so must detcd. But an obvious misspelling of a
+// setting that protects data fails the startup. Any other name may belong to another program.
 
 // chartSwitches are the chart's variables that protect data, written like flags.
 var chartSwitches = []string{"root-password", "disaster-recovery", "start-from-snapshot"}
@@ -20,8 +20,8 @@ func isProtectiveSetting(name string) bool {
 	return slices.Contains(chartSwitches, name) || (&spec{name: name}).protectsData()
 }
 
-// checkMisspelledVariables checks an environment from which the chart's variables were removed.
-// It matches closely: Kubernetes and scripts set names such as ETCD_BACKUP_PORT for their own use.
+// checkMisspelledVariables checks an environment from which the chart's variables were removed. It
+// matches closely: Kubernetes and scripts set names such as ETCD_BACKUP_PORT for their own use.
 func checkMisspelledVariables(environ []string) error {
 	for _, entry := range environ {
 		variable, _, _ := strings.Cut(entry, "=")
@@ -38,8 +38,8 @@ func checkMisspelledVariables(environ []string) error {
 	return nil
 }
 
-// hasDifferentWord reports whether a variable's name differs from a setting in so much of one word that
-// it is no typo: BACKUP_TZ is not backup-to, and HOST_PASSWORD is not root-password.
+// hasDifferentWord reports whether a word in a variable's name differs from a setting's by more
+// than a typo: BACKUP_TZ is not backup-to, and HOST_PASSWORD is not root-password.
 func hasDifferentWord(name, setting string) bool {
 	got := strings.Split(strings.TrimSuffix(strings.ToLower(name), "_file"), "_")
 	want := strings.Split(strings.TrimSuffix(setting, "-file"), "-")
@@ -69,8 +69,8 @@ func checkMisspelledKey(key string) error {
 	return nil
 }
 
-// checkHiddenKeys finds own settings that decoding a file into top has dropped: those that are
-// indented under another key, repeated, or in a later YAML document.
+// checkHiddenKeys finds detcd-specific settings that decoding a file into top has dropped: those
+// that are indented under another key, repeated, or in a later YAML document.
 func (o options) checkHiddenKeys(data []byte, top map[string]any) error {
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	for {
@@ -101,8 +101,8 @@ func (o options) hiddenKey(section yaml.MapSlice, top map[string]any) string {
 	return ""
 }
 
-// closestSetting returns the own or chart setting that name is, apart from case, separators, a suffix
-// "file" and a typo or two. It returns "" if there is none.
+// closestSetting returns the detcd-specific or chart setting that matches name, apart from case,
+// separators, a suffix "file" and a typo or two. It returns "" if there is none.
 func closestSetting(name string) string {
 	known := slices.Clone(chartSwitches)
 	for _, s := range flagTable {

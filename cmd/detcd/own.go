@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/cmd/internal/parse"
 )
 
-// isDetcdSpecific reports whether a setting is detcd's own. No etcd deployment depends on etcd's leniency for
-// these, so one that is given is never ignored silently.
+// isDetcdSpecific reports whether only detcd has this setting. No etcd deployment depends on etcd's
+// leniency for these, so one that is given is never ignored silently.
 func (s *spec) isDetcdSpecific() bool { return s.group == groupDetcd }
 
 // canonical checks a value, and returns it in the one spelling that the getters read.
@@ -30,8 +30,8 @@ func (k kind) canonical(v string) (string, error) {
 	return v, k.check(v)
 }
 
-// protectsData reports whether a setting protects data. An empty value is usually an unset variable or
-// a missing file, so it must not switch the protection off.
+// protectsData reports whether a setting protects data. An empty value is usually an unset variable
+// or a missing file, so it must not disable the protection.
 func (s *spec) protectsData() bool {
 	switch s.name {
 	case "backup-to", "backup-keep", "backup-recipient", "retain-log", "follow", "follow-cacert":
@@ -43,8 +43,8 @@ func (s *spec) protectsData() bool {
 // offValues are the values that "off" stands for. For other kinds it is the empty one.
 var offValues = map[kind]string{kindBool: "false", kindSize: "-1", kindBytes: "-1", kindPeriod: "0"}
 
-// meansOff reports whether v disables an own setting. An override file cannot remove a setting, so
-// each needs such a value.
+// meansOff reports whether v disables a detcd-specific setting. An override file cannot remove a
+// setting, so each needs such a value.
 func (s *spec) meansOff(v string) bool {
 	return s.isDetcdSpecific() && (strings.EqualFold(v, "off") || s.name == "retain-log" && v == "0")
 }
@@ -71,7 +71,7 @@ func (o options) resetUnused() (warnings []string) {
 		}
 		foreign := feature.name == "backup-to" && opt.source != fromCommandLine
 		if !opt.off && !feature.off && !foreign {
-			continue // validateDetcdFlags refuses it
+			continue // validateDetcdFlags rejects it
 		}
 		if !opt.off {
 			warnings = append(warnings, fmt.Sprintf("--%s (%s) has no effect without --%s",
@@ -82,7 +82,8 @@ func (o options) resetUnused() (warnings []string) {
 	return warnings
 }
 
-// validateDetcdFlags refuses own settings that would have no effect. It repeats no secret.
+// validateDetcdFlags rejects detcd-specific settings that would have no effect. Its errors contain
+// no secrets.
 func (o options) validateDetcdFlags() error {
 	blank := func(v string) bool { return strings.TrimSpace(v) == "" }
 	for _, s := range flagTable {
@@ -108,8 +109,9 @@ func (o options) validateDetcdFlags() error {
 	return nil
 }
 
-// parseFileWithDetcdFlags reads --config-file. As in etcd, the file replaces etcd's flags and variables.
-// detcd's own still apply. A conflict is refused, as either choice would ignore a setting.
+// parseFileWithDetcdFlags reads --config-file. As in etcd, the file replaces etcd's flags and
+// variables. detcd-specific ones still apply. A conflict is an error, as either choice would ignore
+// a setting.
 func (o options) parseFileWithDetcdFlags(path string, environ []string) (warnings []string, err error) {
 	flagsAndEnv := options{}
 	for name, opt := range o {
@@ -141,7 +143,7 @@ func (o options) parseFileWithDetcdFlags(path string, environ []string) (warning
 	return append(warnings, unknown...), nil
 }
 
-// detcdVariables returns the entries of an environment that are detcd's own settings.
+// detcdVariables returns the environment entries for detcd-specific settings.
 func detcdVariables(environ []string) (entries []string) {
 	for _, entry := range environ {
 		if slices.ContainsFunc(flagTable, func(s spec) bool {

@@ -9,27 +9,28 @@ import (
 	"time"
 )
 
-// Go looks for garbage when the heap has grown to twice what was in use. A member's heap is mostly blocks without pointers (package statemachine), so that a look costs about the same
-// however large the state is. So it may look much sooner, and the process stays near the size of its state.
+// By default Go collects garbage when the heap has doubled. A member's heap is mostly pointer-free
+// blocks (package statemachine), so a GC cycle costs about the same for any state size. Collecting
+// much earlier keeps the process near the size of its state.
 const (
-	// A GC cycle takes some milliseconds even for a small heap. So the garbage may reach what is
-	// allocated in cycleInterval, within these bounds in bytes.
+	// A GC cycle takes some milliseconds even for a small heap. So the garbage may reach the bytes
+	// allocated in cycleInterval, within these bounds.
 	minGarbageBytes = 8 << 20
 	maxGarbageBytes = 32 << 20
 	cycleInterval   = 500 * time.Millisecond
-	// garbageDivisor is the part of what is in use that garbage may come to.
-	garbageDivisor = 8
-	// idleCheckInterval is how often the process is looked at for rest.
+	// Garbage may always reach 1/garbageDivisor of the live heap.
+	garbageDivisor    = 8
 	idleCheckInterval = time.Second
-	// idleTicks is for how many intervals the process must have allocated less than idleBytes in each to be at rest, and worthwhile what it must have allocated since it last gave memory back.
+	// The process is idle after idleTicks intervals that each allocate at most idleBytes. It then
+	// releases memory, if it has allocated minReleaseBytes since the last release.
 	idleTicks       = 3
 	idleBytes       = 1 << 20
 	minReleaseBytes = 16 << 20
 )
 
-// gcPercent is what GOGC has to be where so many bytes are in use, and so many of them
-// have pointers. allocated is the bytes that the process allocates per cycleInterval. A cycle takes
-// long if many bytes have pointers, as with many leases, so the garbage may reach twice those too.
+// gcPercent returns GOGC for a heap of live bytes, of which pointers bytes contain pointers.
+// allocated is the bytes allocated per cycleInterval. A cycle is slow if many bytes contain
+// pointers, as with many leases, so the garbage may reach twice those too.
 func gcPercent(live, pointers, allocated uint64) int {
 	live = max(live, 1)
 	headroom := min(max(allocated, 2*pointers, minGarbageBytes), maxGarbageBytes)
@@ -54,7 +55,7 @@ func (a *allocationRate) update(now time.Time, total uint64) uint64 {
 	return a.rate
 }
 
-// paceGC keeps the process small until ctx ends. Who has set GOGC has decided otherwise.
+// paceGC tunes the GC to keep the process small, until ctx is canceled. Setting GOGC disables it.
 func paceGC(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
@@ -66,11 +67,11 @@ func paceGC(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-collected: // not by the clock: in one second a start can double the heap several times
+		case <-collected: // not on a timer: startup can double the heap several times a second
 			collected = nextGC()
 		case <-tick.C:
 			if idle.shouldRelease(readMetric("/gc/heap/allocs:bytes")) {
-				runtime.GC() // buffers that were kept for use again (sync.Pool) are garbage when nobody has used them between two looks
+				runtime.GC() // a sync.Pool's unused buffers need two cycles
 				debug.FreeOSMemory()
 			}
 		}
@@ -83,32 +84,33 @@ func paceGC(ctx context.Context) {
 	}
 }
 
-// shouldSetGCPercent says whether a pace is off by more than a tenth. To set it stops all goroutines.
+// shouldSetGCPercent reports whether GOGC is off by more than a tenth. Setting it stops the world.
 func shouldSetGCPercent(current, target int) bool {
 	return 10*max(current-target, target-current) > target
 }
 
-// nextGC returns a channel that is closed soon after Go has next collected garbage.
+// nextGC returns a channel that is closed soon after the next GC cycle.
 func nextGC() <-chan struct{} {
 	c := make(chan struct{})
 	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, c)
 	return c
 }
 
-// readMetric reads one of the runtime's metrics.
+// readMetric reads a runtime metric.
 func readMetric(name string) uint64 {
 	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
 
-// idleDetector notices when a busy process has come to rest.
+// idleDetector detects when a busy process becomes idle.
 type idleDetector struct {
-	allocated, allocatedAtRelease uint64 // bytes, when last looked at, and when memory was last given back
+	allocated, allocatedAtRelease uint64 // total bytes at the last check and the last release
 	ticks                         int
 }
 
-// shouldRelease says whether now is the time to give unused memory back to the system. allocated is all that the process has ever allocated, in bytes.
+// shouldRelease reports whether to release free memory to the OS now. allocated is the total of
+// bytes ever allocated.
 func (r *idleDetector) shouldRelease(allocated uint64) bool {
 	if r.ticks++; allocated-r.allocated > idleBytes {
 		r.ticks = 0
@@ -121,8 +123,8 @@ func (r *idleDetector) shouldRelease(allocated uint64) bool {
 	return true
 }
 
-// releaseStartupMemory gives back what a start has taken, where that is more than what is in use. It is for
-// members with large values, which leave the memory. Others keep it: reads will want it again.
+// releaseStartupMemory releases free memory to the OS if it exceeds the live heap. It is for
+// members with large values, which move to disk. Others keep it for later reads.
 func releaseStartupMemory() {
 	runtime.GC()
 	if readMetric("/memory/classes/heap/free:bytes") > readMetric("/gc/heap/live:bytes") {

@@ -9,16 +9,15 @@ import (
 	"slices"
 )
 
-// proxyProgram has what etcd's binary does beside serving. It lies beside detcd: see
-// cmd/detcd-proxy.
+// proxyProgram contains etcd's proxies, and is installed beside detcd. See cmd/detcd-proxy.
 const proxyProgram = "detcd-proxy"
 
-// isProxy says whether the arguments ask for one of etcd's proxies.
+// isProxy reports whether the arguments select one of etcd's proxies.
 func isProxy(args []string) bool {
 	return len(args) > 0 && slices.Contains([]string{"grpc-proxy", "gateway"}, args[0])
 }
 
-// runProxy has the other program take this one's place, and returns only where it can't.
+// runProxy replaces this process with proxyProgram. On Unix it returns only on failure.
 func runProxy(args, environ []string, stderr io.Writer) int {
 	path, err := findProxy()
 	if err != nil {
@@ -40,7 +39,8 @@ func findProxy() (string, error) {
 		if resolved, err := filepath.EvalSymlinks(exe); err == nil {
 			exe = resolved
 		}
-		if path, err := exec.LookPath(filepath.Join(filepath.Dir(exe), proxyProgram)); err == nil { // with the system's ending of programs
+		// adds .exe
+		if path, err := exec.LookPath(filepath.Join(filepath.Dir(exe), proxyProgram)); err == nil {
 			return path, nil
 		}
 	}

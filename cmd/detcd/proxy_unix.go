@@ -4,8 +4,8 @@ package main
 
 import "syscall"
 
-// execProgram makes this process run another program. So signals, and who waits for the process, find
-// that one.
+// execProgram replaces this process with another program, which thus receives its signals and keeps
+// its parent.
 func execProgram(path string, args, environ []string) (int, error) {
 	return 0, syscall.Exec(path, append([]string{proxyProgram}, args...), environ)
 }

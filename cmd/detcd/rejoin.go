@@ -16,8 +16,8 @@ import (
 	"github.com/detcd/detcd/node/boot"
 )
 
-// mustRejoin is what serveOnce returns, instead of an exit code, for a pod of the chart that was
-// started with the data of a removed member.
+// mustRejoin is returned by serveOnce, instead of an exit code, for a chart's pod that was started
+// with a removed member's data.
 const mustRejoin = -1
 
 // serve runs the server until a signal or a failure ends it, and returns the exit code.
@@ -42,8 +42,9 @@ func serve(cfg server.Config, chartEnv *chart.Environment, logger *zap.Logger) i
 	}
 }
 
-// mayBeRemoved reports whether a start was refused by the verdict on a wiped disk. That member
-// never runs, so no peer can tell it of its removal. Rejoin asks, and refuses if it is still listed.
+// mayBeRemoved reports whether the startup failed because a peer found the disk wiped. Such a
+// member never runs, so it cannot learn of its removal. Rejoin checks, and fails if it is still
+// listed.
 func mayBeRemoved(startErr error, dataDir string) bool {
 	_, known, _ := boot.IdentityIn(disk.System, dataDir)
 	return known && errors.Is(startErr, node.ErrBootstrapped)

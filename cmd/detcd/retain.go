@@ -8,11 +8,12 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// minUnitlessRetainBytes is the least number without a unit that counts as bytes: one WAL segment. A smaller
-// one retains next to nothing, and was probably meant as seconds, of which this is two years.
+// minUnitlessRetainBytes is the smallest number without a unit that counts as bytes: one WAL
+// segment. A smaller one retains almost nothing, and was probably meant as seconds (up to two
+// years).
 const minUnitlessRetainBytes = 64 << 20
 
-// parseRetainLog reads the value of --retain-log: a time, a size, or both.
+// parseRetainLog parses --retain-log: a duration, a size, or both.
 func parseRetainLog(text string) (r node.Retained, err error) {
 	if text == "" {
 		return r, nil

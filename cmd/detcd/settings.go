@@ -15,15 +15,14 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// maxElectionMs is etcd's bound on --election-timeout, in milliseconds.
+// maxElectionMs is etcd's limit on --election-timeout.
 const maxElectionMs = 50000
 
-// maxNameBytes is how many bytes a member's name may have. All members keep it, and write it into each
-// snapshot.
+// maxNameBytes limits a member's name, which all members store in each snapshot.
 const maxNameBytes = 4096
 
-// serverConfig turns the values of all flags into a server's configuration, checking them against each other as etcd does.
-// notes are lines for the log. What a flag says in another way than server.Config is translated here, and defaults that depend on other flags are found.
+// serverConfig validates the flags as etcd does, and converts them to a server.Config. It also
+// derives the defaults that depend on other flags. notes are lines for the log.
 func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 	if err := o.validate(); err != nil {
 		return cfg, nil, err
@@ -33,7 +32,7 @@ func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 	}
 	o.fillConfig(&cfg)
 	cfg.Follow = o.followURLs()
-	// Before the arguments are logged: a URL or a key that is refused may hold a secret.
+	// Check before the arguments are logged: a rejected URL or key may contain a secret.
 	if err := server.CheckBackups(&cfg); err != nil {
 		return cfg, nil, err
 	}
@@ -87,12 +86,13 @@ func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 			"self-signed certificates")
 	}
 	if o.getUint("bootstrap-defrag-threshold-megabytes") > 0 {
-		notes = append(notes, "Skipping defragmentation") // in etcd's words, which tests wait for: there is never anything to defragment
+		notes = append(notes, "Skipping defragmentation") // etcd's text, which tests expect
 	}
 	notes = append(notes, o.setDefaultAdvertiseHost(&cfg)...)
 	cfg.Discovery = o.discoveryConfig()
 	if cfg.Discovery.Domain != "" && cfg.PeerTLS.TrustedCAFile == "" {
-		// Where no authority is named, a member's certificate must be the domain's, as with etcd: changed records alone don't lead to strangers.
+		// As in etcd, peer certificates must be valid for the domain if no CA is set. Forged SRV
+		// records alone then cannot redirect a member.
 		cfg.PeerTLS.ServerName = cfg.Discovery.Domain
 	}
 	if cfg.InitialCluster == "" && !o.usesDiscovery() {
@@ -101,8 +101,9 @@ func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 	return cfg, notes, nil
 }
 
-// initialCluster is the cluster of this member alone. Who sets its advertised peer URLs must also say which cluster they belong to,
-// so for the default name it stays the default cluster, and the mismatch is found at the start: etcd does the same.
+// initialCluster returns the --initial-cluster of this member alone. Changed peer URLs require an
+// explicit cluster: with the default name, the default cluster stays, and the mismatch fails the
+// startup, as in etcd.
 func initialCluster(name string, advertised []url.URL, changed bool) string {
 	if name == "default" && changed {
 		return "default=http://localhost:2380"
@@ -114,7 +115,7 @@ func initialCluster(name string, advertised []url.URL, changed bool) string {
 	return strings.Join(members, ",")
 }
 
-// validate checks values against each other, in etcd's words.
+// validate checks the flags against each other, with etcd's error messages.
 func (o options) validate() error {
 	for _, name := range []string{"listen-peer-urls", "listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"} {
 		for _, u := range o.getURLs(name) {
@@ -189,7 +190,8 @@ func (o options) validate() error {
 	return nil
 }
 
-// compactionRetention is how much history is kept: revisions, or a time. A plain number means hours if the mode is periodic.
+// compactionRetention returns the revision history to keep, in revisions or as a duration. A plain
+// number means hours in periodic mode.
 func (o options) compactionRetention() (time.Duration, error) {
 	text := o.getString("auto-compaction-retention")
 	if text == "" {
@@ -208,9 +210,10 @@ func (o options) compactionRetention() (time.Duration, error) {
 	return d, nil
 }
 
-// compactionPolicy is what is kept when the leader compacts by itself. Nothing is, with a retention that is zero or negative.
+// compactionPolicy returns the auto-compaction retention. A zero or negative one disables
+// auto-compaction.
 func (o options) compactionPolicy() (h node.History) {
-	keep, _ := o.compactionRetention() // validate has refused what can't be read
+	keep, _ := o.compactionRetention() // already validated
 	if keep = max(keep, 0); o.getString("auto-compaction-mode") == "revision" {
 		h.Revisions = int64(keep)
 	} else {
@@ -221,7 +224,7 @@ func (o options) compactionPolicy() (h node.History) {
 
 func isUnix(u url.URL) bool { return u.Scheme == "unix" || u.Scheme == "unixs" }
 
-// checkBind refuses host names: one may stand for several addresses, or for none of this machine's.
+// checkBind rejects host names, which may resolve to several addresses, or to no local one.
 func checkBind(u url.URL) error {
 	if isUnix(u) || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()) != nil {
 		return nil
@@ -229,8 +232,8 @@ func checkBind(u url.URL) error {
 	return fmt.Errorf("expected IP in URL for binding (%s)", u.String())
 }
 
-// setDefaultAdvertiseHost puts this machine's address into advertised URLs that were left at their default while the member listens on all
-// addresses: others could not reach it at localhost.
+// setDefaultAdvertiseHost puts this machine's address into default advertised URLs if the member
+// listens on all addresses. Other machines could not reach it at localhost.
 func (o options) setDefaultAdvertiseHost(cfg *server.Config) []string {
 	replace := func(advertised []url.URL, listen []url.URL, flag string) bool {
 		if o[flag].source != fromDefault || len(listen) == 0 || listen[0].Hostname() != "0.0.0.0" {
@@ -250,7 +253,8 @@ func (o options) setDefaultAdvertiseHost(cfg *server.Config) []string {
 	return nil
 }
 
-// outboundHost is this machine's address on its default route. Nothing is sent: connecting a UDP socket only picks a route.
+// outboundHost returns this machine's address on its default route. It sends nothing: connecting a
+// UDP socket only selects a route.
 func outboundHost() (string, bool) {
 	c, err := net.Dial("udp", "192.0.2.1:9")
 	if err != nil {

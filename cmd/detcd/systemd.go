@@ -2,13 +2,13 @@ package main
 
 import "net"
 
-// notifySystemd tells the service manager that clients are served, for units of Type=notify (see sd_notify(3)). socket is empty where
-// nobody asks.
+// notifySystemd reports readiness to systemd, for units of Type=notify (see sd_notify(3)). It does
+// nothing if socket is empty.
 func notifySystemd(socket string) error {
 	if socket == "" {
 		return nil
 	}
-	// Go takes a leading @ for an abstract socket, as systemd writes it.
+	// Like systemd, Go treats a leading @ as an abstract socket.
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
 		return err

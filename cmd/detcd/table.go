@@ -26,15 +26,15 @@ const (
 	reasonIncrementalCompaction = "compaction always runs incrementally between requests"
 )
 
-// deprecations are etcd's words about flags that it will drop, too. Tools look for them in the log.
+// deprecations are etcd's deprecation warnings. Tools look for them in the log.
 var deprecations = map[string]string{
 	"max-snapshots":  "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
 	"v2-deprecation": "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input.",
 }
 
-// flagTable is every flag of etcd 3.7, and the experimental-* spellings of 3.4 to 3.6, with its fate here, and the flags that only detcd has. A flag that
-// becomes meaningful changes its row, which names the field of config.Member that takes the value. Where the two say it differently, settings.go puts one
-// into the other.
+// flagTable lists every flag of etcd 3.7, the experimental-* aliases of 3.4 to 3.6, and the
+// detcd-specific flags. To support a flag, name the config.Member field for its value in its row.
+// If the value needs a conversion, do that in settings.go.
 var flagTable = []spec{
 	{group: groupMember, name: "name", kind: kindString, def: "default", field: "Name",
 		help: "Human-readable name of this member. It must match its entry in --initial-cluster."},

@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/netio/tls"
 )
 
-// clientTLS collects the flags about certificates for clients.
+// clientTLS returns the TLS configuration for client traffic.
 func (o options) clientTLS() (tls.Config, error) {
 	t, err := o.commonTLS("")
 	t.AllowedHostnames = o.getList("client-cert-allowed-hostname")
@@ -17,7 +17,8 @@ func (o options) clientTLS() (tls.Config, error) {
 	return t, err
 }
 
-// peerTLS collects those for other members. Certificates that members make themselves can't be checked, so rules about them have no effect, as with etcd.
+// peerTLS returns the TLS configuration for peer traffic. Self-signed certificates cannot be
+// verified, so with auto TLS the verification flags have no effect, as in etcd.
 func (o options) peerTLS() (tls.Config, error) {
 	t, err := o.commonTLS("peer-")
 	if t.Auto && t.CertFile == "" && t.KeyFile == "" {
@@ -32,7 +33,7 @@ func (o options) peerTLS() (tls.Config, error) {
 	return t, err
 }
 
-// commonTLS collects what both have; prefix tells the flags for other members apart.
+// commonTLS reads the flags that client and peer TLS share. prefix is "" or "peer-".
 func (o options) commonTLS(prefix string) (tls.Config, error) {
 	t := tls.Config{
 		CertFile:       o.getString(prefix + "cert-file"),

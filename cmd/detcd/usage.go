@@ -56,7 +56,7 @@ func flagSections() (result []flagSection) {
 	return append(result, ignored)
 }
 
-// description says what a flag does, or why it does nothing.
+// description returns a flag's help, or the reason why it has no effect.
 func (s *spec) description() string {
 	switch {
 	case s.alias != "":

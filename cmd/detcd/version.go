@@ -25,8 +25,8 @@ func printVersion(w io.Writer, program string) {
 	fmt.Fprintf(w, "%s: %s\n", label, build.Version)
 }
 
-// invokedAsEtcd reports whether the server was started under etcd's name. Its output is then read by
-// programs that were written for etcd, even on a terminal, which containers often have.
+// invokedAsEtcd reports whether the server was started under etcd's name. Its output is then read
+// by programs that were written for etcd, even on a terminal, which containers often have.
 func invokedAsEtcd(program string) bool {
 	return strings.TrimSuffix(filepath.Base(program), ".exe") == "etcd"
 }

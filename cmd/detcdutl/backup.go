@@ -19,21 +19,21 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// backupCommand has the commands for what members have shipped to a bucket.
+// backupCommand groups the commands for continuous backups.
 func backupCommand(p *output) *cobra.Command {
 	c := &cobra.Command{Use: "backup <subcommand>", Short: "List or verify the backups in a bucket"}
 	c.AddCommand(backupListCommand(p), backupVerifyCommand(p))
 	return c
 }
 
-// bucketSource is what flags say about the backups to read.
+// bucketSource holds the flags that select the backups to read.
 type bucketSource struct {
 	options      bucket.Options
-	history      string // empty: all
+	history      string // empty for all
 	retryTimeout time.Duration
 }
 
-// addListFlags are the flags of a command that needs only the names of objects.
+// addListFlags adds the flags for listing objects.
 func (s *bucketSource) addListFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.history, "history", "", "the `id` of one history in the bucket")
 	f.Var(parse.DurationFlag(&s.retryTimeout, 5*time.Minute), "retry-timeout",
@@ -42,14 +42,14 @@ func (s *bucketSource) addListFlags(f *pflag.FlagSet) {
 		"fetch credentials from the cloud metadata service if no others are found")
 }
 
-// addReadFlags are those of one that reads objects.
+// addReadFlags adds the flags for listing and reading objects.
 func (s *bucketSource) addReadFlags(f *pflag.FlagSet) {
 	s.addListFlags(f)
 	f.StringArrayVar(&s.options.IdentityFiles, "identity", nil,
 		"a `file` with the private age or SSH key for encrypted backups (-: stdin); repeatable")
 }
 
-// retryingBucket is a bucket that retries. It prints as its URL.
+// retryingBucket retries failed requests. It prints as its URL.
 type retryingBucket struct {
 	port.Bucket
 	fmt.Stringer
@@ -57,8 +57,8 @@ type retryingBucket struct {
 	stderr io.Writer
 }
 
-// withCatalogs opens a bucket and calls use with the requested histories, oldest first. Each is listed
-// from an entry on, as by archive.ListFrom.
+// withCatalogs opens a bucket and calls use with the selected backup series, oldest first. Each is
+// listed from the given Raft index, as by archive.ListFrom.
 func (s *bucketSource) withCatalogs(url string, from uint64, stderr io.Writer,
 	use func(retryingBucket, []*archive.Catalog) error) error {
 	raw, err := bucket.Open(url, s.options)
@@ -118,7 +118,7 @@ func errNoBackups(b retryingBucket) error {
 		"If this is it, the leader's server log says why nothing was uploaded", b)
 }
 
-// formatChoices has a line for each history, with what tells it from the others.
+// formatChoices returns a line that identifies each backup series.
 func formatChoices(catalogs []*archive.Catalog) string {
 	var b strings.Builder
 	for _, c := range catalogs {
@@ -127,8 +127,8 @@ func formatChoices(catalogs []*archive.Catalog) string {
 	return b.String()
 }
 
-// newestPoint is the last point that any object of a history tells of. A file for etcdutl is uploaded
-// after the log that leads to it: where it is the newest, that log is lost.
+// newestPoint returns the last point of any object in a backup series. A snapshot for etcdutl is
+// uploaded after the log that leads to it, so if it is the newest, that log is lost.
 func newestPoint(c *archive.Catalog) archive.Point {
 	if n := len(c.Etcds); n > 0 && c.Etcds[n-1].Index > c.End().Index {
 		return c.Etcds[n-1].Point

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/archive"
 )
 
-// backupListCommand tells what a bucket offers, by the names of its objects.
+// backupListCommand lists the restorable intervals, from object names alone.
 func backupListCommand(p *output) *cobra.Command {
 	var src bucketSource
 	c := &cobra.Command{
@@ -50,20 +50,20 @@ Output formats: simple, json.`,
 	return c
 }
 
-// seriesListing is what is told of a history, to people and to programs.
+// seriesListing describes a backup series, as text or JSON.
 type seriesListing struct {
 	History string       `json:"history"`
 	Objects int          `json:"objects"`
 	Bytes   int64        `json:"bytes"`
 	Spans   []listedSpan `json:"spans"`
-	// Gaps has one after each span but the last.
+	// Gaps has an element after each span but the last.
 	Gaps []interval `json:"gaps"`
-	// Beyond is what no span leads to, at the end.
+	// Beyond describes the objects after the last span.
 	Beyond    *unrestorableTail `json:"beyond,omitempty"`
 	EtcdFiles []listedFile      `json:"etcdFiles"`
 }
 
-// point is an archive.Point as programs are told it.
+// point is an archive.Point in JSON output.
 type point struct {
 	Entry    uint64    `json:"entry"`
 	Revision int64     `json:"revision"`
@@ -86,11 +86,11 @@ type listedSpan struct {
 	Bases int `json:"bases"`
 }
 
-// unrestorableTail are the objects that end after the last span.
+// unrestorableTail describes the objects that end after the last restorable interval.
 type unrestorableTail struct {
 	Objects int   `json:"objects"`
 	To      point `json:"to"`
-	// Missing says what would lead on from the last span.
+	// Missing names the data that would continue that interval.
 	Missing string `json:"missing"`
 }
 
@@ -100,7 +100,7 @@ type listedFile struct {
 	Bytes int64 `json:"bytes"`
 }
 
-// listingOf describes a history of which these spans can be restored.
+// listingOf describes a backup series with the given restorable intervals.
 func listingOf(c *archive.Catalog, spans []archive.Span) seriesListing {
 	objects := slices.Concat(c.Bases, c.Logs, c.Etcds)
 	l := seriesListing{History: c.History, Objects: len(objects), Bytes: c.Stored(),
@@ -123,7 +123,7 @@ func listingOf(c *archive.Catalog, spans []archive.Span) seriesListing {
 	return l
 }
 
-// missingAfter names what would lead on from the end of the last span, as nearly as is known.
+// missingAfter names the missing data after end, as precisely as it is known.
 func missingAfter(c *archive.Catalog, end archive.Point) string {
 	if end.Index == 0 {
 		return fmt.Sprintf("a base in %s/%s/", c.History, archive.Base)
@@ -154,7 +154,7 @@ func (l *seriesListing) write(w io.Writer) {
 
 func formatBytes(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
 
-// pluralize puts a number before a noun whose plural ends in s.
+// pluralize formats a count with a noun whose plural ends in s.
 func pluralize(n int, noun string) string {
 	if n != 1 {
 		noun += "s"

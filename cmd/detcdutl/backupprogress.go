@@ -12,21 +12,22 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// progressInterval is the time between two lines of progress. A log has thousands of objects a day.
+// progressInterval is the time between progress lines. A day has thousands of log segments.
 const progressInterval = 2 * time.Second
 
-// progressBucket is a bucket that tells how far reading has come: at each base, and then now and again,
-// also within an object that takes long. One goroutine uses it.
+// progressBucket reports read progress at each full backup, and periodically, even within a large
+// object. It is not safe for concurrent use.
 type progressBucket struct {
 	port.Bucket
 	out        io.Writer
 	current    archive.Object
 	objects    int
-	bytes      int64 // as they are read: unpacked
+	bytes      int64 // uncompressed
 	lastReport time.Time
 }
 
-// withProgress returns a history that prefetches and prints its progress, until stop is called.
+// withProgress returns a backup series that prefetches and prints its progress, until stop is
+// called.
 func withProgress(b retryingBucket, c *archive.Catalog) (_ *offline.Shipped, stop func()) {
 	prefetcher := fetch.NewPrefetcher(b, c)
 	p := &progressBucket{Bucket: prefetcher, out: b.stderr}
@@ -87,7 +88,7 @@ func (p *progressBucket) Get(name string) (io.ReadCloser, error) {
 	return countingReader{in, p}, nil
 }
 
-// countingReader is an object whose bytes count as progress.
+// countingReader adds the bytes that it reads to the progress.
 type countingReader struct {
 	io.ReadCloser
 	progress *progressBucket

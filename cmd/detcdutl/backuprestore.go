@@ -15,14 +15,14 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// bucketRestore is what only a restore from a bucket is told.
+// bucketRestore holds the flags of a restore from a bucket.
 type bucketRestore struct {
 	bucketSource
 	restoration atrest.Restoration
 	entry       uint64
 }
 
-// flags are those that are refused with a data directory.
+// flags returns the flags that are invalid with a data directory.
 func (r *bucketRestore) flags() *pflag.FlagSet {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	r.addReadFlags(f)
@@ -38,7 +38,8 @@ func (r *bucketRestore) flags() *pflag.FlagSet {
 	return f
 }
 
-// parseFlags reads the flags that go with both kinds of --from, and returns the moment; zero: the newest.
+// parseFlags reads the flags that both kinds of --from share. It returns the target, which is zero
+// for the latest state.
 func (r *bucketRestore) parseFlags(f *pflag.FlagSet, opts atrest.WindingBack,
 	toTime string, stderr io.Writer) (target offline.Moment, err error) {
 	if dirFlags := changedFlags(f, "from-wal-dir", "compare-with", "drop-lost-keys"); len(dirFlags) > 0 {
@@ -68,7 +69,7 @@ func (r *bucketRestore) parseFlags(f *pflag.FlagSet, opts atrest.WindingBack,
 	return target, err
 }
 
-// changedFlags returns those of some flags that the command line has.
+// changedFlags returns the names that are set on the command line.
 func changedFlags(f *pflag.FlagSet, names ...string) (found []string) {
 	for _, name := range names {
 		if f.Changed(name) {
@@ -78,7 +79,8 @@ func changedFlags(f *pflag.FlagSet, names ...string) (found []string) {
 	return found
 }
 
-// run makes the data directory of one member, and says how the others get the same state.
+// run creates one member's data directory, and prints the flags that give the others the same
+// state.
 func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Writer) error {
 	from := cmp.Or(target.Index, math.MaxUint64)
 	if target.Revision != 0 || !target.Time.IsZero() {
@@ -142,7 +144,7 @@ func (r *bucketRestore) restore(b retryingBucket, history *archive.Catalog, targ
 // sameStateFlags returns the flags that pin the restored state, even if the bucket still grows.
 func (r *bucketRestore) sameStateFlags(c *archive.Catalog, revision int64, entry uint64) string {
 	flags := fmt.Sprint("--to-entry ", entry)
-	if revision != 0 { // that may be within an entry
+	if revision != 0 { // the revision may be in the middle of an entry
 		flags = fmt.Sprint("--to-revision ", revision)
 	}
 	if bump := r.restoration.RevisionBump; bump > 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// backupVerifyCommand reads all that a bucket has.
+// backupVerifyCommand reads and replays all backups in a bucket.
 func backupVerifyCommand(p *output) *cobra.Command {
 	var src bucketSource
 	c := &cobra.Command{
@@ -31,7 +31,7 @@ the bucket can't be read. A gap followed by a full backup is shown, but is not a
 Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			// A format that can't be printed is refused before the work, which may take hours.
+			// Reject an unsupported output format before the work, which may take hours.
 			if err := (&output{io.Discard, p.format}).print(show.Told("", nil)); err != nil {
 				return err
 			}
@@ -72,19 +72,19 @@ func warnIfOverdue(stderr io.Writer, c *archive.Catalog) {
 	}
 }
 
-// repairAdvice works because a new leader lists the bucket, and uploads whatever the latest state
-// lacks: the entries if it still has them, or else a full backup.
+// repairAdvice works because a new leader lists the bucket, and uploads the data that the latest
+// state lacks: the entries if it still has them, or else a full backup.
 const repairAdvice = "If the cluster is running, move any corrupt objects out of the bucket, then " +
 	"restart the leader. It makes the latest state restorable again. " +
 	"See docs/backup-restore.md#verify-backups"
 
-// verifyResult is what came of reading a history. Its spans are those that are left without Bad.
+// verifyResult is the result for one backup series. Its spans exclude the Bad objects.
 type verifyResult struct {
 	seriesListing
 	Hashes int         `json:"hashes"`
 	Bad    []badObject `json:"bad"`
-	// Unread says why not all was read, such as that a key is missing. Other histories may have
-	// other keys, so they are read all the same.
+	// Unread is the reason for an incomplete read, such as a missing key. Other series may have
+	// other keys, so they are still read.
 	Unread string `json:"unread,omitempty"`
 }
 
@@ -104,7 +104,7 @@ func newVerifyResult(c *archive.Catalog, replayed offline.Replayed, readErr erro
 	return v
 }
 
-// problems has a line for each thing that is wrong.
+// problems returns a line for each problem.
 func (v *verifyResult) problems() (lines []string) {
 	for _, bad := range v.Bad {
 		lines = append(lines, "BAD: "+bad.Name+": "+bad.Reason)
@@ -118,7 +118,7 @@ func (v *verifyResult) problems() (lines []string) {
 	return lines
 }
 
-// printVerifyResults prints what can be restored. What is wrong is its error.
+// printVerifyResults prints the restorable intervals, and returns the problems as an error.
 func printVerifyResults(p *output, b retryingBucket, results []verifyResult) error {
 	var text strings.Builder
 	var problems []string

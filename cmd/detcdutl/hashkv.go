@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// hashKVCommand hashes what a data directory holds, with etcd's formula.
+// hashKVCommand computes etcd's KV hash of a data directory or snapshot.
 func hashKVCommand(p *output) *cobra.Command {
 	var walDir string
 	var revision int64
@@ -30,13 +30,15 @@ In a data directory, only entries known to be committed are hashed. Corrupt valu
 stderr. The hash covers them as originally written, so it still matches the other members'.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			state, err := readState(args[0], walDir, drop, c.ErrOrStderr()) // the answer is for programs
+			// stdout is machine-read
+			state, err := readState(args[0], walDir, drop, c.ErrOrStderr())
 			if err != nil {
 				return err
 			}
 			h := show.FileHash{HashRevision: revision}
 			if h.Hash, h.CompactRevision, err = state.HashKV(revision); err != nil {
-				return errors.New(strings.TrimPrefix(rpctypes.ErrorDesc(err), "etcdserver: ")) // as etcdutl says it
+				// etcdutl's text
+				return errors.New(strings.TrimPrefix(rpctypes.ErrorDesc(err), "etcdserver: "))
 			}
 			if revision <= 0 {
 				h.HashRevision = state.Revision()
@@ -50,7 +52,7 @@ stderr. The hash covers them as originally written, so it still matches the othe
 	return c
 }
 
-// readState reads a backup or a data directory, and writes to doubts what speaks against its state.
+// readState reads a snapshot file or a data directory, and writes any problems to warnings.
 func readState(path, walDir string, drop bool, warnings io.Writer) (*statemachine.View, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		return atrest.ReadBackup(path)

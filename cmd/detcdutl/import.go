@@ -18,7 +18,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// importCommand makes a data directory of detcd of one of etcd's.
+// importCommand converts an etcd data directory for detcd.
 func importCommand(out io.Writer) *cobra.Command {
 	var from, fromWAL, peerURLs string
 	var others []string
@@ -90,7 +90,8 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 		"this member's peer URLs (default: its URLs in etcd)")
 	f.StringVar(&opts.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
 	f.StringVar(&opts.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token that distinguishes the new cluster from others with the same members")
-	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir")) // there are such flags
+	// the flags exist
+	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir"))
 	return c
 }
 
@@ -100,8 +101,8 @@ func warnIfFrozen(stderr io.Writer, result atrest.Restored) {
 	}
 }
 
-// requireSingleMember refuses the default --initial-cluster, alone, if etcd had other members. The
-// same command on each of them would split the cluster.
+// requireSingleMember rejects the default --initial-cluster if etcd had other members. The same
+// command on each of them would split the cluster.
 func requireSingleMember(dir *etcddir.Dir, singleMemberCluster string) error {
 	members, err := dir.Members()
 	if err != nil {
@@ -119,7 +120,7 @@ func requireSingleMember(dir *etcddir.Dir, singleMemberCluster string) error {
 		"or docs/migration.md for kubeadm", singleMemberCluster)
 }
 
-// compareEtcd refuses a directory if another one of the cluster has later entries.
+// compareEtcd returns an error if another member's directory has later entries.
 func compareEtcd(dir *etcddir.Dir, from string, others []string) (compared []offline.Versus, err error) {
 	for _, path := range others {
 		other, err := etcddir.Open(path, "")
@@ -137,7 +138,7 @@ func compareEtcd(dir *etcddir.Dir, from string, others []string) (compared []off
 	return compared, nil
 }
 
-// printCompared says which other directories were compared, and of which members there was none.
+// printCompared prints the directories that were compared, and the members that were not.
 func printCompared(out io.Writer, compared []offline.Versus, uncompared string) {
 	for _, v := range compared {
 		fmt.Fprintf(out, "%s.\n", v)
@@ -147,7 +148,7 @@ func printCompared(out io.Writer, compared []offline.Versus, uncompared string) 
 	}
 }
 
-// exportCommand makes a data directory of etcd's.
+// exportCommand converts a data directory for etcd.
 func exportCommand(out io.Writer) *cobra.Command {
 	var dataDir, walDir, to string
 	var drop bool
@@ -195,6 +196,6 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 	c.Flags().StringVar(&to, "to", "", "etcd's --data-dir (Debian: /var/lib/etcd/default); must be empty or absent")
 	addCompareFlag(c.Flags(), &others)
 	addDropFlag(c.Flags(), &drop)
-	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // there is such a flag
+	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // the flag exists
 	return c
 }

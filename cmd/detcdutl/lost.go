@@ -9,13 +9,13 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// addDropFlag lets a command go on where values are lost.
+// addDropFlag adds --drop-lost-keys, which lets a command continue despite lost values.
 func addDropFlag(f *pflag.FlagSet, drop *bool) {
 	f.BoolVar(drop, "drop-lost-keys", false,
 		"delete keys whose values are corrupt, and compact the affected history")
 }
 
-// printLost names each lost value in a line that begins with a word.
+// printLost prints a labeled line for each lost value.
 func printLost(out io.Writer, label string, loss *statemachine.Loss) {
 	for _, v := range loss.Values {
 		description := "an older value of key"
@@ -26,7 +26,7 @@ func printLost(out io.Writer, label string, loss *statemachine.Loss) {
 	}
 }
 
-// printDropped says what --drop-lost-keys has done.
+// printDropped prints the effects of --drop-lost-keys.
 func printDropped(out io.Writer, loss *statemachine.Loss) {
 	if loss.Any() {
 		printLost(out, "DROPPED", loss)

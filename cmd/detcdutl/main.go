@@ -1,5 +1,5 @@
-// Command detcdutl works on data directories of detcd while no member runs in them. It decides nothing: package server does the work. Commands that etcdutl has, too, take its flags, and print what it
-// prints.
+// Command detcdutl is the offline tool for data directories, snapshots and backups. Package atrest
+// does most of the work. Commands that etcdutl also has use its flags and output.
 package main
 
 import (
@@ -20,15 +20,15 @@ import (
 	"github.com/detcd/detcd/netio/server/capacity"
 )
 
-// Exit codes. Those that etcdutl has are its own.
+// Exit codes. They match etcdutl's where it has them.
 const (
 	exitError      = 1
-	exitDamaged    = 2 // verify and wal dump have found damage
-	exitBadFeature = 4 // there is no such output format
+	exitDamaged    = 2 // verify or wal dump found corruption
+	exitBadFeature = 4 // unsupported output format
 	exitBadArgs    = 128
 )
 
-// exitCodeError is an error with an exit code of its own.
+// exitCodeError is an error with a specific exit code.
 type exitCodeError struct {
 	code int
 	error
@@ -37,7 +37,7 @@ type exitCodeError struct {
 func (f exitCodeError) Unwrap() error { return f.error }
 
 func main() {
-	capacity.NewMemory(0, 0, zap.NewNop()) // has Go collect garbage before the limit of its container
+	capacity.NewMemory(0, 0, zap.NewNop()) // keeps the heap below the container's memory limit
 	root := rootCommand(strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), os.Stdout)
 	err := root.Execute()
 	if err == nil {
@@ -54,7 +54,7 @@ func exitCode(err error) int {
 	return exitError
 }
 
-// output is how answers are shown.
+// output prints results in the format of --write-out.
 type output struct {
 	out    io.Writer
 	format string
@@ -72,9 +72,9 @@ func (p *output) print(a show.Answer) error {
 	return err
 }
 
-// rootCommand has a line for each command. Each command is made in a file of its own.
+// rootCommand returns the command tree.
 func rootCommand(name string, out io.Writer) *cobra.Command {
-	cobra.EnablePrefixMatching = true // as with etcdutl
+	cobra.EnablePrefixMatching = true // as in etcdutl
 	root := &cobra.Command{
 		Use:           name,
 		Short:         "Offline tool for detcd data directories, snapshots and backups.",
@@ -86,7 +86,8 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 	flags.StringVarP(&p.format, "write-out", "w", "simple", "set the output format (fields, json, protobuf, simple, table)")
 	flags.Duration("timeout", 0, "ignored (etcdutl compatibility); a locked directory fails "+
 		"immediately")
-	_ = root.RegisterFlagCompletionFunc("write-out", cobra.FixedCompletions(show.Formats, cobra.ShellCompDirectiveDefault)) // there is such a flag
+	// the flag exists
+	_ = root.RegisterFlagCompletionFunc("write-out", cobra.FixedCompletions(show.Formats, cobra.ShellCompDirectiveDefault))
 	root.AddCommand(
 		verifyCommand(p), walCommand(p), hashKVCommand(p), recoverCommand(out), restoreCommand(out), snapshotCommand(p),
 		backupCommand(p), importCommand(out), exportCommand(out),

@@ -13,9 +13,9 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// These commands are etcdutl's. Scripts call them, and detcd has no need of them.
+// These etcdutl commands do nothing in detcd. They exist because scripts call them.
 
-// checkDataDir refuses what is no data directory of detcd. Somebody may work there.
+// checkDataDir returns an error unless dataDir is a detcd data directory. It may be in use.
 func checkDataDir(dataDir string) error {
 	dir, err := disk.OpenReadOnly(dataDir, "")
 	if errors.Is(err, disk.ErrLocked) || errors.Is(err, datadir.ErrWALPlace) {
@@ -67,11 +67,11 @@ func migrateCommand(out io.Writer) *cobra.Command {
 	addDataDirFlag(c, &dataDir)
 	c.Flags().StringVar(&target, "target-version", "", `version of etcd, "3.5" or later`)
 	c.Flags().Bool("force", false, "ignored (etcdutl compatibility)")
-	_ = c.MarkFlagRequired("target-version") // there is such a flag
+	_ = c.MarkFlagRequired("target-version") // the flag exists
 	return c
 }
 
-// checkTarget refuses what etcdutl refuses, in its words.
+// checkTarget validates the version as etcdutl does, with its error messages.
 func checkTarget(target string) error {
 	if strings.Count(target, ".") != 1 {
 		return fmt.Errorf(`wrong target version format, expected "X.Y", got %q`, target)
@@ -88,5 +88,6 @@ func checkTarget(target string) error {
 
 func addDataDirFlag(c *cobra.Command, dataDir *string) {
 	c.Flags().StringVar(dataDir, "data-dir", "", "data directory of a stopped member, or a copy")
-	_ = errors.Join(c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("data-dir")) // there is such a flag
+	// the flag exists
+	_ = errors.Join(c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("data-dir"))
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// recoverCommand makes a cluster of what one member of a lost one has.
+// recoverCommand creates a cluster from one member's data after quorum loss.
 func recoverCommand(out io.Writer) *cobra.Command {
 	var opts atrest.Recovery
 	var markCompacted bool
@@ -55,17 +55,17 @@ Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
 		"other members to keep, each as a name, an ID, or NAME=PEER-URL")
 	f.StringSliceVar(&opts.PeerURLs, "initial-advertise-peer-urls", nil,
 		"the member's peer URLs, if they have changed")
-	_ = c.MarkFlagRequired("data-dir") // there is such a flag
+	_ = c.MarkFlagRequired("data-dir") // the flag exists
 	return c
 }
 
-// addCompareFlag names the directories of other members.
+// addCompareFlag adds --compare-with.
 func addCompareFlag(f *pflag.FlagSet, others *[]string) {
 	f.StringArrayVar(others, "compare-with", nil,
 		"another member's data or WAL directory; fail if it has later entries (repeatable)")
 }
 
-// printRecovered says what was done, and what comes next.
+// printRecovered prints the result and the next steps.
 func printRecovered(out io.Writer, opts *atrest.Recovery, result *offline.Recovered) {
 	printCompared(out, result.Compared, result.Uncompared())
 	printDropped(out, &result.Dropped)

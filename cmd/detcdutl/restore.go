@@ -20,7 +20,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// restoreCommand makes a data directory as of an earlier point in time.
+// restoreCommand performs a point-in-time recovery into a new data directory.
 func restoreCommand(out io.Writer) *cobra.Command {
 	var opts atrest.WindingBack
 	var toTime string
@@ -100,11 +100,11 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 	f.StringSliceVar(&opts.PeerURLs, "initial-advertise-peer-urls", nil,
 		"the new member's peer URLs (default: unchanged; with a URL, http://localhost:2380)")
 	addBumpFlags(f, &opts.RevisionBump, &markCompacted, "the restored data")
-	_, _ = c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir") // there are such flags
+	_, _ = c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir") // the flags exist
 	return c
 }
 
-// rejectBucketFlags refuses each of the flags for a bucket that is given.
+// rejectBucketFlags returns an error if any of the flags is set.
 func rejectBucketFlags(bucketFlags *pflag.FlagSet) (err error) {
 	bucketFlags.VisitAll(func(f *pflag.Flag) {
 		if f.Changed {
@@ -120,7 +120,7 @@ func printBumped(out io.Writer, revision int64) {
 		revision)
 }
 
-// parseTime reads --to-time, and tells the operator how it was understood.
+// parseTime parses --to-time, and prints the result for the operator.
 func parseTime(text string, stderr io.Writer) (time.Time, error) {
 	t, err := parse.Time(text, time.Now())
 	if err != nil {
@@ -130,8 +130,8 @@ func parseTime(text string, stderr io.Writer) (time.Time, error) {
 	return t, nil
 }
 
-// backupLocation returns what bucket.Open takes for --from, if that is a URL or a directory of backups.
-// A member's data comes first, where a directory has both.
+// backupLocation returns the argument for bucket.Open, if --from is a URL or a directory of
+// backups. If a directory also has a member's data, that takes precedence.
 func backupLocation(from string) (location string, found bool) {
 	if bucket.IsURL(from) {
 		return from, true

@@ -90,12 +90,12 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 		"ignore a missing or wrong integrity hash (required for a copy of etcd's member/snap/db)")
 	addBumpFlags(f, &opts.RevisionBump, &markCompacted, "the snapshot")
 	f.Uint64("initial-memory-map-size", 0, "ignored (etcdutl compatibility)")
-	_ = c.MarkFlagDirname("data-dir") // there are such flags
+	_ = c.MarkFlagDirname("data-dir") // the flags exist
 	_ = c.MarkFlagDirname("wal-dir")
 	return c
 }
 
-// addBumpFlags are the flags of commands by which revisions may go back.
+// addBumpFlags adds the flags of commands that can make the revision go backwards.
 func addBumpFlags(f *pflag.FlagSet, bump *uint64, markCompacted *bool, subject string) {
 	f.Uint64Var(bump, "bump-revision", 0, "increase the revision of "+subject+" by this amount; "+
 		"requires --mark-compacted")
@@ -103,7 +103,7 @@ func addBumpFlags(f *pflag.FlagSet, bump *uint64, markCompacted *bool, subject s
 		"compact at the bumped revision, so that watchers reload; requires --bump-revision")
 }
 
-// checkBump wants both flags or neither, as etcdutl does.
+// checkBump requires both flags or neither, as etcdutl does.
 func checkBump(bump uint64, markCompacted bool) error {
 	if markCompacted != (bump > 0) {
 		return exitCodeError{exitBadArgs, errors.New("--mark-compacted required if --revision-bump > 0")}

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// verifyCommand checks all of a data directory.
+// verifyCommand checks a whole data directory.
 func verifyCommand(p *output) *cobra.Command {
 	var dataDir, walDir string
 	c := &cobra.Command{
@@ -83,7 +83,7 @@ func formatVerified(dataDir string, v *offline.Verified) string {
 	return b.String()
 }
 
-// verifiedJSON is what programs are told.
+// verifiedJSON returns the value for JSON output.
 func verifiedJSON(v *offline.Verified) any {
 	type snapshot struct {
 		File  string `json:"file"`

@@ -73,18 +73,18 @@ The directory is not modified. The exit code is 2 if the WAL is corrupt.`,
 	return c
 }
 
-// walDump shows the records of a log.
+// walDump prints WAL records.
 type walDump struct {
 	*output
 	from, to    uint64
 	types       []string
 	key, prefix string
-	json        *json.Encoder // nil: lines for people
-	lastFile    string        // of the record before
+	json        *json.Encoder // nil for text output
+	lastFile    string        // of the previous record
 	damages     int
 }
 
-// Types that are none of a request's.
+// Types of entries that are not requests.
 const (
 	typeMember = "member"
 	typeRaise  = "raise"
@@ -93,7 +93,7 @@ const (
 	typeEmpty  = "empty"
 )
 
-// allTypes are all types that there are.
+// allTypes returns the valid values of --type.
 func allTypes() []string {
 	all := []string{typeMember, typeRaise, typeBackup, typeFollow, typeEmpty, "header", "snapshot", "hardstate", "start", "settled"}
 	fields := (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields()
@@ -127,7 +127,8 @@ func (d *walDump) prepare() error {
 	return nil
 }
 
-// hasEntryFilter says that only some entries are to be seen, so that other records would only be in the way.
+// hasEntryFilter reports whether entries are filtered by index or key. Other records are then
+// omitted.
 func (d *walDump) hasEntryFilter() bool {
 	return d.from > 0 || d.to > 0 || d.key != "" || d.prefix != ""
 }
@@ -136,7 +137,7 @@ func (d *walDump) includesType(kind string) bool {
 	return len(d.types) == 0 || slices.Contains(d.types, kind)
 }
 
-// dumpRecord is one record, or one request of an entry, as JSON has it.
+// dumpRecord is one record, or one request of an entry, in JSON output.
 type dumpRecord struct {
 	File        string          `json:"file"`
 	Offset      int64           `json:"offset"`
@@ -148,7 +149,7 @@ type dumpRecord struct {
 	Sequence    uint64          `json:"sequence,omitempty"`
 	User        string          `json:"user,omitempty"`
 	Request     json.RawMessage `json:"request,omitempty"`
-	Text        string          `json:"text,omitempty"` // of what is no request
+	Text        string          `json:"text,omitempty"` // if it is not a request
 }
 
 func (d *walDump) visitRecord(r wal.Record) error {
@@ -187,7 +188,7 @@ func (d *walDump) visitRecord(r wal.Record) error {
 	return d.printRequests(&s, e)
 }
 
-// printNonKeyEntry shows an entry that is about no key.
+// printNonKeyEntry prints an entry that accesses no key.
 func (d *walDump) printNonKeyEntry(s *dumpRecord, text string) error {
 	if d.key != "" || d.prefix != "" || !d.includesType(s.Type) {
 		return nil
@@ -196,7 +197,7 @@ func (d *walDump) printNonKeyEntry(s *dumpRecord, text string) error {
 	return d.printRecord(s, text)
 }
 
-// printRequests shows those of a batch.
+// printRequests prints the requests of a batch.
 func (d *walDump) printRequests(s *dumpRecord, e *statemachine.Envelope) error {
 	callers := e.Callers
 	used := uint64(0)
@@ -237,7 +238,7 @@ func (d *walDump) printRequests(s *dumpRecord, e *statemachine.Envelope) error {
 	return nil
 }
 
-// printFollow shows a request about a shadow. It is about the keys that it changes.
+// printFollow prints a shadow's request. Key filters match the keys that it changes.
 func (d *walDump) printFollow(s dumpRecord, f *statemachine.Follow) error {
 	matches := d.key == "" && d.prefix == "" ||
 		slices.ContainsFunc(f.Changes.List, func(c statemachine.Followed) bool {
@@ -253,12 +254,12 @@ func (d *walDump) printFollow(s dumpRecord, f *statemachine.Follow) error {
 	return d.printRecord(&s, s.Text)
 }
 
-// requestOperation finds what a request of the log asks for.
+// requestOperation returns the type and message of a request's operation.
 func requestOperation(r *pb.InternalRaftRequest) (name string, msg proto.Message) {
 	fields := r.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		// What authentication is switched on with travels in a second field.
+		// AuthEnable carries its token key in a second field.
 		if f.Message() == nil || f.Name() == "header" || !r.ProtoReflect().Has(f) || r.AuthEnable != nil && f.Name() == "authenticate" {
 			continue
 		}
@@ -267,7 +268,7 @@ func requestOperation(r *pb.InternalRaftRequest) (name string, msg proto.Message
 	return typeEmpty, nil
 }
 
-// redact leaves out what lets somebody in.
+// redact removes passwords, their hashes and token keys.
 func redact(msg proto.Message) proto.Message {
 	switch r := msg.(type) {
 	case *pb.AuthUserAddRequest:
@@ -311,7 +312,7 @@ func changeText(c *statemachine.MemberChange) string {
 	return fmt.Sprintf("member %x is at %s", m.ID, strings.Join(m.PeerURLs, ","))
 }
 
-// matchesKeyFilter says whether a request is about a key that is looked for.
+// matchesKeyFilter reports whether a request matches --key or --prefix.
 func (d *walDump) matchesKeyFilter(msg proto.Message) bool {
 	switch {
 	case d.key != "":
@@ -322,7 +323,7 @@ func (d *walDump) matchesKeyFilter(msg proto.Message) bool {
 	return true
 }
 
-// prefixEnd is the first key after all those with a prefix; a zero byte alone: there is none.
+// prefixEnd returns the range end for a prefix, or "\x00" if the range is unbounded.
 func prefixEnd(prefix []byte) []byte {
 	end := slices.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {
@@ -334,7 +335,7 @@ func prefixEnd(prefix []byte) []byte {
 	return []byte{0}
 }
 
-// touchesRange says whether a request, or a part of one, names a key of a range. Ranges are written as in requests.
+// touchesRange reports whether a request, or a part of one, accesses a range, given as in requests.
 func touchesRange(m proto.Message, key, end []byte) bool {
 	if ranged, ok := m.(interface {
 		GetKey() []byte
@@ -360,7 +361,7 @@ func touchesRange(m proto.Message, key, end []byte) bool {
 
 func overlap(a, aEnd, b, bEnd []byte) bool { return !endsBefore(a, aEnd, b) && !endsBefore(b, bEnd, a) }
 
-// endsBefore says whether a range ends before a key.
+// endsBefore reports whether a range ends before key.
 func endsBefore(from, end, key []byte) bool {
 	switch {
 	case len(end) == 0:
@@ -371,7 +372,6 @@ func endsBefore(from, end, key []byte) bool {
 	return bytes.Compare(end, key) <= 0
 }
 
-// printRecord writes one record.
 func (d *walDump) printRecord(s *dumpRecord, text string) error {
 	if d.json != nil {
 		return d.json.Encode(s)
@@ -391,14 +391,15 @@ func (d *walDump) printRecord(s *dumpRecord, text string) error {
 func (d *walDump) reportDamage(c *wal.CorruptError, _ bool) {
 	d.damages++
 	if d.json != nil {
-		_ = d.json.Encode(dumpRecord{File: c.File, Offset: c.Offset, Type: "damaged", Text: c.Reason}) // the next record meets the error again
+		// the next write fails too
+		_ = d.json.Encode(dumpRecord{File: c.File, Offset: c.Offset, Type: "damaged", Text: c.Reason})
 		return
 	}
 	fmt.Fprintf(d.out, "DAMAGED: %s at offset %d: %s\n", c.File, c.Offset, c.Reason)
 	d.lastFile = ""
 }
 
-// printEnd says where the log ends, and why there.
+// printEnd prints where the WAL ends, and why.
 func (d *walDump) printEnd(summary *wal.Summary) error {
 	if summary != nil {
 		reason := "nothing was written after it"

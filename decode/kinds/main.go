@@ -1,9 +1,10 @@
-// Command kinds prints the table by which package decode reads Kubernetes' protobuf. It takes all
-// from Kubernetes' Go types and their tags, as Kubernetes' own JSON does. For a newer Kubernetes:
+// Command kinds prints the table with which package decode reads Kubernetes' protobuf. It derives
+// the table from Kubernetes' Go types and their tags, as Kubernetes' JSON encoding does. To update
+// it:
 //
 //	go get k8s.io/client-go@latest && go mod tidy && go run . > ../types.txt && go test .
 //
-// The table's format is drawn in ../types.go.
+// ../types.go describes the table's format.
 package main
 
 import (
@@ -28,7 +29,7 @@ func main() {
 	fmt.Print(makeTable())
 }
 
-// kinds are the types that can be stored: those with an object's metadata.
+// kinds returns the types that can be stored: those with object metadata.
 func kinds() map[schema.GroupVersionKind]reflect.Type {
 	all := maps.Clone(scheme.Scheme.AllKnownTypes())
 	maps.DeleteFunc(all, func(_ schema.GroupVersionKind, t reflect.Type) bool {
@@ -37,7 +38,7 @@ func kinds() map[schema.GroupVersionKind]reflect.Type {
 	return all
 }
 
-// customJSON are the types that write their JSON themselves, each with its name in the decoder.
+// customJSON maps the types with their own JSON encoding to their names in the decoder.
 var customJSON = map[reflect.Type]string{
 	reflect.TypeFor[meta.Time]():            "time",
 	reflect.TypeFor[meta.MicroTime]():       "microtime",
@@ -48,10 +49,10 @@ var customJSON = map[reflect.Type]string{
 	reflect.TypeFor[intstr.IntOrString]():   "intorstring",
 }
 
-// table collects the structs that the kinds lead to.
+// table collects the structs that are reachable from the kinds.
 type table struct {
 	versions map[string]string // the apiVersion of each Go package that has kinds
-	lines    map[string]string // by the name of the type
+	lines    map[string]string // by type name
 }
 
 func makeTable() string {
@@ -68,7 +69,7 @@ func makeTable() string {
 	return strings.Join(slices.Sorted(maps.Values(tb.lines)), "")
 }
 
-// packageName is what stands before the dot in the name of a struct.
+// packageName returns the part of a struct's name before the dot.
 func (tb table) packageName(t reflect.Type) string {
 	if version, ok := tb.versions[t.PkgPath()]; ok {
 		return version
@@ -76,13 +77,13 @@ func (tb table) packageName(t reflect.Type) string {
 	return path.Base(path.Dir(t.PkgPath())) + "/" + path.Base(t.PkgPath())
 }
 
-// addStruct adds a struct and all that it leads to, and returns its name.
+// addStruct adds a struct and all reachable ones, and returns its name.
 func (tb table) addStruct(t reflect.Type) string {
 	name := tb.packageName(t) + "." + t.Name()
 	if _, seen := tb.lines[name]; seen {
 		return name
 	}
-	tb.lines[name] = "" // it may lead to itself
+	tb.lines[name] = "" // the type may be recursive
 	line := name
 	for f := range t.Fields() {
 		wire := strings.Split(f.Tag.Get("protobuf"), ",")
@@ -99,7 +100,7 @@ func isKind(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[runtime.Object]())
 }
 
-// jsonName is the name that encoding/json gives a field; "-": it is inline.
+// jsonName returns a field's name in encoding/json, or "-" if it is inline.
 func jsonName(f reflect.StructField) string {
 	switch name, _, _ := strings.Cut(f.Tag.Get("json"), ","); {
 	case name == "-":
@@ -112,7 +113,7 @@ func jsonName(f reflect.StructField) string {
 	return f.Name
 }
 
-// fieldType is the type of a field, with the mark of its shape.
+// fieldType returns a field's type, with its shape prefix.
 func (tb table) fieldType(pkg string, f reflect.StructField) string {
 	t, shape := f.Type, ""
 	switch {
@@ -132,7 +133,7 @@ func (tb table) fieldType(pkg string, f reflect.StructField) string {
 	return shape + name
 }
 
-// isMessage says whether protobuf has a message for the type.
+// isMessage reports whether the type is a protobuf message.
 func isMessage(t reflect.Type) bool {
 	return t.Implements(reflect.TypeFor[interface{ Marshal() ([]byte, error) }]())
 }

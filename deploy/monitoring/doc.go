@@ -1,2 +1,3 @@
-// Package monitoring holds the tests of ../alerts.yaml and ../grafana: Grafana's own types and Prometheus' own parser read them, and promtool tries the alerts (alerts_test.yaml).
+// Package monitoring tests ../alerts.yaml and ../grafana. Grafana's types and Prometheus' parser
+// read them, and promtool evaluates the alerts (alerts_test.yaml).
 package monitoring

@@ -24,13 +24,13 @@ import (
 	"gopkg.in/ini.v1"
 )
 
-// awsConfig is what the AWS SDK reads from the environment and the shared files.
+// awsConfig is the AWS SDK's configuration, from the environment and the shared files.
 type awsConfig struct {
 	aws.Config
 	env     config.EnvConfig
 	profile config.SharedConfig
-	file    string // of the profile
-	// loadErr is why the SDK did not load the configuration, if this is the fallback.
+	file    string // path of the config file
+	// loadErr is the SDK's error, if this is the fallback configuration.
 	loadErr error
 }
 
@@ -140,7 +140,7 @@ func (noMetadata) GetMetadata(context.Context, *imds.GetMetadataInput,
 	return nil, errNoCredentials
 }
 
-// credentialSource names the source of the credentials, for error messages.
+// credentialSource describes the source of the credentials, for error messages.
 func (c awsConfig) credentialSource() string {
 	switch {
 	case aws.IsCredentialsProvider(c.Credentials, (*ec2rolecreds.Provider)(nil)),
@@ -194,7 +194,7 @@ func (c awsConfig) provider() aws.CredentialsProvider {
 		}))
 }
 
-// secrets are the configured tokens that requests for credentials carry.
+// secrets returns the configured tokens that requests for credentials carry.
 func (c awsConfig) secrets() []string {
 	tokens := []string{c.env.Credentials.SessionToken, c.env.ContainerAuthorizationToken}
 	files := []string{c.env.WebIdentityTokenFilePath}
@@ -209,7 +209,7 @@ func (c awsConfig) secrets() []string {
 	return tokens
 }
 
-// endpoint is the profile's endpoint for S3, if any.
+// endpoint returns the profile's endpoint for S3, if any.
 func (c awsConfig) endpoint(ctx context.Context) string {
 	if ignore, _, _ := config.GetIgnoreConfiguredEndpoints(ctx, c.ConfigSources); ignore {
 		return ""
@@ -218,7 +218,7 @@ func (c awsConfig) endpoint(ctx context.Context) string {
 	return cmp.Or(serviceEndpoint, c.profile.BaseEndpoint)
 }
 
-// section is the profile's raw section of the config file. It is empty if that can't be read.
+// section returns the profile's raw section of the config file, or an empty one on error.
 func (c awsConfig) section() *ini.Section {
 	file, err := ini.LoadSources(
 		ini.LoadOptions{AllowNestedValues: true, SkipUnrecognizableLines: true}, c.file)
@@ -232,8 +232,8 @@ func (c awsConfig) section() *ini.Section {
 	return file.Section("profile " + name)
 }
 
-// s3Setting is a value nested under the profile's key "s3". The AWS CLI reads these; the SDK does
-// not.
+// s3Setting returns a value nested under the profile's key "s3". The AWS CLI reads these; the SDK
+// does not.
 func (c awsConfig) s3Setting(name string) string {
 	for _, line := range c.section().Key("s3").NestedValues() {
 		key, value, _ := strings.Cut(line, "=")

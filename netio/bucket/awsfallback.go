@@ -15,9 +15,9 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// fallback is for a configuration that the SDK rejects. It does so even for settings that detcd
-// does not need: a missing profile beside keys in the environment, or the AWS CLI's
-// "retry_mode = legacy". Those must not stop backups. It never uses a metadata service.
+// fallback replaces a configuration that the SDK rejects. The SDK rejects even settings that detcd
+// does not need: a missing profile beside keys in the environment, or the AWS CLI's "retry_mode =
+// legacy". Those must not stop backups. The fallback never uses a metadata service.
 func (c awsConfig) fallback(loadErr error, region string, o Options) (awsConfig, error) {
 	client := sdkClient(o)
 	if c.env.CustomCABundle != "" {
@@ -68,8 +68,8 @@ func (c awsConfig) lenientProfile(client *http.Client) aws.CredentialsProviderFu
 	}
 }
 
-// hasUnloadedEndpoint reports whether a rejected profile selects an endpoint. Requests meant for that
-// must not go to Amazon's default one.
+// hasUnloadedEndpoint reports whether a rejected profile selects an endpoint. Requests for that
+// endpoint must not go to Amazon's default one.
 func (c awsConfig) hasUnloadedEndpoint() bool {
 	keys := []string{"endpoint_url", "services", "use_fips_endpoint"}
 	return c.loadErr != nil && slices.ContainsFunc(keys, c.section().HasKey)

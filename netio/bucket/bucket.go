@@ -1,9 +1,10 @@
-// Package bucket keeps backups in an S3 bucket or in a directory: it implements port.Bucket.
+// Package bucket implements port.Bucket, which stores backups in S3 or in a directory.
 //
-// A store (s3.go, dir.go) keeps bytes by key. Above it, objects are compressed and encrypted
-// (coding.go), and their keys say how (names.go). So the programs zstd and age open them, too.
+// A store (s3.go, dir.go) maps keys to bytes. Objects are compressed and encrypted (coding.go), and
+// key suffixes give the format (names.go), so the zstd and age tools can read them too.
 //
-// Errors that a retry can't fix have a method Permanent (errors.go).
+// Errors that a retry cannot fix have a Permanent method (errors.go). A Bucket is safe for
+// concurrent use.
 package bucket
 
 import (
@@ -17,23 +18,23 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Options are what a bucket needs beside its URL.
+// Options configures a bucket.
 type Options struct {
-	// Recipients are public keys of age or SSH, or files of them. If there are any,
-	// objects are encrypted for them.
+	// Recipients are age or SSH public keys, or files of them. If there are any, objects are
+	// encrypted.
 	Recipients []string
-	// IdentityFiles hold private keys of age or SSH, for reading. "-" is the standard input.
+	// IdentityFiles hold age or SSH private keys, for decryption. "-" is stdin.
 	IdentityFiles []string
-	// MetadataCredentials allows asking the cloud's metadata address for credentials.
+	// MetadataCredentials allows fetching credentials from the cloud metadata service.
 	MetadataCredentials bool
-	// Dir decides about a missing directory of a file URL. If nil, the first upload creates it.
+	// Dir handles a file URL's missing directory. If nil, the first upload creates it.
 	Dir DirPolicy
 
-	// timeout is how long the store may keep a call waiting. Tests shorten it.
+	// timeout bounds each wait for the store. Tests shorten it.
 	timeout time.Duration
 }
 
-// DirPolicy decides whether a missing directory is new, or lost. Any goroutine may call it.
+// DirPolicy decides whether a missing directory is new or lost. It must be safe for concurrent use.
 type DirPolicy interface {
 	// MayCreate reports whether an upload may create it. If not, uploads and listings fail.
 	MayCreate() bool
@@ -43,30 +44,30 @@ type DirPolicy interface {
 
 const defaultTimeout = 20 * time.Second
 
-// A store keeps bytes by key. Its calls end in bounded time, and at once when the context ends
-// that it was made with.
+// A store maps keys to bytes. Its calls return in bounded time, and immediately once its context is
+// canceled.
 type store interface {
 	create(key string) upload
-	// open returns an error that wraps port.ErrNotExist where there is no such key.
+	// open returns an error that wraps port.ErrNotExist if the key is missing.
 	open(key string) (io.ReadCloser, error)
-	// list visits keys in their order.
+	// list visits keys in order.
 	list(prefix, after string, visit func(key string, size int64) bool) error
 	// variants returns the keys to remove for an object: its unencrypted key, its encrypted one,
 	// both or neither.
 	variants(plain string) ([]string, error)
 	remove(key string) error
-	// closeIdle lets go of what is kept between calls.
+	// closeIdle closes idle connections.
 	closeIdle()
 }
 
-// An upload is an object that nobody sees yet. After an error only abort may be called.
+// An upload is an object that is invisible until commit. After an error only abort may be called.
 type upload interface {
 	io.Writer
 	commit() error
 	abort()
 }
 
-// Bucket implements port.Bucket. Many goroutines may use it at once.
+// Bucket implements port.Bucket.
 type Bucket struct {
 	url    string
 	store  store
@@ -79,8 +80,8 @@ var _ port.Bucket = (*Bucket)(nil)
 
 var errClosed = permanent(errors.New("the bucket is closed"))
 
-// Open reads the URL, s3://bucket/prefix or file:///directory, and the keys. It touches neither
-// the network nor the directory. Its errors repeat nothing that may be a secret.
+// Open parses the URL, s3://bucket/prefix or file:///directory, and loads the keys. It accesses
+// neither the network nor the directory. Its errors contain no secrets.
 func Open(url string, o Options) (*Bucket, error) {
 	if o.timeout == 0 {
 		o.timeout = defaultTimeout
@@ -105,10 +106,10 @@ func Open(url string, o Options) (*Bucket, error) {
 	return b, nil
 }
 
-// String is the URL, fit for logs.
+// String returns the URL, safe for logs.
 func (b *Bucket) String() string { return b.url }
 
-// Close ends the calls that are under way. Later ones fail.
+// Close cancels calls in flight. Later calls fail.
 func (b *Bucket) Close() error {
 	b.cancel(errClosed)
 	b.store.closeIdle()
@@ -172,8 +173,8 @@ func (b *Bucket) upload(key string, write func(io.Writer) error) (int64, error) 
 	return sw.bytes, err
 }
 
-// stickyWriter counts what is written, and keeps the first error: a writer that overlooks one must not
-// make an object with a hole.
+// stickyWriter counts bytes and keeps the first error, so that a caller that ignores an error
+// cannot commit an incomplete object.
 type stickyWriter struct {
 	ctx   context.Context
 	w     io.Writer
@@ -192,7 +193,7 @@ func (s *stickyWriter) Write(p []byte) (n int, err error) {
 	return n, s.err
 }
 
-// Get implements port.Bucket. It finds an object whether that is encrypted or not.
+// Get implements port.Bucket. It finds both encrypted and unencrypted objects.
 func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 	if err := b.checkRequest(name); err != nil {
 		return nil, err
@@ -213,7 +214,7 @@ func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 	return stored, nil
 }
 
-// List implements port.Bucket. Keys that no name is stored under are left out.
+// List implements port.Bucket. It skips foreign keys.
 func (b *Bucket) List(prefix, after string, visit func(name string, stored int64) bool) error {
 	names := nameSorter{prefix: prefix, after: after, visit: visit}
 	if err := b.store.list(prefix, after, names.add); err != nil {
@@ -247,7 +248,6 @@ func (b *Bucket) checkRequest(name string) error {
 	return context.Cause(b.ctx)
 }
 
-// timeoutError is the error of a store that has kept a call waiting for too long.
 func timeoutError(timeout time.Duration) error {
 	return fmt.Errorf("no answer within %v", timeout.Round(time.Millisecond))
 }

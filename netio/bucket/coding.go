@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// windowBytes is how far back compression looks: it is what an upload costs in memory.
+	// windowBytes is the compression window, which sets an upload's memory use.
 	windowBytes = 512 << 10
-	// maxWindowBytes is enough for an object that somebody has compressed anew with the program zstd.
+	// maxWindowBytes is enough for an object that was recompressed with the zstd tool.
 	maxWindowBytes = 8 << 20
-	// minFrameBytes is the size of a frame of Zstandard that holds nothing.
+	// minFrameBytes is the size of an empty Zstandard frame.
 	minFrameBytes = 9
 )
 
-// encode compresses and encrypts what write writes, all in the caller's goroutine.
+// encode compresses and encrypts the output of write, in the caller's goroutine.
 func (k keyring) encode(dst io.Writer, f objectFormat, write func(io.Writer) error) error {
-	var layers []io.Closer // the outermost first
+	var layers []io.Closer // outermost first
 	if f.encrypted {
 		w, err := age.Encrypt(dst, k.recipients...)
 		if err != nil {
@@ -46,7 +46,7 @@ func (k keyring) encode(dst io.Writer, f objectFormat, write func(io.Writer) err
 	return err
 }
 
-// decode undoes encode. It closes stored if it fails.
+// decode reverses encode. It closes stored on failure.
 func (k keyring) decode(stored io.ReadCloser, f objectFormat) (io.ReadCloser, error) {
 	d := &decoder{stored: stored, raw: stickyReader{r: stored}}
 	d.r = &d.raw
@@ -75,8 +75,8 @@ func (k keyring) decode(stored io.ReadCloser, f objectFormat) (io.ReadCloser, er
 	return d, nil
 }
 
-// stickyReader remembers whether a layer has failed. To those above, a connection that breaks looks like
-// an object that is cut short.
+// stickyReader records a layer's read error. To the layers above, a broken connection looks like a
+// truncated object.
 type stickyReader struct {
 	r     io.Reader
 	bytes int64
@@ -98,7 +98,7 @@ func (s *stickyReader) Read(p []byte) (int, error) {
 type decoder struct {
 	stored     io.Closer
 	raw        stickyReader
-	compressed stickyReader // what zstd reads
+	compressed stickyReader // zstd's input
 	zstd       *zstd.Decoder
 	r          io.Reader
 	err        error
@@ -110,7 +110,7 @@ func (d *decoder) Read(p []byte) (n int, err error) {
 	}
 	n, err = d.r.Read(p)
 	if err == io.EOF && d.zstd != nil && (d.compressed.bytes < minFrameBytes || d.compressed.err != nil) {
-		err = io.ErrUnexpectedEOF // zstd takes this for the end where a frame would begin
+		err = io.ErrUnexpectedEOF // zstd reports EOF at a frame boundary
 	}
 	if err != nil && (err != io.EOF || d.raw.err != nil) {
 		err = d.classifyError(err)
@@ -119,7 +119,8 @@ func (d *decoder) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// classifyError does not wrap err, lest a caller take it for the end of the object.
+// classifyError returns the download's error, if any, or else port.ErrGarbled. It does not wrap
+// err, which a caller could mistake for EOF.
 func (d *decoder) classifyError(err error) error {
 	if d.raw.err != nil {
 		return d.raw.err

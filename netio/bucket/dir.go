@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	// maxPendingCalls is how many calls may hang in a file system. Each holds a thread.
+	// maxPendingCalls limits the file system calls that may hang. Each holds a thread.
 	maxPendingCalls = 16
-	// chunkBytes is how much is read or written at a time.
+	// chunkBytes is the size of one read or write.
 	chunkBytes = 256 << 10
 )
 
-// dirStore keeps each object in a file. The directory is made by the first upload.
+// dirStore stores each object in a file. The first upload creates the directory.
 type dirStore struct {
 	ctx     context.Context
 	root    string
 	policy  DirPolicy // may be nil
 	timeout time.Duration
-	permits chan struct{} // an item for each that is under way
-	// seriesFolders has the keys of the top-level backup folders that listings have seen.
+	permits chan struct{} // semaphore for callFS
+	// seriesFolders has the keys of the backup series' folders that listings have seen.
 	seriesFolders sync.Map
 }
 
@@ -63,8 +63,8 @@ func (d *dirStore) makeFolder(path string) error {
 	return err
 }
 
-// callFS calls the file system, which may be one of the network, and hang. A call can't be broken
-// off, so it is made by a goroutine that may be left behind.
+// callFS runs a file system call with a timeout, as a network file system can hang. The call cannot
+// be interrupted, so it runs in a goroutine that may be abandoned.
 func callFS[T any](parent context.Context, d *dirStore, call func() (T, error)) (zero T, err error) {
 	if parent.Err() != nil {
 		return zero, context.Cause(parent)
@@ -92,7 +92,7 @@ func callFS[T any](parent context.Context, d *dirStore, call func() (T, error)) 
 		}
 		return result, err
 	case <-ctx.Done():
-		return zero, context.Cause(ctx) // a file that is opened later is closed as garbage
+		return zero, context.Cause(ctx) // the GC closes a file that is opened later
 	}
 }
 
@@ -101,7 +101,7 @@ func (d *dirStore) do(ctx context.Context, call func() error) error {
 	return err
 }
 
-// cleanUp makes a call whose failure loses nothing, also when the bucket is closed.
+// cleanUp runs a best-effort call, even if the bucket is closed.
 func (d *dirStore) cleanUp(call func() error) {
 	ctx, cancel := cleanupContext(d.ctx)
 	defer cancel()
@@ -118,7 +118,7 @@ func (d *dirStore) open(key string) (io.ReadCloser, error) {
 	return &dirReader{store: d, file: f, buf: make([]byte, chunkBytes)}, nil
 }
 
-// dirReader has a buffer of its own, as a call that was left behind may still fill it.
+// dirReader has its own buffer, as an abandoned read may still write to it.
 type dirReader struct {
 	store       *dirStore
 	file        *os.File

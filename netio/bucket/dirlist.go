@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// initialScanKeys is the number of keys that the first scan of a folder keeps. Each further scan keeps
-// four times as many, so memory depends on how far the caller reads, not on the folder's size.
+// initialScanKeys is the number of keys that the first scan of a folder keeps. Each further scan
+// keeps four times as many, so memory depends on how far the caller reads, not on the folder's
+// size.
 const initialScanKeys = 4096
 
 // backupFolder matches the folders that detcd creates.
@@ -41,7 +42,7 @@ func (d *dirStore) list(prefix, after string, visit func(key string, size int64)
 
 // checkSeriesFolders detects a lost mount, which would look like the end of the log: detcd never
 // removes a folder. The loss is reported once, so that backups resume in a directory that was
-// emptied on purpose. It is permanent, as a retry would succeed with nothing.
+// emptied on purpose. The error is permanent, as a retry would return an empty listing.
 func (l dirListing) checkSeriesFolders() (lost error) {
 	for key := range l.seriesFolders.Range {
 		folder := key.(string)
@@ -95,8 +96,8 @@ func (l dirListing) visitKey(key string) (more bool, err error) {
 	return l.visit(key, info.Size()), nil
 }
 
-// handleError goes on after an entry that was removed meanwhile, and after an unreadable folder of other
-// software, such as a NAS's #recycle. Skipping backups would make an older state look the newest.
+// handleError skips a concurrently removed entry, and an unreadable folder of other software, such
+// as a NAS's #recycle. Skipping backups would make an older state look the newest.
 func (l dirListing) handleError(folder string, cause error) (more bool, err error) {
 	foreign := !strings.HasPrefix(l.prefix, folder) && !backupFolder.MatchString(folder)
 	if errors.Is(cause, fs.ErrNotExist) || foreign && errors.Is(cause, fs.ErrPermission) {
@@ -106,7 +107,7 @@ func (l dirListing) handleError(folder string, cause error) (more bool, err erro
 	return false, cause
 }
 
-// scan returns the first wanted keys of a folder that follow the cursor, in order.
+// scan returns a folder's first matching keys after the cursor, in order.
 func (l dirListing) scan(folder, cursor string, limit int) ([]string, error) {
 	f, err := callFS(l.ctx, l.dirStore, func() (*os.File, error) { return os.Open(l.path(folder)) })
 	if err != nil {

@@ -2,5 +2,5 @@
 
 package bucket
 
-// sharedGroup finds none: on Windows, new files inherit the directory's ACL.
+// sharedGroup returns false: on Windows, new files inherit the directory's ACL.
 func sharedGroup(string) (gid int, shared bool) { return 0, false }

@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// uploadsFolder holds files until they are whole.
+	// uploadsFolder holds incomplete files.
 	uploadsFolder = ".uploads"
-	// abandonedAfter is how long nobody has written to a file there before it is removed. It may
-	// be that of another member.
+	// abandonedAfter is how long a file in uploadsFolder must be unmodified before it is removed.
+	// It may belong to another member.
 	abandonedAfter = time.Hour
-	// syncBytes is how much is written between two syncs, so that none takes long.
+	// syncBytes is the amount written between fsyncs, which keeps each one short.
 	syncBytes = 8 << 20
 )
 
-// dirUpload writes a temporary file, and gives it its name when it is durable.
+// dirUpload writes a temporary file, and renames it once it is durable.
 type dirUpload struct {
 	store    *dirStore
 	path     string
-	file     *os.File // nil until the first piece is full
+	file     *os.File // nil until the first flush
 	buf      []byte
 	unsynced int
 }
@@ -73,13 +73,13 @@ func (u *dirUpload) abort() {
 	}
 }
 
-// createTemp makes a file for an upload, and removes those that crashes have left.
+// createTemp creates a file for an upload, and removes abandoned ones.
 func (d *dirStore) createTemp() (*os.File, error) {
 	dir := d.path(uploadsFolder)
 	if err := d.makeFolder(dir); err != nil {
 		return nil, err
 	}
-	entries, _ := os.ReadDir(dir) // the next upload tries again
+	entries, _ := os.ReadDir(dir) // the next upload retries
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
 			_ = os.Remove(filepath.Join(dir, e.Name()))
@@ -92,16 +92,17 @@ func (d *dirStore) createTemp() (*os.File, error) {
 	return f, err
 }
 
-// shareWithGroup opens a new file or directory to a group, whatever the umask. It sets no setgid bit, which
-// the systemd unit forbids. Errors are ignored: some file systems have fixed owners and modes.
+// shareWithGroup gives a group access to a new file or directory, regardless of the umask. It sets
+// no setgid bit, which the systemd unit forbids. Errors are ignored: some file systems have fixed
+// owners and modes.
 func shareWithGroup(f *os.File, gid int, mode fs.FileMode) {
 	if f.Chown(-1, gid) == nil {
 		_ = f.Chmod(mode)
 	}
 }
 
-// mkdir creates a directory that is private unless its parent is shared. A shared one gets its
-// name last, so that a crash can't lock the other members out.
+// mkdir creates a directory that is private unless its parent is shared. A shared one is renamed
+// into place last, so that a crash cannot lock the other members out.
 func mkdir(dir string) error {
 	gid, shared := sharedGroup(filepath.Dir(dir))
 	if !shared {
@@ -124,7 +125,7 @@ func mkdir(dir string) error {
 	return nil
 }
 
-// mkdirAllSync makes a directory and those above it, durably.
+// mkdirAllSync durably creates a directory and its parents.
 func mkdirAllSync(dir string) error {
 	parent := filepath.Dir(dir)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
@@ -140,7 +141,7 @@ func mkdirAllSync(dir string) error {
 }
 
 func syncDir(dir string) error {
-	if runtime.GOOS == "windows" { // which can't
+	if runtime.GOOS == "windows" { // Windows cannot fsync directories
 		return nil
 	}
 	f, err := os.Open(dir)

@@ -38,7 +38,7 @@ func isSetupError(err error) bool {
 	return untrusted || isFileError || errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// isPermanentResponse reports whether the server would refuse the same call again.
+// isPermanentResponse reports whether the server would reject a retry too.
 func isPermanentResponse(r minio.ErrorResponse) bool {
 	switch r.Code {
 	case "ExpiredToken", "RequestTimeout", "SlowDown", "Throttling", "ThrottlingException",
@@ -67,8 +67,8 @@ func (s *s3Store) retry(try func() error) error {
 	return err
 }
 
-// classifyError classifies an error of the client and adds advice. It does not wrap the error: its text
-// may quote a request's secrets, and io.ErrUnexpectedEOF would pass for a damaged object.
+// classifyError classifies an S3 client error and adds advice. It does not wrap the error: its text
+// may quote a request's secrets, and io.ErrUnexpectedEOF would look like a corrupt object.
 func (s *s3Store) classifyError(ctx context.Context, sess *session, err error) error {
 	if err == nil {
 		return nil

@@ -12,10 +12,10 @@ import (
 	"filippo.io/age/agessh"
 )
 
-// ErrNoKey says that an object is encrypted, and that none of Options.IdentityFiles opens it.
+// ErrNoKey is returned for an encrypted object that none of Options.IdentityFiles decrypts.
 var ErrNoKey = permanent(errors.New("the object is encrypted"))
 
-// keyring are those of age.
+// keyring holds the age keys.
 type keyring struct {
 	recipients []age.Recipient
 	identities []age.Identity
@@ -23,7 +23,7 @@ type keyring struct {
 
 const secretKeyPrefix = "AGE-SECRET-KEY-"
 
-// readKeys passes on no error of age's parsers: they may quote what they were given.
+// readKeys loads the keys. It hides the errors of age's parsers, which may quote their input.
 func readKeys(o Options) (k keyring, err error) {
 	for i, text := range o.Recipients {
 		parsed, err := readRecipients(text)
@@ -52,7 +52,7 @@ func isPrivateKey(text string) bool {
 		strings.Contains(text, "PRIVATE KEY-----")
 }
 
-// readRecipients takes public keys, or the name of a file of them.
+// readRecipients parses text as public keys, or as the path of a key file.
 func readRecipients(text string) ([]age.Recipient, error) {
 	recipients := parseRecipients(text)
 	if recipients == nil && !isPrivateKey(text) {
@@ -71,7 +71,7 @@ func readRecipients(text string) ([]age.Recipient, error) {
 	return recipients, nil
 }
 
-// parseRecipients reads one key a line. It returns nil if there is none, or if any is invalid.
+// parseRecipients parses one key per line. It returns nil if there is none, or if any is invalid.
 func parseRecipients(text string) (recipients []age.Recipient) {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
@@ -118,7 +118,7 @@ func readIdentities(file string) (identities []age.Identity, err error) {
 	return identities, nil
 }
 
-// missingKeyError says which key is wanted. An object does not tell for whom it was encrypted.
+// missingKeyError returns ErrNoKey with advice. An object does not record its recipients.
 func (k keyring) missingKeyError() error {
 	const hint = "the private key of a --backup-recipient that the members had when they wrote it"
 	if len(k.identities) == 0 {
@@ -129,7 +129,8 @@ func (k keyring) missingKeyError() error {
 		if x, ok := identity.(*age.X25519Identity); ok {
 			publicKeys = append(publicKeys, x.Recipient().String())
 		} else {
-			publicKeys = append(publicKeys, "an SSH or post-quantum key") // its public key fills a page
+			// its public key is too long
+			publicKeys = append(publicKeys, "an SSH or post-quantum key")
 		}
 	}
 	return fmt.Errorf("%w for another key than %s: give --identity FILE, with %s", ErrNoKey,

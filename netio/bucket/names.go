@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// The key of an object is its name and then the suffixes of its form, in this order.
+// An object's key is its name followed by its format's suffixes, in this order.
 const (
 	compressedSuffix = ".zst"
 	encryptedSuffix  = ".age"
 )
 
-// objectFormat is how an object is stored.
+// objectFormat describes how an object is stored.
 type objectFormat struct{ compressed, encrypted bool }
 
-// formatOf leaves database files as they are, so that etcdutl takes them.
+// formatOf leaves database files uncompressed, so that etcdutl can read them.
 func formatOf(name string, encrypted bool) objectFormat {
 	return objectFormat{compressed: !strings.HasSuffix(name, ".db"), encrypted: encrypted}
 }
@@ -29,14 +29,14 @@ func (f objectFormat) key(name string) string {
 	return name
 }
 
-// parseKey is false for what others have put into the store.
+// parseKey returns a key's object name. ok is false for foreign keys.
 func parseKey(key string) (name string, ok bool) {
 	name, encrypted := strings.CutSuffix(key, encryptedSuffix)
 	name = strings.TrimSuffix(name, compressedSuffix)
 	return name, validName(name) && formatOf(name, encrypted).key(name) == key
 }
 
-// validName keeps names within their directory, and apart from its uploads.
+// validName reports whether a name stays inside the root and outside uploadsFolder.
 func validName(name string) bool {
 	for part := range strings.SplitSeq(name, "/") {
 		if part == "" || part[0] == '.' || strings.ContainsAny(part, `\:`) {
@@ -46,13 +46,13 @@ func validName(name string) bool {
 	return true
 }
 
-// nameSorter is given keys in their order, and tells names in theirs, each once. The two differ: "a"
-// comes before "a-b", but "a.zst" behind "a-b.zst".
+// nameSorter receives keys in key order, and visits each name once in name order. The orders
+// differ: "a" sorts before "a-b", but "a.zst" after "a-b.zst".
 type nameSorter struct {
 	prefix, after string
 	visit         func(name string, stored int64) bool
 
-	pending []listedObject // in the order of names
+	pending []listedObject // sorted by name
 	stopped bool
 }
 

@@ -16,11 +16,11 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// maxAttempts is the number of quick tries of a request. Callers of the bucket outwait longer faults,
-// except within a download or a listing, where they would lose their progress.
+// maxAttempts limits the S3 client's quick retries. Callers of the bucket retry after longer
+// outages, except within a download or a listing, where they would lose their progress.
 const maxAttempts = 3
 
-// s3Store keeps objects below a prefix in an S3 bucket.
+// s3Store stores objects under a prefix in an S3 bucket.
 type s3Store struct {
 	location
 	ctx      context.Context
@@ -36,10 +36,10 @@ func newS3Store(ctx context.Context, loc location, o Options) (*s3Store, error) 
 
 func (s *s3Store) closeIdle() { s.sessions.closeIdle() }
 
-// An operation sends a request. It may be repeated.
+// An operation sends a request. It may be retried.
 type operation func(context.Context, *minio.Core) error
 
-// request runs op with a deadline that lets a slow link send so many bytes.
+// request runs op with a timeout that lets a slow link send the given bytes.
 func (s *s3Store) request(parent context.Context, bytes int, op operation) error {
 	const bytesPerTimeout = 1 << 20
 	timeout := s.timeout * time.Duration(1+bytes/bytesPerTimeout)

@@ -17,8 +17,8 @@ import (
 var errNoResume = errors.New("the download was interrupted and cannot be resumed: the object was " +
 	"replaced, or the server does not support ranges")
 
-// s3Download reads one version of an object. If a response breaks off or stalls, it requests the
-// rest, so decryption and decompression see an unbroken stream.
+// s3Download reads one version of an object. If a response is interrupted or stalls, it requests
+// the rest, so decryption and decompression see an unbroken stream.
 type s3Download struct {
 	store  *s3Store
 	key    string
@@ -112,7 +112,7 @@ func (d *s3Download) read(p []byte) (int, error) {
 	if n > 0 || d.eof {
 		return n, nil
 	}
-	// Not wrapped: io.ErrUnexpectedEOF would pass for a damaged object.
+	// Not wrapped: io.ErrUnexpectedEOF would look like a corrupt object.
 	return 0, fmt.Errorf("the download was interrupted after %d bytes: %v", d.offset, err)
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
-// partBytes is the size of the part that follows so many. S3 takes 10,000, which makes 520 GB.
+// partBytes returns the next part's size. S3 allows 10,000 parts, which makes 520 GB.
 func partBytes(parts int) int { return 8 << 20 << min(parts/2000, 4) }
 
 // uniformPartBytes is for Cloudflare R2, which requires parts of one size. It allows 335 GB.
@@ -24,7 +24,7 @@ const uniformPartBytes = 32 << 20
 // encryption is the server-side encryption that uploads request, if any.
 type encryption struct{ algorithm, kmsKey string }
 
-// Type implements encrypt.ServerSide. The client only tells SSE-C from the other types.
+// Type implements encrypt.ServerSide. The client only distinguishes SSE-C from the other types.
 func (encryption) Type() encrypt.Type { return encrypt.S3 }
 
 // Marshal implements encrypt.ServerSide.
@@ -42,7 +42,7 @@ type s3Upload struct {
 	store *s3Store
 	key   string
 	part  []byte
-	id    string // of the upload in parts, once it has begun
+	id    string // multipart upload id, once started
 	parts []minio.CompletePart
 	host  string // of the server, from the first Write
 }
@@ -70,8 +70,8 @@ func (u *s3Upload) partSize() int {
 	return partBytes(len(u.parts))
 }
 
-// checksum has the server refuse what was damaged on its way. MD5 is the one that all know, and
-// buckets with object locks ask for it.
+// checksum lets the server detect corruption in transit. All servers support MD5, and buckets with
+// object locks require it.
 func (u *s3Upload) checksum() string {
 	sum := md5.Sum(u.part)
 	return base64.StdEncoding.EncodeToString(sum[:])
@@ -122,7 +122,7 @@ func (u *s3Upload) commit() error {
 				int64(len(u.part)), u.checksum(), "",
 				minio.PutObjectOptions{DisableContentSha256: true,
 					ServerSideEncryption: s.encryption})
-			if err == nil && stored.ETag == "" { // a page for browsers may say 200 to anything
+			if err == nil && stored.ETag == "" { // a web server may return 200 for anything
 				return fmt.Errorf("%s answers an upload without an ETag, so it is not an S3 "+
 					"server: check the endpoint", c.EndpointURL().Host)
 			}
@@ -137,7 +137,7 @@ func (u *s3Upload) commitMultipart() error {
 	if err := u.sendPart(); err != nil {
 		return err
 	}
-	// Some servers copy the parts now: they get as long as a hundredth of them takes to send.
+	// Some servers copy the parts now. Allow 1% of their upload timeout.
 	size := len(u.parts) * (partBytes(0) / 100)
 	return s.request(s.ctx, size, func(ctx context.Context, c *minio.Core) error {
 		_, err := c.CompleteMultipartUpload(ctx, s.bucket, u.key, u.id, u.parts,
@@ -170,8 +170,8 @@ func (u *s3Upload) abort() {
 	})
 }
 
-// abortAbandoned removes the parts that crashes have left in a folder: no list of objects shows
-// them, but they are paid for. The credentials need not allow it.
+// abortAbandoned aborts the multipart uploads that crashes have left in a folder. Their parts are
+// billed, but not listed as objects. The permission for this is optional.
 func (s *s3Store) abortAbandoned(folder string) {
 	const minAge, maxUploads = 24 * time.Hour, 100
 	_ = s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) error {

@@ -12,7 +12,8 @@ import (
 const (
 	// staticCredentialsTTL is how long static keys are cached, so rotating them needs no restart.
 	staticCredentialsTTL = time.Minute
-	// refreshRetryInterval is the interval between attempts to replace credentials that are still valid.
+	// refreshRetryInterval is the time between attempts to refresh credentials that are still
+	// valid.
 	refreshRetryInterval = 10 * time.Second
 )
 
@@ -20,7 +21,7 @@ const (
 type session struct {
 	*target
 	credentials      aws.Credentials
-	credentialSource string // of the credentials
+	credentialSource string
 }
 
 // sessionCache caches the session. The SDK's own cache never rereads files, and drops valid
@@ -31,7 +32,7 @@ type sessionCache struct {
 	options  Options
 
 	mu sync.Mutex
-	// target is resolved once: an edit of the profile must not split a history between servers.
+	// target is resolved once: editing the profile must not split a backup series between servers.
 	target    *target
 	current   *session
 	err       error // of the last refresh
@@ -46,7 +47,7 @@ func (s *sessionCache) valid() bool { return s.current != nil && !s.current.cred
 func (s *sessionCache) get(ctx context.Context) (*session, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	timeout := s.options.timeout * 3 / 4 // less than a request's, so that the error names the cause
+	timeout := s.options.timeout * 3 / 4 // below a request's, so the error names the cause
 	if s.valid() {
 		if time.Now().Before(s.refreshAt) || s.refreshed != nil {
 			return s.current, nil

@@ -23,8 +23,8 @@ var addressingStyles = map[string]minio.BucketLookupType{
 	"virtual": minio.BucketLookupDNS,
 }
 
-// A target says how to reach the bucket. The URL overrides the environment, which overrides the
-// profile.
+// A target describes how to reach the bucket. The URL overrides the environment, which overrides
+// the profile.
 type target struct {
 	customEndpoint *url.URL // nil for Amazon S3
 	addressing     minio.BucketLookupType

@@ -29,7 +29,7 @@ func hasIPv6() bool {
 	})
 }
 
-// newTransport uses HTTP/1 only, where a request that times out takes its connection with it.
+// newTransport uses HTTP/1 only, where a request's timeout also closes its connection.
 func newTransport(roots *x509.CertPool) *http.Transport {
 	return &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,

@@ -5,10 +5,8 @@ import (
 	"time"
 )
 
-// This file has what the uploads of both stores share.
-
-// bufferedWrite adds p to a buffer, and calls flush whenever that holds size bytes and more are to come.
-// The buffer grows with its content, so a small object costs little.
+// bufferedWrite appends p to a buffer, and calls flush whenever it holds size bytes and more
+// follow. The buffer grows on demand, so a small object costs little.
 func bufferedWrite(buffer *[]byte, p []byte, size func() int, flush func() error) (n int, err error) {
 	for n < len(p) {
 		if len(*buffer) == size() {
@@ -27,8 +25,8 @@ func bufferedWrite(buffer *[]byte, p []byte, size func() int, flush func() error
 	return n, nil
 }
 
-// cleanupContext is for tidying up. It ends a moment after life, so that a member that stops leaves
-// nothing in a store that answers, and does not wait for one that doesn't.
+// cleanupContext returns a context that is canceled shortly after parent. A stopping member thus
+// cleans up in a responsive store, and does not wait for an unresponsive one.
 func cleanupContext(parent context.Context) (context.Context, context.CancelFunc) {
 	const gracePeriod = 250 * time.Millisecond
 	ctx, cancel := context.WithCancel(context.Background())

@@ -12,18 +12,18 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-// IsURL tells the URL of a bucket from the name of a file.
+// IsURL reports whether s is a bucket URL rather than a path.
 func IsURL(s string) bool {
 	return strings.HasPrefix(s, "s3://") || strings.HasPrefix(s, "file://")
 }
 
-// location is what a URL says, and what the environment adds.
+// location is a parsed URL, with defaults from the environment.
 type location struct {
 	displayURL string
-	dir        string // of file://; the rest is of s3://
+	dir        string // for file://; the rest is for s3://
 
 	bucket, region string
-	prefix         string   // empty, or with a slash at its end
+	prefix         string   // empty, or ends with a slash
 	endpoint       *url.URL // nil: the profile's, or Amazon's
 	addressing     string
 	encryption     encryption
@@ -31,7 +31,7 @@ type location struct {
 
 var urlParameters = []string{"endpoint", "region", "addressing-style", "sse", "sse-kms-key-id"}
 
-// parseURL never repeats the URL: somebody may have written a password into it.
+// parseURL parses a bucket URL. Its errors omit the URL, which may contain a password.
 func parseURL(s string) (location, error) {
 	path, _, _ := strings.Cut(s, "?")
 	inPath := func(parameter string) bool { return strings.Contains(path, "&"+parameter+"=") }

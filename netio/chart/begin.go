@@ -28,25 +28,26 @@ import (
 )
 
 const (
-	// requestTimeout bounds one question to the other pods, pause is the time between two.
+	// requestTimeout bounds a request to the other pods, and retryInterval separates two.
 	requestTimeout = 3 * time.Second
 	retryInterval  = time.Second
-	// clusterLostTimeout is how long no pod of a cluster that has existed may answer before its data counts as lost.
+	// clusterLostTimeout is how long all pods of an existing cluster must be unreachable before its
+	// data counts as lost.
 	clusterLostTimeout = 30 * time.Second
-	// pollInterval is short enough for a pod to follow the founder into its bootstrap.
+	// pollInterval is short enough for a pod to take part in the bootstrap pod's bootstrap.
 	pollInterval = 250 * time.Millisecond
-	// warnInterval is the time between two warnings of a pod that waits.
+	// warnInterval separates the warnings of a waiting pod.
 	warnInterval = 10 * time.Second
 )
 
-// Begin decides where a member without data gets it from. If its cluster exists, it joins, and is
-// added first if necessary. Otherwise it bootstraps, from a snapshot if there is one. Until that is
-// known, Begin waits and writes nothing. A member that has data keeps it.
+// Begin prepares the start of a member without data. If its cluster exists, the member joins, and
+// is added first if necessary. Otherwise it bootstraps, from a snapshot if there is one. Until that
+// is known, Begin waits and writes nothing. A member that has data keeps it.
 func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 	if e == nil {
 		return nil
 	}
-	snapshot, snapshotErr := e.newestSnapshot(c.JoinExisting) // no obstacle to joining a running cluster
+	snapshot, snapshotErr := e.newestSnapshot(c.JoinExisting) // a join does not need the snapshot
 	if snapshot != "" && isMarkedStale(c) {
 		c.Logger.Warn("the snapshot is not restored, as a peer may have later writes; if all "+
 			"data is lost, stop all members and delete their data directories",
@@ -79,12 +80,12 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 
 // awaitCluster waits until this pod can join a cluster (true), or may bootstrap one (false).
 //
-// Silence does not prove that there is no cluster: after a scale-up, the new pods can be a majority
-// by themselves. So only the founder acts on silence, and the others follow it.
+// Unreachable peers do not prove that there is no cluster: after a scale-up, the new pods can be a
+// quorum by themselves. So only the bootstrap pod decides that, and the others follow it.
 func (e *Environment) awaitCluster(ctx context.Context, c *server.Config, canRestore bool,
 	snapshotErr error) (bool, error) {
 	if len(e.otherPods(c)) == 0 {
-		return c.JoinExisting, nil // the server reports that it has no peer to ask
+		return c.JoinExisting, nil // the server reports the lack of peers
 	}
 	peerTLS, err := tls.Open(c.PeerTLS, logging.NewPort(c.Logger))
 	if err != nil {
@@ -100,7 +101,8 @@ func (e *Environment) awaitCluster(ctx context.Context, c *server.Config, canRes
 		statuses := e.queryPeers(ctx, c, peerTLS)
 		members := statuses.members()
 		if members == nil && bootstrapPod != "" && mayBootstrap {
-			// It takes two answers: a restarted member has no member list until it replays its WAL.
+			// Require two responses: a restarted member has no member list until it replays its
+			// WAL.
 			err = statuses.checkBootstrapPod(c, bootstrapPod)
 			if err == nil && sawBootstrapPod {
 				return false, nil
@@ -134,8 +136,8 @@ func (e *Environment) awaitCluster(ctx context.Context, c *server.Config, canRes
 	}
 }
 
-// newestSnapshot is the snapshot to begin with; empty: there is none. One that was taken of a running cluster comes before the one that the first cluster began with, which is too old for a cluster that
-// has existed. Their names begin with the time.
+// newestSnapshot returns the snapshot to restore, or "". Periodic snapshots, whose names sort by
+// time, take precedence over the initial one. That one is too old if the cluster has existed.
 func (e *Environment) newestSnapshot(existed bool) (string, error) {
 	if e.snapshotDir != "" {
 		files, err := os.ReadDir(e.snapshotDir)
@@ -156,7 +158,7 @@ func (e *Environment) newestSnapshot(existed bool) (string, error) {
 	return e.initSnapshot, nil
 }
 
-// restore makes the data of a member of a new cluster. Every member does the same.
+// restore creates the data directory for a new cluster. Every member does the same.
 func restore(snapshot string, c *server.Config) error {
 	result, err := atrest.RestoreBackup(atrest.Restoration{
 		Path: snapshot, Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
@@ -169,11 +171,12 @@ func restore(snapshot string, c *server.Config) error {
 	return nil
 }
 
-// errClusterExists is returned for a cluster that runs and has not taken this pod in yet.
+// errClusterExists is returned for a running cluster that has not added this pod yet.
 var errClusterExists = errors.New("a cluster exists, but has not added this pod")
 
-// join has this pod added to the cluster, and configures the member to join it. known is the member
-// list from a peer URL, or nil. The error wraps errClusterExists if any answer proves a cluster.
+// join adds this pod to the cluster, and configures the member to join it. peerMembers is the
+// member list from a peer URL, or nil. The error wraps errClusterExists if any response proves
+// that.
 func (e *Environment) join(ctx context.Context, c *server.Config, peerMembers []*pb.Member,
 	canRestore bool) error {
 	ownURLs := sortedPeerURLs(c)
@@ -204,7 +207,7 @@ func (e *Environment) join(ctx context.Context, c *server.Config, peerMembers []
 		if hasPeerURLs(m, ownURLs) {
 			name = c.Name
 		} else if name == "" {
-			continue // it has not started yet, and can't tell anything
+			continue // it has not started yet
 		}
 		for _, u := range m.PeerURLs {
 			cluster = append(cluster, name+"="+u)
@@ -229,7 +232,7 @@ func (e *Environment) loginAndEnsureMember(ctx context.Context, c *server.Config
 	return ensureMember(ctx, client, c, list.Members)
 }
 
-// ensureMember adds this pod as a learner, unless it is among the members. It returns all members.
+// ensureMember adds this pod as a learner, unless it is a member already. It returns all members.
 func ensureMember(ctx context.Context, client *clientv3.Client, c *server.Config,
 	members []*pb.Member) ([]*pb.Member, error) {
 	ownURLs := sortedPeerURLs(c)
@@ -269,7 +272,7 @@ func (e *Environment) podURL(pod string, own url.URL) string {
 	return fmt.Sprintf("%s://%s.%s:%s", own.Scheme, pod, e.domain, own.Port())
 }
 
-// newClient is one of the other pods. It shows the certificate with which this member serves.
+// newClient returns a client of the other pods. It presents this member's server certificate.
 func (e *Environment) newClient(ctx context.Context, c *server.Config, endpoints []string) (*clientv3.Client, error) {
 	config := clientv3.Config{Context: ctx, Endpoints: endpoints, DialTimeout: requestTimeout, Logger: zap.NewNop()}
 	if e.password != "" {
@@ -277,7 +280,8 @@ func (e *Environment) newClient(ctx context.Context, c *server.Config, endpoints
 	}
 	if c.AdvertiseClientURLs[0].Scheme == "https" {
 		tlsInfo := transport.TLSInfo{CertFile: c.ClientTLS.CertFile, KeyFile: c.ClientTLS.KeyFile, TrustedCAFile: c.ClientTLS.TrustedCAFile}
-		tlsInfo.InsecureSkipVerify = c.ClientTLS.Auto && tlsInfo.CertFile == "" // as nobody vouches for such certificates
+		// auto TLS is self-signed
+		tlsInfo.InsecureSkipVerify = c.ClientTLS.Auto && tlsInfo.CertFile == ""
 		var err error
 		if config.TLS, err = tlsInfo.ClientConfig(); err != nil {
 			return nil, err

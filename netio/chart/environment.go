@@ -1,7 +1,8 @@
-// Package chart gives a member what the image of the widely used chart for etcd (bitnami/etcd) makes of its environment. There a script reads these variables, starts
-// the server a first time, and calls etcdctl. Here is neither a shell nor a second program, so the member does it itself. docs/helm-chart.md lists the names.
+// Package chart implements the environment variables of the bitnami/etcd Helm chart's image. That
+// image has a script that reads them, starts the server once, and calls etcdctl. detcd's image has
+// no shell, so the member does this itself. docs/helm-chart.md lists the variables.
 //
-// Concurrency: an Environment belongs to one goroutine; a Protector may have another.
+// Concurrency: an Environment belongs to one goroutine; a Protector may run in another.
 package chart
 
 import (
@@ -14,49 +15,47 @@ import (
 	"strings"
 )
 
-// Where that image keeps things, unless it is told otherwise.
+// Default directories of the chart's image.
 const (
 	volumeDir       = "/bitnami/etcd"
 	initSnapshotDir = "/init-snapshot"
 	snapshotsDir    = "/snapshots"
 )
 
-// configFiles is where that image looks for a configuration file, and where its pages have said
-// that it looks. Only tests change it.
+// configFiles are the image's actual and documented configuration file paths. Only tests change it.
 var configFiles = []string{"/opt/bitnami/etcd/conf/etcd.yaml", "/opt/bitnami/etcd/conf/etcd.conf.yml"}
 
-// Environment is what the variables say. A nil one says nothing: none of the names is set.
+// Environment holds the chart's variables. It is nil if none is set.
 type Environment struct {
-	// password is that of the user root; empty: everybody may do all.
+	// password is root's password. If empty, authentication is not enabled.
 	password string
-	// onKubernetes says that the member is a pod of a StatefulSet. The pods are reached at NAME.domain.
+	// onKubernetes is set if the member is a StatefulSet's pod. Pods are reached at NAME.domain.
 	onKubernetes             bool
 	pod, statefulSet, domain string
-	// initSnapshot is a file that a cluster without data begins with; empty: it begins empty. snapshots is a directory whose newest snapshot comes before that; empty: none does.
+	// initSnapshot is a file from which a new cluster is restored. The newest snapshot in
+	// snapshotDir takes precedence. Both may be empty.
 	initSnapshot, snapshotDir string
-	// useImageDefaults says that the environment is made for that image: it demands one of two names.
+	// useImageDefaults is set if one of the two variables that the chart's image requires is set.
 	useImageDefaults bool
-	// configFile is a configuration file; empty: there is none. settings are values by their variables,
-	// ETCD_CFG_*.
+	// configFile may be empty. settings maps ETCD_CFG_* variables to their values.
 	configFile string
 	settings   map[string]string
-	// ignored are the names that are set and have no meaning here.
+	// ignored are the variables that are set but have no effect.
 	ignored  []string
 	warnings []string
 }
 
-// supportedVariables are the names that have a meaning here.
 var supportedVariables = []string{
 	"ALLOW_NONE_AUTHENTICATION", "ETCD_ROOT_PASSWORD",
 	"ETCD_ON_K8S", "ETCD_CLUSTER_DOMAIN", "ETCD_START_FROM_SNAPSHOT", "ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR",
 	"ETCD_DISASTER_RECOVERY", "ETCD_SNAPSHOTS_DIR",
 }
 
-// settingPrefix begins the variables that the image writes into etcd's configuration file:
-// ETCD_CFG_MAX_TXN_OPS becomes max-txn-ops there.
+// settingPrefix marks the variables that the image writes into etcd's configuration file:
+// ETCD_CFG_MAX_TXN_OPS becomes max-txn-ops.
 const settingPrefix = "ETCD_CFG_"
 
-// fileVariables are the variables whose value may lie in a file, which NAME_FILE names.
+// fileVariables may be read from the file that NAME_FILE names.
 var fileVariables = []string{
 	"ALLOW_NONE_AUTHENTICATION", "ETCD_ROOT_PASSWORD", "ETCD_CLUSTER_DOMAIN", "ETCD_START_FROM_SNAPSHOT", "ETCD_DISASTER_RECOVERY", "ETCD_ON_K8S",
 	"ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR", "ETCD_SNAPSHOTS_DIR", "ETCD_SNAPSHOT_HISTORY_LIMIT", "ETCD_PREUPGRADE_START_DELAY", "ETCD_EXTRA_AUTH_FLAGS",
@@ -65,24 +64,24 @@ var fileVariables = []string{
 	"ETCD_AUTO_TLS", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH", "ETCD_PEER_AUTO_TLS",
 }
 
-// Guards says whether a variable seems to be about who gets in. A member that can't do what such a
-// one says must not start without it.
+// Guards reports whether a variable looks like a security setting. A member must not start if it
+// cannot apply one.
 func Guards(variable string) bool {
 	return slices.ContainsFunc([]string{"AUTH", "PASSWORD", "CERT", "KEY_FILE", "CA_FILE", "CRL", "TLS", "CIPHER", "ALLOW", "TRUST"}, func(part string) bool {
 		return strings.Contains(variable, part)
 	})
 }
 
-// ignoredVariables are those that are about the image's scripts and directories.
+// ignoredVariables concern only the image's scripts and directories.
 var ignoredVariables = []string{
 	"BITNAMI_DEBUG", "ETCD_SNAPSHOT_HISTORY_LIMIT", "ETCD_DISABLE_STORE_MEMBER_ID", "ETCD_DISABLE_PRESTOP", "ETCD_PREUPGRADE_START_DELAY", "ETCD_EXTRA_AUTH_FLAGS",
 	"ETCD_BASE_DIR", "ETCD_VOLUME_DIR", "ETCD_BIN_DIR", "ETCD_CONF_DIR", "ETCD_DEFAULT_CONF_DIR", "ETCD_TMP_DIR", "ETCD_CONF_FILE", "ETCD_NEW_MEMBERS_ENV_FILE",
 	"ETCD_DAEMON_USER", "ETCD_DAEMON_GROUP", "ETCD_PID_FILE",
 }
 
-// Read takes the chart's variables out of an environment. rest are the others. The environment is
-// nil if none of the names is set. It returns an error where the image would not start either, and
-// where the member would let in whom it should not.
+// Read extracts the chart's variables from environ, and returns the others as rest. e is nil if
+// none is set. Read returns an error if the image would not start either, or if the member would be
+// left unprotected.
 func Read(environ []string) (e *Environment, rest []string, err error) {
 	wantsPassword := slices.ContainsFunc(environ, func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
@@ -105,7 +104,8 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 			ignored = append(ignored, name)
 		default:
 			rest = append(rest, entry)
-			if strings.HasPrefix(name, "MY_") || name == "ETCD_INITIAL_CLUSTER" { // too common names to be taken for the chart's by themselves
+			// too common to identify the chart
+			if strings.HasPrefix(name, "MY_") || name == "ETCD_INITIAL_CLUSTER" {
 				values[name] = value
 			}
 		}
@@ -130,7 +130,8 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 		e.configFile = configFiles[i]
 	}
 	if cluster := values["ETCD_INITIAL_CLUSTER"]; cluster != "" && (e.configFile != "" || settings[settingPrefix+"INITIAL_CLUSTER"] != "") {
-		settings[settingPrefix+"INITIAL_CLUSTER"] = cluster // the image, too, has it count more than the file
+		// it overrides the file, as in the image
+		settings[settingPrefix+"INITIAL_CLUSTER"] = cluster
 	}
 	allowNoAuth := values["ALLOW_NONE_AUTHENTICATION"]
 	if e.password == "" && allowNoAuth != "" && !isYes(allowNoAuth) {
@@ -151,7 +152,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 	return e, rest, nil
 }
 
-// expandFileVariables puts the values that lie in files into the environment.
+// expandFileVariables replaces each NAME_FILE variable by NAME, with the file's content.
 func expandFileVariables(environ []string) (expanded []string, err error) {
 	hasPassword := slices.ContainsFunc(environ, func(entry string) bool {
 		name, value, _ := strings.Cut(entry, "=")
@@ -205,20 +206,19 @@ func valueOr(value, fallback string) string {
 	return fallback
 }
 
-// Defaults is what the flags are unless the command line says otherwise.
+// Defaults holds the chart's flag values. The command line overrides them.
 type Defaults struct {
-	// Flags are values by the flag's name. Variables of the environment come before them.
+	// Flags maps flag names to values. Environment variables override them.
 	Flags map[string]string
-	// File, unless empty, is a configuration file. It comes before the environment, which says what
-	// it leaves open.
+	// File, unless empty, is a configuration file. It overrides the environment.
 	File string
-	// Settings are values by variables ETCD_CFG_*. They come before the file.
+	// Settings maps ETCD_CFG_* variables to values. They override the file.
 	Settings map[string]string
-	// Warn takes what is to be logged once there is a log.
+	// Warn queues a warning until the logger exists.
 	Warn func(string)
 }
 
-// Defaults says so.
+// Defaults returns the chart's flag values.
 func (e *Environment) Defaults() Defaults {
 	if e == nil {
 		return Defaults{}
@@ -231,7 +231,8 @@ func (e *Environment) Defaults() Defaults {
 		}
 	}
 	if e.onKubernetes {
-		// A pod that has lost its volume comes back as a new member, and one that was added is promoted. The image's script does so.
+		// As with the image's script, a pod that lost its volume rejoins as a new member, and
+		// learners are promoted.
 		flags["repair-from-peers"], flags["learner-auto-promote"] = "true", "true"
 		if e.pod != "" {
 			flags["name"] = e.pod
@@ -240,7 +241,7 @@ func (e *Environment) Defaults() Defaults {
 	return Defaults{Flags: flags, File: e.configFile, Settings: e.settings, Warn: func(w string) { e.warnings = append(e.warnings, w) }}
 }
 
-// Warnings say what was set in vain.
+// Warnings returns the warnings to log, such as about ignored variables.
 func (e *Environment) Warnings() []string {
 	if e == nil {
 		return nil

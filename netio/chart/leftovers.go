@@ -14,8 +14,9 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// isMarkedStale reports whether a peer has found this disk wiped or old. That peer had the cluster's
-// data, and may only be down. Restoring a snapshot would start a second cluster beside it.
+// isMarkedStale reports whether a peer has found this disk wiped or old. That peer had the
+// cluster's data, and may only be down. Restoring a snapshot would start a second cluster beside
+// it.
 func isMarkedStale(c *server.Config) bool {
 	return disk.System.Exists(filepath.Join(c.DataDir, datadir.MemberName, datadir.StaleName))
 }

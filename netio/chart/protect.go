@@ -16,20 +16,21 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// root is the user who may do all, and the role that says so.
+// root is the name of the root user and its role.
 const root = "root"
 
-// connBufferBytes is how many bytes of a connection within the process wait to be read.
+// connBufferBytes is the buffer size of an in-process connection.
 const connBufferBytes = 64 << 10
 
-// Protector gives the cluster its password.
+// Protector sets the root password and enables authentication.
 type Protector struct {
 	password string
 	listener *bufconn.Listener
 	log      *zap.Logger
 }
 
-// Protector prepares the member for being asked within the process; nil: no password is wanted. It is called before the member starts.
+// Protector adds an in-process listener to c, and returns a Protector that uses it. It returns nil
+// if no password is set. Call it before the member starts.
 func (e *Environment) Protector(c *server.Config) *Protector {
 	if e == nil || e.password == "" {
 		return nil
@@ -40,8 +41,9 @@ func (e *Environment) Protector(c *server.Config) *Protector {
 	return p
 }
 
-// Run gives the user root the password, and switches authentication on, unless it is on already: then the password is what it is. All members may do so at a time. It is called when the
-// member serves, and goes on until that is done or ctx ends.
+// Run sets root's password and enables authentication. If that is enabled already, the password
+// stays. Call it once the member serves clients; all members may do so concurrently. It retries
+// until it succeeds or ctx is canceled.
 func (p *Protector) Run(ctx context.Context) {
 	if p == nil {
 		return
@@ -63,7 +65,7 @@ func (p *Protector) Run(ctx context.Context) {
 		if done {
 			return
 		}
-		if attempt&(attempt-1) == 0 { // ever more seldom
+		if attempt&(attempt-1) == 0 { // at powers of two
 			p.log.Warn("cannot confirm yet that the root password is set", zap.Error(err))
 		}
 		select {

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// errWrongVolume is a reason not to rejoin that no retry cures.
+// errWrongVolume is a permanent reason not to rejoin.
 var errWrongVolume = errors.New("this pod's volume does not match the running cluster")
 
 // CanRejoin reports whether the member is a pod that knows other pods, as Rejoin requires.
@@ -23,11 +23,11 @@ func (e *Environment) CanRejoin(c *server.Config) bool {
 	return e != nil && len(e.otherClientURLs(c)) > 0
 }
 
-// Rejoin is for a stopped member that was removed from its cluster: a StatefulSet keeps the volumes
-// when it scales down. It adds the pod under a new id, and sets the old data aside.
+// Rejoin handles a stopped member that was removed from its cluster: a StatefulSet keeps the
+// volumes when it scales down. It adds the pod under a new id, and moves the old data aside.
 //
-// The directory goes from the old identity to the new one in one crash-safe exchange. It is never
-// vacant, so no restart can bootstrap a second cluster or restore a snapshot there.
+// The directory changes identity in one crash-safe exchange. It is never empty, so no restart can
+// bootstrap a second cluster or restore a snapshot there.
 func (e *Environment) Rejoin(ctx context.Context, c *server.Config) (err error) {
 	dir, err := disk.OpenDir(c.DataDir, disk.DirOptions{WALDir: c.WALDir})
 	if err != nil {

@@ -53,15 +53,17 @@ func (e *Environment) otherPods(c *server.Config) []string {
 	return slices.SortedFunc(maps.Keys(pods), byOrdinal)
 }
 
-// bootstrapPod returns the pod without which this one must not bootstrap, or "" if there is none. It is
-// the first pod: a StatefulSet of any size has that one, so it is a member of any earlier cluster.
+// bootstrapPod returns the pod without which this one must not bootstrap, or "" if there is none.
+// It is the first pod: a StatefulSet of any size has that one, so it is a member of any earlier
+// cluster.
 func (e *Environment) bootstrapPod(c *server.Config) string {
 	pods := e.otherPods(c)
 	initial := initialPeers(c)
 	if len(initial) > 1 { // ordinals need not start at 0
 		pods = slices.DeleteFunc(pods, func(pod string) bool { return initial[pod] == "" })
 	}
-	// A discovery service admits the founders itself, and none answers before all have registered.
+	// A discovery service chooses the initial members itself, and none responds before all have
+	// registered.
 	if len(pods) == 0 || c.Discovery.Registers() {
 		return ""
 	}
@@ -71,14 +73,14 @@ func (e *Environment) bootstrapPod(c *server.Config) string {
 	return pods[0]
 }
 
-// peerStatus is what a pod reports at its peer URL, which needs neither a login nor a quorum.
+// peerStatus is a pod's response at its peer URL, which needs neither a login nor a quorum.
 type peerStatus struct {
-	clusterID uint64 // 0 if it did not answer
+	clusterID uint64 // 0 if it did not respond
 	members   []*pb.Member
 	err       error
 }
 
-// peerStatuses has the answers of the other pods, by name.
+// peerStatuses maps the other pods' names to their responses.
 type peerStatuses map[string]*peerStatus
 
 func (e *Environment) queryPeers(ctx context.Context, c *server.Config, peerTLS *tls.Credentials) peerStatuses {
@@ -126,7 +128,7 @@ func (s peerStatuses) members() []*pb.Member {
 	return nil
 }
 
-// checkBootstrapPod returns an error unless the founder has the cluster ID that c would bootstrap.
+// checkBootstrapPod returns an error unless that pod has the cluster ID that c would bootstrap.
 func (s peerStatuses) checkBootstrapPod(c *server.Config, bootstrapPod string) error {
 	status := s[bootstrapPod]
 	if status.err != nil {

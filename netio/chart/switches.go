@@ -9,7 +9,7 @@ import (
 // switches are the yes/no variables that enable a feature.
 var switches = []struct {
 	name         string
-	protectsData bool     // if it were off by mistake, the cluster would start without its data
+	protectsData bool     // if off by mistake, the cluster would start empty
 	dependents   []string // variables that have no effect without it
 }{
 	{"ETCD_ON_K8S", false, []string{"ETCD_CLUSTER_DOMAIN"}},
@@ -18,8 +18,8 @@ var switches = []struct {
 		[]string{"ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR"}},
 }
 
-// checkSwitches refuses a switch that is neither on nor off. A detail without its switch only gets
-// a warning, as other programs use such names too.
+// checkSwitches rejects a switch that is neither on nor off. A dependent variable without its
+// switch only gets a warning, as other programs use such names too.
 func checkSwitches(values map[string]string) (warnings []string, err error) {
 	for _, s := range switches {
 		value, isSet := values[s.name]

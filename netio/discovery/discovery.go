@@ -1,10 +1,10 @@
-// Package discovery finds the members of a cluster that begins, for a member that was not told them: in the SRV records of a DNS domain, or in a
-// registry where each member enters itself, which is an etcd cluster of its own (etcd calls it the v3 discovery service). Names and keys are etcd's,
-// and so is most of the code behind them.
+// Package discovery finds a new cluster's initial members, in DNS SRV records or in a registry
+// (etcd's v3 discovery service). The registry is another etcd cluster, in which each member
+// registers itself. Names, keys and most of the code are etcd's.
 //
-// It leaves to others who asks, and when: a member asks once, at its very first start.
+// The caller runs discovery once, at a member's first start.
 //
-// Concurrency: functions may be called by any goroutine.
+// Concurrency: all functions are safe for concurrent use.
 package discovery
 
 import (
@@ -21,23 +21,24 @@ import (
 	"go.uber.org/zap"
 )
 
-// Config says where to look. The zero Config: nowhere.
+// Config configures discovery. The zero Config disables it.
 type Config struct {
-	// Domain has the SRV records _etcd-server._tcp, and _etcd-server-ssl._tcp for members with TLS. Service, unless empty, is added to these names
-	// after another "-".
+	// Domain has the SRV records _etcd-server._tcp, and _etcd-server-ssl._tcp for members with TLS.
+	// Service, unless empty, is appended to the service name after a "-".
 	Domain, Service string
-	// Registry is the cluster that serves for discovery, with the token of the cluster that begins. It is asked if it has endpoints.
+	// Registry has the discovery service's endpoints, if any, and the new cluster's token.
 	Registry v3discovery.DiscoveryConfig
 }
 
-// Registers says that members enter themselves in a registry.
+// Registers reports whether a discovery service is configured.
 func (c *Config) Registers() bool { return len(c.Registry.Endpoints) > 0 }
 
-// Wanted says that there is somewhere to look.
+// Wanted reports whether any discovery method is configured.
 func (c *Config) Wanted() bool { return c.Domain != "" || c.Registers() }
 
-// BySRV returns the members that the SRV records of the domain name, as --initial-cluster has them. A record is the member called name if it leads to one of
-// the addresses that this member advertises. The others get numbers for names: names are for people, and each member sees others here.
+// BySRV returns the members in the domain's SRV records, in --initial-cluster format. A record that
+// resolves to an advertised address gets the given name. The others get numbers, which may differ
+// between members: names are only informational.
 func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (string, error) {
 	var found []string
 	var errs []error
@@ -68,8 +69,8 @@ func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (stri
 	return cluster, nil
 }
 
-// checkAllResolved refuses a part of the members. The library leaves out those whose hosts have no address yet. Members that begin with different lists would begin different
-// clusters.
+// checkAllResolved rejects a partial member list. The library omits hosts that have no address yet,
+// and members with different lists would bootstrap different clusters.
 func (c *Config) checkAllResolved(service string, found int) error {
 	_, records, err := net.LookupSRV(service, "tcp", c.Domain)
 	if err != nil {
@@ -86,7 +87,8 @@ func (c *Config) checkAllResolved(service string, found int) error {
 		service, c.Domain, strings.Join(hosts, ", "), found)
 }
 
-// renumber gives numbers anew to the members that have no name. The library begins with 0 for each kind of record, and a member with TLS would be the same as one without.
+// renumber gives the unnamed members unique numbers. The library starts at 0 for each record type,
+// so members with and without TLS would collide.
 func renumber(members []string, name string) string {
 	next := 0
 	for i, m := range members {
@@ -98,8 +100,9 @@ func renumber(members []string, name string) string {
 	return strings.Join(members, ",")
 }
 
-// Register enters this member in the registry, and waits until as many have done so as the cluster is to have. It returns them as --initial-cluster has them.
-// id is the member's in a cluster whose token is the registry's. It gives up when ctx ends.
+// Register registers this member, and waits until the cluster size is reached or ctx is canceled.
+// It returns the members in --initial-cluster format. id is the member's id under the registry's
+// token.
 func (c *Config) Register(ctx context.Context, id uint64, name string, advertised []string, log *zap.Logger) (string, error) {
 	self := make([]string, len(advertised))
 	for i, u := range advertised {
@@ -110,7 +113,7 @@ func (c *Config) Register(ctx context.Context, id uint64, name string, advertise
 		err     error
 	}
 	done := make(chan result, 1)
-	go func() { // the library can't be told to give up: what it does then ends with the process
+	go func() { // the library cannot be canceled, so this may run until the process exits
 		cluster, err := v3discovery.JoinCluster(log, &c.Registry, types.ID(id), strings.Join(self, ","))
 		done <- result{cluster, err}
 	}()
@@ -122,7 +125,7 @@ func (c *Config) Register(ctx context.Context, id uint64, name string, advertise
 	}
 }
 
-// withAdvice adds what to do.
+// withAdvice adds a remedy to err.
 func (c *Config) withAdvice(err error) error {
 	token := c.Registry.Token
 	switch {

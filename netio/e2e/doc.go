@@ -1,20 +1,22 @@
-// Package e2e tests detcd as its users meet it: real processes on loopback ports, stock clients (Go's clientv3 and etcdctl), real
-// signals and real files. It holds tests only.
+// Package e2e has detcd's end-to-end tests: real processes on loopback ports, stock clients
+// (clientv3 and etcdctl), real signals and real files.
 //
-// What the tests demand of a server was proved on stock etcd: DETCD_E2E_SERVER=/path/to/etcd runs the suite against that binary
-// (tests about detcd's own files are skipped then), and together with -rewrite writes the expected answers anew in testdata. They
-// are etcd's answers, never detcd's.
+// The expectations were verified against stock etcd. DETCD_E2E_SERVER=/path/to/etcd runs the suite
+// against that binary, and skips the tests of detcd's own files. With -rewrite it regenerates the
+// expected responses in testdata. They always come from etcd, never from detcd.
 //
-// DETCD_E2E_OLD=/path/to/detcd names an earlier build of detcd, of which a cluster is upgraded then. Its format versions must be older than this one's.
+// DETCD_E2E_OLD=/path/to/detcd names an earlier build for the upgrade tests. Its format versions
+// must be older than this one's.
 //
-// DETCD_E2E_ETCD=/path/to/etcd names stock etcd for the tests that run it beside detcd.
-// Without it, that of go.mod is built.
+// DETCD_E2E_ETCD=/path/to/etcd names stock etcd for the tests that run it beside detcd. By default
+// the version in go.mod is built.
 //
-// DETCD_E2E_LOGS=/a/directory keeps what all members printed.
+// DETCD_E2E_LOGS=/a/directory keeps the members' output.
 //
-// DETCD_E2E=full runs the long forms and holds detcd to the times it promises; otherwise those get some slack, since the tests
-// of other packages run on the same cores. -short leaves the crash tests out.
+// DETCD_E2E=full runs the long forms and enforces detcd's time limits. Otherwise those are relaxed,
+// since other packages' tests share the cores. -short skips the crash tests.
 //
-// Concurrency: a test that holds detcd to a time, or kills under a storm of writes, has the machine to itself. The others, which mostly wait
-// (for elections, for leases to run out), are parallel: they run together after those. Every test has clusters of its own.
+// Concurrency: tests that enforce a time limit, or kill members under heavy writes, run alone. The
+// others mostly wait for elections or lease expiry, and run in parallel afterwards. Every test has
+// its own clusters.
 package e2e

@@ -20,8 +20,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Claim opens a directory for a start that wants to take it over, and changes nothing in it. Unlike
-// Open it keeps everybody else out, and not only a start of etcd. limits are the member's.
+// Claim opens a directory for a takeover at startup, without modifying it. Open only keeps etcd
+// from starting; Claim locks out all other processes. limits are the member's.
 func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error) {
 	var closers []io.Closer
 	release := func() (err error) {
@@ -35,13 +35,13 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 			err = errors.Join(err, release())
 		}
 	}()
-	// A restore may be copied into the directory of a detcd that still runs.
+	// A restore may be copied into the directory of a running detcd.
 	if lock, err := disk.Share(filepath.Join(dataDir, datadir.LockName)); err == nil {
 		closers = append(closers, lock)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	// etcd lets go of its database while it defragments, but never of the end of its log.
+	// etcd unlocks its database during defragmentation, but never its last WAL segment.
 	logDir := cmp.Or(walDir, filepath.Join(dataDir, "member", "wal"))
 	segments, err := fileutil.ReadDir(logDir, fileutil.WithExt(".wal"))
 	// A restore script may omit the service's --wal-dir. The start then moves the converted WAL.
@@ -84,12 +84,12 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 	return etcd, nil
 }
 
-// describe tells a start what there is to take over.
+// describe returns the directory's identity and state for the takeover.
 func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 	etcd := &boot.Etcd{Restored: d.Restored()}
 	etcd.Who = boot.Identity{Self: port.MemberID(d.Self.ID), Cluster: d.clusterID}
 	etcd.State = func(b offline.Beginning) (*statemachine.Machine, error) {
-		if etcd.Restored { // the very state that detcdutl makes of the backup, for other members
+		if etcd.Restored { // must equal the state that detcdutl restores for other members
 			return d.importDatabase(b.Change)
 		}
 		return d.State(b.Change, b.TokenKey)
@@ -108,7 +108,7 @@ func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 	return etcd, err
 }
 
-// separateWALDir returns the absolute path of the log's directory; empty: it is member/wal.
+// separateWALDir returns the absolute path of the WAL directory, or "" if it is member/wal.
 func separateWALDir(member, walDir string) (path string, err error) {
 	defaultWALDir := filepath.Join(member, "wal")
 	if path, err = filepath.Abs(walDir); err != nil {

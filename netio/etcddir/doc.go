@@ -1,7 +1,9 @@
-// Package etcddir reads and writes data directories of stock etcd. It works on those of members that do not run, and never changes one that it reads.
+// Package etcddir reads and writes the data directories of stopped etcd members. It never modifies
+// a directory that it reads.
 //
-// A data directory of etcd's has a database, member/snap/db, with all that was applied up to some entry, and a log, member/wal/*.wal, that goes on from there. Package backup knows the
-// database, and etcd's own package wal the log.
+// A data directory has a database, member/snap/db, with the state as of some entry, and a WAL,
+// member/wal/*.wal, with the later entries. Package backup reads the database, and etcd's package
+// wal the WAL.
 //
-// Concurrency: a directory is for one caller at a time.
+// Concurrency: a Dir is not safe for concurrent use.
 package etcddir

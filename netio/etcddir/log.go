@@ -18,20 +18,20 @@ import (
 	detcdwal "github.com/detcd/detcd/node/wal"
 )
 
-// etcdWAL is etcd's log after one of its snapshots. It is read by the rules of etcd's ReadAll, but
-// entry by entry: there may be 100,000 of them, with all their values.
+// etcdWAL is etcd's WAL after one of its snapshots. It follows the rules of etcd's ReadAll, but
+// streams the entries: there may be 100,000, with their values.
 type etcdWAL struct {
 	paths      []string
 	startIndex uint64
 	end        detcdwal.LogEnd
-	// committed is the last entry of which the log says that it is.
+	// committed is the commit index of the last hard state.
 	committed uint64
-	// liveRecords has, for each entry after begin, the number of the record that counts. Earlier ones were
-	// written over by another leader.
+	// liveRecords has, for each entry after startIndex, the number of its last record. Earlier
+	// records were overwritten by another leader.
 	liveRecords []int
 }
 
-// openWAL reads the log once, and returns the record that says whose it is.
+// openWAL scans the WAL once, and also returns its metadata record.
 func openWAL(dir string, start *walpb.Snapshot) (l *etcdWAL, metadata []byte, err error) {
 	l = &etcdWAL{startIndex: start.GetIndex()}
 	l.end = detcdwal.LogEnd{Index: start.GetIndex(), Term: start.GetTerm()}
@@ -69,7 +69,7 @@ func openWAL(dir string, start *walpb.Snapshot) (l *etcdWAL, metadata []byte, er
 	return l, metadata, err
 }
 
-// segmentsAfter returns the files of a log that have what follows an entry.
+// segmentsAfter returns the segments with the entries after index.
 func segmentsAfter(dir string, index uint64) (paths []string, err error) {
 	names, err := fileutil.ReadDir(dir, fileutil.WithExt(".wal"))
 	if err != nil {
@@ -80,7 +80,7 @@ func segmentsAfter(dir string, index uint64) (paths []string, err error) {
 	for _, name := range names {
 		var number, first uint64
 		if _, err := fmt.Sscanf(name, "%016x-%016x.wal", &number, &first); err != nil {
-			continue // etcd passes over it, too
+			continue // etcd skips it too
 		}
 		switch {
 		case first <= index:
@@ -111,7 +111,7 @@ func (l *etcdWAL) visitEntries(after uint64, visit func(*raftpb.Entry) error) er
 	})
 }
 
-// visitRecords visits all records but the checksums between files. A torn write ends the log.
+// visitRecords visits all but the CRC records. A torn write ends the WAL.
 func (l *etcdWAL) visitRecords(visit func(number int, r *walpb.Record) error) (err error) {
 	number, crc := 0, uint32(0)
 	for i, path := range l.paths {
@@ -123,7 +123,7 @@ func (l *etcdWAL) visitRecords(visit func(number int, r *walpb.Record) error) (e
 		case !errors.Is(err, errTorn):
 		case i == len(l.paths)-1:
 			return nil
-		default: // etcd syncs a file before it begins the next one
+		default: // etcd fsyncs a segment before it starts the next
 			return fmt.Errorf("%s is damaged: %w, and it is not the last WAL file. Use another "+
 				"member's data directory, or a backup", filepath.Base(path), err)
 		}
@@ -136,14 +136,14 @@ func (l *etcdWAL) visitRecords(visit func(number int, r *walpb.Record) error) (e
 
 var errTorn = errors.New("incomplete record")
 
-// readSegment is records for one file. It takes the checksum of the log before that file (0: there
+// readSegment visits one segment's records. It takes the running CRC before the segment (0 if there
 // is none), and returns the one after it.
 func readSegment(path string, crc uint32, visit func(*walpb.Record) error) (uint32, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, err
 	}
-	defer f.Close() // it was opened for reading, so an error of Close loses nothing
+	defer f.Close() // read-only
 	decoder, r := wal.NewDecoder(fileutil.NewFileReader(f)), &walpb.Record{}
 	decoder.UpdateCRC(crc)
 	for {

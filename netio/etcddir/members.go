@@ -17,15 +17,15 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Restored says that the directory is as `etcdutl snapshot restore` leaves it. That writes an entry
-// of the first term for each member, and a snapshot of the last of them. So does Write.
+// Restored reports whether the directory is fresh from `etcdutl snapshot restore` or Write. Both
+// write an entry of term 1 for each member, and a snapshot at the last entry.
 func (d *Dir) Restored() bool {
 	return d.End.Term == 1 && d.End.Index > 0 && d.startSnapshot.GetIndex() == d.End.Index
 }
 
-// Members returns, in the order of their ids, all who may be members or learners by the whole log:
-// an addition counts at once, a removal once it is committed. It begins with raft's own records, as
-// the database of etcd 3.4 may name members of the time before a restore.
+// Members returns all possible voters and learners according to the whole WAL, sorted by id. An
+// addition counts at once, a removal once it is committed. It starts from Raft's own records, as
+// the database of etcd 3.4 may list members from before a restore.
 func (d *Dir) Members() ([]node.Peer, error) {
 	log, members := d.log, map[uint64]node.Peer{}
 	if d.Restored() { // the entries before the snapshot have names and URLs
@@ -46,7 +46,8 @@ func (d *Dir) Members() ([]node.Peer, error) {
 		}
 		switch id := change.GetNodeId(); change.GetType() {
 		case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
-			// What was applied and is not in the database, etcd has rejected, or removed since.
+			// If an applied addition is not in the database, etcd rejected it or removed the
+			// member.
 			if e.GetIndex() > d.Stored || d.Restored() || d.hasMember(id) {
 				members[id] = peerOf(change)
 			}
@@ -68,25 +69,26 @@ func (d *Dir) Members() ([]node.Peer, error) {
 	return peers, err
 }
 
-// hasMember says whether the database has a member.
+// hasMember reports whether the database lists a member.
 func (d *Dir) hasMember(id uint64) bool {
 	return slices.ContainsFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == id })
 }
 
-// peerOf is the member that a change is about. It has no name and no URLs where that tells none.
+// peerOf returns the member of a configuration change, with its name and URLs if the change has
+// them.
 func peerOf(change *raftpb.ConfChange) node.Peer {
 	var m struct {
 		Name     string   `json:"name"`
 		PeerURLs []string `json:"peerURLs"`
 	}
-	_ = json.Unmarshal(change.GetContext(), &m) // a removal has no text
+	_ = json.Unmarshal(change.GetContext(), &m) // a removal has no context
 	return node.Peer{ID: port.MemberID(change.GetNodeId()), Name: m.Name, PeerURLs: m.PeerURLs}
 }
 
-// addSnapshotMembers adds the members as of the snapshot at which the log is read.
+// addSnapshotMembers adds the members as of the start snapshot.
 func (d *Dir) addSnapshotMembers(members map[uint64]node.Peer) error {
 	state := d.startSnapshot.GetConfState()
-	if state == nil && d.startSnapshot.GetIndex() > 0 { // the log of 3.4 does not say
+	if state == nil && d.startSnapshot.GetIndex() > 0 { // the WAL of 3.4 has no ConfState
 		snapshot, err := d.readStartSnapshot()
 		if err != nil {
 			return fmt.Errorf("read the cluster membership: %w", err)
@@ -99,7 +101,7 @@ func (d *Dir) addSnapshotMembers(members map[uint64]node.Peer) error {
 	return nil
 }
 
-// readStartSnapshot reads the file *.snap at which the log is read.
+// readStartSnapshot reads the start snapshot's *.snap file.
 func (d *Dir) readStartSnapshot() (*raftpb.Snapshot, error) {
 	path := filepath.Join(d.snapDir, snapshotName(d.startSnapshot))
 	content, err := os.ReadFile(path)

@@ -14,19 +14,19 @@ import (
 	"github.com/detcd/detcd/statemachine/auth"
 )
 
-// passwordRequest is a request that gives a user a password.
+// passwordRequest is a request that sets a user's password.
 type passwordRequest interface {
 	GetName() string
 	GetPassword() string
 	GetHashedPassword() string
 }
 
-// maxPasswordBytes is the longest password that bcrypt takes.
+// maxPasswordBytes is bcrypt's limit.
 const maxPasswordBytes = 72
 
-// passwordHash is the hash of a password as a state has it. The request is in entry e, and has the given
-// id there. etcd writes the hash in base64, and 3.4 has the password itself in the log.
-// ok is false for a request that etcd refused when it applied the entry.
+// passwordHash returns the hash to store for request r, which has the given id in entry e. etcd
+// logs the hash in base64, and 3.4 logs the password itself. ok is false if etcd rejected the
+// request when it applied the entry.
 func passwordHash(e *raftpb.Entry, id uint64, r passwordRequest) (hash string, ok bool) {
 	password := r.GetPassword()
 	if r.GetHashedPassword() != "" || password == "" {
@@ -34,10 +34,10 @@ func passwordHash(e *raftpb.Entry, id uint64, r passwordRequest) (hash string, o
 		return hash, err == nil
 	}
 	if len(password) > maxPasswordBytes {
-		return auth.LockedHash, true // nobody can log in with it, with etcd neither
+		return auth.LockedHash, true // no login succeeds, as in etcd
 	}
-	// Each member of a cluster is imported by itself, and all must get the same state. So the salt
-	// is not random. It is unique all the same: the id has etcd's member and the time in it.
+	// Members are imported separately, and all must get the same state, so the salt is not random.
+	// It is still unique: the id contains etcd's member id and the time.
 	salt := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %q", e.GetIndex(), e.GetTerm(), id, r.GetName()))
 	return bcryptWithSalt(password, [16]byte(salt[:])), true
 }

@@ -22,28 +22,30 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Dir is an open data directory of an etcd that does not run.
+// Dir is an open data directory of a stopped etcd.
 type Dir struct {
-	// Self is the member whose directory it is, as far as it knew itself.
+	// Self is the directory's member, as far as its own data shows.
 	Self statemachine.MemberInfo
-	// Stored is the last entry that is in the database.
+	// Stored is the index of the last entry applied to the database.
 	Stored uint64
-	// End is the last entry of the log. Of a cluster's directories, the one whose log is the latest has all that was acknowledged.
+	// End is the WAL's last entry. In a cluster, the directory with the latest one has all
+	// acknowledged writes.
 	End             detcdwal.LogEnd
 	clusterID       uint64
-	members         []statemachine.MemberInfo // as the database has them
+	members         []statemachine.MemberInfo // from the database
 	snapDir, walDir string
-	startSnapshot   *walpb.Snapshot // from which the log is read
+	startSnapshot   *walpb.Snapshot // the WAL is read from here
 	file            *os.File
 	database        *backup.File
 	log             *etcdWAL
 	lock            io.Closer
 }
 
-// ErrNoDir is returned where there is no data directory of etcd's.
+// ErrNoDir is returned for a path that is not an etcd data directory.
 var ErrNoDir = errors.New("not an etcd data directory")
 
-// Open opens the data directory of an etcd from 3.4 to 3.7. walDir is its directory for the log, if that is apart. etcd can't start there until Close.
+// Open opens a data directory of etcd 3.4 to 3.7. walDir is its separate WAL directory, if any.
+// etcd cannot start there until Close.
 func Open(dataDir, walDir string) (_ *Dir, err error) {
 	snap := filepath.Join(dataDir, "member", "snap")
 	if walDir == "" {
@@ -73,7 +75,7 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 	}
 	summary, err := d.openDatabase(path)
 	if err == nil && len(snapshots) > 0 && snapshots[len(snapshots)-1].GetIndex() > summary.Index {
-		// It ended before it had put a snapshot of its leader's in the place of the old database.
+		// etcd exited before it replaced the database with its leader's snapshot.
 		summary, err = d.openDatabase(filepath.Join(snap, fmt.Sprintf("%016x.snap.db", snapshots[len(snapshots)-1].GetIndex())))
 	}
 	if err != nil {
@@ -91,10 +93,10 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 	return d, nil
 }
 
-// openDatabase opens a database file, in the place of the one before.
+// openDatabase opens a database file, and closes the previous one.
 func (d *Dir) openDatabase(path string) (summary *statemachine.Imported, err error) {
 	if d.file != nil {
-		_ = d.file.Close() // it was opened for reading, so an error of Close loses nothing
+		_ = d.file.Close() // read-only
 	}
 	if d.file, err = os.Open(path); err != nil {
 		return nil, err
@@ -112,7 +114,7 @@ func (d *Dir) openDatabase(path string) (summary *statemachine.Imported, err err
 	return summary, nil
 }
 
-// readWAL reads what the log has after the database. It begins at a snapshot that is not later than that.
+// readWAL reads the WAL from the start snapshot, which is not later than the database.
 func (d *Dir) readWAL() error {
 	log, metadata, err := openWAL(d.walDir, d.startSnapshot)
 	if err != nil {
@@ -136,7 +138,7 @@ func (d *Dir) readWAL() error {
 	})
 }
 
-// updateSelf takes from an entry who the member itself is, where the database did not say so yet.
+// updateSelf applies an entry's changes to this member's name and peer URLs.
 func (d *Dir) updateSelf(e *raftpb.Entry) {
 	if e.GetType() == raftpb.EntryNormal {
 		r := &pb.InternalRaftRequest{}
@@ -157,15 +159,15 @@ func (d *Dir) updateSelf(e *raftpb.Entry) {
 	}
 }
 
-// Close lets etcd start again.
+// Close releases the lock, so that etcd can start again.
 func (d *Dir) Close() error {
 	if d.file != nil {
-		_ = d.file.Close() // it was opened for reading, so an error of Close loses nothing
+		_ = d.file.Close() // read-only
 	}
 	return d.lock.Close()
 }
 
-// importDatabase makes a state of the database alone.
+// importDatabase builds a state from the database alone.
 func (d *Dir) importDatabase(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
 	m, err := d.database.Import(change)
 	if err != nil {
@@ -174,10 +176,13 @@ func (d *Dir) importDatabase(change func(*statemachine.Imported) error) (*statem
 	return m, nil
 }
 
-// State makes a state of all that is there. change is backup.File.Import's: it must name the members of the new cluster. tokenKey makes what tokens are signed with where the log switches authentication on.
+// State builds a state from the database and the WAL. change is passed to backup.File.Import, and
+// must set the new cluster's members. tokenKey creates the token signing key if the WAL enables
+// authentication.
 //
-// All entries of the log count, also those of which the member did not know yet that they are committed. It notes that a moment after it has acknowledged a write, so the last ones may
-// be acknowledged. Those that are not belong to requests whose clients don't know the outcome.
+// All entries are applied, even those not marked as committed. etcd records the commit index
+// shortly after it acknowledges a write, so they may be acknowledged. Otherwise their clients do
+// not know the outcome.
 func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*statemachine.View) string) (*statemachine.Machine, error) {
 	m, err := d.importDatabase(change)
 	if err != nil {
@@ -200,7 +205,7 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 	}); err != nil {
 		return nil, err
 	}
-	// Nothing is left of how they were applied.
+	// Remove all traces of the replay.
 	m.Refound(members, confState)
 	m.Rebase(index, term)
 	m.Publish()

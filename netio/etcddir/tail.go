@@ -14,16 +14,17 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// replayer applies entries of etcd's log to a state. A request means the same to both, but for who makes it, and for passwords.
+// replayer applies etcd's WAL entries to a state. Requests mean the same in etcd and detcd, except
+// for their caller and passwords.
 type replayer struct {
 	machine  *statemachine.Machine
 	tokenKey func(*statemachine.View) string
 	origin   statemachine.Origin
 }
 
-// newReplayer raises the format version so far that every request has an effect, and no further. So earlier
-// builds import the same state. And from format.Findings on an entry has what its proposer has read
-// for it, which etcd's have not. proposer is any member.
+// newReplayer upgrades to the lowest format version in which every request has an effect. So
+// earlier builds import the same state. Also, from format.Findings on, entries carry their
+// proposer's read set, which etcd's lack. proposer is any member.
 func newReplayer(m *statemachine.Machine, proposer uint64, tokenKey func(*statemachine.View) string) *replayer {
 	t := &replayer{machine: m, tokenKey: tokenKey, origin: statemachine.Origin{Proposer: proposer, Incarnation: 1}}
 	t.propose(&statemachine.Envelope{Raise: format.Authors})
@@ -38,8 +39,8 @@ func (t *replayer) propose(e *statemachine.Envelope) {
 	t.machine.Apply(index+1, term, e, false)
 }
 
-// apply applies one entry. What etcd has refused is refused here, too. An error says why nobody can
-// tell what it has done there.
+// apply applies one entry, and rejects the requests that etcd rejected. It returns an error if the
+// entry's effect in etcd is unknown.
 func (t *replayer) apply(e *raftpb.Entry) error {
 	if len(e.GetData()) == 0 || isV2Request(e.GetData()) {
 		return nil
@@ -52,7 +53,7 @@ func (t *replayer) apply(e *raftpb.Entry) error {
 		return errors.New("it is a put without a key")
 	}
 	if r.ClusterVersionSet != nil || r.ClusterMemberAttrSet != nil || r.DowngradeInfoSet != nil {
-		return nil // these were about the old cluster
+		return nil // these concern the old cluster
 	}
 	caller, ok := t.caller(r)
 	if !ok {
@@ -83,11 +84,11 @@ func (t *replayer) apply(e *raftpb.Entry) error {
 	return nil
 }
 
-// dependsOnVersion says whether only later versions of etcd refuse a transaction. Earlier ones do
-// not look into nested transactions, be it for rights or for space, and judge a put by its key
-// alone. A directory does not say which patch release has written it.
+// dependsOnVersion reports whether only later etcd versions reject a transaction. Earlier ones
+// check neither permissions nor space in nested transactions, and authorize a put by its key alone.
+// A directory does not record the patch release that wrote it.
 func dependsOnVersion(v *statemachine.View, caller statemachine.Caller, r *pb.TxnRequest) bool {
-	alwaysChecked := &pb.TxnRequest{Compare: r.Compare} // what all versions look at
+	alwaysChecked := &pb.TxnRequest{Compare: r.Compare} // the part that all versions check
 	hasPut := false
 	for _, op := range slices.Concat(r.Success, r.Failure) {
 		if op.GetRequestTxn() != nil {
@@ -103,12 +104,13 @@ func dependsOnVersion(v *statemachine.View, caller statemachine.Caller, r *pb.Tx
 		return a.GetAlarm() == pb.AlarmType_NOSPACE
 	})
 	if v.Access(caller).Txn(alwaysChecked) != nil || noSpace && hasPut {
-		return false // all refuse it
+		return false // all versions reject it
 	}
 	return v.Access(caller).Txn(r) != nil || noSpace && statemachine.TxnHasPut(r)
 }
 
-// caller is on whose behalf a request is made. It is false where etcd refuses whoever makes it: it does so with requests about keys after any change of users or roles.
+// caller returns a request's caller. It returns false if etcd rejects the request for an old auth
+// revision: key requests fail after any change of users or roles.
 func (t *replayer) caller(r *pb.InternalRaftRequest) (statemachine.Caller, bool) {
 	view := t.machine.Publish()
 	authEnabled, revision := view.Auth()
@@ -116,7 +118,7 @@ func (t *replayer) caller(r *pb.InternalRaftRequest) (statemachine.Caller, bool)
 	touchesKeys := r.Put != nil || r.DeleteRange != nil || r.Txn != nil
 	switch {
 	case !authEnabled || !touchesKeys && r.LeaseRevoke == nil && !statemachine.IsAuth(r):
-		return statemachine.Itself, true // etcd has asked before it proposed this, or asks nobody
+		return statemachine.Itself, true // etcd checks before it proposes, or not at all
 	case caller.User == "":
 		return statemachine.Caller{}, true
 	case r.LeaseRevoke != nil && view.Access(caller).Admin() != nil:

@@ -11,10 +11,10 @@ import (
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
-// Up to 3.5 etcd serves the second version of its API, with keys of its own. They are not in the
-// database, but in the files *.snap and in the log, below the path /1. Below /0 are the members.
+// Up to 3.5, etcd serves the v2 API, which has its own keys. They are not in the database, but in
+// the *.snap files and the WAL, under /1. The members are under /0.
 
-// hasV2Keys says whether clients may have stored something that way.
+// hasV2Keys reports whether clients may have stored v2 keys.
 func (d *Dir) hasV2Keys() (has bool, err error) {
 	if d.startSnapshot.GetIndex() > 0 {
 		snapshot, err := d.readStartSnapshot()
@@ -25,7 +25,7 @@ func (d *Dir) hasV2Keys() (has bool, err error) {
 		var store struct {
 			Root struct{ Children map[string]folder }
 		}
-		_ = json.Unmarshal(snapshot.GetData(), &store) // what is no store has no keys
+		_ = json.Unmarshal(snapshot.GetData(), &store) // without a v2 store there are no keys
 		has = len(store.Root.Children["1"].Children) > 0
 	}
 	err = d.log.visitEntries(d.log.startIndex, func(e *raftpb.Entry) error {
@@ -35,25 +35,25 @@ func (d *Dir) hasV2Keys() (has bool, err error) {
 	return has, err
 }
 
-// Numbers of fields in a request of that version.
+// Field numbers of a v2 request.
 const v2Method, v2Path = 2, 3
 
-// isV2Request says whether an entry is a request of that version. Members also log these by themselves:
-// for their names, for the cluster's version, and for each health check. Some would pass for a
-// request of the third version, but that has this field only where it wraps one of the second.
+// isV2Request reports whether an entry is a v2 request. Members also propose these for their names,
+// the cluster version and each health check. Some would parse as a v3 request, but that has this
+// field only if it wraps a v2 request.
 func isV2Request(entry []byte) bool {
 	_, ok := stringField(entry, v2Method)
 	return ok
 }
 
-// isV2Write says whether an entry is a request of that version that stores a key.
+// isV2Write reports whether an entry is a v2 request that stores a key.
 func isV2Write(entry []byte) bool {
 	method, _ := stringField(entry, v2Method)
 	path, _ := stringField(entry, v2Path)
 	return (method == "PUT" || method == "POST") && strings.HasPrefix(path, "/1/")
 }
 
-// stringField returns the first field of a message that has a number, and holds bytes.
+// stringField returns a message's first length-delimited field with the given number.
 func stringField(message []byte, number uint64) (text string, ok bool) {
 	for r := pbfield.Read(message); r.Next(); {
 		if r.Field == pbfield.Bytes|number {

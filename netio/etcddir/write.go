@@ -19,23 +19,23 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// ErrNotEmpty refuses to write where something lies already.
+// ErrNotEmpty is returned by Write for a directory that is not empty.
 var ErrNotEmpty = errors.New("the directory is not empty")
 
 // partName is the name of member/ until it is complete.
 const partName = "member.part"
 
-// writeChunkBytes is how much of the database is written at once.
+// writeChunkBytes is the size of one database write.
 const writeChunkBytes = 1 << 20
 
-// Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see offline.Holdings.Alone.
-// After an error nothing is left. When it returns, the directory is durable.
+// Write durably creates an etcd data directory. state must be that of a single-member cluster after
+// its first entry: see offline.Holdings.Alone. After an error nothing is left.
 //
 // As after `etcdutl snapshot restore`, a Raft snapshot covers that entry. Without it etcd would
 // send new members only its log, and never the database.
 //
-// etcd goes on above the term shown, the last that clients have seen: Patroni takes a lower one
-// under the same cluster id for that of a stale member.
+// etcd continues above clientTerm, the last term that clients saw. Patroni treats a lower term
+// under the same cluster id as a stale member.
 func Write(dataDir string, state *statemachine.View, clusterID, clientTerm uint64) (err error) {
 	entries, err := os.ReadDir(dataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -52,7 +52,7 @@ func Write(dataDir string, state *statemachine.View, clusterID, clientTerm uint6
 				"--data-dir, move the old data aside, and retry", dataDir, ErrNotEmpty, entry.Name())
 		}
 	}
-	// etcd must not find half a member, whenever this is cut off. So member/ appears in one step.
+	// member/ appears atomically, so that etcd never finds an incomplete one after an interruption.
 	part, member := filepath.Join(dataDir, partName), filepath.Join(dataDir, "member")
 	defer func() {
 		if err != nil { // the first error is the one that matters
@@ -88,7 +88,7 @@ func writeDatabase(path string, state *statemachine.View) error {
 	if err != nil {
 		return err
 	}
-	for w.Remaining() > 0 && err == nil { // the hash after it is only for backups
+	for w.Remaining() > 0 && err == nil { // only snapshot files have the trailing hash
 		chunk := w.Next(writeChunkBytes)
 		if err = w.Err(); err == nil {
 			_, err = f.Write(chunk)
@@ -100,7 +100,7 @@ func writeDatabase(path string, state *statemachine.View) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeWAL writes a log with the entry that adds the only member, and its snapshot record.
+// writeWAL writes a WAL with the entry that adds the only member, and its snapshot record.
 func writeWAL(dir string, state *statemachine.View, clusterID, clientTerm uint64) error {
 	self := state.Members()[0]
 	metadata, err := proto.Marshal(&pb.Metadata{NodeID: &self.ID, ClusterID: &clusterID})

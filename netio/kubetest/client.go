@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Object has the fields of an object that tests look at.
+// Object has the Kubernetes object fields that tests use.
 type Object struct {
 	Metadata Metadata
 	Spec     struct {
@@ -28,7 +28,7 @@ type Object struct {
 	}
 }
 
-// Metadata is that of an object or a list.
+// Metadata is the metadata of an object or a list.
 type Metadata struct {
 	Name, UID, ResourceVersion string
 	Generation                 int
@@ -41,10 +41,10 @@ type List struct {
 	Items    []Object
 }
 
-// ErrNotFound is in the error of Try where there is no such object.
+// ErrNotFound is wrapped by Try's error if the object does not exist.
 var ErrNotFound = errors.New("not found")
 
-// Try sends a request with a body of JSON, and decodes the answer into answer, unless that is nil.
+// Try sends a request with a JSON body, and decodes the result into response, unless that is nil.
 // The body of a PATCH is a merge patch.
 func (c *Cluster) Try(method, path, body string, response any) error {
 	stream, err := c.open(method, path, body)
@@ -58,7 +58,7 @@ func (c *Cluster) Try(method, path, body string, response any) error {
 	return json.NewDecoder(stream).Decode(response)
 }
 
-// Do is Try for a request that must succeed, and is answered with an object.
+// Do is like Try, but the request must succeed and return an object.
 func (c *Cluster) Do(method, path, body string) (response Object) {
 	c.t.Helper()
 	c.must(c.Try(method, path, body, &response))
@@ -72,8 +72,8 @@ func (c *Cluster) List(path string) (list List) {
 	return list
 }
 
-// Watch returns the objects of the first count events after a resource version, and breaks off. It
-// returns fewer if no more come for a long time.
+// Watch returns the objects of the first count events after a resource version. It returns fewer
+// after a timeout.
 func (c *Cluster) Watch(path, after string, count int) (objects []Object) {
 	c.t.Helper()
 	stream, err := c.open("GET", path+"?watch=true&timeoutSeconds=30&resourceVersion="+after, "")
@@ -87,14 +87,14 @@ func (c *Cluster) Watch(path, after string, count int) (objects []Object) {
 	return objects
 }
 
-// Event is what a watch tells.
+// Event is a watch event.
 type Event struct {
 	Type   string
 	Object Object
 }
 
-// Watching opens one watch, which lasts until the test ends and is never opened again. next returns
-// its next event, and fails the test if the watch has ended, or none comes.
+// Watching opens a watch that lasts until the test ends and never reconnects. next returns its next
+// event, and fails the test if the watch has ended or times out.
 func (c *Cluster) Watching(path, after string) (next func() Event) {
 	c.t.Helper()
 	stream, err := c.openWithTimeout(0, "GET", path+"?watch=true&resourceVersion="+after, "")
@@ -127,7 +127,7 @@ func (c *Cluster) Watching(path, after string) (next func() Event) {
 	}
 }
 
-// Metric is the sum of all series of one of the API server's metrics with labels.
+// Metric returns the sum of all series of a labeled API server metric.
 func (c *Cluster) Metric(name string) (sum float64) {
 	c.t.Helper()
 	stream, err := c.open("GET", "/metrics", "")
@@ -145,13 +145,13 @@ func (c *Cluster) Metric(name string) (sum float64) {
 	return sum
 }
 
-// open returns the body of a successful answer. Each request has a connection of its own, so none
-// outlives the API server that it was made to.
+// open returns the body of a successful response. Each request has its own connection, so none
+// outlives its API server.
 func (c *Cluster) open(method, path, body string) (io.ReadCloser, error) {
 	return c.openWithTimeout(waitTimeout, method, path, body)
 }
 
-// openWithTimeout is open for an answer that may take so long; 0: any time.
+// openWithTimeout is like open. A timeout of 0 means none.
 func (c *Cluster) openWithTimeout(timeout time.Duration, method, path, body string) (io.ReadCloser, error) {
 	caPEM, err := os.ReadFile(c.path(certFile))
 	if err != nil {

@@ -1,11 +1,11 @@
-// Package kubetest runs a real control plane of Kubernetes for tests: kube-apiserver,
-// kube-controller-manager and kube-scheduler, on a store that the test has started. There are no
-// nodes, so pods stay Pending. The programs listen and dial on the loopback interface only,
-// and end with the test. `make kube-test` says where they are.
+// Package kubetest runs a real Kubernetes control plane for tests: kube-apiserver,
+// kube-controller-manager and kube-scheduler, on a store that the test starts. There are no nodes,
+// so pods stay Pending. The processes use only the loopback interface, and stop with the test.
+// `make kube-test` provides the binaries.
 //
-// It speaks plain HTTP and JSON, so that detcd's module needs none of Kubernetes' libraries.
+// It uses plain HTTP and JSON, so that detcd's module needs no Kubernetes libraries.
 //
-// Concurrency: only the test's goroutine may call its functions, but for Try.
+// Concurrency: only the test's goroutine may call its functions, except Try.
 package kubetest
 
 import (
@@ -27,23 +27,23 @@ import (
 	"github.com/detcd/detcd/netio/processtest"
 )
 
-// binDirVariable names the directory with the programs.
+// binDirVariable names the directory with the binaries.
 const binDirVariable = "KUBE_BIN"
 
-// waitTimeout is how long a test waits for what must come. No healthy cluster needs it.
+// waitTimeout bounds every wait. A healthy cluster never reaches it.
 const waitTimeout = 3 * time.Minute
 
-// Cluster is a control plane. Its programs can be stopped and started again, also on another store.
+// Cluster is a control plane. Its processes can be restarted, also on another store.
 type Cluster struct {
 	t           testing.TB
 	binDir, dir string
 	address     string // of the API server
 	token       string // of its administrator
 
-	apiServer, controllers, scheduler *processtest.Process // nil: not started
+	apiServer, controllers, scheduler *processtest.Process // nil if not started
 }
 
-// New prepares a cluster, and starts nothing. It skips the test if nobody has named the programs.
+// New prepares a cluster without starting it. It skips the test if KUBE_BIN is unset.
 func New(t testing.TB) *Cluster {
 	t.Helper()
 	binDir := os.Getenv(binDirVariable)
@@ -73,7 +73,7 @@ func New(t testing.TB) *Cluster {
 	return c
 }
 
-// certFile is the file that the API server makes for itself, with its authority.
+// certFile is the API server's self-signed certificate, with its CA.
 const certFile = "apiserver.crt"
 
 // StartAPIServer starts kube-apiserver on the store at a URL, and waits until it is ready.
@@ -88,7 +88,7 @@ func (c *Cluster) StartAPIServer(store string, flags ...string) {
 		"--bind-address=" + host, "--secure-port=" + port,
 		"--advertise-address=" + host, "--endpoint-reconciler-type=none",
 		"--authorization-mode=RBAC", "--token-auth-file=" + c.path("tokens.csv"),
-		"--service-cluster-ip-range=10.96.0.0/24", // only numbers in objects: nobody dials them
+		"--service-cluster-ip-range=10.96.0.0/24", // never dialed
 		"--service-account-issuer=https://" + c.address,
 		"--service-account-key-file=" + c.path("accounts.key"),
 		"--service-account-signing-key-file=" + c.path("accounts.key"),
@@ -96,16 +96,16 @@ func (c *Cluster) StartAPIServer(store string, flags ...string) {
 	c.Eventually("kube-apiserver is ready", func() error { return c.Try("GET", "/readyz", "", nil) })
 }
 
-// controllers are those that act on namespaces and on what Deployments and Services make. The
-// others are for nodes, volumes, certificates and clouds.
+// controllers are those needed for namespaces, Deployments and Services. The others are for nodes,
+// volumes, certificates and clouds.
 var controllers = []string{
 	"namespace-controller", "garbage-collector-controller", "serviceaccount-controller",
 	"root-ca-certificate-publisher-controller", "deployment-controller", "replicaset-controller",
 	"endpoints-controller", "endpointslice-controller",
 }
 
-// StartControllers starts kube-controller-manager. It does not wait: after a stop, the Lease of the
-// former process has to run out first.
+// StartControllers starts kube-controller-manager. It does not wait: after a stop, the previous
+// process's Lease must expire first.
 func (c *Cluster) StartControllers(flags ...string) {
 	c.t.Helper()
 	c.controllers = c.start("kube-controller-manager", slices.Concat([]string{
@@ -138,7 +138,7 @@ func stop(p **processtest.Process) {
 	}
 }
 
-// Eventually calls try until it returns nil. It gives up at once if a program has ended by itself.
+// Eventually calls try until it returns nil. It fails immediately if a process has exited.
 func (c *Cluster) Eventually(description string, try func() error) {
 	c.t.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(250 * time.Millisecond) {
@@ -160,10 +160,10 @@ func (c *Cluster) Eventually(description string, try func() error) {
 func (c *Cluster) start(program string, flags []string) *processtest.Process {
 	c.t.Helper()
 	cmd := exec.Command(filepath.Join(c.binDir, program), flags...)
-	cmd.Env = []string{"HOME=" + c.dir} // no variable names a proxy, or another cluster
+	cmd.Env = []string{"HOME=" + c.dir} // no proxy, and no other cluster
 	p, err := processtest.Start(cmd, c.path(program+".log"))
 	c.must(err)
-	c.t.Cleanup(p.End) // before the store ends, or the log is full of failed dials
+	c.t.Cleanup(p.End) // before the store stops, to keep failed dials out of the log
 	return p
 }
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// exitTimeout is how long a process may take that was told to end already.
+// exitTimeout is how long an already signaled process may take to exit.
 var exitTimeout = 10 * time.Second
 
 func killOnParentExit(c *exec.Cmd) {
@@ -24,17 +24,18 @@ func killOnParentExit(c *exec.Cmd) {
 	c.SysProcAttr.Pdeathsig = syscall.SIGKILL
 }
 
-// adoptOrphans makes processes whose parent has ended children of this one.
+// adoptOrphans makes this process the parent of its orphaned descendants.
 func adoptOrphans() {
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // a system that can't leaves them to others: then only `make test` sees them
+	// on failure, only `make test` finds them
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 }
 
-// killChildren returns what still runs that this process or its children have started, and kills it.
+// killChildren kills and returns the descendants that are still running.
 func killChildren() (leaked []string) {
 	for deadline := time.Now().Add(exitTimeout); len(children(os.Getpid())) > 0 && time.Now().Before(deadline); {
 		time.Sleep(10 * time.Millisecond)
 	}
-	// The children of one that is killed come to this process, so the next round sees them.
+	// A killed process's children are reparented to this one, so the next round finds them.
 	for {
 		found := children(os.Getpid())
 		if len(found) == 0 {
@@ -42,19 +43,19 @@ func killChildren() (leaked []string) {
 		}
 		for _, pid := range found {
 			leaked = append(leaked, fmt.Sprintf("%d %s", pid, commandLine(pid)))
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended by now
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
 			_, _ = syscall.Wait4(pid, nil, 0, nil)
 		}
 	}
 }
 
-// children are the processes that run and have this parent.
+// children returns the running children of a process.
 func children(parent int) (found []int) {
 	paths, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			continue // it has ended
+			continue // it has exited
 		}
 		// PID (NAME) STATE PARENT …, where the name may have any characters.
 		fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))

@@ -5,9 +5,8 @@ import (
 	"path/filepath"
 )
 
-// Etcd returns the program of stock etcd that tests run beside detcd: the one that DETCD_E2E_ETCD
-// names, or else that of the version in go.mod, which it builds in dir. Start starts it, with the
-// flags that detcd takes.
+// Etcd returns the path of the stock etcd binary for tests: DETCD_E2E_ETCD, or else the version in
+// go.mod, which it builds in dir. Run it with Start and the same flags as detcd.
 func Etcd(dir string) (path string, err error) {
 	if path = os.Getenv("DETCD_E2E_ETCD"); path != "" {
 		return path, nil

@@ -8,10 +8,9 @@ import (
 	"testing"
 )
 
-// Reserve returns n addresses of the loopback interface at which nobody listens. They stay free
-// while their server is down: the ports lie below those that systems take for outgoing connections,
-// and until release no other call returns them, in any process. The UDP port of the same number is
-// the lock.
+// Reserve returns n unused loopback addresses. They stay free while their server is down: the ports
+// are below the ephemeral range, and until release no other call returns them, in any process. The
+// UDP port of the same number is the lock.
 func Reserve(n int) (addresses []string, release func(), err error) {
 	const first, ports = 10000, 22000
 	var locks []net.PacketConn
@@ -39,7 +38,7 @@ func Reserve(n int) (addresses []string, release func(), err error) {
 	return addresses, release, nil
 }
 
-// Addresses is Reserve, until the test ends.
+// Addresses is like Reserve, and releases the addresses when the test ends.
 func Addresses(t testing.TB, n int) []string {
 	t.Helper()
 	addresses, release, err := Reserve(n)

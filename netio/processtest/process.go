@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Build copies a program to out. It uses `go run`, which keeps what it has linked, as `go build`
-// does not. So the next run of the tests, and other tests, need not link it again.
+// Build builds a binary and copies it to out. It uses `go run`, which caches linked binaries,
+// unlike `go build`. So other tests and later runs need not link again.
 func Build(out, pkg string, flags ...string) error {
 	if err := os.MkdirAll(filepath.Dir(out), 0o700); err != nil {
 		return err
@@ -23,16 +23,16 @@ func Build(out, pkg string, flags ...string) error {
 	return nil
 }
 
-// Process is a program that was started, and prints to a file.
+// Process is a started process whose output goes to a file.
 type Process struct {
 	*os.Process
-	// Ended is closed when the process has ended. From then on State says how.
+	// Ended is closed when the process has exited. State is valid from then on.
 	Ended chan struct{}
 	State *os.ProcessState
 }
 
-// Start starts a command that ends with us, and appends what it prints to the file log. A command
-// without an environment of its own gets Environ.
+// Start starts a command with EndWithUs, and appends its output to the file log. cmd.Env defaults
+// to Environ.
 func Start(cmd *exec.Cmd, log string) (*Process, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -48,22 +48,22 @@ func Start(cmd *exec.Cmd, log string) (*Process, error) {
 	}
 	p := &Process{Process: cmd.Process, Ended: make(chan struct{})}
 	go func() {
-		_ = cmd.Wait() // how it ended is in ProcessState
+		_ = cmd.Wait() // ProcessState has the result
 		p.State = cmd.ProcessState
 		close(p.Ended)
 	}()
 	return p, nil
 }
 
-// Environ is our environment without the variables that set a member's flags. These must not point
-// a member at anything outside the test.
+// Environ returns the environment without the variables that set a member's flags. These must not
+// point a member at anything outside the test.
 func Environ() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "ETCD_") || strings.HasPrefix(v, "DETCD_")
 	})
 }
 
-// Runs says that the process has not ended.
+// Runs reports whether the process is still running.
 func (p *Process) Runs() bool {
 	select {
 	case <-p.Ended:
@@ -73,7 +73,7 @@ func (p *Process) Runs() bool {
 	}
 }
 
-// EndsWithin waits for the end of the process, and says whether that has come in time.
+// EndsWithin waits for the process, and reports whether it exited before the timeout.
 func (p *Process) EndsWithin(timeout time.Duration) bool {
 	select {
 	case <-p.Ended:
@@ -83,8 +83,8 @@ func (p *Process) EndsWithin(timeout time.Duration) bool {
 	}
 }
 
-// End ends the process as kill -9 does, and waits until it is gone.
+// End kills the process, and waits for it to exit.
 func (p *Process) End() {
-	_ = p.Kill() // it may have ended by itself
+	_ = p.Kill() // it may have exited
 	<-p.Ended
 }

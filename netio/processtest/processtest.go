@@ -1,7 +1,7 @@
-// Package processtest builds and starts the real processes of tests, and finds ports for them. They
-// end with these tests, also when a test fails or is killed.
+// Package processtest builds and starts real processes for tests, and reserves ports for them. The
+// processes stop with the tests, even if a test fails or is killed.
 //
-// Concurrency: all functions may be called by any goroutine.
+// Concurrency: all functions are safe for concurrent use.
 package processtest
 
 import (
@@ -11,18 +11,17 @@ import (
 	"strings"
 )
 
-// EndWithUs is for a command that is not started yet, and would run for ever. On Linux the system
-// kills its process when that of the test is gone, whatever has ended that. Elsewhere only the test
-// itself can end it.
+// EndWithUs makes Linux kill a command's process when the test process exits for any reason. Call
+// it before starting the command. On other systems the test must kill it.
 //
-// The system looks at the thread that has started the process. So a goroutine that has locked its
-// thread must not end before the tests do.
+// Linux tracks the thread that started the process. So a goroutine that has locked its thread must
+// not exit before the tests do.
 func EndWithUs(c *exec.Cmd) {
 	killOnParentExit(c)
 }
 
-// Main runs the tests of a package. If they leave processes behind, it names them, ends them, and
-// fails. It sees them on Linux; elsewhere `make test` does.
+// Main runs a package's tests. If they leak processes, it lists and kills those, and fails. This
+// works on Linux; elsewhere `make test` finds leaks.
 func Main(run func() int) int {
 	adoptOrphans()
 	code := run()

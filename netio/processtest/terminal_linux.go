@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Terminal opens a pseudo terminal until the test ends. It returns the side of a person and that
-// of a command.
+// Terminal opens a pseudo terminal until the test ends. master is the user's side, and slave the
+// command's.
 func Terminal(t testing.TB) (master, slave *os.File) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)

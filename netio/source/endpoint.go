@@ -21,14 +21,14 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// address is where a URL leads.
+// address is a parsed endpoint URL.
 type address struct {
-	network, addr string // as net.Dial takes them
-	host          string // that its certificate must name
+	network, addr string // for net.Dial
+	host          string // expected in the server certificate
 	secure        bool
 }
 
-// parseAddress does not repeat the URL in its errors: it may hold a password.
+// parseAddress omits the URL from its errors, as it may contain a password.
 func parseAddress(raw string) (address, error) {
 	u, err := url.Parse(raw)
 	switch {
@@ -48,21 +48,21 @@ func parseAddress(raw string) (address, error) {
 	return address{}, errors.New("must be https://HOST:PORT, http://HOST:PORT or unix://PATH")
 }
 
-// endpoint is the one connection to a member of the source.
+// endpoint holds the single connection to a source member.
 type endpoint struct {
 	address
 	tls  *tls.Credentials
 	auth *authenticator
 
 	mu     sync.Mutex
-	conn   *grpc.ClientConn // nil: nothing was asked yet
+	conn   *grpc.ClientConn // nil until first used
 	closed bool
 }
 
 var errClosed = errors.New("the connections to the source are closed")
 
-// flowControlWindow is how many bytes may be on their way. That it is fixed spares the source the pings with
-// which gRPC would measure the line.
+// flowControlWindow is the HTTP/2 stream window in bytes. A static window spares the source gRPC's
+// bandwidth-probing pings.
 const flowControlWindow = 8 << 20
 
 func (e *endpoint) connection() (_ *grpc.ClientConn, err error) {
@@ -91,7 +91,7 @@ func (e *endpoint) connection() (_ *grpc.ClientConn, err error) {
 			Backoff: backoff.Config{
 				BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
 		}),
-		// etcd cuts off who pings more often than each 5 s, or while no call is under way.
+		// etcd disconnects clients that ping more often than every 5 s, or without an active call.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: 10 * time.Second, Timeout: 10 * time.Second}),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithUserAgent("detcd-shadow"),
@@ -106,12 +106,12 @@ func (e *endpoint) close() {
 	e.conn, e.closed = nil, true
 	e.mu.Unlock()
 	if conn != nil {
-		go conn.Close() // it waits for a last frame to be written, for seconds if nobody reads
+		go conn.Close() // it can block for seconds on its last write
 	}
 }
 
-// tlsHandshaker gives gRPC the TLS of netio/tls. It can't be hidden in the dialer: gRPC would then say
-// that its scheme is http, and etcd would not look at the certificate's name.
+// tlsHandshaker adapts netio/tls to gRPC. With the handshake in the dialer, gRPC would send the
+// scheme http, and etcd would ignore the certificate's name.
 type tlsHandshaker struct {
 	tls  *tls.Credentials
 	host string

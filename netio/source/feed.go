@@ -18,18 +18,18 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// minBatchInterval is the least time between two small answers of Next. Each becomes an entry of the shadow's
-// log, and a sync on all its members.
+// minBatchInterval is the minimum time between two small batches from Next. Each costs the shadow a
+// Raft entry, and an fsync on all its members.
 const minBatchInterval = 5 * time.Millisecond
 
-// feed implements port.Feed. One goroutine receives into the spool, and one for each Next takes
-// from it. Responses wait there as they have come, not decoded.
+// feed implements port.Feed. One goroutine receives undecoded responses into the spool, and a
+// goroutine per Next call takes them out.
 type feed struct {
 	runInLoop    func(func())
 	cancel       context.CancelFunc
 	spool        *spool
-	nextRevision int64     // the next revision; belongs to the goroutine that receives
-	lastBatchAt  time.Time // belongs to the Next that is under way
+	nextRevision int64     // owned by the receiving goroutine
+	lastBatchAt  time.Time // owned by the running Next call
 }
 
 var (
@@ -37,9 +37,8 @@ var (
 	errFeedEnded  = errors.New("the source has ended the watch")
 )
 
-// maxUnfragmentedBytes is the size of the largest response that is taken whole. etcd is asked for fragments
-// only beyond it, as it measures a fragment anew for each event that it adds: a delete of 100,000
-// keys costs it minutes of processor time that way.
+// maxUnfragmentedBytes is the response size above which fragments are requested. etcd recomputes a
+// fragment's size for each added event, so a delete of 100,000 keys costs it minutes of CPU time.
 const maxUnfragmentedBytes = 256 << 20
 
 // Watch implements port.Source.
@@ -63,8 +62,8 @@ func (s *Source) Watch(url string, from int64) port.Feed {
 	return f
 }
 
-// receive fills the spool until the stream ends, and says why it has. Another stream can go on from
-// there, unless this one has left a revision unfinished.
+// receive fills the spool until the stream ends, and returns the cause. Another stream can resume
+// from there, unless this one left a revision incomplete.
 func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool, maxBytes int) error {
 	ctx, cancel := context.WithCancel(requireLeader(ctx))
 	defer cancel()
@@ -72,7 +71,7 @@ func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool
 	if err != nil {
 		return err
 	}
-	// If this fails, the stream has ended, and the next receive says why.
+	// If this fails, the stream has ended, and RecvMsg returns the cause.
 	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 		CreateRequest: &pb.WatchCreateRequest{
 			Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: f.nextRevision, Fragment: fragment}}})
@@ -108,8 +107,8 @@ func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool
 	}
 }
 
-// partialRevisionError is the error of a stream that may have left a revision unfinished. It is not tried again
-// with a new token.
+// partialRevisionError wraps the error of a stream that may have left a revision incomplete. It is
+// not retried with a new token.
 type partialRevisionError struct{ error }
 
 func (m partialRevisionError) Unwrap() error { return m.error }
@@ -138,7 +137,7 @@ func (f *feed) next() (responses []*pb.WatchResponse, err error) {
 		responses, batch, err = append(responses, r), batch[n:], proto.Unmarshal(raw, r)
 	}
 	if err != nil {
-		f.spool.discard(err) // what comes after a hole is of no use
+		f.spool.discard(err) // events after a gap are useless
 		f.cancel()
 		return nil, err
 	}

@@ -18,16 +18,17 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// loginRetryInterval is the time between two logins that are unlikely to help. Each costs the source a hash
-// of the password, which is made to be slow.
+// loginRetryInterval separates logins that are unlikely to help. Each costs the source a
+// deliberately slow password hash.
 const loginRetryInterval = 3 * time.Second
 
-// authenticator keeps the token for one endpoint: a member of etcd forgets its tokens when it restarts.
+// authenticator caches the token of one endpoint, as an etcd member loses its tokens when it
+// restarts.
 type authenticator struct {
 	user, passwordFile string
-	// lock is held while last is read or made, so that calls share a login.
+	// lock guards last, and is held during a login, so that concurrent calls share it.
 	lock chan struct{}
-	last *session // nil: there was none
+	last *session // nil before the first login
 	// others are the remaining endpoints, and next is the one that a learner's login tries first.
 	others []*endpoint
 	next   int
@@ -35,11 +36,11 @@ type authenticator struct {
 	tokens atomic.Uint64
 }
 
-// session is what has come of a login.
+// session is the result of a login.
 type session struct {
 	createdAt time.Time
-	token     string // empty: the source's authentication was off
-	// deniedErr says that the source did not take password.
+	token     string // empty if the source's authentication was disabled
+	// deniedErr is set if the source rejected password.
 	deniedErr error
 	password  string
 }
@@ -48,8 +49,8 @@ func newAuthenticator(user, passwordFile string) *authenticator {
 	return &authenticator{user: user, passwordFile: passwordFile, lock: make(chan struct{}, 1)}
 }
 
-// callWithToken makes a call with the token. If that is refused, the call has had no effect, and is made
-// once more with a new one.
+// callWithToken runs do with the token. If that is rejected, the call had no effect, and is retried
+// once with a new token.
 func (l *authenticator) callWithToken(ctx context.Context, conn *grpc.ClientConn, do callFunc) error {
 	if l.user == "" {
 		err := do(ctx, conn)
@@ -76,24 +77,24 @@ func (l *authenticator) callWithToken(ctx context.Context, conn *grpc.ClientConn
 	}
 }
 
-// needsNewToken says whether another token may help against an error.
+// needsNewToken reports whether a new token may fix err.
 func (s *session) needsNewToken(err error) bool {
 	if !isAuthError(err) || errors.As(err, new(partialRevisionError)) {
 		return false
 	}
-	// These are about a certificate's name if there is no token. And etcd 3.4 has no other words
-	// for a watch with an old one.
+	// Without a token, these errors concern the certificate's name. etcd 3.4 also returns them for
+	// a watch with an old token.
 	ambiguous := matchesMessage(err, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
 	return !ambiguous || s.token == "" || time.Since(s.createdAt) > loginRetryInterval
 }
 
-// isAuthError says whether an error is about who has asked.
+// isAuthError reports whether err concerns the caller's identity.
 func isAuthError(err error) bool {
 	return matchesMessage(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision,
 		rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
 }
 
-// session returns the last one, or a new one if the last is of no use.
+// session returns the cached session, or logs in if that is unusable.
 func (l *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (
 	*session, error) {
 	select {
@@ -114,7 +115,7 @@ func (l *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refu
 		time.Since(last.createdAt) < loginRetryInterval {
 		return nil, last.deniedErr
 	}
-	ctx, cancel := context.WithTimeout(ctx, port.SourcePatience) // that of a watch has no end
+	ctx, cancel := context.WithTimeout(ctx, port.SourcePatience) // a watch's ctx has no deadline
 	defer cancel()
 	request := &pb.AuthenticateRequest{Name: l.user, Password: password}
 	r, err := l.authenticate(requireLeader(ctx), conn, request)
@@ -132,8 +133,9 @@ func (l *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refu
 	return s, s.deniedErr
 }
 
-// authenticate logs in at another member if this one is a learner. A learner refuses logins, but
-// wants a token for its status. The others take turns, so one that hangs does not block every try.
+// authenticate logs in at another member if this one is a learner. A learner rejects logins, but
+// requires a token for Status. The others are tried round-robin, so one that hangs does not block
+// every attempt.
 func (l *authenticator) authenticate(ctx context.Context, conn *grpc.ClientConn,
 	request *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	r, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
@@ -155,11 +157,11 @@ func (l *authenticator) authenticate(ctx context.Context, conn *grpc.ClientConn,
 	return r, err
 }
 
-// readPassword leaves out the end of the line.
+// readPassword returns the file's content without trailing newlines.
 func readPassword(file string) (string, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		// Without the file's name: somebody may have given the password in its place.
+		// Omit the path, which may be the password itself by mistake.
 		if path, ok := err.(*os.PathError); ok {
 			err = path.Err
 		}
@@ -172,7 +174,8 @@ func readPassword(file string) (string, error) {
 	return password, nil
 }
 
-// matchesMessage looks at the words alone: the code differs between calls and versions, and a watch has none.
+// matchesMessage compares only error messages: codes differ between calls and versions, and a watch
+// has none.
 func matchesMessage(err error, targets ...error) bool {
 	for _, target := range targets {
 		if err != nil && strings.HasSuffix(err.Error(), status.Convert(target).Message()) {

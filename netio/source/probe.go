@@ -14,8 +14,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Probe implements port.Source. A promotion rests on its answer, so whatever is not a refusal at
-// each address of the host is none: a name that is not found, a timeout, a host without a route.
+// Probe implements port.Source. Promotion depends on its result, so it reports a refusal only if
+// every address of the host refuses. DNS failures, timeouts and unreachable hosts do not count.
 func (s *Source) Probe(url string, done func(refused bool)) {
 	go func() {
 		ctx, cancel := context.WithTimeout(s.ctx, port.SourcePatience)
@@ -36,8 +36,8 @@ func (s *Source) refuses(ctx context.Context, a address) bool {
 	return err == nil && s.allRefuse(ctx, hosts, portNumber)
 }
 
-// allRefuse dials each by itself: a dial of the name would tell the first one's error alone.
-// It skips addresses that this machine cannot use at all.
+// allRefuse dials each address separately, as dialing the name returns only the first error. It
+// skips addresses that this machine cannot use at all.
 func (s *Source) allRefuse(ctx context.Context, hosts []string, portNumber string) (refused bool) {
 	for _, host := range hosts {
 		switch err := s.probeDial(ctx, "tcp", net.JoinHostPort(host, portNumber)); {
@@ -102,7 +102,7 @@ func isUnusable(host string, err error) bool {
 func probeDial(ctx context.Context, network, addr string) error {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err == nil {
-		_ = conn.Close() // it has answered, which is all that counts
+		_ = conn.Close() // only the dial matters
 	}
 	return err
 }

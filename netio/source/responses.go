@@ -6,13 +6,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// This file handles a WatchResponse as it has come. Decoded, it would take several times the
-// memory.
+// This file handles WatchResponses in wire format. Decoded, they take several times the memory.
 
-// These are the numbers of its fields.
+// Field numbers of WatchResponse.
 const fragmentField, eventsField = 7, 11
 
-// visitFields visits each field with its tag. False: the response is malformed.
+// visitFields visits each field, including its tag. It returns false if the response is malformed.
 func visitFields(response []byte, visit func(isEvent bool, field []byte)) bool {
 	for len(response) > 0 {
 		number, _, n := protowire.ConsumeField(response)
@@ -25,7 +24,7 @@ func visitFields(response []byte, visit func(isEvent bool, field []byte)) bool {
 	return true
 }
 
-// lastEvent returns the field of the last event; nil: there is none, or the response is malformed.
+// lastEvent returns the last event's field, or nil if there is none or the response is malformed.
 func lastEvent(response []byte) (last []byte) {
 	if !visitFields(response, func(isEvent bool, field []byte) {
 		if isEvent {
@@ -37,7 +36,7 @@ func lastEvent(response []byte) (last []byte) {
 	return last
 }
 
-// revisionOf is that of what lastEvent has returned.
+// revisionOf returns the revision of an event from lastEvent.
 func revisionOf(event []byte) (int64, error) {
 	r := &pb.WatchResponse{}
 	if err := proto.Unmarshal(event, r); err != nil {
@@ -46,8 +45,8 @@ func revisionOf(event []byte) (int64, error) {
 	return r.GetEvents()[0].GetKv().GetModRevision(), nil
 }
 
-// splitIntoFragments cuts a response with events into some of about size bytes, as the source would. A
-// fragment is good until give returns.
+// splitIntoFragments splits a response with events into fragments of about size bytes, as the
+// source would. A fragment is valid until emit returns.
 func splitIntoFragments(response []byte, size int, emit func([]byte)) {
 	if len(response) <= size {
 		emit(response)

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// snapshotStallTimeout is how long a snapshot may bring nothing.
+// snapshotStallTimeout is how long a download may make no progress.
 const snapshotStallTimeout = 30 * time.Second
 
 // Snapshot implements port.Source.
@@ -31,9 +31,9 @@ func (s *Source) fetchSnapshot(url string) (port.SourceFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The file goes with the Source, too: a member that has ended is not told of it.
+	// Closing the Source also removes the file, as a stopped member never receives it.
 	fileCtx, remove := context.WithCancel(s.ctx)
-	context.AfterFunc(fileCtx, func() { _ = file.Close() }) // nothing in it is needed any more
+	context.AfterFunc(fileCtx, func() { _ = file.Close() }) // its content is no longer needed
 
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
@@ -54,7 +54,7 @@ func (s *Source) fetchSnapshot(url string) (port.SourceFile, error) {
 	return snapshotFile{io.NewSectionReader(file, 0, size), remove}, nil
 }
 
-// download writes the database into a file, and returns its size. The stream ends with its hash.
+// download writes the database to file, and returns its size. The stream ends with its hash.
 func download(ctx context.Context, conn *grpc.ClientConn, file port.File, onProgress func()) (
 	int64, error) {
 	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
@@ -92,5 +92,5 @@ type snapshotFile struct {
 	remove func()
 }
 
-// Close does not wait: to free a large file takes a while.
+// Close does not block, as deleting a large file is slow.
 func (d snapshotFile) Close() { d.remove() }

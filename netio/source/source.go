@@ -1,11 +1,11 @@
-// Package source is how a shadow reaches the cluster that it follows: port.Source, by plain gRPC
-// clients of etcd's API. etcd's own client would choose endpoints, repeat calls and resume watches,
-// and all of that is node/follow's to decide.
+// Package source implements port.Source, a shadow's client of its source cluster. It uses plain
+// gRPC clients of etcd's API. clientv3 would choose endpoints, retry calls and resume watches,
+// which node/follow must decide.
 //
-// Nothing is dialled before the member asks for it.
+// Connections are dialed on first use.
 //
-// Concurrency: the methods of the port are called in the member's turns, and hand all that blocks
-// to goroutines. Close may be called by any goroutine.
+// Concurrency: the port's methods are called on the member's event loop, and do all blocking work
+// in goroutines. Any goroutine may call Close.
 package source
 
 import (
@@ -26,17 +26,17 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Config says where the source is, and who the shadow is there.
+// Config holds the source's endpoints and the shadow's credentials.
 type Config struct {
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
 	// TLS is for the endpoints with https or unixs.
 	TLS tls.Config
-	// User, unless empty, logs in with the password that PasswordFile holds at that time.
+	// User, unless empty, logs in with the password in PasswordFile, which is reread at each login.
 	User, PasswordFile string
-	// Scratch makes a temporary file that goes when it is closed, and however the process ends.
+	// Scratch creates a temporary file that is deleted when it is closed or the process exits.
 	Scratch func() (port.File, error)
-	// InTurn has a function called in a turn of the member. It does not block.
+	// InTurn schedules a function on the member's event loop. It does not block.
 	InTurn func(func())
 	Logger port.Logger
 }
@@ -52,7 +52,7 @@ type Source struct {
 	// Tests replace the resolver and the dialer of the probes.
 	lookup    func(ctx context.Context, host string) ([]string, error)
 	probeDial func(ctx context.Context, network, addr string) error
-	// Tests make these smaller.
+	// Tests lower these limits.
 	spoolLimits          spoolLimits
 	stallTimeout         time.Duration
 	maxUnfragmentedBytes int
@@ -63,7 +63,7 @@ var (
 	_ port.ProbeChecker = (*Source)(nil)
 )
 
-// Open checks the configuration and reads its files. Its errors repeat no secret.
+// Open validates the configuration and reads its files. Its errors contain no secrets.
 func Open(c Config) (*Source, error) {
 	s := &Source{config: c, endpoints: map[string]*endpoint{},
 		lookup: net.DefaultResolver.LookupHost, probeDial: probeDial,
@@ -104,8 +104,8 @@ func Open(c Config) (*Source, error) {
 	return s, nil
 }
 
-// Close ends all connections and temporary files. What is under way fails, and so does what is
-// asked later, without dialling. It may be called again.
+// Close closes all connections and temporary files. Calls in flight fail, and later ones fail
+// without dialing. It is idempotent.
 func (s *Source) Close() {
 	s.cancel()
 	for _, e := range s.endpoints {
@@ -121,7 +121,7 @@ func (s *Source) Logins() (n uint64) {
 	return n
 }
 
-// call runs do with the connection to an endpoint, and a context that has the token.
+// call runs do with an endpoint's connection, and a context that carries the token.
 func (s *Source) call(ctx context.Context, url string, do callFunc) error {
 	e := s.endpoints[url]
 	if e == nil {
@@ -134,10 +134,10 @@ func (s *Source) call(ctx context.Context, url string, do callFunc) error {
 	return e.auth.callWithToken(ctx, conn, do)
 }
 
-// callFunc is a call at the source.
+// callFunc makes one call to the source.
 type callFunc func(context.Context, *grpc.ClientConn) error
 
-// hashKVTimeout is how long HashKV may take, for which the source reads all that it stores.
+// hashKVTimeout is long, as HashKV makes the source read all its data.
 const hashKVTimeout = 5 * time.Minute
 
 // Ask implements port.Source.
@@ -166,7 +166,7 @@ func (s *Source) Ask(url string, request proto.Message, done func(proto.Message,
 	}()
 }
 
-// methodOf says how a request is sent, and whether only a member with a leader can answer it.
+// methodOf returns a request's gRPC method, an empty response, and whether it needs a leader.
 func methodOf(request proto.Message) (method string, response proto.Message, needsLeader bool) {
 	switch r := request.(type) {
 	case *pb.RangeRequest:
@@ -197,7 +197,8 @@ func methodOf(request proto.Message) (method string, response proto.Message, nee
 	return "", nil, false
 }
 
-// requireLeader has a member that is cut off say so, so that another one is asked without a wait.
+// requireLeader makes a member without a leader fail the call, so that another is tried
+// immediately.
 func requireLeader(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx,
 		rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)

@@ -19,24 +19,25 @@ var defaultSpoolLimits = spoolLimits{batch: 1 << 20, memory: 8 << 20, file: 1 <<
 
 var errSpoolDamaged = errors.New("the temporary file with the source's events is damaged")
 
-// spool is a queue of messages, which are taken in batches. What does not fit into memory lies in a
-// temporary file, used as a ring. Where that is full or can't be written, add waits.
+// spool is a queue of messages, which are taken in batches. Batches that exceed the memory limit go
+// to a temporary file, used as a ring buffer. If that is full or unwritable, add blocks.
 //
-// Concurrency: the lock is held while the file is read or written, so no turn may call a spool.
+// Concurrency: the lock is held during file I/O, so the event loop must not call a spool.
 type spool struct {
 	limits     spoolLimits
 	createTemp func() (port.File, error)
 
 	mu      sync.Mutex
 	changed sync.Cond
-	// sealed are older than open, to which messages are added. Each message follows its length.
+	// sealed batches are older than open, which receives new messages. Messages are
+	// length-prefixed.
 	sealed      []batch
 	open        []byte
 	memoryBytes int // of sealed
-	// file is nil while no batch lies there. The oldest begins at first, and the newest ends at last.
+	// file is nil while it has no batch. The oldest starts at head, and the newest ends at tail.
 	file       port.File
 	head, tail int
-	endErr     error // nothing more is added
+	endErr     error // once set, add drops messages
 }
 
 // batch is in memory, or else in the file.
@@ -65,7 +66,7 @@ func (s *spool) add(message []byte) {
 	}
 }
 
-// seal moves the open batch to the sealed ones. False: there is no room.
+// seal moves the open batch to the sealed ones. It returns false if there is no space.
 func (s *spool) seal() bool {
 	b := batch{size: len(s.open)}
 	if s.memoryBytes+b.size <= s.limits.memory {
@@ -78,7 +79,7 @@ func (s *spool) seal() bool {
 	return true
 }
 
-// write puts the open batch into the file. A failure loses nothing: the source keeps the rest.
+// write writes the open batch to the file. A failure loses nothing: the source keeps the rest.
 func (s *spool) write(b *batch) bool {
 	switch wrapped := s.tail <= s.head; {
 	case s.file == nil:
@@ -104,14 +105,14 @@ func (s *spool) write(b *batch) bool {
 	return true
 }
 
-// hasFullBatch says that waiting would not make the next batch larger.
+// hasFullBatch reports whether waiting would not make the next batch larger.
 func (s *spool) hasFullBatch() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.sealed) > 0 || s.endErr != nil
 }
 
-// take waits for the oldest batch. After the last one it says why the spool has ended.
+// take waits for the oldest batch. After the last one it returns endErr.
 func (s *spool) take() (data []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,7 +136,7 @@ func (s *spool) take() (data []byte, err error) {
 	return b.data, nil
 }
 
-// read takes the oldest batch of the file, and gives up its room.
+// read reads the file's oldest batch, and frees its space.
 func (s *spool) read(b batch) ([]byte, error) {
 	data := make([]byte, b.size)
 	if n, err := s.file.ReadAt(data, int64(b.offset)); n < b.size {
@@ -156,12 +157,12 @@ func (s *spool) read(b batch) ([]byte, error) {
 
 func (s *spool) closeFile() {
 	if s.file != nil {
-		_ = s.file.Close() // nothing in it is needed any more
+		_ = s.file.Close() // its content is no longer needed
 	}
 	s.file, s.head, s.tail = nil, 0, 0
 }
 
-// finish says that nothing more comes, and why.
+// finish ends the input with an error.
 func (s *spool) finish(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,7 +170,7 @@ func (s *spool) finish(cause error) {
 	s.changed.Broadcast()
 }
 
-// discard is end, and drops what was not taken.
+// discard is like finish, but also drops the queued messages.
 func (s *spool) discard(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,19 +9,19 @@ import (
 	"github.com/detcd/detcd/decode"
 )
 
-// decodeName is where, below Path, the page posts a value of Kubernetes to learn what it holds.
+// decodeName is the path, under Path, to which the web UI posts Kubernetes values for decoding.
 const decodeName = "decode"
 
-// Anybody may post, so these and the decoder's own limits bound what it costs a member.
+// The endpoint needs no login, so these and the decoder's own limits bound its cost.
 const (
-	maxConcurrentDecodes = 2                // values that are read, decoded or answered at a time
-	decodeTimeout        = 10 * time.Second // for a place among these, and again for the client
+	maxConcurrentDecodes = 2                // includes reading and responding
+	decodeTimeout        = 10 * time.Second // for a permit, and again for the client
 )
 
-// decoder answers a posted value with a decode.Stored as JSON. It reads nothing of the store, so
-// it tells nobody more than they have sent.
+// decoder responds to a posted value with a decode.Stored as JSON. It does not read the store, so
+// it reveals only the client's own input.
 type decoder struct {
-	permits chan struct{} // has an item for each value at hand
+	permits chan struct{} // semaphore
 	timeout time.Duration
 }
 
@@ -45,11 +45,11 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "too many concurrent decode requests; retry later", http.StatusServiceUnavailable)
 		return
 	}
-	// A client that stalls must not keep its place. A writer without deadlines is a test's.
+	// A stalled client must not keep its permit. Only tests' writers lack deadlines.
 	control, deadline := http.NewResponseController(w), time.Now().Add(d.timeout)
 	_ = control.SetReadDeadline(deadline)
 	_ = control.SetWriteDeadline(deadline)
-	// With one byte more than it takes, the decoder says that the value is too large.
+	// Read one byte beyond the limit, so that the decoder reports a value as too large.
 	value, err := io.ReadAll(io.LimitReader(r.Body, decode.BytesMax+1))
 	if err != nil {
 		http.Error(w, "failed to read the request body; retry", http.StatusBadRequest)
@@ -64,8 +64,8 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
 	encoder := json.NewEncoder(w)
-	encoder.SetEscapeHTML(false) // that could make the answer six times as large
+	encoder.SetEscapeHTML(false) // escaping can grow the response sixfold
 	if err := encoder.Encode(stored); err != nil {
-		http.Error(w, "the value is nested too deeply", http.StatusBadRequest) // or the client has gone
+		http.Error(w, "the value is nested too deeply", http.StatusBadRequest) // or disconnected
 	}
 }

@@ -1,8 +1,8 @@
-// Package ui is the page that shows a cluster in a browser. It hands out files, which are built
-// from the folder page and lie in dist, and decodes values that the page posts. The page asks the
-// JSON gateway of the same address for all that it shows, so it has no rights of its own.
+// Package ui serves the web UI. It serves the files in dist, which are built from the sources in
+// page, and decodes posted values. The web UI gets all its data from the JSON gateway at the same
+// address, so it has no permissions of its own.
 //
-// Concurrency: a handler serves any number of requests at a time.
+// Concurrency: a handler serves requests concurrently.
 package ui
 
 import (
@@ -19,24 +19,24 @@ import (
 	"sync"
 )
 
-// Path is where the page is served. It asks for the API one level above.
+// Path is the web UI's URL path. It expects the API one level above.
 const Path = "/ui/"
 
 //go:embed dist
 var dist embed.FS
 
-// contentSecurityPolicy has the browser refuse everything but the page's own files and its own server: text that
-// somebody stored as a value can't become a script, even if the page had a hole.
+// contentSecurityPolicy allows only the web UI's own files and server. A stored value cannot become
+// a script, even if the web UI has an injection bug.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// file is one file of the page as it is sent.
+// file is a static file, ready to serve.
 type file struct {
 	contentType, etag string
 	plain, gzipped    []byte
 }
 
-// files are all files of the page by their path. They are packed when somebody first looks.
+// files returns the static files by path. They are compressed on first use.
 var files = sync.OnceValue(func() map[string]*file {
 	all := map[string]*file{}
 	err := fs.WalkDir(dist, "dist", func(name string, entry fs.DirEntry, err error) error {
@@ -53,13 +53,13 @@ var files = sync.OnceValue(func() map[string]*file {
 		}
 		return nil
 	})
-	if err != nil { // the files are part of the program
+	if err != nil { // the files are embedded
 		panic(err)
 	}
 	return all
 })
 
-// contentTypeOf does not ask the machine's own table first, which may say anything of .js.
+// contentTypeOf does not rely on the system's MIME table, which may be wrong for .js.
 func contentTypeOf(name string) string {
 	switch ext := path.Ext(name); ext {
 	case ".js":
@@ -73,13 +73,13 @@ func contentTypeOf(name string) string {
 
 func compress(plain []byte) []byte {
 	var b bytes.Buffer
-	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // the level is a valid one
-	_, _ = w.Write(plain)                                 // to memory: it can't fail
+	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // the level is valid
+	_, _ = w.Write(plain)                                 // a bytes.Buffer cannot fail
 	_ = w.Close()
 	return b.Bytes()
 }
 
-// Handler serves the page below Path.
+// Handler serves the web UI under Path.
 func Handler() http.Handler {
 	decoder := newDecoder()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -105,7 +105,7 @@ func Handler() http.Handler {
 	})
 }
 
-// serve sends the file. One that is named after what it holds never changes.
+// serve sends the file. A file with a content hash in its name is immutable.
 func (f *file) serve(w http.ResponseWriter, r *http.Request, immutable bool) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
@@ -132,5 +132,5 @@ func (f *file) serve(w http.ResponseWriter, r *http.Request, immutable bool) {
 	if r.Method == http.MethodHead {
 		return
 	}
-	_, _ = w.Write(body) // who no longer listens has gone
+	_, _ = w.Write(body) // fails only if the client is gone
 }

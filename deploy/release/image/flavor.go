@@ -6,32 +6,31 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 )
 
-// flavor is all in which the two images differ.
+// flavor holds the differences between the two images.
 type flavor struct {
-	fileSuffix string // what its files are called, after the version
+	fileSuffix string // follows the version in file names
 	repository string
-	tags       []string // the archives have the first
-	uid        int      // and group
+	tags       []string // archives use the first
+	uid        int      // also the gid
 }
 
-// detcdFlavor is detcd's image.
 func (r release) detcdFlavor() flavor {
 	return flavor{
 		fileSuffix: "image", repository: "ghcr.io/detcd/detcd", tags: []string{r.version}, uid: defaultUID,
 	}
 }
 
-// etcdFlavor is for programs that start etcd's image and let you choose only its registry and tag.
-// kubeadm and kind add the name "etcd" themselves. kwok and etcd-operator read the tag as a version
-// of etcd. All of them give the container files or directories that only root may use.
+// etcdFlavor is for tools that start etcd's image, and let users choose only its registry and tag.
+// kubeadm and kind add the name "etcd" themselves. kwok and etcd-operator parse the tag as an etcd
+// version. All of them mount files or directories that only root can access.
 func (r release) etcdFlavor() flavor {
 	return flavor{fileSuffix: "etcd-image", repository: "ghcr.io/detcd/etcd", uid: 0, tags: []string{
-		"v" + r.etcdVersion,                         // as etcd tags its images; it moves with each release of detcd
-		"v" + r.etcdVersion + "-detcd." + r.version, // this one stays, and is a version, too
+		"v" + r.etcdVersion,                         // etcd's tag; moves with each detcd release
+		"v" + r.etcdVersion + "-detcd." + r.version, // immutable, and also a valid version
 	}}
 }
 
-// references are the image's names in a repository. If that comes with a tag, all are that one.
+// references returns the image's names in a repository. A tag in repository replaces all tags.
 func (f flavor) references(repository string) (refs []name.Tag, _ error) {
 	for _, tag := range f.tags {
 		ref, err := name.NewTag(repository, name.WithDefaultTag(tag))

@@ -1,13 +1,11 @@
-// Command image puts the binaries into container images for several architectures, on an empty base
-// and without a container runtime. The same binaries and the same time give the same images, to
-// the byte.
+// Command image builds multi-architecture container images from the binaries, on an empty base and
+// without a container runtime. The same binaries and time give byte-identical images.
 //
 //	image -version 0.1.0 -etcd-version 3.7.3 -commit 1234567 -created 1765000000 -out DIR amd64=DIR
 //
-// It makes two images with the same files: detcd's own, and one to stand in for etcd's (flavor.go).
+// It builds two images with the same files: detcd's own, and a replacement for etcd's (flavor.go).
 // Each is written to DIR as an OCI layout, and as an archive for `docker load` for each
-// architecture. With -push and -push-etcd they go to a registry as well. Each has a bill of its
-// materials (sbom.go).
+// architecture. -push and -push-etcd also push them to a registry. Each includes an SBOM (sbom.go).
 package main
 
 import (
@@ -34,16 +32,16 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// defaultUID runs the server unless the runtime says otherwise: nobody in particular, as in other images on an empty base.
+// defaultUID is the usual non-root user of images on an empty base.
 const defaultUID = 65532
 
-// programs are the binaries, each with the name that manifests for etcd call, if there is one.
+// programs are the binaries, each with its name in etcd's image, if any.
 var programs = [][2]string{{"detcd", "etcd"}, {"detcdctl", "etcdctl"}, {"detcdutl", "etcdutl"}, {"detcd-proxy", ""}}
 
-// release says what an image is of.
+// release identifies the build in an image.
 type release struct {
 	version, commit string
-	etcdVersion     string // whose API it has
+	etcdVersion     string // of the API
 	created         time.Time
 }
 
@@ -69,7 +67,7 @@ func main() {
 	}
 }
 
-// write makes an image of the builds, which are ARCH=DIR, in the directory out. Unless push is
+// write writes an image of the builds, which are ARCH=DIR, to the directory out. Unless push is
 // empty, it also pushes the image there.
 func (r release) write(f flavor, out, push string, builds []string) error {
 	names, err := f.references(f.repository)
@@ -89,7 +87,7 @@ func (r release) write(f flavor, out, push string, builds []string) error {
 		}
 		platform := v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: platform})
-		// One name only: the library writes several in an order that differs from run to run.
+		// Use one name: the library writes several in random order.
 		archive := fmt.Sprintf("%s_linux_%s.tar", path, arch)
 		if err := tarball.WriteToFile(archive, names[0], img); err != nil {
 			return err
@@ -118,7 +116,7 @@ func (r release) write(f flavor, out, push string, builds []string) error {
 	return nil
 }
 
-// image is the image for one architecture, of the binaries in dir.
+// image builds the image for one architecture from the binaries in dir.
 func (r release) image(f flavor, arch, dir string) (v1.Image, error) {
 	base, err := r.layer(addSystemFiles)
 	if err != nil {
@@ -161,31 +159,34 @@ func (r release) image(f flavor, arch, dir string) (v1.Image, error) {
 	})
 }
 
-// rootFS lists the layers of an image that was just made of them.
+// rootFS returns the layers of an in-memory image.
 func rootFS(img v1.Image) v1.RootFS {
 	config, err := img.ConfigFile()
 	if err != nil {
-		panic(err) // it is in memory
+		panic(err)
 	}
 	return config.RootFS
 }
 
-// addSystemFiles is what programs expect to find: users, authorities, a place for temporary files, and directories for data. These belong to the default user and to
-// the group 0, so that any user of that group can write there, too.
+// addSystemFiles adds users, CA certificates, /tmp and the data directories. Those belong to the
+// default user and to group 0, so that any user in that group can write there too.
 func addSystemFiles(files *tarWriter) error {
 	var caBundle bytes.Buffer
 	for root := range bundle.Roots() {
-		if root.Constraint == nil { // a file can't say to what such an authority is bound
-			_ = pem.Encode(&caBundle, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // into memory
+		if root.Constraint == nil { // a PEM file cannot express constraints
+			// cannot fail
+			_ = pem.Encode(&caBundle, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})
 		}
 	}
 	files.dir("tmp", 0o1777, 0, 0)
-	for _, dir := range []string{"var/etcd", "var/lib/etcd", "var/lib/detcd", "bitnami/etcd"} { // the last is where the widely used chart has its volume
+	// the last is the Helm chart's volume
+	for _, dir := range []string{"var/etcd", "var/lib/etcd", "var/lib/detcd", "bitnami/etcd"} {
 		files.dir(dir, 0o775, defaultUID, 0)
 	}
 	files.file("etc/passwd", 0o644, []byte(fmt.Sprintf("root:x:0:0:root:/root:/sbin/nologin\ndetcd:x:%d:%d:detcd:/var/lib/detcd:/sbin/nologin\n", defaultUID, defaultUID)))
 	files.file("etc/group", 0o644, []byte(fmt.Sprintf("root:x:0:\ndetcd:x:%d:\n", defaultUID)))
-	files.file("etc/hosts", 0o644, []byte("127.0.0.1 localhost\n::1 localhost\n")) // runtimes put their own in its place
+	// runtimes replace it
+	files.file("etc/hosts", 0o644, []byte("127.0.0.1 localhost\n::1 localhost\n"))
 	files.file("etc/ssl/certs/ca-certificates.crt", 0o644, caBundle.Bytes())
 	return nil
 }
@@ -206,7 +207,7 @@ func addPrograms(files *tarWriter, dir string) error {
 	return nil
 }
 
-// layer makes a layer of the files that fill adds.
+// layer builds a layer from the files that fill adds.
 func (r release) layer(fill func(*tarWriter) error) (v1.Layer, error) {
 	var archive bytes.Buffer
 	files := &tarWriter{w: tar.NewWriter(&archive), modTime: r.created, seen: map[string]bool{".": true}}
@@ -223,7 +224,8 @@ func (r release) layer(fill func(*tarWriter) error) (v1.Layer, error) {
 	return tarball.LayerFromOpener(opener, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 }
 
-// tarWriter writes an archive in which each file has the same time, and each directory stands before what is in it. err is the first error.
+// tarWriter writes an archive in which all files have the same time, and each directory precedes
+// its contents. err is the first error.
 type tarWriter struct {
 	w       *tar.Writer
 	modTime time.Time

@@ -18,13 +18,13 @@ import (
 	cyclonedx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// sbomPath is where scanners look for a bill of materials in an image.
+// sbomPath is where scanners look for an image's SBOM.
 const sbomPath = "usr/local/share/sbom/detcd.cdx.json"
 
-// caBundleModule is the module that the image's file of certificate authorities comes from.
+// caBundleModule provides the image's CA bundle.
 const caBundleModule = "golang.org/x/crypto/x509roots/fallback"
 
-// sbom lists what the programs in dir are made of, in CycloneDX's JSON: the modules that Go has noted in each of them.
+// sbom lists the modules in the build info of the binaries in dir, as CycloneDX JSON.
 func (r release) sbom(arch, dir string) ([]byte, error) {
 	libraries, dependencies := map[string]cyclonedx.Component{}, []cyclonedx.Dependency{}
 	var applications []cyclonedx.Component
@@ -78,7 +78,7 @@ func (r release) sbom(arch, dir string) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// readBinary returns a program, and what Go has noted in it.
+// readBinary returns a binary's content and build info.
 func readBinary(path string) ([]byte, *buildinfo.BuildInfo, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -91,7 +91,7 @@ func readBinary(path string) ([]byte, *buildinfo.BuildInfo, error) {
 	return content, info, nil
 }
 
-// library is a module. sum is as go.sum has it.
+// library describes a module. sum is its hash in go.sum format.
 func library(path, version, sum string) cyclonedx.Component {
 	c := cyclonedx.Component{Type: cyclonedx.ComponentTypeLibrary, Name: path, Version: version, PackageURL: packageURL(path, version)}
 	c.BOMRef = c.PackageURL

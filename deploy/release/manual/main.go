@@ -1,4 +1,4 @@
-// Command manual writes a manual page for each program, made of what the program itself says with --help, command by command.
+// Command manual generates a man page for each binary, from the --help of all its commands.
 //
 //	manual BINARIES DIR
 package main
@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// pages are the programs, each with its section of the manual and what it is.
+// pages lists each binary with its man section and summary.
 var pages = []struct{ program, section, summary string }{
 	{"detcd", "8", "a replicated key-value store with the etcd v3 API"},
 	{"detcdctl", "1", "command-line client for detcd and etcd"},
@@ -64,7 +64,7 @@ func run(binaries, dir string) error {
 	return nil
 }
 
-// describe writes what a command says of itself, and then its own commands.
+// describe writes the help of a command and of its subcommands.
 func describe(page *strings.Builder, help func(...string) (string, error), words ...string) error {
 	output, err := help(words...)
 	if err != nil {
@@ -91,7 +91,7 @@ var (
 	commandLine = regexp.MustCompile(`^  ([a-z][a-z-]*) +[A-Z]`)
 )
 
-// subcommands finds the names of further commands in what one says, without those that every program of this kind has.
+// subcommands returns the subcommands in a help output, except help and completion.
 func subcommands(output string) []string {
 	if !hasCommands.MatchString(output) {
 		return nil
@@ -106,7 +106,7 @@ func subcommands(output string) []string {
 	return found
 }
 
-// escape keeps a line as it is from what troff would make of it.
+// escape escapes a line for troff.
 func escape(line string) string {
 	line = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `'`, `\(aq`, "`", "\\(ga", `^`, `\(ha`, `~`, `\(ti`).Replace(line)
 	if strings.HasPrefix(line, ".") {
@@ -115,7 +115,7 @@ func escape(line string) string {
 	return line
 }
 
-// write compresses a page, always to the same bytes.
+// write compresses a page reproducibly.
 func write(path, page string) error {
 	var compressed bytes.Buffer
 	w, err := gzip.NewWriterLevel(&compressed, gzip.BestCompression)

@@ -1,7 +1,7 @@
-// Package buckettest starts a server of S3 on the loopback interface, for tests.
+// Package buckettest starts an S3 server on the loopback interface, for tests.
 //
-// It is SeaweedFS, if the variable DETCD_WEED names its program or `weed` is on the PATH. Else it
-// is a fake within the process, which keeps all in memory and checks no signature.
+// It runs SeaweedFS if DETCD_WEED names its binary or `weed` is on the PATH. Otherwise it runs an
+// in-process fake, which stores objects in memory and checks no signatures.
 package buckettest
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// What each server has.
+// The bucket and credentials of every server.
 const (
 	Bucket    = "backups"
 	AccessKey = "detcd-tests"
@@ -29,22 +29,22 @@ const (
 	region = "us-east-1"
 )
 
-// Server has one bucket, which is empty at first.
+// Server has one bucket, initially empty.
 type Server struct {
-	// URL names a prefix in the bucket, as s3://backups/prod. More of a path may be appended.
+	// URL names a prefix in the bucket, as s3://backups/prod. Callers may extend the path.
 	URL string
-	// Env has the endpoint and the credentials, for processes. It overrides all that would lead
-	// them to the accounts of whoever runs the tests.
+	// Env has the endpoint and credentials for child processes. It overrides all variables that
+	// could lead to the developer's own accounts.
 	Env []string
 	// Address is the server's host and port.
 	Address string
-	// Real says that it is SeaweedFS.
+	// Real is true for SeaweedFS.
 	Real bool
-	// Client looks at the bucket as other programs would.
+	// Client accesses the bucket directly.
 	Client *minio.Core
 }
 
-// Start starts a server that ends with the test.
+// Start starts a server that stops when the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	weed := os.Getenv("DETCD_WEED")
@@ -60,7 +60,7 @@ func Start(t testing.TB) *Server {
 	return s
 }
 
-// StartFake starts the fake, which takes no time.
+// StartFake starts the in-process fake.
 func StartFake(t testing.TB) *Server {
 	t.Helper()
 	fake := httptest.NewServer(gofakes3.New(s3mem.New()).Server())
@@ -68,7 +68,7 @@ func StartFake(t testing.TB) *Server {
 	return newServer(t, fake.Listener.Addr().String())
 }
 
-// newServer waits until the server has made the bucket, and has stored something in it.
+// newServer creates the bucket, and waits until it accepts writes.
 func newServer(t testing.TB, address string) *Server {
 	t.Helper()
 	client, err := minio.NewCore(address, &minio.Options{Region: region, MaxRetries: 1,
@@ -80,7 +80,7 @@ func newServer(t testing.TB, address string) *Server {
 	defer cancel()
 	const key = "ready"
 	for {
-		_ = client.MakeBucket(ctx, Bucket, minio.MakeBucketOptions{}) // the put tells
+		_ = client.MakeBucket(ctx, Bucket, minio.MakeBucketOptions{}) // the put detects a failure
 		_, err := client.PutObject(ctx, Bucket, key, strings.NewReader(key), int64(len(key)), "",
 			"", minio.PutObjectOptions{DisableContentSha256: true})
 		if err == nil {
@@ -97,7 +97,7 @@ func newServer(t testing.TB, address string) *Server {
 		Client: client}
 }
 
-// Env is Server.Env for a server of the test's own, at a host and port.
+// Env returns Server.Env for a test's own server at address.
 func Env(t testing.TB, address string) []string {
 	missing := filepath.Join(t.TempDir(), "missing")
 	return []string{
@@ -112,12 +112,12 @@ func Env(t testing.TB, address string) []string {
 		"AWS_EC2_METADATA_SERVICE_ENDPOINT=http://" + address,
 		"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=", "AWS_CONTAINER_CREDENTIALS_FULL_URI=",
 		"AWS_CONTAINER_AUTHORIZATION_TOKEN=", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=",
-		// A process's request to any host but loopback ends at the test's server, too.
+		// Requests to any host but loopback also go to the test's server.
 		"HTTP_PROXY=http://" + address, "HTTPS_PROXY=http://" + address, "NO_PROXY=localhost",
 	}
 }
 
-// Setenv gives variables such as Server.Env to this process, until the test ends.
+// Setenv sets variables such as Server.Env in this process until the test ends.
 func Setenv(t testing.TB, env ...string) {
 	for _, variable := range env {
 		name, value, _ := strings.Cut(variable, "=")

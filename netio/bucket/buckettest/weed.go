@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/netio/processtest"
 )
 
-// startWeed starts all parts of SeaweedFS as one process, and returns the address of its S3.
+// startWeed starts all SeaweedFS components in one process, and returns its S3 address.
 func startWeed(t testing.TB, weed string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -34,13 +34,13 @@ func startWeed(t testing.TB, weed string) string {
 		_, port, _ := net.SplitHostPort(address)
 		flag := []string{"port", "port.grpc"}[i%2]
 		args = append(args, fmt.Sprintf("-%s.%s=%s", parts[i/2], flag, port))
-		if flag == "port.grpc" { // no flag moves this socket, and a process that is killed leaves it
+		if flag == "port.grpc" { // this path is fixed, and survives a kill
 			socket := fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%s.sock", parts[i/2], port)
 			t.Cleanup(func() { _ = os.Remove(socket) })
 		}
 	}
 	cmd := exec.Command(weed, args...)
-	// It looks for settings in its directory, the home and the environment.
+	// SeaweedFS reads settings from its working directory, HOME and the environment.
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}
 	p, err := processtest.Start(cmd, log)
 	if err != nil {

@@ -10,8 +10,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Serve answers this process's look-ups from records, in the notation of zone files, until the test ends. What is not there does not exist. Tests that
-// use it can't run in parallel: the process has one resolver. What is returned puts other records in their place.
+// Serve resolves this process's lookups from records, in zone file notation, until the test ends.
+// Other names do not exist. It replaces the process's resolver, so its tests cannot run in
+// parallel. setRecords replaces the records.
 func Serve(t testing.TB, records ...string) (setRecords func(records ...string)) {
 	t.Helper()
 	socket, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -21,14 +22,14 @@ func Serve(t testing.TB, records ...string) (setRecords func(records ...string))
 	setRecords = At(t, socket, records...)
 	previous := net.DefaultResolver
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		d := net.Dialer{Resolver: previous} // else it would look at the default one, which the end of the test puts back while a question may still be asked
+		d := net.Dialer{Resolver: previous} // reading DefaultResolver would race with the cleanup
 		return d.DialContext(ctx, "udp", socket.LocalAddr().String())
 	}}
 	t.Cleanup(func() { net.DefaultResolver = previous })
 	return setRecords
 }
 
-// At answers from records what is asked at a socket, until the test ends, and closes it. It is for look-ups of other processes.
+// At serves records on socket, for other processes. It closes the socket when the test ends.
 func At(t testing.TB, socket net.PacketConn, records ...string) (setRecords func(records ...string)) {
 	var zone atomic.Pointer[[]dns.RR]
 	setRecords = func(records ...string) {

@@ -43,7 +43,7 @@ func serverFlags(t testing.TB) flags {
 				return
 			case key.Name == "name":
 				name = text(field.Value)
-			case key.Name == "fate" || key.Name == "alias":
+			case key.Name == "support" || key.Name == "alias":
 				counts = false
 			}
 		}

@@ -155,6 +155,6 @@ func (tb table) typeName(t reflect.Type) string {
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.String && isMessage(t):
 		return "strings"
 	}
-	log.Fatalf("the JSON of %v is not known: add it to ownJSON, and to ../protobuf.go", t)
+	log.Fatalf("the JSON of %v is not known: add it to customJSON, and to ../protobuf.go", t)
 	return ""
 }

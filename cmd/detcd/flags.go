@@ -398,7 +398,7 @@ func (o options) fillConfig(cfg *server.Config) {
 		case *[]string:
 			*f = o.getList(s.name)
 		default:
-			panic(fmt.Sprintf("--%s: no flag has values for a %T", s.name, f))
+			panic(fmt.Sprintf("--%s: unsupported field type %T", s.name, f))
 		}
 	}
 }

@@ -144,7 +144,7 @@ func (l *seriesListing) write(w io.Writer) {
 			pluralize(s.Bases, "full backup"))
 	}
 	if b := l.Beyond; b != nil {
-		fmt.Fprintf(w, "  BEYOND   %s that no span leads to, up to %v\n           missing: %s\n",
+		fmt.Fprintf(w, "  BEYOND   %s that cannot be restored, up to %v\n           missing: %s\n",
 			pluralize(b.Objects, "object"), b.To, b.Missing)
 	}
 	for _, f := range l.EtcdFiles {

@@ -75,7 +75,7 @@ func (p *progressBucket) startObject(o archive.Object) {
 
 func (p *progressBucket) report() {
 	p.lastReport = time.Now()
-	fmt.Fprintf(p.out, "Reading object %d, %s (%s stored); %s unpacked so far\n",
+	fmt.Fprintf(p.out, "Reading object %d, %s (%s stored); %s decompressed so far\n",
 		p.objects, p.current.Name(), formatBytes(p.current.Stored), formatBytes(p.bytes))
 }
 

@@ -71,7 +71,7 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 			}
 			warnIfFrozen(c.ErrOrStderr(), result)
 			printCompared(out, compared, offline.Uncompared(members, dir.Self.ID, compared))
-			fmt.Fprintf(out, "%s holds what %s had, up to entry %d of term %d: it is member %x of cluster %x, at revision %d.\n",
+			fmt.Fprintf(out, "%s holds the data of %s, up to entry %d of term %d: it is member %x of cluster %x, at revision %d.\n",
 				opts.DataDir, from, dir.End.Index, dir.End.Term, uint64(result.Member), result.Cluster, result.Revision)
 			if n := dir.End.Index - dir.Stored; n > 0 {
 				fmt.Fprintf(out, "The last entries (%d) came from etcd's WAL. All were applied, including any not yet marked as committed.\n", n)
@@ -186,7 +186,7 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 			if data.Early != nil {
 				fmt.Fprintf(out, "%s.\n", data.Early)
 			}
-			fmt.Fprintf(out, "%s holds what member %x had, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%[1]s. It is a single-member cluster.\n",
+			fmt.Fprintf(out, "%s holds the data of member %x, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%[1]s. It is a single-member cluster.\n",
 				to, self, data.Index, data.Term, state.Revision(), state.Members()[0].Name)
 			return nil
 		},

@@ -171,7 +171,7 @@ func (d *walDump) visitRecord(r wal.Record) error {
 		return d.printRecord(&s, s.Text)
 	case e == nil:
 		s.Type = typeEmpty
-		return d.printNonKeyEntry(&s, "nothing: a leader begins its term, or a change was given up")
+		return d.printNonKeyEntry(&s, "no-op: a new leader's first entry, or a dropped change")
 	}
 	s.Proposer, s.Incarnation, s.Sequence = fmt.Sprintf("%x", e.Proposer), e.Incarnation, e.Sequence
 	switch {
@@ -404,7 +404,7 @@ func (d *walDump) printEnd(summary *wal.Summary) error {
 	if summary != nil {
 		reason := "nothing was written after it"
 		if summary.TornBytes > 0 {
-			reason = fmt.Sprintf("a write of %d bytes after it was not finished, and nobody was told of it", summary.TornBytes)
+			reason = fmt.Sprintf("a write of %d bytes after it is torn, and was never acknowledged", summary.TornBytes)
 		}
 		end := dumpRecord{File: summary.Stop.File, Offset: summary.Stop.Offset, Type: "end", Index: summary.LastIndex, Term: summary.LastTerm, Text: reason}
 		if d.json != nil {

@@ -104,7 +104,7 @@ func isKind(t reflect.Type) bool {
 func jsonName(f reflect.StructField) string {
 	switch name, _, _ := strings.Cut(f.Tag.Get("json"), ","); {
 	case name == "-":
-		log.Fatalf("the field %s is stored, but has no JSON: teach the decoder that", f.Name)
+		log.Fatalf("the field %s is stored, but has no JSON: the decoder needs support for that", f.Name)
 	case name != "":
 		return name
 	case f.Anonymous:

@@ -25,7 +25,7 @@ await() { # retries a command until it succeeds
     if "$@" 2>>"$work/log"; then return; fi
     sleep 0.2
   done
-  echo "not after two minutes: $*"
+  echo "timed out after two minutes: $*"
   tail -n 20 "$work/log"
   exit 1
 }

@@ -51,7 +51,7 @@ func bcryptWithSalt(password string, salt [16]byte) string {
 	key := append([]byte(password), 0)
 	cipher, err := blowfish.NewSaltedCipher(key, salt[:])
 	if err != nil {
-		panic("etcddir: blowfish refuses a key that is not empty: " + err.Error())
+		panic("etcddir: blowfish rejected a non-empty key: " + err.Error())
 	}
 	for range 1 << bcrypt.DefaultCost {
 		blowfish.ExpandKey(key, cipher)

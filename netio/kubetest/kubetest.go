@@ -48,7 +48,7 @@ func New(t testing.TB) *Cluster {
 	t.Helper()
 	binDir := os.Getenv(binDirVariable)
 	if binDir == "" {
-		t.Skip("needs Kubernetes' programs: run it by `make kube-test`")
+		t.Skip("needs the Kubernetes binaries: run it with `make kube-test`")
 	}
 	c := &Cluster{
 		t: t, binDir: binDir, dir: t.TempDir(),
@@ -148,11 +148,11 @@ func (c *Cluster) Eventually(description string, try func() error) {
 		}
 		for _, p := range []*processtest.Process{c.apiServer, c.controllers, c.scheduler} {
 			if p != nil && !p.Runs() {
-				c.t.Fatalf("%s: a program of Kubernetes has ended (%v): %v", description, p.State, err)
+				c.t.Fatalf("%s: a Kubernetes process exited (%v): %v", description, p.State, err)
 			}
 		}
 		if time.Now().After(deadline) {
-			c.t.Fatalf("%s: still not after %v: %v", description, waitTimeout, err)
+			c.t.Fatalf("%s: timed out after %v: %v", description, waitTimeout, err)
 		}
 	}
 }

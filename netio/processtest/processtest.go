@@ -26,7 +26,7 @@ func Main(run func() int) int {
 	adoptOrphans()
 	code := run()
 	if leaked := killChildren(); len(leaked) > 0 {
-		fmt.Fprintf(os.Stderr, "FAIL: the tests have ended, but these processes that they started had not:\n\t%s\n", strings.Join(leaked, "\n\t"))
+		fmt.Fprintf(os.Stderr, "FAIL: the tests left these processes running:\n\t%s\n", strings.Join(leaked, "\n\t"))
 		return max(code, 1)
 	}
 	return code

@@ -33,8 +33,8 @@ type feed struct {
 }
 
 var (
-	errFeedClosed = errors.New("the shadow has ended the watch")
-	errFeedEnded  = errors.New("the source has ended the watch")
+	errFeedClosed = errors.New("the shadow closed the watch")
+	errFeedEnded  = errors.New("the source closed the watch")
 )
 
 // maxUnfragmentedBytes is the response size above which fragments are requested. etcd recomputes a

@@ -55,7 +55,7 @@ func (l *authenticator) callWithToken(ctx context.Context, conn *grpc.ClientConn
 	if l.user == "" {
 		err := do(ctx, conn)
 		if matchesMessage(err, rpctypes.ErrGRPCUserEmpty) {
-			return fmt.Errorf("the source wants a user; give --follow-user and "+
+			return fmt.Errorf("the source requires a user; set --follow-user and "+
 				"--follow-password-file: %w", err)
 		}
 		return err
@@ -125,7 +125,7 @@ func (l *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refu
 		l.tokens.Add(1)
 	case matchesMessage(err, rpctypes.ErrGRPCAuthFailed):
 		s.password = password
-		s.deniedErr = fmt.Errorf("can't log in; look at --follow-user and --follow-password-file: %w", err)
+		s.deniedErr = fmt.Errorf("can't log in; check --follow-user and --follow-password-file: %w", err)
 	case err != nil && !matchesMessage(err, rpctypes.ErrGRPCAuthNotEnabled):
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func (s *Source) fetchSnapshot(url string) (port.SourceFile, error) {
 
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
-	errStalled := fmt.Errorf("the snapshot has brought nothing for %v", s.stallTimeout)
+	errStalled := fmt.Errorf("the snapshot download made no progress for %v", s.stallTimeout)
 	timer := time.AfterFunc(s.stallTimeout, func() { cancel(errStalled) })
 	defer timer.Stop()
 	var size int64
@@ -75,13 +75,13 @@ func download(ctx context.Context, conn *grpc.ClientConn, file port.File, onProg
 		tail = append(tail, r.GetBlob()...)
 		n := max(0, len(tail)-sha256.Size)
 		if _, err := out.Write(tail[:n]); err != nil {
-			return 0, fmt.Errorf("can't keep it beside the data directory: %w", err)
+			return 0, fmt.Errorf("write the snapshot to a temporary file: %w", err)
 		}
 		size, tail = size+int64(n), append(tail[:0], tail[n:]...)
 		onProgress()
 	}
 	if !bytes.Equal(tail, hash.Sum(nil)) {
-		return 0, errors.New("the snapshot does not end with its SHA-256: it is cut short, or damaged")
+		return 0, errors.New("the snapshot does not end with its SHA-256: it is truncated or corrupt")
 	}
 	return size, nil
 }

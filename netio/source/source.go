@@ -125,7 +125,7 @@ func (s *Source) Logins() (n uint64) {
 func (s *Source) call(ctx context.Context, url string, do callFunc) error {
 	e := s.endpoints[url]
 	if e == nil {
-		return errors.New("this member was not given that endpoint")
+		return errors.New("the endpoint is not in this member's --follow")
 	}
 	conn, err := e.connection()
 	if err != nil {

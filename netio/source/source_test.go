@@ -142,7 +142,7 @@ func TestSnapshot_Fails(t *testing.T) {
 		"SHA-256: flipped":   sendDatabase(data, func(b []byte) []byte { b[100]++; return b }),
 		"SHA-256: cut short": sendDatabase(data, func(b []byte) []byte { return b[:500] }),
 		"SHA-256: empty":     sendDatabase(data, func([]byte) []byte { return nil }),
-		"brought nothing": func(stream pb.Maintenance_SnapshotServer) error {
+		"made no progress": func(stream pb.Maintenance_SnapshotServer) error {
 			<-stream.Context().Done()
 			return nil
 		},

@@ -17,7 +17,7 @@ type spoolLimits struct{ batch, memory, file int }
 
 var defaultSpoolLimits = spoolLimits{batch: 1 << 20, memory: 8 << 20, file: 1 << 30}
 
-var errSpoolDamaged = errors.New("the temporary file with the source's events is damaged")
+var errSpoolDamaged = errors.New("the temporary file with the source's events is corrupt")
 
 // spool is a queue of messages, which are taken in batches. Batches that exceed the memory limit go
 // to a temporary file, used as a ring buffer. If that is full or unwritable, add blocks.

@@ -54,7 +54,7 @@ func main() {
 	out := flag.String("out", "", "directory for the layouts and archives")
 	push := flag.String("push", "",
 		"repository to push detcd's image to, or repository:tag; credentials are those of `docker login`")
-	pushEtcd := flag.String("push-etcd", "", "the same for the image that stands in for etcd's")
+	pushEtcd := flag.String("push-etcd", "", "like -push, for the image that replaces etcd's")
 	flag.Parse()
 	r.created = time.Unix(*created, 0).UTC()
 	err := r.write(r.detcdFlavor(), *out, *push, flag.Args())

@@ -52,7 +52,7 @@ func Start(t testing.TB) *Server {
 		weed, _ = exec.LookPath("weed")
 	}
 	if weed == "" {
-		t.Log("SeaweedFS is missing (weed, or DETCD_WEED): S3 is a fake within the process")
+		t.Log("SeaweedFS is missing (weed, or DETCD_WEED): using an in-process S3 fake")
 		return StartFake(t)
 	}
 	s := newServer(t, startWeed(t, weed))
@@ -89,7 +89,7 @@ func newServer(t testing.TB, address string) *Server {
 		if err == nil {
 			break
 		} else if ctx.Err() != nil {
-			t.Fatalf("the server of S3 stores nothing: %v", err)
+			t.Fatalf("the S3 server accepts no writes: %v", err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}

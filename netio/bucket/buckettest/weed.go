@@ -49,7 +49,7 @@ func startWeed(t testing.TB, weed string) string {
 	t.Cleanup(func() {
 		if !p.Runs() {
 			output, _ := os.ReadFile(log)
-			t.Errorf("SeaweedFS has ended:\n%s", output[max(0, len(output)-2000):])
+			t.Errorf("SeaweedFS exited:\n%s", output[max(0, len(output)-2000):])
 		}
 		p.End()
 	})

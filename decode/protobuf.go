@@ -46,7 +46,8 @@ func toJSON(apiVersion, kind, body []byte) ([]byte, error) {
 	w.name([]byte("kind"))
 	w.str(kind)
 	w.fields(m, body)
-	if w.raw("}"); !w.ok() {
+	w.raw("}")
+	if !w.ok() {
 		return nil, w.err
 	}
 	return w.out, nil
@@ -103,7 +104,8 @@ func (w *writer) singular(f field, it item) {
 	default:
 		before := len(w.out)
 		w.name([]byte(f.name))
-		if w.value(f.typ, it); bytes.HasSuffix(w.out, []byte("null")) {
+		w.value(f.typ, it)
+		if bytes.HasSuffix(w.out, []byte("null")) {
 			w.out = w.out[:before]
 		}
 	}

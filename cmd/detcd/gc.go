@@ -112,7 +112,8 @@ type idleDetector struct {
 // shouldRelease reports whether to release free memory to the OS now. allocated is the total of
 // bytes ever allocated.
 func (r *idleDetector) shouldRelease(allocated uint64) bool {
-	if r.ticks++; allocated-r.allocated > idleBytes {
+	r.ticks++
+	if allocated-r.allocated > idleBytes {
 		r.ticks = 0
 	}
 	r.allocated = allocated

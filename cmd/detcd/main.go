@@ -287,7 +287,8 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 			logger.Error("the member is quarantined and serves only status requests; stop it and "+
 				"repair it (docs/corruption.md)", zap.Error(err))
 			s.Quarantine()
-			logger.Info("received signal; shutting down", zap.String("signal", (<-signals).String()))
+			sig := <-signals
+			logger.Info("received signal; shutting down", zap.String("signal", sig.String()))
 			_ = s.Close(canceledContext())
 			return exitOK
 		}

@@ -63,6 +63,7 @@ func closeRemovedPod(s *server.Server, signals <-chan os.Signal, logger *zap.Log
 	logger.Warn("the member has been permanently removed from the cluster; scale the " +
 		"StatefulSet down, or restart this pod to rejoin under a new id")
 	s.Quarantine()
-	logger.Info("received signal; shutting down", zap.Stringer("signal", <-signals))
+	sig := <-signals
+	logger.Info("received signal; shutting down", zap.Stringer("signal", sig))
 	return exitOK
 }

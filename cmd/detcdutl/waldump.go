@@ -205,7 +205,8 @@ func (d *walDump) printRequests(s *dumpRecord, e *statemachine.Envelope) error {
 		s.User = ""
 		if len(callers) > 0 {
 			s.User = callers[0].User
-			if used++; used == callers[0].Requests {
+			used++
+			if used == callers[0].Requests {
 				callers, used = callers[1:], 0
 			}
 		}

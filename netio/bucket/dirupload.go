@@ -44,7 +44,8 @@ func (u *dirUpload) flush() (err error) {
 	file, buf := u.file, u.buf
 	_, err = callFS(d.ctx, d, func() (int, error) { return file.Write(buf) })
 	if u.unsynced += len(buf); err == nil && u.unsynced >= syncBytes {
-		u.unsynced, err = 0, d.do(d.ctx, file.Sync)
+		err = d.do(d.ctx, file.Sync)
+		u.unsynced = 0
 	}
 	return err
 }

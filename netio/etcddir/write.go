@@ -56,7 +56,8 @@ func Write(dataDir string, state *statemachine.View, clusterID, clientTerm uint6
 	part, member := filepath.Join(dataDir, partName), filepath.Join(dataDir, "member")
 	defer func() {
 		if err != nil { // the first error is the one that matters
-			_, _ = os.RemoveAll(part), os.RemoveAll(member)
+			_ = os.RemoveAll(part)
+			_ = os.RemoveAll(member)
 		}
 	}()
 	if err := disk.System.MakeDir(part); err != nil {

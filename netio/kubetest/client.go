@@ -167,7 +167,8 @@ func (c *Cluster) openWithTimeout(timeout time.Duration, method, path, body stri
 		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+c.token)
-	if request.Header.Set("Content-Type", "application/json"); method == "PATCH" {
+	request.Header.Set("Content-Type", "application/json")
+	if method == "PATCH" {
 		request.Header.Set("Content-Type", "application/merge-patch+json")
 	}
 	response, err := client.Do(request)

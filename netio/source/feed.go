@@ -134,7 +134,9 @@ func (f *feed) next() (responses []*pb.WatchResponse, err error) {
 			break
 		}
 		r := &pb.WatchResponse{}
-		responses, batch, err = append(responses, r), batch[n:], proto.Unmarshal(raw, r)
+		err = proto.Unmarshal(raw, r)
+		responses = append(responses, r)
+		batch = batch[n:]
 	}
 	if err != nil {
 		f.spool.discard(err) // events after a gap are useless

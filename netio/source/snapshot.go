@@ -46,7 +46,8 @@ func (s *Source) fetchSnapshot(url string) (port.SourceFile, error) {
 		return err
 	})
 	if err != nil {
-		if remove(); errors.Is(context.Cause(ctx), errStalled) {
+		remove()
+		if errors.Is(context.Cause(ctx), errStalled) {
 			err = errStalled
 		}
 		return nil, err

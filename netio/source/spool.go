@@ -57,7 +57,10 @@ func newSpool(limits spoolLimits, createTemp func() (port.File, error)) *spool {
 func (s *spool) add(message []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.endErr == nil && len(s.open) > 0 && len(s.open)+len(message) > s.limits.batch && !s.seal() {
+	for s.endErr == nil && len(s.open) > 0 && len(s.open)+len(message) > s.limits.batch {
+		if s.seal() {
+			break
+		}
 		s.changed.Wait()
 	}
 	if s.endErr == nil {

@@ -197,8 +197,8 @@ export async function watch(prefix: Bytes, from: number, tell: (changes: Change[
   }
 }
 
-/** Makes a detcd-specific call. Returns null if the server lacks it. */
 const missing = new Set<string>();
+/** Makes a detcd-specific call. Returns null if the server lacks it. */
 export async function own<T>(name: 'usage' | 'find' | 'history' | 'activity', body: unknown, stop?: AbortSignal): Promise<T | null> {
   if (missing.has(name)) return null;
   try {

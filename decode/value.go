@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// Value is what a key's value holds.
+// Value is a key's decoded value.
 type Value struct {
-	// Tree is its JSON, if that is an object or a list: maps, slices, strings, json.Number, bools
-	// and nil. Of Kubernetes' protobuf it is the JSON that Kubernetes would give.
+	// Tree is the parsed JSON, if that is an object or a list: maps, slices, strings, json.Number,
+	// bools and nil. Kubernetes' protobuf is converted to JSON first.
 	Tree any
-	// Kubernetes says that Tree is an object of Kubernetes.
+	// Kubernetes is set if Tree is a Kubernetes object.
 	Kubernetes bool
-	// Note says why a value of Kubernetes has no Tree: it is encrypted, for example.
+	// Note explains why a Kubernetes value has no Tree, such as encryption.
 	Note string
-	// Secret says that only the fields for which Public holds may be shown unasked, and only if
-	// the value is an object of Kubernetes. The Note may always be shown.
+	// Secret is set if the value is sensitive. By default only the Note and, for a Kubernetes
+	// object, the Public fields may be shown.
 	Secret bool
 }
 
@@ -37,21 +37,22 @@ func Read(key, value []byte) Value {
 		if stored.JSON != nil {
 			v.Note = "an object of Kubernetes that can't be decoded: it is nested too deeply"
 		}
-		v.Secret = v.Secret || stored.JSON != nil || namesSecret(text)
+		v.Secret = v.Secret || stored.JSON != nil || mentionsSecretKind(text)
 		return v
 	}
 	object, _ := v.Tree.(map[string]any)
 	_, hasVersion := object["apiVersion"].(string)
 	kind, hasKind := object["kind"].(string)
 	v.Kubernetes = hasVersion && hasKind
-	v.Secret = v.Secret || kind == "Secret" || holdsSecret(v.Tree)
+	v.Secret = v.Secret || kind == "Secret" || containsSecret(v.Tree)
 	return v
 }
 
-// parse returns the tree of a JSON object or list; nil: it is none, or too large or too deep.
+// parse returns the tree of a JSON object or list. It returns nil for other, oversized or too deep
+// input.
 func parse(text []byte) (tree any) {
 	text = bytes.TrimSpace(text)
-	if len(text) == 0 || len(text) > jsonBytesMax || text[0] != '{' && text[0] != '[' {
+	if len(text) == 0 || len(text) > maxJSONBytes || text[0] != '{' && text[0] != '[' {
 		return nil
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
@@ -59,23 +60,23 @@ func parse(text []byte) (tree any) {
 	if d.Decode(&tree) != nil || d.InputOffset() != int64(len(text)) {
 		return nil
 	}
-	if anywhere(tree, 0, func(_ any, depth int) bool { return depth > depthMax }) {
+	if anyNode(tree, 0, func(_ any, depth int) bool { return depth > maxDepth }) {
 		return nil
 	}
 	return tree
 }
 
-// anywhere says whether something holds for a tree, or for a part of it.
-func anywhere(tree any, depth int, holds func(part any, depth int) bool) bool {
-	if holds(tree, depth) {
+// anyNode reports whether match holds for any node of a tree.
+func anyNode(tree any, depth int, match func(node any, depth int) bool) bool {
+	if match(tree, depth) {
 		return true
 	}
 	switch tree := tree.(type) {
 	case []any:
-		return slices.ContainsFunc(tree, func(p any) bool { return anywhere(p, depth+1, holds) })
+		return slices.ContainsFunc(tree, func(p any) bool { return anyNode(p, depth+1, match) })
 	case map[string]any:
-		for _, part := range tree {
-			if anywhere(part, depth+1, holds) {
+		for _, node := range tree {
+			if anyNode(node, depth+1, match) {
 				return true
 			}
 		}
@@ -83,23 +84,23 @@ func anywhere(tree any, depth int, holds func(part any, depth int) bool) bool {
 	return false
 }
 
-// holdsSecret finds a Secret within another object, such as a list or a template. A reference to
+// containsSecret finds a Secret within another object, such as a list or a template. A reference to
 // a Secret has that kind, too, but no data.
-func holdsSecret(tree any) bool {
-	return anywhere(tree, 0, func(part any, _ int) bool {
-		o, _ := part.(map[string]any)
+func containsSecret(tree any) bool {
+	return anyNode(tree, 0, func(node any, _ int) bool {
+		o, _ := node.(map[string]any)
 		return o["kind"] == "Secret" && (o["data"] != nil || o["stringData"] != nil)
 	})
 }
 
-// namesSecret finds the kind Secret in YAML, and in JSON that can't be parsed.
-func namesSecret(text []byte) bool {
+// mentionsSecretKind finds the kind Secret in YAML, and in invalid JSON.
+func mentionsSecretKind(text []byte) bool {
 	return bytes.Contains(text, []byte("Secret")) &&
 		regexp.MustCompile(`\bkind["']?\s*:\s*["']?Secret\b`).Match(text)
 }
 
-// Public says whether a field of a secret may be shown. It names what may, so that a field is
-// hidden that nobody has thought of. So are annotations: kubectl copies all data into one.
+// Public reports whether a field of a secret may be shown. It uses an allowlist, so unknown fields
+// are hidden. So are annotations: kubectl copies all data into one.
 func Public(p Path) bool {
 	if len(p) > 1 && p[0] == ".metadata" {
 		return slices.Contains(strings.Fields(`.name .generateName .namespace .uid .resourceVersion
@@ -110,8 +111,8 @@ func Public(p Path) bool {
 	return len(p) == 1 && slices.Contains(top, p[0])
 }
 
-// Managers are the programs that have written an object of Kubernetes since it was before, as far
-// as its managedFields tell: they have times in whole seconds.
+// Managers returns the field managers that wrote a Kubernetes object between two versions. It uses
+// managedFields, whose times are in whole seconds.
 func Managers(before, after Value) (names []string) {
 	known := map[[4]string]bool{}
 	for _, entry := range before.managedFields() {
@@ -126,7 +127,7 @@ func Managers(before, after Value) (names []string) {
 	return slices.Compact(names)
 }
 
-// managedFields has of each entry who wrote, how, what, and when.
+// managedFields returns each entry's manager, operation, subresource and time.
 func (v Value) managedFields() (entries [][4]string) {
 	object, _ := v.Tree.(map[string]any)
 	metadata, _ := object["metadata"].(map[string]any)

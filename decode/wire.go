@@ -2,39 +2,39 @@ package decode
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// item is one value of a field, as it is stored.
+// item is one value of a field, in wire format.
 type item struct {
 	number protowire.Number
-	// isBytes says which of the two it has.
+	// isBytes selects between bytes and integer.
 	isBytes bool
 	bytes   []byte
 	integer int64
 }
 
-// cutItem takes the first item off a message. ok is false at the end, and before what Kubernetes
-// does not write: it has only varints and bytes.
+// cutItem splits off a message's first item. ok is false at the end, and for wire types other than
+// varint and bytes, which Kubernetes does not write.
 func cutItem(b []byte) (it item, rest []byte, ok bool) {
-	number, kind, head := protowire.ConsumeTag(b)
+	number, kind, tagLen := protowire.ConsumeTag(b)
 	size := -1
 	switch {
-	case head < 0:
+	case tagLen < 0:
 	case kind == protowire.VarintType:
 		var n uint64
-		n, size = protowire.ConsumeVarint(b[head:])
+		n, size = protowire.ConsumeVarint(b[tagLen:])
 		it.integer = int64(n)
 	case kind == protowire.BytesType:
 		it.isBytes = true
-		it.bytes, size = protowire.ConsumeBytes(b[head:])
+		it.bytes, size = protowire.ConsumeBytes(b[tagLen:])
 	}
 	if size < 0 {
 		return item{}, nil, false
 	}
 	it.number = number
-	return it, b[head+size:], true
+	return it, b[tagLen+size:], true
 }
 
-// wellFormed says whether b is a message as Kubernetes writes one: with its fields in the order of
-// their numbers. So the items of a list stand together, and one pass turns them into JSON.
+// wellFormed reports whether b is a message with its fields in numeric order, as Kubernetes writes
+// them. List items are then adjacent, so one pass converts them to JSON.
 func wellFormed(b []byte) bool {
 	for last := protowire.Number(0); len(b) > 0; {
 		it, rest, ok := cutItem(b)
@@ -46,7 +46,7 @@ func wellFormed(b []byte) bool {
 	return true
 }
 
-// cutField takes all items of its first field off a well-formed message.
+// cutField splits off all items of a well-formed message's first field.
 func cutField(b []byte) (first item, items, rest []byte) {
 	first, rest, _ = cutItem(b)
 	for {
@@ -58,8 +58,8 @@ func cutField(b []byte) (first item, items, rest []byte) {
 	}
 }
 
-// pick returns a message's item of this number. One that is missing has the number 0.
-func pick(b []byte, number protowire.Number) item {
+// findItem returns a message's item with this number. A missing item has the number 0.
+func findItem(b []byte, number protowire.Number) item {
 	for {
 		it, rest, ok := cutItem(b)
 		if !ok || it.number == number {

@@ -17,61 +17,62 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// fate says what becomes of a flag that a user gives.
-type fate uint8
+// support describes how detcd handles a flag.
+type support uint8
 
 const (
-	// effective flags do what they say.
-	effective fate = iota
-	// moot flags steer something that detcd does not have: they are accepted, with one warning that says why.
-	moot
-	// missing flags ask for behaviour that a user would rely on and that is not there: any value but the default is an
-	// error at start, never silently ignored.
-	missing
+	// supported flags work as documented.
+	supported support = iota
+	// noEffect flags configure something that detcd lacks. They are accepted with a warning that
+	// gives the reason.
+	noEffect
+	// unsupported flags request behavior that users would rely on, but that detcd lacks. Any value
+	// but the default is a startup error.
+	unsupported
 )
 
-// kind is the form of a flag's value.
+// kind is the type of a flag's value.
 type kind uint8
 
 const (
-	kindString   kind = iota
-	kindBool          // also as a bare word
-	kindUint          // up to 64 bits
-	kindUint32        //
-	kindInt           //
-	kindDuration      // Go's notation; in a file also nanoseconds
-	kindPeriod        // see parse.Duration
-	kindSize          // see parse.Size
-	kindBytes         // see parse.Bytes
-	kindURLs          // comma-separated, each once
-	kindList          // comma-separated words
-	kindState         // new or existing
-	kindFallback      // exit or proxy
-	kindV2            // phases of the v2 store's removal
-	kindGates         // feature gates: Name=true|false,...
-	kindAnything      // flags of the etcd of ten years ago, accepted whatever they say
+	kindString kind = iota
+	kindBool        // the value may be omitted
+	kindUint        // up to 64 bits
+	kindUint32
+	kindInt
+	kindDuration // Go's notation; in a file also nanoseconds
+	kindPeriod   // see parse.Duration
+	kindSize     // see parse.Size
+	kindBytes    // see parse.Bytes
+	kindURLs     // comma-separated, deduplicated
+	kindList     // comma-separated
+	kindState    // new or existing
+	kindFallback // exit or proxy
+	kindV2       // phases of the v2 store's removal
+	kindGates    // feature gates: Name=true|false,...
+	kindAny      // obsolete etcd flags, which accept any value
 )
 
-// spec is one row of the table of flags (table.go).
+// spec is one row of flagTable.
 type spec struct {
-	group string
-	name  string
-	kind  kind
-	def   string
-	fate  fate
-	// help describes an effective flag; for the others it is the reason that the warning or the error gives.
+	group   string
+	name    string
+	kind    kind
+	def     string
+	support support
+	// help describes a supported flag. For the others it is the reason in the warning or error.
 	help string
-	// field names the one of server.Config that takes the value. Empty: settings.go reads the flag.
+	// field names the server.Config field for the value. If empty, settings.go reads the flag.
 	field string
-	// alias names the flag that this one is an older spelling of.
+	// alias names the flag that replaces this deprecated one.
 	alias string
 }
 
-// origin says where a flag's value comes from; later ones win.
-type origin uint8
+// valueSource is the source of a flag's value. Later constants take precedence.
+type valueSource uint8
 
 const (
-	fromDefault origin = iota
+	fromDefault valueSource = iota
 	fromEnvironment
 	fromCommandLine
 	fromFile
@@ -80,15 +81,15 @@ const (
 // option is a flag with its value.
 type option struct {
 	*spec
-	value string
-	from  origin
-	words []string // of a list in a file; nil: value holds them, with commas between
+	value  string
+	source valueSource
+	items  []string // a list from a file; if nil, split value at commas
 	// chartVariable is the ETCD_CFG_* variable that gave the value, if one did.
 	chartVariable string
 	// off is set if the setting was given as "off". value is then the one that disables it.
 	off bool
-	// invalid is why the value of a backup setting was not taken. See dropUnused.
-	invalid error
+	// parseErr is the error for an invalid backup setting. See resetUnused.
+	parseErr error
 }
 
 // String and Set make an option a flag.Value.
@@ -101,36 +102,36 @@ func (o *option) String() string {
 
 // Set takes a value from the command line. Repeating one of detcd's own lists adds to it.
 func (o *option) Set(v string) error {
-	if o.own() && o.kind == kindList && o.from == fromCommandLine && v != o.value &&
+	if o.isDetcdSpecific() && o.kind == kindList && o.source == fromCommandLine && v != o.value &&
 		!o.off && !o.meansOff(v) {
 		v = o.value + "," + v
 	}
 	return o.assign(v, fromCommandLine)
 }
 
-// IsBoolFlag lets a boolean stand as a bare word.
+// IsBoolFlag lets a boolean flag omit its value.
 func (o *option) IsBoolFlag() bool {
-	return o.spec != nil && (o.kind == kindBool || o.kind == kindAnything)
+	return o.spec != nil && (o.kind == kindBool || o.kind == kindAny)
 }
 
-func (o *option) assign(v string, from origin) error {
+func (o *option) assign(v string, source valueSource) error {
 	o.off = o.meansOff(v)
 	if o.off {
 		v = offValues[o.kind]
 	}
 	v, err := o.kind.canonical(v)
-	if o.requires() == "backup-to" && from != fromCommandLine {
-		o.invalid = err
+	if o.requiredFlag() == "backup-to" && source != fromCommandLine {
+		o.parseErr = err
 		err = nil
 	}
 	if err != nil {
 		return err
 	}
-	o.value, o.from, o.words = v, from, nil
+	o.value, o.source, o.items = v, source, nil
 	return nil
 }
 
-// check tells whether v has the form of kind k.
+// check returns an error unless v is a valid value of kind k.
 func (k kind) check(v string) error {
 	var err error
 	switch k {
@@ -156,7 +157,7 @@ func (k kind) check(v string) error {
 		return oneOf(v, "exit", "proxy")
 	case kindV2:
 		if oneOf(v, "write-only", "write-only-skip-check", "write-only-drop-data", "gone") != nil {
-			return fmt.Errorf("invalid value %q", v) // in etcd's words, which tests of installers wait for
+			return fmt.Errorf("invalid value %q", v) // etcd's text, which installers' tests expect
 		}
 		return nil
 	case kindGates:
@@ -181,8 +182,8 @@ func oneOf(v string, valid ...string) error {
 	return fmt.Errorf("invalid value %q, valid values are %s", v, strings.Join(valid, ", "))
 }
 
-// parseURLs reads a comma-separated list of URLs to listen on or to be reached at: schemes http and https with host and
-// port and no path, unix and unixs with a path. The result is sorted and holds each URL once.
+// parseURLs parses comma-separated listen or advertise URLs: http and https with host, port and no
+// path, or unix and unixs with a path. The result is sorted and deduplicated.
 func parseURLs(list string) ([]url.URL, error) {
 	seen := map[string]bool{}
 	var urls []url.URL
@@ -213,26 +214,26 @@ func parseURLs(list string) ([]url.URL, error) {
 	return urls, nil
 }
 
-// options is the value of every flag.
+// options maps each flag's name to its value.
 type options map[string]*option
 
 func newOptions() options {
-	o := make(options, len(table))
-	for i := range table {
-		s := &table[i]
+	o := make(options, len(flagTable))
+	for i := range flagTable {
+		s := &flagTable[i]
 		o[s.name] = &option{spec: s, value: s.def}
 	}
 	return o
 }
 
-// parseCommandLine reads args, as etcd does: one or two dashes, values after "=" or as the next word, the last of
-// two wins. It writes what is wrong, and a hint of the usage, to stderr.
+// parseCommandLine parses args as etcd does: one or two dashes, values after "=" or as the next
+// argument, and the last value wins. It writes errors and a usage hint to stderr.
 func (o options) parseCommandLine(args []string, stderr io.Writer) error {
 	fs := flag.NewFlagSet("detcd", flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	fs.Usage = func() { fmt.Fprint(stderr, usage) }
-	for i := range table {
-		fs.Var(o[table[i].name], table[i].name, table[i].help)
+	for i := range flagTable {
+		fs.Var(o[flagTable[i].name], flagTable[i].name, flagTable[i].help)
 	}
 	if err := fs.Parse(args); err != nil {
 		return err
@@ -243,18 +244,18 @@ func (o options) parseCommandLine(args []string, stderr io.Writer) error {
 	return nil
 }
 
-// argumentError is a word on the command line that is no flag.
-type argumentError struct{ word string }
+// argumentError reports a positional argument.
+type argumentError struct{ arg string }
 
-func (e *argumentError) Error() string { return fmt.Sprintf("%q is not a valid flag", e.word) }
+func (e *argumentError) Error() string { return fmt.Sprintf("%q is not a valid flag", e.arg) }
 
-// environmentName is the variable that can stand for a flag.
+// environmentName returns a flag's environment variable.
 func environmentName(flag string) string {
 	return "ETCD_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// parseEnvironment reads ETCD_ variables for all flags that the command line leaves open. It returns what to warn of:
-// variables that no flag knows, and those that a flag overrides.
+// parseEnvironment reads the ETCD_ variables of all flags that the command line does not set. It
+// returns warnings for unknown and shadowed variables.
 func (o options) parseEnvironment(environ []string) (warnings []string, err error) {
 	byVariable := make(map[string]*option, len(o))
 	for name, opt := range o {
@@ -271,14 +272,14 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 		switch {
 		case opt == nil || opt.name == "version":
 			warnings = append(warnings, "unrecognized environment variable "+name)
-		case value == "" && !opt.protects():
+		case value == "" && !opt.protectsData():
 		case value == "" && opt.name == "follow": // an existing shadow refuses to run without it
 			warnings = append(warnings, name+" is empty, and is ignored: set the source's URLs, "+
 				"or off")
-		case opt.from == fromCommandLine:
+		case opt.source == fromCommandLine:
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by the flag --%s", name, opt.name))
-		case opt.from == fromFile: // of the chart's image, which has it come first
-			if opt.own() {
+		case opt.source == fromFile: // the chart's file takes precedence, as in its image
+			if opt.isDetcdSpecific() {
 				warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by "+
 					"ETCD_CFG_* or the chart's configuration file", name))
 			}
@@ -291,15 +292,16 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 	return warnings, nil
 }
 
-// resolveAliases hands values given under older spellings on to today's flags, unless those are given themselves.
+// resolveAliases copies the values of deprecated aliases to their current flags, unless those are
+// set.
 func (o options) resolveAliases() error {
-	for i := range table {
-		old := o[table[i].name]
-		if old.alias == "" || old.from == fromDefault {
+	for i := range flagTable {
+		old := o[flagTable[i].name]
+		if old.alias == "" || old.source == fromDefault {
 			continue
 		}
-		if now := o[old.alias]; now.from == fromDefault {
-			if err := now.assign(old.value, old.from); err != nil {
+		if current := o[old.alias]; current.source == fromDefault {
+			if err := current.assign(old.value, old.source); err != nil {
 				return fmt.Errorf("invalid value %q for flag -%s: %w", old.value, old.name, err)
 			}
 		}
@@ -307,51 +309,51 @@ func (o options) resolveAliases() error {
 	return nil
 }
 
-// judge goes through the flags that were given: it returns a warning for each that has no meaning here, and an error for
-// one that asks for what is not there.
-func (o options) judge() (warnings []string, err error) {
-	for i := range table {
-		opt := o[table[i].name]
-		if opt.from == fromDefault || opt.alias != "" {
+// checkSupport returns a warning for each given flag that has no effect, and an error for an
+// unsupported one.
+func (o options) checkSupport() (warnings []string, err error) {
+	for i := range flagTable {
+		opt := o[flagTable[i].name]
+		if opt.source == fromDefault || opt.alias != "" {
 			continue
 		}
-		switch opt.fate {
-		case effective:
-		case moot:
+		switch opt.support {
+		case supported:
+		case noEffect:
 			if line, ok := deprecations[opt.name]; ok {
 				warnings = append(warnings, line)
 				continue
 			}
-			if !opt.atDefault() {
+			if !opt.isDefault() {
 				warnings = append(warnings, fmt.Sprintf("--%s has no effect: %s", opt.name, opt.help))
 			}
-		case missing:
-			if !opt.atDefault() {
+		case unsupported:
+			if !opt.isDefault() {
 				return warnings, fmt.Errorf("--%s=%s is not supported: %s", opt.name, opt.value, opt.help)
 			}
 		}
 	}
-	warnings = append(warnings, o.judgeAuth()...)
-	warnings = append(warnings, o.dropUnused()...)
-	gates, err := o.judgeGates()
+	warnings = append(warnings, o.authWarnings()...)
+	warnings = append(warnings, o.resetUnused()...)
+	gates, err := o.checkGates()
 	return append(warnings, gates...), err
 }
 
-// judgeAuth names what etcd passes over in silence.
-func (o options) judgeAuth() (warnings []string) {
-	if kind, _, more := strings.Cut(o.text("auth-token"), ","); more && kind != "jwt" {
+// authWarnings returns warnings for auth settings that etcd ignores silently.
+func (o options) authWarnings() (warnings []string) {
+	if kind, _, hasOptions := strings.Cut(o.getString("auth-token"), ","); hasOptions && kind != "jwt" {
 		warnings = append(warnings, "--auth-token=simple takes no options, so they have no "+
 			"effect: set the token lifetime with --auth-token-ttl")
 	}
-	if cost := o.integer("bcrypt-cost"); cost < 4 || cost > 31 {
+	if cost := o.getInt("bcrypt-cost"); cost < 4 || cost > 31 {
 		warnings = append(warnings, fmt.Sprintf("--bcrypt-cost=%d is not between 4 and 31; using "+
 			"10", cost))
 	}
 	return warnings
 }
 
-// atDefault tells whether the value means what the default means, however it is written.
-func (o *option) atDefault() bool {
+// isDefault reports whether the value equals the default, in any spelling.
+func (o *option) isDefault() bool {
 	switch o.kind {
 	case kindBool:
 		a, _ := strconv.ParseBool(o.value)
@@ -362,68 +364,68 @@ func (o *option) atDefault() bool {
 		b, _ := time.ParseDuration(o.def)
 		return a == b
 	}
-	return o.value == o.def || o.value == "" // as good as not given
+	return o.value == o.def || o.value == "" // empty counts as unset
 }
 
-// The getters take values that check has let pass, so nothing is left to go wrong.
+// The getters ignore parse errors, as check has validated the values.
 
-// fill puts values into the fields of cfg that the table names for them.
-func (o options) fill(cfg *server.Config) {
+// fillConfig sets the fields of cfg that flagTable names.
+func (o options) fillConfig(cfg *server.Config) {
 	fields := reflect.ValueOf(cfg).Elem()
-	for _, s := range table {
+	for _, s := range flagTable {
 		if s.field == "" {
 			continue
 		}
 		switch f := fields.FieldByName(s.field).Addr().Interface().(type) {
 		case *string:
-			*f = o.text(s.name)
+			*f = o.getString(s.name)
 		case *bool:
-			*f = o.is(s.name)
+			*f = o.getBool(s.name)
 		case *int:
-			*f = int(o.integer(s.name))
+			*f = int(o.getInt(s.name))
 		case *int64:
-			*f = o.integer(s.name)
+			*f = o.getInt(s.name)
 		case *uint:
-			*f = uint(o.number(s.name))
+			*f = uint(o.getUint(s.name))
 		case *uint32:
-			*f = uint32(o.number(s.name))
+			*f = uint32(o.getUint(s.name))
 		case *uint64:
-			*f = o.number(s.name)
+			*f = o.getUint(s.name)
 		case *time.Duration:
-			*f = o.duration(s.name)
+			*f = o.getDuration(s.name)
 		case *[]url.URL:
-			*f = o.urls(s.name)
+			*f = o.getURLs(s.name)
 		case *[]string:
-			*f = o.list(s.name)
+			*f = o.getList(s.name)
 		default:
-			panic(fmt.Sprintf("--%s: no flag has values for a %T", s.name, f))
+			panic(fmt.Sprintf("--%s: unsupported field type %T", s.name, f))
 		}
 	}
 }
 
-func (o options) text(name string) string { return o[name].value }
+func (o options) getString(name string) string { return o[name].value }
 
-func (o options) is(name string) bool {
+func (o options) getBool(name string) bool {
 	b, _ := strconv.ParseBool(o[name].value)
 	return b
 }
 
-func (o options) number(name string) uint64 {
+func (o options) getUint(name string) uint64 {
 	n, _ := strconv.ParseUint(o[name].value, 0, 64)
 	return n
 }
 
-func (o options) integer(name string) int64 {
+func (o options) getInt(name string) int64 {
 	n, _ := strconv.ParseInt(o[name].value, 0, 64)
 	return n
 }
 
-func (o options) duration(name string) time.Duration {
+func (o options) getDuration(name string) time.Duration {
 	d, _ := time.ParseDuration(o[name].value)
 	return d
 }
 
-func (o options) urls(name string) []url.URL {
+func (o options) getURLs(name string) []url.URL {
 	if o[name].value == "" {
 		return nil
 	}
@@ -431,15 +433,15 @@ func (o options) urls(name string) []url.URL {
 	return urls
 }
 
-func (o options) list(name string) []string {
-	words := slices.Clone(o[name].words)
-	if words != nil {
-		return words
+func (o options) getList(name string) []string {
+	items := slices.Clone(o[name].items)
+	if items != nil {
+		return items
 	}
 	for _, w := range strings.Split(o[name].value, ",") {
 		if w = strings.TrimSpace(w); w != "" {
-			words = append(words, w)
+			items = append(items, w)
 		}
 	}
-	return words
+	return items
 }

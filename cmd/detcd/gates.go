@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// gate is one of etcd's feature gates. Most steer nothing here: given another value than its default such a gate is accepted, with one
-// warning that says why it has no effect.
+// gate is one of etcd's feature gates. Most have no effect in detcd: a non-default value is
+// accepted with a warning that gives the reason.
 type gate struct {
 	name string
 	def  bool
-	help string // empty: the gate does what it says
+	help string // why it has no effect; empty if it is supported
 }
 
 // Gates as of etcd 3.7. AllAlpha and AllBeta stand for all gates of a stage.
@@ -28,10 +28,10 @@ var gates = []gate{
 	{"PriorityRequest", false, "administrative requests always have priority"},
 	{"SetMemberLocalAddr", false, ""},
 	{"StopGRPCServiceOnDefrag", false, "defragmentation does not interrupt the service"},
-	{"TxnModeWriteWithSharedBuffer", true, noBackend},
+	{"TxnModeWriteWithSharedBuffer", true, reasonNoBackend},
 }
 
-// parseGates reads Name=true|false,... Of a gate that is named twice the last value counts.
+// parseGates parses Name=true|false,... If a gate is repeated, the last value wins.
 func parseGates(text string) (map[string]bool, error) {
 	values := map[string]bool{}
 	for entry := range strings.SplitSeq(text, ",") {
@@ -56,9 +56,9 @@ func parseGates(text string) (map[string]bool, error) {
 	return values, nil
 }
 
-// judgeGates does for --feature-gates what judge does for flags.
-func (o options) judgeGates() (warnings []string, err error) {
-	values, err := parseGates(o.text("feature-gates"))
+// checkGates is like checkSupport for --feature-gates.
+func (o options) checkGates() (warnings []string, err error) {
+	values, err := parseGates(o.getString("feature-gates"))
 	if err != nil {
 		return nil, err
 	}
@@ -66,17 +66,17 @@ func (o options) judgeGates() (warnings []string, err error) {
 		return nil, errors.New("enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint")
 	}
 	for _, g := range gates {
-		if on, given := values[g.name]; given && on != g.def && g.help != "" {
+		if on, isSet := values[g.name]; isSet && on != g.def && g.help != "" {
 			warnings = append(warnings, fmt.Sprintf("--feature-gates=%s=%t has no effect: %s", g.name, on, g.help))
 		}
 	}
 	return warnings, nil
 }
 
-// gate tells whether a gate is on.
-func (o options) gate(name string) bool {
-	values, _ := parseGates(o.text("feature-gates")) // they were checked
-	if on, given := values[name]; given {
+// gateEnabled reports whether a gate is on.
+func (o options) gateEnabled(name string) bool {
+	values, _ := parseGates(o.getString("feature-gates")) // already validated
+	if on, isSet := values[name]; isSet {
 		return on
 	}
 	return findGate(name).def

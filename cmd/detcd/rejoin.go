@@ -16,22 +16,22 @@ import (
 	"github.com/detcd/detcd/node/boot"
 )
 
-// mustRejoin is what serveOnce returns, instead of an exit code, for a pod of the chart that was
-// started with the data of a removed member.
+// mustRejoin is returned by serveOnce, instead of an exit code, for a chart's pod that was started
+// with a removed member's data.
 const mustRejoin = -1
 
 // serve runs the server until a signal or a failure ends it, and returns the exit code.
-func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int {
+func serve(cfg server.Config, chartEnv *chart.Environment, logger *zap.Logger) int {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer cancel()
 	for {
-		code := serveOnce(ctx, signals, cfg, theirs, logger)
+		code := serveOnce(ctx, signals, cfg, chartEnv, logger)
 		if code != mustRejoin {
 			return code
 		}
-		err := theirs.Rejoin(ctx, &cfg)
+		err := chartEnv.Rejoin(ctx, &cfg)
 		if ctx.Err() != nil {
 			logger.Info("received signal before the member was started")
 			return exitOK
@@ -42,18 +42,19 @@ func serve(cfg server.Config, theirs *chart.Environment, logger *zap.Logger) int
 	}
 }
 
-// mayBeRemoved reports whether a start was refused by the verdict on a wiped disk. That member
-// never runs, so no peer can tell it of its removal. Rejoin asks, and refuses if it is still listed.
-func mayBeRemoved(refusal error, dataDir string) bool {
+// mayBeRemoved reports whether the startup failed because a peer found the disk wiped. Such a
+// member never runs, so it cannot learn of its removal. Rejoin checks, and fails if it is still
+// listed.
+func mayBeRemoved(startErr error, dataDir string) bool {
 	_, known, _ := boot.IdentityIn(disk.System, dataDir)
-	return known && errors.Is(refusal, node.ErrBootstrapped)
+	return known && errors.Is(startErr, node.ErrBootstrapped)
 }
 
 // closeRemovedPod closes the server of a pod whose member was removed. If it was serving, a
 // scale-down is under way, and the pod waits for that. Had it exited, Kubernetes would restart it,
 // it would rejoin, and the scale-down would take a voter away.
 func closeRemovedPod(s *server.Server, signals <-chan os.Signal, logger *zap.Logger) int {
-	defer s.Close(expired()) // the member has stopped already
+	defer s.Close(canceledContext()) // the member has stopped already
 	select {
 	case <-s.Ready():
 	default:
@@ -62,6 +63,7 @@ func closeRemovedPod(s *server.Server, signals <-chan os.Signal, logger *zap.Log
 	logger.Warn("the member has been permanently removed from the cluster; scale the " +
 		"StatefulSet down, or restart this pod to rejoin under a new id")
 	s.Quarantine()
-	logger.Info("received signal; shutting down", zap.Stringer("signal", <-signals))
+	sig := <-signals
+	logger.Info("received signal; shutting down", zap.Stringer("signal", sig))
 	return exitOK
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// hashKVCommand hashes what a data directory holds, with etcd's formula.
-func hashKVCommand(p *printing) *cobra.Command {
+// hashKVCommand computes etcd's KV hash of a data directory or snapshot.
+func hashKVCommand(p *output) *cobra.Command {
 	var walDir string
 	var revision int64
 	var drop bool
@@ -30,13 +30,15 @@ In a data directory, only entries known to be committed are hashed. Corrupt valu
 stderr. The hash covers them as originally written, so it still matches the other members'.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			state, err := stateIn(args[0], walDir, drop, c.ErrOrStderr()) // the answer is for programs
+			// stdout is machine-read
+			state, err := readState(args[0], walDir, drop, c.ErrOrStderr())
 			if err != nil {
 				return err
 			}
 			h := show.FileHash{HashRevision: revision}
 			if h.Hash, h.CompactRevision, err = state.HashKV(revision); err != nil {
-				return errors.New(strings.TrimPrefix(rpctypes.ErrorDesc(err), "etcdserver: ")) // as etcdutl says it
+				// etcdutl's text
+				return errors.New(strings.TrimPrefix(rpctypes.ErrorDesc(err), "etcdserver: "))
 			}
 			if revision <= 0 {
 				h.HashRevision = state.Revision()
@@ -46,12 +48,12 @@ stderr. The hash covers them as originally written, so it still matches the othe
 	}
 	c.Flags().Int64Var(&revision, "rev", 0, "maximum revision to hash (default: latest revision)")
 	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
-	dropFlag(c.Flags(), &drop)
+	addDropFlag(c.Flags(), &drop)
 	return c
 }
 
-// stateIn reads a backup or a data directory, and writes to doubts what speaks against its state.
-func stateIn(path, walDir string, drop bool, doubts io.Writer) (*statemachine.View, error) {
+// readState reads a snapshot file or a data directory, and writes any problems to warnings.
+func readState(path, walDir string, drop bool, warnings io.Writer) (*statemachine.View, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		return atrest.ReadBackup(path)
 	}
@@ -61,19 +63,19 @@ func stateIn(path, walDir string, drop bool, doubts io.Writer) (*statemachine.Vi
 	}
 	defer data.Close() // the hash needs no values
 	if data.Early != nil {
-		fmt.Fprintln(doubts, data.Early)
+		fmt.Fprintln(warnings, data.Early)
 	}
 	if data.Corrupt != nil {
-		fmt.Fprintln(doubts, data.Corrupt)
+		fmt.Fprintln(warnings, data.Corrupt)
 	}
 	if drop {
 		if err := data.Whole(true); err != nil {
 			return nil, err
 		}
-		tellDropped(doubts, &data.Dropped)
+		printDropped(warnings, &data.Dropped)
 		return data.State, nil
 	}
 	loss, err := data.Loss()
-	tellLost(doubts, "LOST", &loss)
+	printLost(warnings, "LOST", &loss)
 	return data.State, err
 }

@@ -18,11 +18,11 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// importCommand makes a data directory of detcd of one of etcd's.
+// importCommand converts an etcd data directory for detcd.
 func importCommand(out io.Writer) *cobra.Command {
 	var from, fromWAL, peerURLs string
 	var others []string
-	var how atrest.Restoration
+	var opts atrest.Restoration
 	c := &cobra.Command{
 		Use:   "import --from ETCDDIR --data-dir DIR",
 		Short: "Import an etcd data directory",
@@ -47,32 +47,32 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 			if err != nil {
 				return err
 			}
-			how.Name = cmp.Or(how.Name, dir.Self.Name, "default")
+			opts.Name = cmp.Or(opts.Name, dir.Self.Name, "default")
 			peerURLs = cmp.Or(peerURLs, strings.Join(dir.Self.PeerURLs, ","))
-			if how.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
+			if opts.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
 				return err
 			}
-			if how.InitialCluster == "" {
-				how.InitialCluster = how.Name + "=" + strings.ReplaceAll(peerURLs, ",", ","+how.Name+"=")
-				if err := requireSingleMember(dir, how.InitialCluster); err != nil {
+			if opts.InitialCluster == "" {
+				opts.InitialCluster = opts.Name + "=" + strings.ReplaceAll(peerURLs, ",", ","+opts.Name+"=")
+				if err := requireSingleMember(dir, opts.InitialCluster); err != nil {
 					return fmt.Errorf("%s: %w", from, err)
 				}
 			}
 			var members []statemachine.MemberInfo // of etcd's cluster
-			how.State = func(b offline.Beginning) (*statemachine.Machine, error) {
-				return dir.State(func(all *statemachine.Imported) error {
-					members = slices.Clone(all.Members)
-					return b.Change(all)
+			opts.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+				return dir.State(func(imported *statemachine.Imported) error {
+					members = slices.Clone(imported.Members)
+					return b.Change(imported)
 				}, b.TokenKey)
 			}
-			done, err := atrest.RestoreBackup(how)
+			result, err := atrest.RestoreBackup(opts)
 			if err != nil {
 				return err
 			}
-			warnIfFrozen(c.ErrOrStderr(), done)
-			tellCompared(out, compared, offline.Uncompared(members, dir.Self.ID, compared))
-			fmt.Fprintf(out, "%s holds what %s had, up to entry %d of term %d: it is member %x of cluster %x, at revision %d.\n",
-				how.DataDir, from, dir.End.Index, dir.End.Term, uint64(done.Member), done.Cluster, done.Revision)
+			warnIfFrozen(c.ErrOrStderr(), result)
+			printCompared(out, compared, offline.Uncompared(members, dir.Self.ID, compared))
+			fmt.Fprintf(out, "%s holds the data of %s, up to entry %d of term %d: it is member %x of cluster %x, at revision %d.\n",
+				opts.DataDir, from, dir.End.Index, dir.End.Term, uint64(result.Member), result.Cluster, result.Revision)
 			if n := dir.End.Index - dir.Stored; n > 0 {
 				fmt.Fprintf(out, "The last entries (%d) came from etcd's WAL. All were applied, including any not yet marked as committed.\n", n)
 			}
@@ -83,26 +83,27 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 	f.StringVar(&from, "from", "", "data directory of etcd")
 	f.StringVar(&fromWAL, "from-wal-dir", "", "etcd's --wal-dir, if it had one")
 	f.StringArrayVar(&others, "compare-with", nil, "data directory of another member of etcd's cluster, or a copy; repeatable")
-	f.StringVar(&how.DataDir, "data-dir", "", "data directory to create")
-	f.StringVar(&how.WALDir, "wal-dir", "", "separate WAL directory to create")
-	f.StringVar(&how.Name, "name", "", "this member's name (default: its name in etcd)")
+	f.StringVar(&opts.DataDir, "data-dir", "", "data directory to create")
+	f.StringVar(&opts.WALDir, "wal-dir", "", "separate WAL directory to create")
+	f.StringVar(&opts.Name, "name", "", "this member's name (default: its name in etcd)")
 	f.StringVar(&peerURLs, "initial-advertise-peer-urls", "",
 		"this member's peer URLs (default: its URLs in etcd)")
-	f.StringVar(&how.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
-	f.StringVar(&how.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token that distinguishes the new cluster from others with the same members")
-	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir")) // there are such flags
+	f.StringVar(&opts.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
+	f.StringVar(&opts.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token that distinguishes the new cluster from others with the same members")
+	// the flags exist
+	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir"))
 	return c
 }
 
-func warnIfFrozen(stderr io.Writer, done atrest.Restored) {
-	if done.Frozen {
+func warnIfFrozen(stderr io.Writer, result atrest.Restored) {
+	if result.Frozen {
 		fmt.Fprintf(stderr, "Warning: %s.\n", boot.FrozenWarning)
 	}
 }
 
-// requireSingleMember refuses the default --initial-cluster, alone, if etcd had other members. The
-// same command on each of them would split the cluster.
-func requireSingleMember(dir *etcddir.Dir, alone string) error {
+// requireSingleMember rejects the default --initial-cluster if etcd had other members. The same
+// command on each of them would split the cluster.
+func requireSingleMember(dir *etcddir.Dir, singleMemberCluster string) error {
 	members, err := dir.Members()
 	if err != nil {
 		return fmt.Errorf("--initial-cluster is required, as etcd's membership is unknown: %w", err)
@@ -116,10 +117,10 @@ func requireSingleMember(dir *etcddir.Dir, alone string) error {
 		"written. Stop all members. Then either import the same directory once for each member, "+
 		"with all of them in --initial-cluster; or import on ONE machine only, with "+
 		"--initial-cluster=%s and add the others with empty directories. See docs/offline.md, "+
-		"or docs/migration.md for kubeadm", alone)
+		"or docs/migration.md for kubeadm", singleMemberCluster)
 }
 
-// compareEtcd refuses a directory if another one of the cluster has later entries.
+// compareEtcd returns an error if another member's directory has later entries.
 func compareEtcd(dir *etcddir.Dir, from string, others []string) (compared []offline.Versus, err error) {
 	for _, path := range others {
 		other, err := etcddir.Open(path, "")
@@ -137,8 +138,8 @@ func compareEtcd(dir *etcddir.Dir, from string, others []string) (compared []off
 	return compared, nil
 }
 
-// tellCompared says which other directories were compared, and of which members there was none.
-func tellCompared(out io.Writer, compared []offline.Versus, uncompared string) {
+// printCompared prints the directories that were compared, and the members that were not.
+func printCompared(out io.Writer, compared []offline.Versus, uncompared string) {
 	for _, v := range compared {
 		fmt.Fprintf(out, "%s.\n", v)
 	}
@@ -147,7 +148,7 @@ func tellCompared(out io.Writer, compared []offline.Versus, uncompared string) {
 	}
 }
 
-// exportCommand makes a data directory of etcd's.
+// exportCommand converts a data directory for etcd.
 func exportCommand(out io.Writer) *cobra.Command {
 	var dataDir, walDir, to string
 	var drop bool
@@ -180,21 +181,21 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 			if err := etcddir.Write(to, state, data.Identity.Cluster, term); err != nil {
 				return err
 			}
-			tellCompared(out, data.Compared, offline.Uncompared(data.Members, self, data.Compared))
-			tellDropped(out, &data.Dropped)
+			printCompared(out, data.Compared, offline.Uncompared(data.Members, self, data.Compared))
+			printDropped(out, &data.Dropped)
 			if data.Early != nil {
 				fmt.Fprintf(out, "%s.\n", data.Early)
 			}
-			fmt.Fprintf(out, "%s holds what member %x had, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%[1]s. It is a single-member cluster.\n",
+			fmt.Fprintf(out, "%s holds the data of member %x, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%[1]s. It is a single-member cluster.\n",
 				to, self, data.Index, data.Term, state.Revision(), state.Members()[0].Name)
 			return nil
 		},
 	}
-	dataDirFlag(c, &dataDir)
+	addDataDirFlag(c, &dataDir)
 	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
 	c.Flags().StringVar(&to, "to", "", "etcd's --data-dir (Debian: /var/lib/etcd/default); must be empty or absent")
-	compareFlag(c.Flags(), &others)
-	dropFlag(c.Flags(), &drop)
-	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // there is such a flag
+	addCompareFlag(c.Flags(), &others)
+	addDropFlag(c.Flags(), &drop)
+	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // the flag exists
 	return c
 }

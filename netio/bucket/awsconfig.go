@@ -24,14 +24,14 @@ import (
 	"gopkg.in/ini.v1"
 )
 
-// awsConfig is what the AWS SDK reads from the environment and the shared files.
+// awsConfig is the AWS SDK's configuration, from the environment and the shared files.
 type awsConfig struct {
 	aws.Config
 	env     config.EnvConfig
 	profile config.SharedConfig
-	file    string // of the profile
-	// rejected is why the SDK did not load the configuration, if this is the fallback.
-	rejected error
+	file    string // path of the config file
+	// loadErr is the SDK's error, if this is the fallback configuration.
+	loadErr error
 }
 
 // loadAWSConfig sends no request. The region, if any, overrides the configured one.
@@ -54,7 +54,7 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 		c.Config, err = loadSDK(ctx, c.file, region, c.BaseEndpoint, o)
 	}
 	if err != nil {
-		return c.fallback(fmt.Errorf("%s: %w", c.origin(), err), region, o)
+		return c.fallback(fmt.Errorf("%s: %w", c.credentialSource(), err), region, o)
 	}
 	for _, source := range c.ConfigSources {
 		if profile, ok := source.(config.SharedConfig); ok {
@@ -65,7 +65,7 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 }
 
 func sdkClient(o Options) *awshttp.BuildableClient {
-	return awshttp.NewBuildableClient().WithTimeout(o.patience).
+	return awshttp.NewBuildableClient().WithTimeout(o.timeout).
 		WithTransportOptions(func(t *http.Transport) {
 			t.Proxy = proxyFor
 			t.DialContext = dial
@@ -140,8 +140,8 @@ func (noMetadata) GetMetadata(context.Context, *imds.GetMetadataInput,
 	return nil, errNoCredentials
 }
 
-// origin names the source of the credentials, for error messages.
-func (c awsConfig) origin() string {
+// credentialSource describes the source of the credentials, for error messages.
+func (c awsConfig) credentialSource() string {
 	switch {
 	case aws.IsCredentialsProvider(c.Credentials, (*ec2rolecreds.Provider)(nil)),
 		aws.IsCredentialsProvider(c.Credentials, (*endpointcreds.Provider)(nil)):
@@ -158,24 +158,24 @@ func (c awsConfig) origin() string {
 
 // retrieve gets credentials. Its errors contain no secret.
 func (c awsConfig) retrieve(ctx context.Context) (aws.Credentials, error) {
-	found, err := c.provider().Retrieve(ctx)
+	creds, err := c.provider().Retrieve(ctx)
 	if err == nil {
-		return found, nil
+		return creds, nil
 	}
-	if own, ok := errors.AsType[permanentError](err); ok {
-		return found, own
+	if permErr, ok := errors.AsType[permanentError](err); ok {
+		return creds, permErr
 	}
 	text := redact(err.Error(), c.secrets()...)
-	if process, ok := errors.AsType[*processcreds.ProviderError](err); ok {
+	if processErr, ok := errors.AsType[*processcreds.ProviderError](err); ok {
 		// The SDK quotes output that it can't parse.
-		text, _, _ = strings.Cut(process.Error(), " output: ")
+		text, _, _ = strings.Cut(processErr.Error(), " output: ")
 	}
-	failure := fmt.Errorf("no credentials from %s: %.500s", c.origin(), text)
+	failure := fmt.Errorf("no credentials from %s: %.500s", c.credentialSource(), text)
 	response, ok := errors.AsType[*awshttp.ResponseError](err)
 	if ok && response.HTTPStatusCode() == http.StatusForbidden || isSetupError(err) {
-		return found, permanent(failure)
+		return creds, permanent(failure)
 	}
-	return found, failure
+	return creds, failure
 }
 
 // provider runs a credential_process directly where the shell that the SDK uses is missing, as in
@@ -194,7 +194,7 @@ func (c awsConfig) provider() aws.CredentialsProvider {
 		}))
 }
 
-// secrets are the configured tokens that requests for credentials carry.
+// secrets returns the configured tokens that requests for credentials carry.
 func (c awsConfig) secrets() []string {
 	tokens := []string{c.env.Credentials.SessionToken, c.env.ContainerAuthorizationToken}
 	files := []string{c.env.WebIdentityTokenFilePath}
@@ -209,16 +209,16 @@ func (c awsConfig) secrets() []string {
 	return tokens
 }
 
-// endpoint is the profile's endpoint for S3, if any.
+// endpoint returns the profile's endpoint for S3, if any.
 func (c awsConfig) endpoint(ctx context.Context) string {
 	if ignore, _, _ := config.GetIgnoreConfiguredEndpoints(ctx, c.ConfigSources); ignore {
 		return ""
 	}
-	ofService, _, _ := c.profile.GetServiceBaseEndpoint(ctx, "S3")
-	return cmp.Or(ofService, c.profile.BaseEndpoint)
+	serviceEndpoint, _, _ := c.profile.GetServiceBaseEndpoint(ctx, "S3")
+	return cmp.Or(serviceEndpoint, c.profile.BaseEndpoint)
 }
 
-// section is the profile's raw section of the config file. It is empty if that can't be read.
+// section returns the profile's raw section of the config file, or an empty one on error.
 func (c awsConfig) section() *ini.Section {
 	file, err := ini.LoadSources(
 		ini.LoadOptions{AllowNestedValues: true, SkipUnrecognizableLines: true}, c.file)
@@ -232,8 +232,8 @@ func (c awsConfig) section() *ini.Section {
 	return file.Section("profile " + name)
 }
 
-// s3Setting is a value nested under the profile's key "s3". The AWS CLI reads these; the SDK does
-// not.
+// s3Setting returns a value nested under the profile's key "s3". The AWS CLI reads these; the SDK
+// does not.
 func (c awsConfig) s3Setting(name string) string {
 	for _, line := range c.section().Key("s3").NestedValues() {
 		key, value, _ := strings.Cut(line, "=")

@@ -10,41 +10,42 @@ import (
 )
 
 const (
-	// uploadsFolder holds files until they are whole.
+	// uploadsFolder holds incomplete files.
 	uploadsFolder = ".uploads"
-	// abandonedAfter is how long nobody has written to a file there before it is removed. It may
-	// be that of another member.
+	// abandonedAfter is how long a file in uploadsFolder must be unmodified before it is removed.
+	// It may belong to another member.
 	abandonedAfter = time.Hour
-	// syncBytes is how much is written between two syncs, so that none takes long.
+	// syncBytes is the amount written between fsyncs, which keeps each one short.
 	syncBytes = 8 << 20
 )
 
-// dirUpload writes a temporary file, and gives it its name when it is durable.
+// dirUpload writes a temporary file, and renames it once it is durable.
 type dirUpload struct {
 	store    *dirStore
 	path     string
-	file     *os.File // nil until the first piece is full
-	piece    []byte
+	file     *os.File // nil until the first flush
+	buf      []byte
 	unsynced int
 }
 
 func (d *dirStore) create(key string) upload { return &dirUpload{store: d, path: d.path(key)} }
 
 func (u *dirUpload) Write(p []byte) (int, error) {
-	return fill(&u.piece, p, func() int { return pieceBytes }, u.flush)
+	return bufferedWrite(&u.buf, p, func() int { return chunkBytes }, u.flush)
 }
 
 func (u *dirUpload) flush() (err error) {
 	d := u.store
 	if u.file == nil {
-		if u.file, err = ask(d.life, d, d.temporary); err != nil {
+		if u.file, err = callFS(d.ctx, d, d.createTemp); err != nil {
 			return err
 		}
 	}
-	file, piece := u.file, u.piece
-	_, err = ask(d.life, d, func() (int, error) { return file.Write(piece) })
-	if u.unsynced += len(piece); err == nil && u.unsynced >= syncBytes {
-		u.unsynced, err = 0, d.do(d.life, file.Sync)
+	file, buf := u.file, u.buf
+	_, err = callFS(d.ctx, d, func() (int, error) { return file.Write(buf) })
+	if u.unsynced += len(buf); err == nil && u.unsynced >= syncBytes {
+		err = d.do(d.ctx, file.Sync)
+		u.unsynced = 0
 	}
 	return err
 }
@@ -53,7 +54,7 @@ func (u *dirUpload) commit() error {
 	if err := u.flush(); err != nil {
 		return err
 	}
-	return u.store.do(u.store.life, func() error {
+	return u.store.do(u.store.ctx, func() error {
 		if err := errors.Join(u.file.Sync(), u.file.Close()); err != nil {
 			return err
 		}
@@ -69,68 +70,69 @@ func (u *dirUpload) commit() error {
 
 func (u *dirUpload) abort() {
 	if u.file != nil {
-		u.store.tidy(func() error { return errors.Join(u.file.Close(), os.Remove(u.file.Name())) })
+		u.store.cleanUp(func() error { return errors.Join(u.file.Close(), os.Remove(u.file.Name())) })
 	}
 }
 
-// temporary makes a file for an upload, and removes those that crashes have left.
-func (d *dirStore) temporary() (*os.File, error) {
+// createTemp creates a file for an upload, and removes abandoned ones.
+func (d *dirStore) createTemp() (*os.File, error) {
 	dir := d.path(uploadsFolder)
 	if err := d.makeFolder(dir); err != nil {
 		return nil, err
 	}
-	left, _ := os.ReadDir(dir) // the next upload tries again
-	for _, e := range left {
+	entries, _ := os.ReadDir(dir) // the next upload retries
+	for _, e := range entries {
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
 			_ = os.Remove(filepath.Join(dir, e.Name()))
 		}
 	}
 	f, err := os.CreateTemp(dir, "")
 	if gid, shared := sharedGroup(dir); shared && err == nil {
-		share(f, gid, 0o640)
+		shareWithGroup(f, gid, 0o640)
 	}
 	return f, err
 }
 
-// share opens a new file or directory to a group, whatever the umask. It sets no setgid bit, which
-// the systemd unit forbids. Errors are ignored: some file systems have fixed owners and modes.
-func share(f *os.File, gid int, mode fs.FileMode) {
+// shareWithGroup gives a group access to a new file or directory, regardless of the umask. It sets
+// no setgid bit, which the systemd unit forbids. Errors are ignored: some file systems have fixed
+// owners and modes.
+func shareWithGroup(f *os.File, gid int, mode fs.FileMode) {
 	if f.Chown(-1, gid) == nil {
 		_ = f.Chmod(mode)
 	}
 }
 
-// mkdir creates a directory that is private unless its parent is shared. A shared one gets its
-// name last, so that a crash can't lock the other members out.
+// mkdir creates a directory that is private unless its parent is shared. A shared one is renamed
+// into place last, so that a crash cannot lock the other members out.
 func mkdir(dir string) error {
 	gid, shared := sharedGroup(filepath.Dir(dir))
 	if !shared {
 		return os.Mkdir(dir, 0o700)
 	}
-	temporary, err := os.MkdirTemp(filepath.Dir(dir), ".new")
+	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".new")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(temporary)
-	f, err := os.Open(temporary)
+	defer os.Remove(tmp)
+	f, err := os.Open(tmp)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	share(f, gid, 0o770)
-	if os.Rename(temporary, dir) != nil { // it exists by now, or directories can't be renamed here
+	shareWithGroup(f, gid, 0o770)
+	if os.Rename(tmp, dir) != nil { // it exists by now, or directories can't be renamed here
 		return os.Mkdir(dir, 0o700)
 	}
 	return nil
 }
 
-// makeDir makes a directory and those above it, durably.
-func makeDir(dir string) error {
+// mkdirAllSync durably creates a directory and its parents.
+func mkdirAllSync(dir string) error {
 	parent := filepath.Dir(dir)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
 		return err
 	}
-	if err := makeDir(parent); err != nil {
+	if err := mkdirAllSync(parent); err != nil {
 		return err
 	}
 	if err := mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -140,7 +142,7 @@ func makeDir(dir string) error {
 }
 
 func syncDir(dir string) error {
-	if runtime.GOOS == "windows" { // which can't
+	if runtime.GOOS == "windows" { // Windows cannot fsync directories
 		return nil
 	}
 	f, err := os.Open(dir)

@@ -15,7 +15,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
-// partBytes is the size of the part that follows so many. S3 takes 10,000, which makes 520 GB.
+// partBytes returns the next part's size. S3 allows 10,000 parts, which makes 520 GB.
 func partBytes(parts int) int { return 8 << 20 << min(parts/2000, 4) }
 
 // uniformPartBytes is for Cloudflare R2, which requires parts of one size. It allows 335 GB.
@@ -24,7 +24,7 @@ const uniformPartBytes = 32 << 20
 // encryption is the server-side encryption that uploads request, if any.
 type encryption struct{ algorithm, kmsKey string }
 
-// Type implements encrypt.ServerSide. The client only tells SSE-C from the other types.
+// Type implements encrypt.ServerSide. The client only distinguishes SSE-C from the other types.
 func (encryption) Type() encrypt.Type { return encrypt.S3 }
 
 // Marshal implements encrypt.ServerSide.
@@ -42,7 +42,7 @@ type s3Upload struct {
 	store *s3Store
 	key   string
 	part  []byte
-	id    string // of the upload in parts, once it has begun
+	id    string // multipart upload id, once started
 	parts []minio.CompletePart
 	host  string // of the server, from the first Write
 }
@@ -54,13 +54,13 @@ func (s *s3Store) create(key string) upload {
 
 func (u *s3Upload) Write(p []byte) (int, error) {
 	if u.host == "" {
-		session, err := u.store.sessions.get(u.store.life)
+		session, err := u.store.sessions.get(u.store.ctx)
 		if err != nil {
 			return 0, err
 		}
 		u.host = session.endpoint("").Hostname()
 	}
-	return fill(&u.part, p, u.partSize, u.flush)
+	return bufferedWrite(&u.part, p, u.partSize, u.flush)
 }
 
 func (u *s3Upload) partSize() int {
@@ -70,8 +70,8 @@ func (u *s3Upload) partSize() int {
 	return partBytes(len(u.parts))
 }
 
-// checksum has the server refuse what was damaged on its way. MD5 is the one that all know, and
-// buckets with object locks ask for it.
+// checksum lets the server detect corruption in transit. All servers support MD5, and buckets with
+// object locks require it.
 func (u *s3Upload) checksum() string {
 	sum := md5.Sum(u.part)
 	return base64.StdEncoding.EncodeToString(sum[:])
@@ -86,14 +86,14 @@ func (u *s3Upload) flush() error {
 
 func (u *s3Upload) sendPart() (err error) {
 	defer func() {
-		if isPermanent(err) && u.store.life.Err() == nil {
+		if isPermanent(err) && u.store.ctx.Err() == nil {
 			err = fmt.Errorf("multipart upload, which large backups need (with SSE-KMS it "+
 				"requires kms:Decrypt): %w", err)
 		}
 	}()
 	s := u.store
 	if u.id == "" {
-		err := s.request(s.life, 0, func(ctx context.Context, c *minio.Core) (err error) {
+		err := s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) (err error) {
 			u.id, err = c.NewMultipartUpload(ctx, s.bucket, u.key,
 				minio.PutObjectOptions{ServerSideEncryption: s.encryption})
 			return err
@@ -102,7 +102,7 @@ func (u *s3Upload) sendPart() (err error) {
 			return err
 		}
 	}
-	return s.request(s.life, len(u.part), func(ctx context.Context, c *minio.Core) error {
+	return s.request(s.ctx, len(u.part), func(ctx context.Context, c *minio.Core) error {
 		number := len(u.parts) + 1
 		sent, err := c.PutObjectPart(ctx, s.bucket, u.key, u.id, number,
 			bytes.NewReader(u.part), int64(len(u.part)),
@@ -117,12 +117,12 @@ func (u *s3Upload) sendPart() (err error) {
 func (u *s3Upload) commit() error {
 	s := u.store
 	if u.id == "" {
-		return s.request(s.life, len(u.part), func(ctx context.Context, c *minio.Core) error {
+		return s.request(s.ctx, len(u.part), func(ctx context.Context, c *minio.Core) error {
 			stored, err := c.PutObject(ctx, s.bucket, u.key, bytes.NewReader(u.part),
 				int64(len(u.part)), u.checksum(), "",
 				minio.PutObjectOptions{DisableContentSha256: true,
 					ServerSideEncryption: s.encryption})
-			if err == nil && stored.ETag == "" { // a page for browsers may say 200 to anything
+			if err == nil && stored.ETag == "" { // a web server may return 200 for anything
 				return fmt.Errorf("%s answers an upload without an ETag, so it is not an S3 "+
 					"server: check the endpoint", c.EndpointURL().Host)
 			}
@@ -137,9 +137,9 @@ func (u *s3Upload) commitMultipart() error {
 	if err := u.sendPart(); err != nil {
 		return err
 	}
-	// Some servers copy the parts now: they get as long as a hundredth of them takes to send.
+	// Some servers copy the parts now. Allow 1% of their upload timeout.
 	size := len(u.parts) * (partBytes(0) / 100)
-	return s.request(s.life, size, func(ctx context.Context, c *minio.Core) error {
+	return s.request(s.ctx, size, func(ctx context.Context, c *minio.Core) error {
 		_, err := c.CompleteMultipartUpload(ctx, s.bucket, u.key, u.id, u.parts,
 			minio.PutObjectOptions{})
 		return err
@@ -162,7 +162,7 @@ func (u *s3Upload) abort() {
 	if u.id == "" {
 		return
 	}
-	ctx, cancel := afterlife(u.store.life)
+	ctx, cancel := cleanupContext(u.store.ctx)
 	defer cancel()
 	// If this fails, abortAbandoned does it later.
 	_ = u.store.request(ctx, 0, func(ctx context.Context, c *minio.Core) error {
@@ -170,14 +170,14 @@ func (u *s3Upload) abort() {
 	})
 }
 
-// abortAbandoned removes the parts that crashes have left in a folder: no list of objects shows
-// them, but they are paid for. The credentials need not allow it.
+// abortAbandoned aborts the multipart uploads that crashes have left in a folder. Their parts are
+// billed, but not listed as objects. The permission for this is optional.
 func (s *s3Store) abortAbandoned(folder string) {
-	const age, most = 24 * time.Hour, 100
-	_ = s.request(s.life, 0, func(ctx context.Context, c *minio.Core) error {
-		found, err := c.ListMultipartUploads(ctx, s.bucket, folder, "", "", "/", most)
+	const minAge, maxUploads = 24 * time.Hour, 100
+	_ = s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) error {
+		found, err := c.ListMultipartUploads(ctx, s.bucket, folder, "", "", "/", maxUploads)
 		for _, u := range found.Uploads {
-			if err == nil && !u.Initiated.IsZero() && time.Since(u.Initiated) > age {
+			if err == nil && !u.Initiated.IsZero() && time.Since(u.Initiated) > minAge {
 				err = c.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID)
 			}
 		}

@@ -16,32 +16,34 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// root is the user who may do all, and the role that says so.
+// root is the name of the root user and its role.
 const root = "root"
 
-// connectionBuffer is how many bytes of a connection within the process wait to be read.
-const connectionBuffer = 64 << 10
+// connBufferBytes is the buffer size of an in-process connection.
+const connBufferBytes = 64 << 10
 
-// Protector gives the cluster its password.
+// Protector sets the root password and enables authentication.
 type Protector struct {
 	password string
-	within   *bufconn.Listener
+	listener *bufconn.Listener
 	log      *zap.Logger
 }
 
-// Protector prepares the member for being asked within the process; nil: no password is wanted. It is called before the member starts.
+// Protector adds an in-process listener to c, and returns a Protector that uses it. It returns nil
+// if no password is set. Call it before the member starts.
 func (e *Environment) Protector(c *server.Config) *Protector {
 	if e == nil || e.password == "" {
 		return nil
 	}
-	p := &Protector{e.password, bufconn.Listen(connectionBuffer), c.Logger}
-	c.ClientListeners = append(c.ClientListeners, p.within)
+	p := &Protector{e.password, bufconn.Listen(connBufferBytes), c.Logger}
+	c.ClientListeners = append(c.ClientListeners, p.listener)
 	c.ExpectsAuth = true
 	return p
 }
 
-// Run gives the user root the password, and switches authentication on, unless it is on already: then the password is what it is. All members may do so at a time. It is called when the
-// member serves, and goes on until that is done or ctx ends.
+// Run sets root's password and enables authentication. If that is enabled already, the password
+// stays. Call it once the member serves clients; all members may do so concurrently. It retries
+// until it succeeds or ctx is canceled.
 func (p *Protector) Run(ctx context.Context) {
 	if p == nil {
 		return
@@ -50,7 +52,7 @@ func (p *Protector) Run(ctx context.Context) {
 		Context: ctx, Endpoints: []string{"http://within"}, Logger: zap.NewNop(),
 		DialOptions: []grpc.DialOption{
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return p.within.DialContext(ctx) }),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return p.listener.DialContext(ctx) }),
 		},
 	})
 	if err != nil {
@@ -58,22 +60,22 @@ func (p *Protector) Run(ctx context.Context) {
 		return
 	}
 	defer client.Close()
-	for round := 1; ctx.Err() == nil; round++ {
-		done, err := p.protect(ctx, client)
+	for attempt := 1; ctx.Err() == nil; attempt++ {
+		done, err := p.enableAuth(ctx, client)
 		if done {
 			return
 		}
-		if round&(round-1) == 0 { // ever more seldom
+		if attempt&(attempt-1) == 0 { // at powers of two
 			p.log.Warn("cannot confirm yet that the root password is set", zap.Error(err))
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(retryInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
-func (p *Protector) protect(ctx context.Context, client *clientv3.Client) (done bool, err error) {
+func (p *Protector) enableAuth(ctx context.Context, client *clientv3.Client) (done bool, err error) {
 	if status, err := client.AuthStatus(ctx); err != nil || status.Enabled {
 		return err == nil, err
 	}

@@ -22,28 +22,30 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Dir is an open data directory of an etcd that does not run.
+// Dir is an open data directory of a stopped etcd.
 type Dir struct {
-	// Self is the member whose directory it is, as far as it knew itself.
+	// Self is the directory's member, as far as its own data shows.
 	Self statemachine.MemberInfo
-	// Stored is the last entry that is in the database.
+	// Stored is the index of the last entry applied to the database.
 	Stored uint64
-	// End is the last entry of the log. Of a cluster's directories, the one whose log is the latest has all that was acknowledged.
+	// End is the WAL's last entry. In a cluster, the directory with the latest one has all
+	// acknowledged writes.
 	End             detcdwal.LogEnd
-	cluster         uint64
-	members         []statemachine.MemberInfo // as the database has them
+	clusterID       uint64
+	members         []statemachine.MemberInfo // from the database
 	snapDir, walDir string
-	begin           *walpb.Snapshot // from which the log is read
+	startSnapshot   *walpb.Snapshot // the WAL is read from here
 	file            *os.File
 	database        *backup.File
-	log             *etcdLog
+	log             *etcdWAL
 	lock            io.Closer
 }
 
-// ErrNoDir is returned where there is no data directory of etcd's.
+// ErrNoDir is returned for a path that is not an etcd data directory.
 var ErrNoDir = errors.New("not an etcd data directory")
 
-// Open opens the data directory of an etcd from 3.4 to 3.7. walDir is its directory for the log, if that is apart. etcd can't start there until Close.
+// Open opens a data directory of etcd 3.4 to 3.7. walDir is its separate WAL directory, if any.
+// etcd cannot start there until Close.
 func Open(dataDir, walDir string) (_ *Dir, err error) {
 	snap := filepath.Join(dataDir, "member", "snap")
 	if walDir == "" {
@@ -67,34 +69,34 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 			err = errors.Join(err, d.Close())
 		}
 	}()
-	marks, err := wal.ValidSnapshotEntries(zap.NewNop(), walDir)
+	snapshots, err := wal.ValidSnapshotEntries(zap.NewNop(), walDir)
 	if err != nil {
 		return nil, fmt.Errorf("read etcd's WAL in %s: %w", walDir, err)
 	}
-	about, err := d.open(path)
-	if err == nil && len(marks) > 0 && marks[len(marks)-1].GetIndex() > about.Index {
-		// It ended before it had put a snapshot of its leader's in the place of the old database.
-		about, err = d.open(filepath.Join(snap, fmt.Sprintf("%016x.snap.db", marks[len(marks)-1].GetIndex())))
+	summary, err := d.openDatabase(path)
+	if err == nil && len(snapshots) > 0 && snapshots[len(snapshots)-1].GetIndex() > summary.Index {
+		// etcd exited before it replaced the database with its leader's snapshot.
+		summary, err = d.openDatabase(filepath.Join(snap, fmt.Sprintf("%016x.snap.db", snapshots[len(snapshots)-1].GetIndex())))
 	}
 	if err != nil {
 		return nil, err
 	}
-	d.Stored, d.members = about.Index, about.Members
-	for _, m := range marks {
+	d.Stored, d.members = summary.Index, summary.Members
+	for _, m := range snapshots {
 		if m.GetIndex() <= d.Stored {
-			d.begin = m
+			d.startSnapshot = m
 		}
 	}
-	if err := d.readLog(); err != nil {
+	if err := d.readWAL(); err != nil {
 		return nil, fmt.Errorf("read etcd's WAL in %s: %w", walDir, err)
 	}
 	return d, nil
 }
 
-// open opens a database file, in the place of the one before.
-func (d *Dir) open(path string) (about *statemachine.Imported, err error) {
+// openDatabase opens a database file, and closes the previous one.
+func (d *Dir) openDatabase(path string) (summary *statemachine.Imported, err error) {
 	if d.file != nil {
-		_ = d.file.Close() // it was opened for reading, so an error of Close loses nothing
+		_ = d.file.Close() // read-only
 	}
 	if d.file, err = os.Open(path); err != nil {
 		return nil, err
@@ -104,40 +106,40 @@ func (d *Dir) open(path string) (about *statemachine.Imported, err error) {
 		return nil, err
 	}
 	if d.database, err = backup.Open(d.file, info.Size()); err == nil {
-		about, err = d.database.About()
+		summary, err = d.database.About()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return about, nil
+	return summary, nil
 }
 
-// readLog reads what the log has after the database. It begins at a snapshot that is not later than that.
-func (d *Dir) readLog() error {
-	log, metadata, err := openLog(d.walDir, d.begin)
+// readWAL reads the WAL from the start snapshot, which is not later than the database.
+func (d *Dir) readWAL() error {
+	log, metadata, err := openWAL(d.walDir, d.startSnapshot)
 	if err != nil {
 		return err
 	}
 	d.log, d.End = log, log.end
-	var who pb.Metadata
-	if err := proto.Unmarshal(metadata, &who); err != nil {
+	var walMetadata pb.Metadata
+	if err := proto.Unmarshal(metadata, &walMetadata); err != nil {
 		return fmt.Errorf("invalid WAL metadata: %w", err)
 	}
-	d.Self.ID, d.cluster = who.GetNodeID(), who.GetClusterID()
+	d.Self.ID, d.clusterID = walMetadata.GetNodeID(), walMetadata.GetClusterID()
 	if i := slices.IndexFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
 		d.Self = d.members[i]
 	}
 	if d.End.Index < d.Stored {
 		return fmt.Errorf("it ends with entry %d, and the database has entry %d", d.End.Index, d.Stored)
 	}
-	return log.entries(d.Stored, func(e *raftpb.Entry) error {
-		d.learn(e)
+	return log.visitEntries(d.Stored, func(e *raftpb.Entry) error {
+		d.updateSelf(e)
 		return nil
 	})
 }
 
-// learn takes from an entry who the member itself is, where the database did not say so yet.
-func (d *Dir) learn(e *raftpb.Entry) {
+// updateSelf applies an entry's changes to this member's name and peer URLs.
+func (d *Dir) updateSelf(e *raftpb.Entry) {
 	if e.GetType() == raftpb.EntryNormal {
 		r := &pb.InternalRaftRequest{}
 		if proto.Unmarshal(e.GetData(), r) == nil && r.GetClusterMemberAttrSet().GetMember_ID() == d.Self.ID {
@@ -157,16 +159,16 @@ func (d *Dir) learn(e *raftpb.Entry) {
 	}
 }
 
-// Close lets etcd start again.
+// Close releases the lock, so that etcd can start again.
 func (d *Dir) Close() error {
 	if d.file != nil {
-		_ = d.file.Close() // it was opened for reading, so an error of Close loses nothing
+		_ = d.file.Close() // read-only
 	}
 	return d.lock.Close()
 }
 
-// stored makes a state of the database alone.
-func (d *Dir) stored(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
+// importDatabase builds a state from the database alone.
+func (d *Dir) importDatabase(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
 	m, err := d.database.Import(change)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", d.file.Name(), err)
@@ -174,20 +176,23 @@ func (d *Dir) stored(change func(*statemachine.Imported) error) (*statemachine.M
 	return m, nil
 }
 
-// State makes a state of all that is there. change is backup.File.Import's: it must name the members of the new cluster. tokenKey makes what tokens are signed with where the log switches authentication on.
+// State builds a state from the database and the WAL. change is passed to backup.File.Import, and
+// must set the new cluster's members. tokenKey creates the token signing key if the WAL enables
+// authentication.
 //
-// All entries of the log count, also those of which the member did not know yet that they are committed. It notes that a moment after it has acknowledged a write, so the last ones may
-// be acknowledged. Those that are not belong to requests whose clients don't know the outcome.
+// All entries are applied, even those not marked as committed. etcd records the commit index
+// shortly after it acknowledges a write, so they may be acknowledged. Otherwise their clients do
+// not know the outcome.
 func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*statemachine.View) string) (*statemachine.Machine, error) {
-	m, err := d.stored(change)
+	m, err := d.importDatabase(change)
 	if err != nil {
 		return nil, err
 	}
-	begun := m.Published()
-	index, term := begun.Applied()
-	members, confState := begun.Members(), begun.ConfState()
-	t := newTail(m, members[0].ID, tokenKey)
-	if err := d.log.entries(d.Stored, func(e *raftpb.Entry) error {
+	initial := m.Published()
+	index, term := initial.Applied()
+	members, confState := initial.Members(), initial.ConfState()
+	t := newReplayer(m, members[0].ID, tokenKey)
+	if err := d.log.visitEntries(d.Stored, func(e *raftpb.Entry) error {
 		if e.GetType() != raftpb.EntryNormal {
 			return nil
 		}
@@ -200,7 +205,7 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 	}); err != nil {
 		return nil, err
 	}
-	// Nothing is left of how they were applied.
+	// Remove all traces of the replay.
 	m.Refound(members, confState)
 	m.Rebase(index, term)
 	m.Publish()

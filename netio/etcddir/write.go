@@ -19,24 +19,24 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// ErrNotEmpty refuses to write where something lies already.
+// ErrNotEmpty is returned by Write for a directory that is not empty.
 var ErrNotEmpty = errors.New("the directory is not empty")
 
 // partName is the name of member/ until it is complete.
 const partName = "member.part"
 
-// partBytes is how much of the database is written at once.
-const partBytes = 1 << 20
+// writeChunkBytes is the size of one database write.
+const writeChunkBytes = 1 << 20
 
-// Write makes a data directory of etcd's. The state must be that of a cluster with one member, after the first entry of its log: see offline.Holdings.Alone.
-// After an error nothing is left. When it returns, the directory is durable.
+// Write durably creates an etcd data directory. state must be that of a single-member cluster after
+// its first entry: see offline.Holdings.Alone. After an error nothing is left.
 //
 // As after `etcdutl snapshot restore`, a Raft snapshot covers that entry. Without it etcd would
 // send new members only its log, and never the database.
 //
-// etcd goes on above the term shown, the last that clients have seen: Patroni takes a lower one
-// under the same cluster id for that of a stale member.
-func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err error) {
+// etcd continues above clientTerm, the last term that clients saw. Patroni treats a lower term
+// under the same cluster id as a stale member.
+func Write(dataDir string, state *statemachine.View, clusterID, clientTerm uint64) (err error) {
 	entries, err := os.ReadDir(dataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -52,11 +52,12 @@ func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err
 				"--data-dir, move the old data aside, and retry", dataDir, ErrNotEmpty, entry.Name())
 		}
 	}
-	// etcd must not find half a member, whenever this is cut off. So member/ appears in one step.
+	// member/ appears atomically, so that etcd never finds an incomplete one after an interruption.
 	part, member := filepath.Join(dataDir, partName), filepath.Join(dataDir, "member")
 	defer func() {
 		if err != nil { // the first error is the one that matters
-			_, _ = os.RemoveAll(part), os.RemoveAll(member)
+			_ = os.RemoveAll(part)
+			_ = os.RemoveAll(member)
 		}
 	}()
 	if err := disk.System.MakeDir(part); err != nil {
@@ -66,7 +67,7 @@ func Write(dataDir string, state *statemachine.View, cluster, shown uint64) (err
 	if err := writeDatabase(database, state); err != nil {
 		return fmt.Errorf("write the database: %w", err)
 	}
-	if err := writeLog(filepath.Join(part, "wal"), state, cluster, shown); err != nil {
+	if err := writeWAL(filepath.Join(part, "wal"), state, clusterID, clientTerm); err != nil {
 		return fmt.Errorf("write the WAL: %w", err)
 	}
 	// Move makes the names durable, too.
@@ -88,10 +89,10 @@ func writeDatabase(path string, state *statemachine.View) error {
 	if err != nil {
 		return err
 	}
-	for w.Remaining() > 0 && err == nil { // the hash after it is only for backups
-		part := w.Next(partBytes)
+	for w.Remaining() > 0 && err == nil { // only snapshot files have the trailing hash
+		chunk := w.Next(writeChunkBytes)
 		if err = w.Err(); err == nil {
-			_, err = f.Write(part)
+			_, err = f.Write(chunk)
 		}
 	}
 	if err == nil {
@@ -100,18 +101,18 @@ func writeDatabase(path string, state *statemachine.View) error {
 	return errors.Join(err, f.Close())
 }
 
-// writeLog writes a log with the entry that adds the only member, and its snapshot record.
-func writeLog(dir string, state *statemachine.View, cluster, shown uint64) error {
+// writeWAL writes a WAL with the entry that adds the only member, and its snapshot record.
+func writeWAL(dir string, state *statemachine.View, clusterID, clientTerm uint64) error {
 	self := state.Members()[0]
-	metadata, err := proto.Marshal(&pb.Metadata{NodeID: &self.ID, ClusterID: &cluster})
+	metadata, err := proto.Marshal(&pb.Metadata{NodeID: &self.ID, ClusterID: &clusterID})
 	if err != nil {
 		return err
 	}
-	about, err := json.Marshal(map[string]any{"id": self.ID, "peerURLs": self.PeerURLs, "name": self.Name})
+	memberJSON, err := json.Marshal(map[string]any{"id": self.ID, "peerURLs": self.PeerURLs, "name": self.Name})
 	if err != nil {
 		return err
 	}
-	change, err := proto.Marshal(&raftpb.ConfChange{Type: raftpb.ConfChangeAddNode.Enum(), NodeId: &self.ID, Context: about})
+	change, err := proto.Marshal(&raftpb.ConfChange{Type: raftpb.ConfChangeAddNode.Enum(), NodeId: &self.ID, Context: memberJSON})
 	if err != nil {
 		return err
 	}
@@ -120,7 +121,7 @@ func writeLog(dir string, state *statemachine.View, cluster, shown uint64) error
 	if err != nil {
 		return err
 	}
-	err = w.Save(&raftpb.HardState{Term: &shown, Vote: &self.ID, Commit: &index}, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Term: &term, Index: &index, Data: change}})
+	err = w.Save(&raftpb.HardState{Term: &clientTerm, Vote: &self.ID, Commit: &index}, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Term: &term, Index: &index, Data: change}})
 	if err == nil {
 		err = w.SaveSnapshot(snapshotRecord(state))
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Object has the fields of an object that tests look at.
+// Object has the Kubernetes object fields that tests use.
 type Object struct {
 	Metadata Metadata
 	Spec     struct {
@@ -28,7 +28,7 @@ type Object struct {
 	}
 }
 
-// Metadata is that of an object or a list.
+// Metadata is the metadata of an object or a list.
 type Metadata struct {
 	Name, UID, ResourceVersion string
 	Generation                 int
@@ -41,28 +41,28 @@ type List struct {
 	Items    []Object
 }
 
-// ErrNotFound is in the error of Try where there is no such object.
+// ErrNotFound is wrapped by Try's error if the object does not exist.
 var ErrNotFound = errors.New("not found")
 
-// Try sends a request with a body of JSON, and decodes the answer into answer, unless that is nil.
+// Try sends a request with a JSON body, and decodes the result into response, unless that is nil.
 // The body of a PATCH is a merge patch.
-func (c *Cluster) Try(method, path, body string, answer any) error {
+func (c *Cluster) Try(method, path, body string, response any) error {
 	stream, err := c.open(method, path, body)
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
-	if answer == nil {
+	if response == nil {
 		return nil
 	}
-	return json.NewDecoder(stream).Decode(answer)
+	return json.NewDecoder(stream).Decode(response)
 }
 
-// Do is Try for a request that must succeed, and is answered with an object.
-func (c *Cluster) Do(method, path, body string) (answer Object) {
+// Do is like Try, but the request must succeed and return an object.
+func (c *Cluster) Do(method, path, body string) (response Object) {
 	c.t.Helper()
-	c.must(c.Try(method, path, body, &answer))
-	return answer
+	c.must(c.Try(method, path, body, &response))
+	return response
 }
 
 // List returns the objects at a path.
@@ -72,8 +72,8 @@ func (c *Cluster) List(path string) (list List) {
 	return list
 }
 
-// Watch returns the objects of the first count events after a resource version, and breaks off. It
-// returns fewer if no more come for a long time.
+// Watch returns the objects of the first count events after a resource version. It returns fewer
+// after a timeout.
 func (c *Cluster) Watch(path, after string, count int) (objects []Object) {
 	c.t.Helper()
 	stream, err := c.open("GET", path+"?watch=true&timeoutSeconds=30&resourceVersion="+after, "")
@@ -87,26 +87,26 @@ func (c *Cluster) Watch(path, after string, count int) (objects []Object) {
 	return objects
 }
 
-// Event is what a watch tells.
+// Event is a watch event.
 type Event struct {
 	Type   string
 	Object Object
 }
 
-// Watching opens one watch, which lasts until the test ends and is never opened again. next returns
-// its next event, and fails the test if the watch has ended, or none comes.
+// Watching opens a watch that lasts until the test ends and never reconnects. next returns its next
+// event, and fails the test if the watch has ended or times out.
 func (c *Cluster) Watching(path, after string) (next func() Event) {
 	c.t.Helper()
-	stream, err := c.openFor(0, "GET", path+"?watch=true&resourceVersion="+after, "")
+	stream, err := c.openWithTimeout(0, "GET", path+"?watch=true&resourceVersion="+after, "")
 	c.must(err)
 	c.t.Cleanup(func() { stream.Close() })
 	// The API server ends a watch that is not read.
-	events, ended := make(chan Event, 1<<16), error(nil)
+	events, watchErr := make(chan Event, 1<<16), error(nil)
 	go func() {
 		defer close(events)
-		for from := json.NewDecoder(stream); len(events) < cap(events); {
+		for decoder := json.NewDecoder(stream); len(events) < cap(events); {
 			var event Event
-			if ended = from.Decode(&event); ended != nil {
+			if watchErr = decoder.Decode(&event); watchErr != nil {
 				return
 			}
 			events <- event
@@ -117,17 +117,17 @@ func (c *Cluster) Watching(path, after string) (next func() Event) {
 		open := false
 		select {
 		case event, open = <-events:
-		case <-time.After(patience):
-			c.t.Fatalf("the watch of %s has no event within %v", path, patience)
+		case <-time.After(waitTimeout):
+			c.t.Fatalf("the watch of %s has no event within %v", path, waitTimeout)
 		}
 		if !open {
-			c.t.Fatalf("the watch of %s has ended: %v", path, ended)
+			c.t.Fatalf("the watch of %s has ended: %v", path, watchErr)
 		}
 		return event
 	}
 }
 
-// Metric is the sum of all series of one of the API server's metrics with labels.
+// Metric returns the sum of all series of a labeled API server metric.
 func (c *Cluster) Metric(name string) (sum float64) {
 	c.t.Helper()
 	stream, err := c.open("GET", "/metrics", "")
@@ -145,42 +145,43 @@ func (c *Cluster) Metric(name string) (sum float64) {
 	return sum
 }
 
-// open returns the body of a successful answer. Each request has a connection of its own, so none
-// outlives the API server that it was made to.
+// open returns the body of a successful response. Each request has its own connection, so none
+// outlives its API server.
 func (c *Cluster) open(method, path, body string) (io.ReadCloser, error) {
-	return c.openFor(patience, method, path, body)
+	return c.openWithTimeout(waitTimeout, method, path, body)
 }
 
-// openFor is open for an answer that may take so long; 0: any time.
-func (c *Cluster) openFor(limit time.Duration, method, path, body string) (io.ReadCloser, error) {
-	authority, err := os.ReadFile(c.path(certificate))
+// openWithTimeout is like open. A timeout of 0 means none.
+func (c *Cluster) openWithTimeout(timeout time.Duration, method, path, body string) (io.ReadCloser, error) {
+	caPEM, err := os.ReadFile(c.path(certFile))
 	if err != nil {
 		return nil, err
 	}
-	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(authority)
-	client := http.Client{Timeout: limit, Transport: &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: trusted}, DisableKeepAlives: true,
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(caPEM)
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true,
 	}}
 	request, err := http.NewRequest(method, "https://"+c.address+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+c.token)
-	if request.Header.Set("Content-Type", "application/json"); method == "PATCH" {
+	request.Header.Set("Content-Type", "application/json")
+	if method == "PATCH" {
 		request.Header.Set("Content-Type", "application/merge-patch+json")
 	}
-	answer, err := client.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		return nil, err
 	}
-	if answer.StatusCode < 300 {
-		return answer.Body, nil
+	if response.StatusCode < 300 {
+		return response.Body, nil
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode == http.StatusNotFound {
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusNotFound {
 		return nil, fmt.Errorf("%s %s: %w", method, path, ErrNotFound)
 	}
-	text, _ := io.ReadAll(answer.Body) // it only adds to the status
-	return nil, fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
+	text, _ := io.ReadAll(response.Body) // it only adds to the status
+	return nil, fmt.Errorf("%s %s: %s: %s", method, path, response.Status, text)
 }

@@ -18,16 +18,17 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// loginPause is the time between two logins that are unlikely to help. Each costs the source a hash
-// of the password, which is made to be slow.
-const loginPause = 3 * time.Second
+// loginRetryInterval separates logins that are unlikely to help. Each costs the source a
+// deliberately slow password hash.
+const loginRetryInterval = 3 * time.Second
 
-// login keeps the token for one endpoint: a member of etcd forgets its tokens when it restarts.
-type login struct {
+// authenticator caches the token of one endpoint, as an etcd member loses its tokens when it
+// restarts.
+type authenticator struct {
 	user, passwordFile string
-	// turn is held while last is read or made, so that calls share a login.
-	turn chan struct{}
-	last *session // nil: there was none
+	// lock guards last, and is held during a login, so that concurrent calls share it.
+	lock chan struct{}
+	last *session // nil before the first login
 	// others are the remaining endpoints, and next is the one that a learner's login tries first.
 	others []*endpoint
 	next   int
@@ -35,26 +36,26 @@ type login struct {
 	tokens atomic.Uint64
 }
 
-// session is what has come of a login.
+// session is the result of a login.
 type session struct {
-	at    time.Time
-	token string // empty: the source's authentication was off
-	// denied says that the source did not take password.
-	denied   error
-	password string
+	createdAt time.Time
+	token     string // empty if the source's authentication was disabled
+	// deniedErr is set if the source rejected password.
+	deniedErr error
+	password  string
 }
 
-func newLogin(user, passwordFile string) *login {
-	return &login{user: user, passwordFile: passwordFile, turn: make(chan struct{}, 1)}
+func newAuthenticator(user, passwordFile string) *authenticator {
+	return &authenticator{user: user, passwordFile: passwordFile, lock: make(chan struct{}, 1)}
 }
 
-// with makes a call with the token. If that is refused, the call has had no effect, and is made
-// once more with a new one.
-func (l *login) with(ctx context.Context, conn *grpc.ClientConn, do attempt) error {
+// callWithToken runs do with the token. If that is rejected, the call had no effect, and is retried
+// once with a new token.
+func (l *authenticator) callWithToken(ctx context.Context, conn *grpc.ClientConn, do callFunc) error {
 	if l.user == "" {
 		err := do(ctx, conn)
-		if says(err, rpctypes.ErrGRPCUserEmpty) {
-			return fmt.Errorf("the source wants a user; give --follow-user and "+
+		if matchesMessage(err, rpctypes.ErrGRPCUserEmpty) {
+			return fmt.Errorf("the source requires a user; set --follow-user and "+
 				"--follow-password-file: %w", err)
 		}
 		return err
@@ -65,79 +66,80 @@ func (l *login) with(ctx context.Context, conn *grpc.ClientConn, do attempt) err
 		if err != nil {
 			return err
 		}
-		within := ctx
+		callCtx := ctx
 		if s.token != "" {
-			within = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token)
+			callCtx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token)
 		}
-		if err = do(within, conn); refused != nil || !s.refusedBy(err) {
+		if err = do(callCtx, conn); refused != nil || !s.needsNewToken(err) {
 			return err
 		}
 		refused = s
 	}
 }
 
-// refusedBy says whether another token may help against an error.
-func (s *session) refusedBy(err error) bool {
-	if !aboutLogin(err) || errors.As(err, new(midway)) {
+// needsNewToken reports whether a new token may fix err.
+func (s *session) needsNewToken(err error) bool {
+	if !isAuthError(err) || errors.As(err, new(partialRevisionError)) {
 		return false
 	}
-	// These are about a certificate's name if there is no token. And etcd 3.4 has no other words
-	// for a watch with an old one.
-	doubtful := says(err, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
-	return !doubtful || s.token == "" || time.Since(s.at) > loginPause
+	// Without a token, these errors concern the certificate's name. etcd 3.4 also returns them for
+	// a watch with an old token.
+	ambiguous := matchesMessage(err, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
+	return !ambiguous || s.token == "" || time.Since(s.createdAt) > loginRetryInterval
 }
 
-// aboutLogin says whether an error is about who has asked.
-func aboutLogin(err error) bool {
-	return says(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision,
+// isAuthError reports whether err concerns the caller's identity.
+func isAuthError(err error) bool {
+	return matchesMessage(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCAuthOldRevision,
 		rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCUserNotFound)
 }
 
-// session returns the last one, or a new one if the last is of no use.
-func (l *login) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (
+// session returns the cached session, or logs in if that is unusable.
+func (l *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (
 	*session, error) {
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case l.lock <- struct{}{}:
+		defer func() { <-l.lock }()
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	last := l.last
-	if last != nil && last != refused && last.denied == nil {
+	if last != nil && last != refused && last.deniedErr == nil {
 		return last, nil
 	}
 	password, err := readPassword(l.passwordFile)
 	if err != nil {
 		return nil, err
 	}
-	if last != nil && last.denied != nil && last.password == password &&
-		time.Since(last.at) < loginPause {
-		return nil, last.denied
+	if last != nil && last.deniedErr != nil && last.password == password &&
+		time.Since(last.createdAt) < loginRetryInterval {
+		return nil, last.deniedErr
 	}
-	ctx, cancel := context.WithTimeout(ctx, port.SourcePatience) // that of a watch has no end
+	ctx, cancel := context.WithTimeout(ctx, port.SourcePatience) // a watch's ctx has no deadline
 	defer cancel()
 	request := &pb.AuthenticateRequest{Name: l.user, Password: password}
 	r, err := l.authenticate(requireLeader(ctx), conn, request)
-	s := &session{at: time.Now(), token: r.GetToken()}
+	s := &session{createdAt: time.Now(), token: r.GetToken()}
 	switch {
 	case err == nil:
 		l.tokens.Add(1)
-	case says(err, rpctypes.ErrGRPCAuthFailed):
+	case matchesMessage(err, rpctypes.ErrGRPCAuthFailed):
 		s.password = password
-		s.denied = fmt.Errorf("can't log in; look at --follow-user and --follow-password-file: %w", err)
-	case err != nil && !says(err, rpctypes.ErrGRPCAuthNotEnabled):
+		s.deniedErr = fmt.Errorf("can't log in; check --follow-user and --follow-password-file: %w", err)
+	case err != nil && !matchesMessage(err, rpctypes.ErrGRPCAuthNotEnabled):
 		return nil, err
 	}
 	l.last = s
-	return s, s.denied
+	return s, s.deniedErr
 }
 
-// authenticate logs in at another member if this one is a learner. A learner refuses logins, but
-// wants a token for its status. The others take turns, so one that hangs does not block every try.
-func (l *login) authenticate(ctx context.Context, conn *grpc.ClientConn,
+// authenticate logs in at another member if this one is a learner. A learner rejects logins, but
+// requires a token for Status. The others are tried round-robin, so one that hangs does not block
+// every attempt.
+func (l *authenticator) authenticate(ctx context.Context, conn *grpc.ClientConn,
 	request *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	r, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
-	if !says(err, rpctypes.ErrGRPCNotSupportedForLearner) {
+	if !matchesMessage(err, rpctypes.ErrGRPCNotSupportedForLearner) {
 		return r, err
 	}
 	for range l.others {
@@ -148,18 +150,18 @@ func (l *login) authenticate(ctx context.Context, conn *grpc.ClientConn,
 		l.next = (l.next + 1) % len(l.others)
 		r, err = pb.NewAuthClient(conn).Authenticate(ctx, request)
 		if err == nil || ctx.Err() != nil ||
-			says(err, rpctypes.ErrGRPCAuthFailed, rpctypes.ErrGRPCAuthNotEnabled) {
+			matchesMessage(err, rpctypes.ErrGRPCAuthFailed, rpctypes.ErrGRPCAuthNotEnabled) {
 			break
 		}
 	}
 	return r, err
 }
 
-// readPassword leaves out the end of the line.
+// readPassword returns the file's content without trailing newlines.
 func readPassword(file string) (string, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		// Without the file's name: somebody may have given the password in its place.
+		// Omit the path, which may be the password itself by mistake.
 		if path, ok := err.(*os.PathError); ok {
 			err = path.Err
 		}
@@ -172,10 +174,11 @@ func readPassword(file string) (string, error) {
 	return password, nil
 }
 
-// says looks at the words alone: the code differs between calls and versions, and a watch has none.
-func says(err error, these ...error) bool {
-	for _, one := range these {
-		if err != nil && strings.HasSuffix(err.Error(), status.Convert(one).Message()) {
+// matchesMessage compares only error messages: codes differ between calls and versions, and a watch
+// has none.
+func matchesMessage(err error, targets ...error) bool {
+	for _, target := range targets {
+		if err != nil && strings.HasSuffix(err.Error(), status.Convert(target).Message()) {
 			return true
 		}
 	}

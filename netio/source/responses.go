@@ -6,14 +6,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// This file handles a WatchResponse as it has come. Decoded, it would take several times the
-// memory.
+// This file handles WatchResponses in wire format. Decoded, they take several times the memory.
 
-// These are the numbers of its fields.
+// Field numbers of WatchResponse.
 const fragmentField, eventsField = 7, 11
 
-// fields visits each field with its tag. False: the response is malformed.
-func fields(response []byte, visit func(event bool, field []byte)) bool {
+// visitFields visits each field, including its tag. It returns false if the response is malformed.
+func visitFields(response []byte, visit func(isEvent bool, field []byte)) bool {
 	for len(response) > 0 {
 		number, _, n := protowire.ConsumeField(response)
 		if n < 0 {
@@ -25,10 +24,10 @@ func fields(response []byte, visit func(event bool, field []byte)) bool {
 	return true
 }
 
-// lastEvent returns the field of the last event; nil: there is none, or the response is malformed.
+// lastEvent returns the last event's field, or nil if there is none or the response is malformed.
 func lastEvent(response []byte) (last []byte) {
-	if !fields(response, func(event bool, field []byte) {
-		if event {
+	if !visitFields(response, func(isEvent bool, field []byte) {
+		if isEvent {
 			last = field
 		}
 	}) {
@@ -37,7 +36,7 @@ func lastEvent(response []byte) (last []byte) {
 	return last
 }
 
-// revisionOf is that of what lastEvent has returned.
+// revisionOf returns the revision of an event from lastEvent.
 func revisionOf(event []byte) (int64, error) {
 	r := &pb.WatchResponse{}
 	if err := proto.Unmarshal(event, r); err != nil {
@@ -46,29 +45,29 @@ func revisionOf(event []byte) (int64, error) {
 	return r.GetEvents()[0].GetKv().GetModRevision(), nil
 }
 
-// fragments cuts a response with events into some of about size bytes, as the source would. A
-// fragment is good until give returns.
-func fragments(response []byte, size int, give func([]byte)) {
+// splitIntoFragments splits a response with events into fragments of about size bytes, as the
+// source would. A fragment is valid until emit returns.
+func splitIntoFragments(response []byte, size int, emit func([]byte)) {
 	if len(response) <= size {
-		give(response)
+		emit(response)
 		return
 	}
-	var piece []byte
-	fields(response, func(event bool, field []byte) {
-		if !event {
-			piece = append(piece, field...)
+	var fragment []byte
+	visitFields(response, func(isEvent bool, field []byte) {
+		if !isEvent {
+			fragment = append(fragment, field...)
 		}
 	})
-	shared := len(piece)
-	fields(response, func(event bool, field []byte) {
-		if !event {
+	headerLen := len(fragment)
+	visitFields(response, func(isEvent bool, field []byte) {
+		if !isEvent {
 			return
 		}
-		if len(piece) > shared && len(piece)+len(field) > size {
-			give(protowire.AppendVarint(protowire.AppendTag(piece, fragmentField, protowire.VarintType), 1))
-			piece = piece[:shared]
+		if len(fragment) > headerLen && len(fragment)+len(field) > size {
+			emit(protowire.AppendVarint(protowire.AppendTag(fragment, fragmentField, protowire.VarintType), 1))
+			fragment = fragment[:headerLen]
 		}
-		piece = append(piece, field...)
+		fragment = append(fragment, field...)
 	})
-	give(piece)
+	emit(fragment)
 }

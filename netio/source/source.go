@@ -1,11 +1,11 @@
-// Package source is how a shadow reaches the cluster that it follows: port.Source, by plain gRPC
-// clients of etcd's API. etcd's own client would choose endpoints, repeat calls and resume watches,
-// and all of that is node/follow's to decide.
+// Package source implements port.Source, a shadow's client of its source cluster. It uses plain
+// gRPC clients of etcd's API. clientv3 would choose endpoints, retry calls and resume watches,
+// which node/follow must decide.
 //
-// Nothing is dialled before the member asks for it.
+// Connections are dialed on first use.
 //
-// Concurrency: the methods of the port are called in the member's turns, and hand all that blocks
-// to goroutines. Close may be called by any goroutine.
+// Concurrency: the port's methods are called on the member's event loop, and do all blocking work
+// in goroutines. Any goroutine may call Close.
 package source
 
 import (
@@ -26,17 +26,17 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Config says where the source is, and who the shadow is there.
+// Config holds the source's endpoints and the shadow's credentials.
 type Config struct {
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
 	// TLS is for the endpoints with https or unixs.
 	TLS tls.Config
-	// User, unless empty, logs in with the password that PasswordFile holds at that time.
+	// User, unless empty, logs in with the password in PasswordFile, which is reread at each login.
 	User, PasswordFile string
-	// Scratch makes a temporary file that goes when it is closed, and however the process ends.
+	// Scratch creates a temporary file that is deleted when it is closed or the process exits.
 	Scratch func() (port.File, error)
-	// InTurn has a function called in a turn of the member. It does not block.
+	// InTurn schedules a function on the member's event loop. It does not block.
 	InTurn func(func())
 	Logger port.Logger
 }
@@ -50,12 +50,12 @@ type Source struct {
 	// reachedAt maps HOST:PORT to the time at which it last passed CheckProbe.
 	reachedAt sync.Map
 	// Tests replace the resolver and the dialer of the probes.
-	lookup func(ctx context.Context, host string) ([]string, error)
-	knock  func(ctx context.Context, network, where string) error
-	// Tests make these smaller.
-	spool spoolBounds
-	stall time.Duration
-	whole int
+	lookup    func(ctx context.Context, host string) ([]string, error)
+	probeDial func(ctx context.Context, network, addr string) error
+	// Tests lower these limits.
+	spoolLimits          spoolLimits
+	stallTimeout         time.Duration
+	maxUnfragmentedBytes int
 }
 
 var (
@@ -63,11 +63,11 @@ var (
 	_ port.ProbeChecker = (*Source)(nil)
 )
 
-// Open checks the configuration and reads its files. Its errors repeat no secret.
+// Open validates the configuration and reads its files. Its errors contain no secrets.
 func Open(c Config) (*Source, error) {
 	s := &Source{config: c, endpoints: map[string]*endpoint{},
-		lookup: net.DefaultResolver.LookupHost, knock: knock,
-		spool: defaultBounds, stall: stallMost, whole: wholeMost}
+		lookup: net.DefaultResolver.LookupHost, probeDial: probeDial,
+		spoolLimits: defaultSpoolLimits, stallTimeout: snapshotStallTimeout, maxUnfragmentedBytes: maxUnfragmentedBytes}
 	credentials, err := tls.Open(c.TLS, c.Logger)
 	if err != nil {
 		return nil, err
@@ -79,21 +79,21 @@ func Open(c Config) (*Source, error) {
 	}
 	secure := false
 	for i, url := range c.Endpoints {
-		at, err := parseAddress(url)
+		addr, err := parseAddress(url)
 		if err != nil {
 			return nil, fmt.Errorf("URL number %d %w", i+1, err)
 		}
 		if s.endpoints[url] != nil {
 			return nil, fmt.Errorf("%s is listed twice", url)
 		}
-		login := newLogin(c.User, c.PasswordFile)
-		s.endpoints[url] = &endpoint{address: at, tls: credentials, login: login}
-		secure = secure || at.secure
+		auth := newAuthenticator(c.User, c.PasswordFile)
+		s.endpoints[url] = &endpoint{address: addr, tls: credentials, auth: auth}
+		secure = secure || addr.secure
 	}
 	for url, e := range s.endpoints {
 		for _, other := range c.Endpoints {
 			if other != url {
-				e.login.others = append(e.login.others, s.endpoints[other])
+				e.auth.others = append(e.auth.others, s.endpoints[other])
 			}
 		}
 	}
@@ -104,8 +104,8 @@ func Open(c Config) (*Source, error) {
 	return s, nil
 }
 
-// Close ends all connections and temporary files. What is under way fails, and so does what is
-// asked later, without dialling. It may be called again.
+// Close closes all connections and temporary files. Calls in flight fail, and later ones fail
+// without dialing. It is idempotent.
 func (s *Source) Close() {
 	s.cancel()
 	for _, e := range s.endpoints {
@@ -116,58 +116,58 @@ func (s *Source) Close() {
 // Logins counts the tokens obtained. Each shows that the source had authentication enabled.
 func (s *Source) Logins() (n uint64) {
 	for _, e := range s.endpoints {
-		n += e.login.tokens.Load()
+		n += e.auth.tokens.Load()
 	}
 	return n
 }
 
-// call runs do with the connection to an endpoint, and a context that has the token.
-func (s *Source) call(ctx context.Context, url string, do attempt) error {
+// call runs do with an endpoint's connection, and a context that carries the token.
+func (s *Source) call(ctx context.Context, url string, do callFunc) error {
 	e := s.endpoints[url]
 	if e == nil {
-		return errors.New("this member was not given that endpoint")
+		return errors.New("the endpoint is not in this member's --follow")
 	}
 	conn, err := e.connection()
 	if err != nil {
 		return err
 	}
-	return e.login.with(ctx, conn, do)
+	return e.auth.callWithToken(ctx, conn, do)
 }
 
-// attempt is a call at the source.
-type attempt func(context.Context, *grpc.ClientConn) error
+// callFunc makes one call to the source.
+type callFunc func(context.Context, *grpc.ClientConn) error
 
-// hashMost is how long HashKV may take, for which the source reads all that it stores.
-const hashMost = 5 * time.Minute
+// hashKVTimeout is long, as HashKV makes the source read all its data.
+const hashKVTimeout = 5 * time.Minute
 
 // Ask implements port.Source.
 func (s *Source) Ask(url string, request proto.Message, done func(proto.Message, error)) {
-	patience := port.SourcePatience
-	if _, long := request.(*pb.HashKVRequest); long {
-		patience = hashMost
+	timeout := port.SourcePatience
+	if _, isHashKV := request.(*pb.HashKVRequest); isHashKV {
+		timeout = hashKVTimeout
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	go func() {
 		defer cancel()
-		method, answer, leader := methodOf(request)
+		method, response, needsLeader := methodOf(request)
 		err := s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) error {
-			if answer == nil {
+			if response == nil {
 				return fmt.Errorf("a shadow does not send a %T", request)
 			}
-			if leader {
+			if needsLeader {
 				ctx = requireLeader(ctx)
 			}
-			return conn.Invoke(ctx, method, request, answer)
+			return conn.Invoke(ctx, method, request, response)
 		})
 		if err != nil {
-			answer = nil
+			response = nil
 		}
-		s.config.InTurn(func() { done(answer, err) })
+		s.config.InTurn(func() { done(response, err) })
 	}()
 }
 
-// methodOf says how a request is sent, and whether only a member with a leader can answer it.
-func methodOf(request proto.Message) (method string, answer proto.Message, leader bool) {
+// methodOf returns a request's gRPC method, an empty response, and whether it needs a leader.
+func methodOf(request proto.Message) (method string, response proto.Message, needsLeader bool) {
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		return pb.KV_Range_FullMethodName, &pb.RangeResponse{}, !r.GetSerializable()
@@ -197,7 +197,8 @@ func methodOf(request proto.Message) (method string, answer proto.Message, leade
 	return "", nil, false
 }
 
-// requireLeader has a member that is cut off say so, so that another one is asked without a wait.
+// requireLeader makes a member without a leader fail the call, so that another is tried
+// immediately.
 func requireLeader(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx,
 		rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)

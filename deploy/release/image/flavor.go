@@ -6,39 +6,38 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 )
 
-// flavor is all in which the two images differ.
+// flavor holds the differences between the two images.
 type flavor struct {
-	file       string // what its files are called, after the version
+	fileSuffix string // follows the version in file names
 	repository string
-	tags       []string // the archives have the first
-	user       int      // and group
+	tags       []string // archives use the first
+	uid        int      // also the gid
 }
 
-// own is detcd's image.
-func (r release) own() flavor {
+func (r release) detcdFlavor() flavor {
 	return flavor{
-		file: "image", repository: "ghcr.io/detcd/detcd", tags: []string{r.version}, user: user,
+		fileSuffix: "image", repository: "ghcr.io/detcd/detcd", tags: []string{r.version}, uid: defaultUID,
 	}
 }
 
-// standIn is for programs that start etcd's image and let you choose only its registry and tag.
-// kubeadm and kind add the name "etcd" themselves. kwok and etcd-operator read the tag as a version
-// of etcd. All of them give the container files or directories that only root may use.
-func (r release) standIn() flavor {
-	return flavor{file: "etcd-image", repository: "ghcr.io/detcd/etcd", user: 0, tags: []string{
-		"v" + r.etcdVersion,                         // as etcd tags its images; it moves with each release of detcd
-		"v" + r.etcdVersion + "-detcd." + r.version, // this one stays, and is a version, too
+// etcdFlavor is for tools that start etcd's image, and let users choose only its registry and tag.
+// kubeadm and kind add the name "etcd" themselves. kwok and etcd-operator parse the tag as an etcd
+// version. All of them mount files or directories that only root can access.
+func (r release) etcdFlavor() flavor {
+	return flavor{fileSuffix: "etcd-image", repository: "ghcr.io/detcd/etcd", uid: 0, tags: []string{
+		"v" + r.etcdVersion,                         // etcd's tag; moves with each detcd release
+		"v" + r.etcdVersion + "-detcd." + r.version, // immutable, and also a valid version
 	}}
 }
 
-// references are the image's names in a repository. If that comes with a tag, all are that one.
-func (f flavor) references(repository string) (all []name.Tag, _ error) {
+// references returns the image's names in a repository. A tag in repository replaces all tags.
+func (f flavor) references(repository string) (refs []name.Tag, _ error) {
 	for _, tag := range f.tags {
-		one, err := name.NewTag(repository, name.WithDefaultTag(tag))
+		ref, err := name.NewTag(repository, name.WithDefaultTag(tag))
 		if err != nil {
 			return nil, fmt.Errorf("%w: want REGISTRY/NAME or REGISTRY/NAME:TAG", err)
 		}
-		all = append(all, one.Context().Tag(one.TagStr())) // so that it prints with its tag
+		refs = append(refs, ref.Context().Tag(ref.TagStr())) // so that it prints with its tag
 	}
-	return all, nil
+	return refs, nil
 }

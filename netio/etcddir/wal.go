@@ -18,27 +18,27 @@ import (
 	detcdwal "github.com/detcd/detcd/node/wal"
 )
 
-// etcdLog is etcd's log after one of its snapshots. It is read by the rules of etcd's ReadAll, but
-// entry by entry: there may be 100,000 of them, with all their values.
-type etcdLog struct {
-	paths []string
-	begin uint64
-	end   detcdwal.LogEnd
-	// committed is the last entry of which the log says that it is.
+// etcdWAL is etcd's WAL after one of its snapshots. It follows the rules of etcd's ReadAll, but
+// streams the entries: there may be 100,000, with their values.
+type etcdWAL struct {
+	paths      []string
+	startIndex uint64
+	end        detcdwal.LogEnd
+	// committed is the commit index of the last hard state.
 	committed uint64
-	// final has, for each entry after begin, the number of the record that counts. Earlier ones were
-	// written over by another leader.
-	final []int
+	// liveRecords has, for each entry after startIndex, the number of its last record. Earlier
+	// records were overwritten by another leader.
+	liveRecords []int
 }
 
-// openLog reads the log once, and returns the record that says whose it is.
-func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, err error) {
-	l = &etcdLog{begin: begin.GetIndex()}
-	l.end = detcdwal.LogEnd{Index: begin.GetIndex(), Term: begin.GetTerm()}
-	if l.paths, err = segmentsAfter(dir, l.begin); err != nil {
+// openWAL scans the WAL once, and also returns its metadata record.
+func openWAL(dir string, start *walpb.Snapshot) (l *etcdWAL, metadata []byte, err error) {
+	l = &etcdWAL{startIndex: start.GetIndex()}
+	l.end = detcdwal.LogEnd{Index: start.GetIndex(), Term: start.GetTerm()}
+	if l.paths, err = segmentsAfter(dir, l.startIndex); err != nil {
 		return nil, nil, err
 	}
-	err = l.records(func(number int, r *walpb.Record) error {
+	err = l.visitRecords(func(number int, r *walpb.Record) error {
 		switch r.GetType() {
 		case wal.MetadataType:
 			if metadata != nil && !bytes.Equal(metadata, r.GetData()) {
@@ -47,13 +47,13 @@ func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, er
 			metadata = r.GetData()
 		case wal.EntryType:
 			e := &raftpb.Entry{}
-			if err := proto.Unmarshal(r.GetData(), e); err != nil || e.GetIndex() <= l.begin {
+			if err := proto.Unmarshal(r.GetData(), e); err != nil || e.GetIndex() <= l.startIndex {
 				return err
 			}
 			if e.GetIndex() > l.end.Index+1 {
 				return fmt.Errorf("unexpected entry %d after entry %d", e.GetIndex(), l.end.Index)
 			}
-			l.final = append(l.final[:e.GetIndex()-l.begin-1], number)
+			l.liveRecords = append(l.liveRecords[:e.GetIndex()-l.startIndex-1], number)
 			l.end = detcdwal.LogEnd{Index: e.GetIndex(), Term: e.GetTerm()}
 		case wal.StateType:
 			state := &raftpb.HardState{}
@@ -69,7 +69,7 @@ func openLog(dir string, begin *walpb.Snapshot) (l *etcdLog, metadata []byte, er
 	return l, metadata, err
 }
 
-// segmentsAfter returns the files of a log that have what follows an entry.
+// segmentsAfter returns the segments with the entries after index.
 func segmentsAfter(dir string, index uint64) (paths []string, err error) {
 	names, err := fileutil.ReadDir(dir, fileutil.WithExt(".wal"))
 	if err != nil {
@@ -80,7 +80,7 @@ func segmentsAfter(dir string, index uint64) (paths []string, err error) {
 	for _, name := range names {
 		var number, first uint64
 		if _, err := fmt.Sscanf(name, "%016x-%016x.wal", &number, &first); err != nil {
-			continue // etcd passes over it, too
+			continue // etcd skips it too
 		}
 		switch {
 		case first <= index:
@@ -96,11 +96,11 @@ func segmentsAfter(dir string, index uint64) (paths []string, err error) {
 	return paths, nil
 }
 
-// entries visits the entries after an index, in order.
-func (l *etcdLog) entries(after uint64, visit func(*raftpb.Entry) error) error {
-	wanted := l.final[after-l.begin:]
-	return l.records(func(number int, r *walpb.Record) error {
-		if _, counts := slices.BinarySearch(wanted, number); !counts {
+// visitEntries visits the entries after an index, in order.
+func (l *etcdWAL) visitEntries(after uint64, visit func(*raftpb.Entry) error) error {
+	wanted := l.liveRecords[after-l.startIndex:]
+	return l.visitRecords(func(number int, r *walpb.Record) error {
+		if _, found := slices.BinarySearch(wanted, number); !found {
 			return nil
 		}
 		e := &raftpb.Entry{}
@@ -111,11 +111,11 @@ func (l *etcdLog) entries(after uint64, visit func(*raftpb.Entry) error) error {
 	})
 }
 
-// records visits all records but the checksums between files. A torn write ends the log.
-func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) (err error) {
+// visitRecords visits all but the CRC records. A torn write ends the WAL.
+func (l *etcdWAL) visitRecords(visit func(number int, r *walpb.Record) error) (err error) {
 	number, crc := 0, uint32(0)
 	for i, path := range l.paths {
-		crc, err = fileRecords(path, crc, func(r *walpb.Record) error {
+		crc, err = readSegment(path, crc, func(r *walpb.Record) error {
 			number++
 			return visit(number, r)
 		})
@@ -123,7 +123,7 @@ func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) (err er
 		case !errors.Is(err, errTorn):
 		case i == len(l.paths)-1:
 			return nil
-		default: // etcd syncs a file before it begins the next one
+		default: // etcd fsyncs a segment before it starts the next
 			return fmt.Errorf("%s is damaged: %w, and it is not the last WAL file. Use another "+
 				"member's data directory, or a backup", filepath.Base(path), err)
 		}
@@ -136,14 +136,14 @@ func (l *etcdLog) records(visit func(number int, r *walpb.Record) error) (err er
 
 var errTorn = errors.New("incomplete record")
 
-// fileRecords is records for one file. It takes the checksum of the log before that file (0: there
+// readSegment visits one segment's records. It takes the running CRC before the segment (0 if there
 // is none), and returns the one after it.
-func fileRecords(path string, crc uint32, visit func(*walpb.Record) error) (uint32, error) {
+func readSegment(path string, crc uint32, visit func(*walpb.Record) error) (uint32, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, err
 	}
-	defer f.Close() // it was opened for reading, so an error of Close loses nothing
+	defer f.Close() // read-only
 	decoder, r := wal.NewDecoder(fileutil.NewFileReader(f)), &walpb.Record{}
 	decoder.UpdateCRC(crc)
 	for {

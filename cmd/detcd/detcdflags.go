@@ -1,0 +1,164 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/detcd/detcd/cmd/internal/parse"
+)
+
+// isDetcdSpecific reports whether only detcd has this setting. No etcd deployment depends on etcd's
+// leniency for these, so one that is given is never ignored silently.
+func (s *spec) isDetcdSpecific() bool { return s.group == groupDetcd }
+
+// canonical checks a value, and returns it in the one spelling that the getters read.
+func (k kind) canonical(v string) (string, error) {
+	switch k {
+	case kindPeriod:
+		d, err := parse.Duration(v)
+		return d.String(), err
+	case kindSize:
+		n, err := parse.Size(v)
+		return strconv.FormatInt(n, 10), err
+	case kindBytes:
+		n, err := parse.Bytes(v)
+		return strconv.FormatInt(n, 10), err
+	}
+	return v, k.check(v)
+}
+
+// protectsData reports whether a setting protects data. An empty value is usually an unset variable
+// or a missing file, so it must not disable the protection.
+func (s *spec) protectsData() bool {
+	switch s.name {
+	case "backup-to", "backup-keep", "backup-recipient", "retain-log", "follow", "follow-cacert":
+		return true
+	}
+	return false
+}
+
+// offValues are the values that "off" stands for. For other kinds it is the empty one.
+var offValues = map[kind]string{kindBool: "false", kindSize: "-1", kindBytes: "-1", kindPeriod: "0"}
+
+// meansOff reports whether v disables a detcd-specific setting. An override file cannot remove a
+// setting, so each needs such a value.
+func (s *spec) meansOff(v string) bool {
+	return s.isDetcdSpecific() && (strings.EqualFold(v, "off") || s.name == "retain-log" && v == "0")
+}
+
+// requiredFlag returns the setting without which this one has no effect, or "".
+func (s *spec) requiredFlag() string {
+	switch {
+	case strings.HasPrefix(s.name, "follow-"):
+		return "follow"
+	case strings.HasPrefix(s.name, "backup-") && s.name != "backup-to":
+		return "backup-to"
+	}
+	return ""
+}
+
+// resetUnused resets the settings of a feature that is off, and returns warnings. Without
+// --backup-to, a variable or key such as ETCD_BACKUP_KEEP may be a cron job's, with any value.
+func (o options) resetUnused() (warnings []string) {
+	for _, s := range flagTable {
+		opt := o[s.name]
+		feature := o[s.requiredFlag()]
+		if feature == nil || feature.value != "" || opt.source == fromDefault {
+			continue
+		}
+		foreign := feature.name == "backup-to" && opt.source != fromCommandLine
+		if !opt.off && !feature.off && !foreign {
+			continue // validateDetcdFlags rejects it
+		}
+		if !opt.off {
+			warnings = append(warnings, fmt.Sprintf("--%s (%s) has no effect without --%s",
+				s.name, environmentName(s.name), feature.name))
+		}
+		*opt = option{spec: opt.spec, value: s.def}
+	}
+	return warnings
+}
+
+// validateDetcdFlags rejects detcd-specific settings that would have no effect. Its errors contain
+// no secrets.
+func (o options) validateDetcdFlags() error {
+	blank := func(v string) bool { return strings.TrimSpace(v) == "" }
+	for _, s := range flagTable {
+		opt := o[s.name]
+		v := opt.value
+		switch {
+		case opt.source == fromDefault || opt.off:
+		case opt.parseErr != nil:
+			return fmt.Errorf("invalid --%s (%s): %w", s.name, environmentName(s.name), opt.parseErr)
+		case s.requiredFlag() != "" && o.getString(s.requiredFlag()) == "":
+			return fmt.Errorf("--%s needs --%s: set both, or neither", s.name, s.requiredFlag())
+		case !s.protectsData():
+		case blank(v):
+			return fmt.Errorf("--%s (%s) is given but empty: set a value, or off to disable it",
+				s.name, environmentName(s.name))
+		case s.kind == kindList && slices.ContainsFunc(strings.Split(v, ","), blank):
+			return fmt.Errorf("--%s has an empty item: fill it in, or remove it", s.name)
+		}
+	}
+	if o.getBool("ui") && !o.getBool("enable-grpc-gateway") {
+		return errors.New("--ui needs --enable-grpc-gateway: enable that, or remove --ui")
+	}
+	return nil
+}
+
+// parseFileWithDetcdFlags reads --config-file. As in etcd, the file replaces etcd's flags and
+// variables. detcd-specific ones still apply. A conflict is an error, as either choice would ignore
+// a setting.
+func (o options) parseFileWithDetcdFlags(path string, environ []string) (warnings []string, err error) {
+	flagsAndEnv := options{}
+	for name, opt := range o {
+		flagsAndEnv[name] = new(*opt)
+	}
+	warnings, err = flagsAndEnv.parseEnvironment(detcdVariables(environ))
+	if err != nil {
+		return nil, err
+	}
+	unknown, err := o.parseFile(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range flagTable {
+		outer := flagsAndEnv[s.name]
+		switch {
+		case s.isDetcdSpecific() && o[s.name].source == fromDefault:
+			*o[s.name] = *outer
+		case o.sameValue(flagsAndEnv, s.name) && (outer.parseErr == nil || o[s.name].parseErr != nil):
+		case s.isDetcdSpecific() && outer.source != fromDefault:
+			return nil, fmt.Errorf("%s has one value in %s, and another in a flag or variable: "+
+				"remove one of them", s.name, path)
+		// The chart copies etcd's ETCD_INITIAL_CLUSTER to ETCD_CFG_*, and a file overrides that.
+		case outer.chartVariable != "" && s.name != "initial-cluster":
+			return nil, fmt.Errorf("%s has no effect beside --config-file: move the setting to %s",
+				outer.chartVariable, path)
+		}
+	}
+	return append(warnings, unknown...), nil
+}
+
+// detcdVariables returns the environment entries for detcd-specific settings.
+func detcdVariables(environ []string) (entries []string) {
+	for _, entry := range environ {
+		if slices.ContainsFunc(flagTable, func(s spec) bool {
+			return s.isDetcdSpecific() && strings.HasPrefix(entry, environmentName(s.name)+"=")
+		}) {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
+}
+
+// sameValue reports whether a setting has the same value in both sets of options.
+func (o options) sameValue(other options, name string) bool {
+	if o[name].kind == kindBool {
+		return o.getBool(name) == other.getBool(name)
+	}
+	return slices.Equal(o.getList(name), other.getList(name))
+}

@@ -9,10 +9,10 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// asking is a command that makes one short request and shows the answer. parse makes the request of
+// requestCommand is a command that makes one short request and shows the answer. parse makes the request of
 // the command's arguments.
-func asking[Q any](a *app, use, short string, parse func(args []string) (Q, error),
-	ask func(context.Context, *clientv3.Client, Q) (show.Answer, error)) *cobra.Command {
+func requestCommand[Q any](a *app, use, short string, parse func(args []string) (Q, error),
+	send func(context.Context, *clientv3.Client, Q) (show.Answer, error)) *cobra.Command {
 	return &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -22,16 +22,16 @@ func asking[Q any](a *app, use, short string, parse func(args []string) (Q, erro
 				return err
 			}
 			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
-				return ask(ctx, c, r)
+				return send(ctx, c, r)
 			})
 		},
 	}
 }
 
-// doing is a command that has one short request carried out. do returns the line that is printed
+// actionCommand is a command that has one short request carried out. do returns the line that is printed
 // then, whatever the output format is.
-func doing[Q any](a *app, use, short string, parse func(args []string) (Q, error),
-	do func(context.Context, *clientv3.Client, Q) (done string, err error)) *cobra.Command {
+func actionCommand[Q any](a *app, use, short string, parse func(args []string) (Q, error),
+	do func(context.Context, *clientv3.Client, Q) (message string, err error)) *cobra.Command {
 	return &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -40,7 +40,7 @@ func doing[Q any](a *app, use, short string, parse func(args []string) (Q, error
 			if err != nil {
 				return err
 			}
-			if err := a.begin(cmd, false); err != nil {
+			if err := a.setup(cmd, false); err != nil {
 				return err
 			}
 			c, err := a.client()
@@ -48,13 +48,13 @@ func doing[Q any](a *app, use, short string, parse func(args []string) (Q, error
 				return err
 			}
 			defer c.Close()
-			ctx, cancel := a.limited()
+			ctx, cancel := a.commandContext()
 			defer cancel()
-			done, err := do(ctx, c, r)
+			message, err := do(ctx, c, r)
 			if err != nil {
 				return failure{exitError, err}
 			}
-			return a.printer.Printf("%s\n", done)
+			return a.printer.Printf("%s\n", message)
 		},
 	}
 }

@@ -14,17 +14,17 @@ import (
 )
 
 func (a *app) authCommand() *cobra.Command {
-	return parent("auth <subcommand>", "Manage authentication",
-		doing(a, "enable", "Enable authentication", request.AuthEnable,
+	return parentCommand("auth <subcommand>", "Manage authentication",
+		actionCommand(a, "enable", "Enable authentication", request.AuthEnable,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthEnableRequest) (string, error) {
 				return "Authentication Enabled", enableAuth(ctx, c)
 			}),
-		doing(a, "disable", "Disable authentication", request.AuthDisable,
+		actionCommand(a, "disable", "Disable authentication", request.AuthDisable,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthDisableRequest) (string, error) {
 				_, err := c.AuthDisable(ctx)
 				return "Authentication Disabled", err
 			}),
-		asking(a, "status", "Show whether authentication is enabled", request.AuthStatus,
+		requestCommand(a, "status", "Show whether authentication is enabled", request.AuthStatus,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthStatusRequest) (show.Answer, error) {
 				response, err := c.AuthStatus(ctx)
 				return show.AuthStatus((*pb.AuthStatusResponse)(response)), err

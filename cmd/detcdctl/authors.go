@@ -15,10 +15,10 @@ import (
 // authorLookups is the number of concurrent History requests. Each covers only one key.
 const authorLookups = 16
 
-// authorsOf looks up who wrote the revisions of events. It skips revisions that an earlier
+// fetchAuthors looks up who wrote the revisions of events. It skips revisions that an earlier
 // response covered, so it makes about one request per key.
-func (a *app) authorsOf(keys keyScan, events []*mvccpb.Event) (show.Authors, error) {
-	defer a.progress(func() string { return "reading the authors" }).stop()
+func (a *app) fetchAuthors(keys keyScan, events []*mvccpb.Event) (show.Authors, error) {
+	defer a.startProgress(func() string { return "reading the authors" }).stop()
 	authors := show.Authors{}
 	batch := map[string]int64{}
 	for i, e := range slices.Backward(events) {
@@ -40,31 +40,31 @@ func (a *app) authorsOf(keys keyScan, events []*mvccpb.Event) (show.Authors, err
 // addAuthors adds the authors of each key in newest, from its revision there back to oldest.
 func (s *keyScan) addAuthors(authors show.Authors, newest map[string]int64, oldest int64) error {
 	var mu sync.Mutex
-	var failed error
+	var lookupErr error
 	var lookups sync.WaitGroup
 	inspect := inspectpb.NewInspectClient(s.client.ActiveConnection())
 	for key, revision := range newest {
 		lookups.Go(func() {
-			ask := &inspectpb.HistoryRequest{
-				Key: []byte(key), Before: revision + 1, Limit: timesAtOnce, WithoutValues: true,
+			req := &inspectpb.HistoryRequest{
+				Key: []byte(key), Before: revision + 1, Limit: historyPageSize, WithoutValues: true,
 			}
-			for more := true; more && ask.Before > oldest; {
+			for more := true; more && req.Before > oldest; {
 				ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
-				page, err := inspect.History(ctx, ask)
+				page, err := inspect.History(ctx, req)
 				cancel()
 				more = page.GetMore()
 				mu.Lock()
 				if err != nil {
-					failed = rpctypes.Error(err)
+					lookupErr = rpctypes.Error(err)
 				}
 				for _, v := range page.GetVersions() {
 					authors[v.ModRevision] = v.Author
-					ask.Before = v.ModRevision
+					req.Before = v.ModRevision
 				}
 				mu.Unlock()
 			}
 		})
 	}
 	lookups.Wait()
-	return failed
+	return lookupErr
 }

@@ -40,16 +40,16 @@ func (a *app) blameCommand() *cobra.Command {
 			if prefix {
 				return a.blamePrefix(cmd, args, limit, view)
 			}
-			var nothing string
+			var hint string
 			err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
-				past, err := versionsOf(ctx, c, args[0], limit)
-				if err == nil && len(past.Versions) == 0 {
+				history, err := fetchVersions(ctx, c, args[0], limit)
+				if err == nil && len(history.Versions) == 0 {
 					key := keyScan{client: c, key: args[0], timeout: a.global.commandTimeout}
-					nothing = a.nothingFound(key, past.CompactRevision)
+					hint = a.emptyHistoryHint(key, history.CompactRevision)
 				}
-				return show.Blame([]byte(args[0]), past, limit, a.view(view)), err
+				return show.Blame([]byte(args[0]), history, limit, a.view(view)), err
 			})
-			fmt.Fprint(a.stderr, nothing)
+			fmt.Fprint(a.stderr, hint)
 			return err
 		},
 	}
@@ -61,11 +61,11 @@ func (a *app) blameCommand() *cobra.Command {
 
 // blamePrefix reads the history of a range, which includes deleted keys, and then its authors.
 func (a *app) blamePrefix(cmd *cobra.Command, args []string, limit int, view viewFlags) error {
-	keys, err := scanOf(args, &request.RangeFlags{Prefix: true})
+	keys, err := newKeyScan(args, &request.RangeFlags{Prefix: true})
 	if err != nil {
 		return err
 	}
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	keys.timeout = a.global.commandTimeout
@@ -74,48 +74,48 @@ func (a *app) blamePrefix(cmd *cobra.Command, args []string, limit int, view vie
 		return err
 	}
 	defer keys.client.Close()
-	progress := a.progress(func() string { return "reading the history" })
-	past, err := keys.history(true)
+	progress := a.startProgress(func() string { return "reading the history" })
+	history, err := keys.history(true)
 	progress.stop()
 	if err != nil {
 		return orFailure(err, exitError)
 	}
-	if len(past.Events) == 0 {
-		fmt.Fprint(a.stderr, a.nothingFound(keys, past.CompactRevision))
+	if len(history.Events) == 0 {
+		fmt.Fprint(a.stderr, a.emptyHistoryHint(keys, history.CompactRevision))
 	}
 	first := 0
 	if limit > 0 {
-		first = max(0, len(past.Events)-limit)
+		first = max(0, len(history.Events)-limit)
 	}
-	authors, err := a.authorsOf(keys, past.Events[first:])
+	authors, err := a.fetchAuthors(keys, history.Events[first:])
 	if err != nil {
 		return orFailure(err, exitError)
 	}
-	return a.print(show.BlameRange(past, first, authors, a.view(view)))
+	return a.print(show.BlameRange(history, first, authors, a.view(view)))
 }
 
-// versionsOf returns the versions of a key. Where there is a limit there may be one more: what the last
+// fetchVersions returns the versions of a key. Where there is a limit there may be one more: what the last
 // one within it has changed.
-func versionsOf(ctx context.Context, c *clientv3.Client, key string, limit int) (*inspectpb.HistoryResponse, error) {
+func fetchVersions(ctx context.Context, c *clientv3.Client, key string, limit int) (*inspectpb.HistoryResponse, error) {
 	inspect := inspectpb.NewInspectClient(c.ActiveConnection())
-	ask := &inspectpb.HistoryRequest{Key: []byte(key)}
+	req := &inspectpb.HistoryRequest{Key: []byte(key)}
 	var all *inspectpb.HistoryResponse
 	for {
 		if limit > 0 {
-			ask.Limit = int32(min(limit+1, 1000))
+			req.Limit = int32(min(limit+1, 1000))
 		}
-		part, err := inspect.History(ctx, ask)
+		page, err := inspect.History(ctx, req)
 		if err != nil {
 			return nil, rpctypes.Error(err)
 		}
 		if all == nil {
-			all = part
+			all = page
 		} else {
-			all.Versions, all.More = slices.Concat(all.Versions, part.Versions), part.More
+			all.Versions, all.More = slices.Concat(all.Versions, page.Versions), page.More
 		}
-		if !part.More || limit > 0 && len(all.Versions) > limit {
+		if !page.More || limit > 0 && len(all.Versions) > limit {
 			return all, nil
 		}
-		ask.Before = part.Versions[len(part.Versions)-1].ModRevision
+		req.Before = page.Versions[len(page.Versions)-1].ModRevision
 	}
 }

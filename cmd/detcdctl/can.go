@@ -33,7 +33,7 @@ func (a *app) roleCanCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			q := question{user, p.GetPermType(), spanOf(string(p.GetKey()), string(p.GetRangeEnd()))}
+			q := accessQuery{user, p.GetPermType(), newKeyRange(string(p.GetKey()), string(p.GetRangeEnd()))}
 			if q.keys.empty() {
 				return badArgs("the range from %q to %q is empty", p.GetKey(), p.GetRangeEnd())
 			}
@@ -44,11 +44,11 @@ func (a *app) roleCanCommand() *cobra.Command {
 	return c
 }
 
-func (a *app) roleCan(cmd *cobra.Command, q question) error {
+func (a *app) roleCan(cmd *cobra.Command, q accessQuery) error {
 	var answer show.Can
 	err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
 		var err error
-		answer, err = q.ask(ctx, c)
+		answer, err = q.evaluate(ctx, c)
 		if err == nil && !answer.Allowed && a.userName() != q.user { // users don't see roles that they don't have
 			answer.OtherRoles = q.otherRoles(ctx, c, answer.Missing)
 		}
@@ -67,21 +67,21 @@ func (a *app) roleCan(cmd *cobra.Command, q question) error {
 	return failure{code: exitError} // all is said
 }
 
-// question is whether a user may read or write all of a range.
-type question struct {
-	user string
-	kind authpb.Permission_Type
-	keys span
+// accessQuery is whether a user may read or write all of a range.
+type accessQuery struct {
+	user     string
+	permType authpb.Permission_Type
+	keys     keyRange
 }
 
-// ask finds the answer in the user's roles. It is what the server would say with authentication on.
-func (q question) ask(ctx context.Context, c *clientv3.Client) (show.Can, error) {
-	answer := show.Can{User: q.user, Permission: strings.ToLower(q.kind.String()), Keys: q.keys.permission()}
+// evaluate finds the answer in the user's roles. It is what the server would say with authentication on.
+func (q accessQuery) evaluate(ctx context.Context, c *clientv3.Client) (show.Can, error) {
+	answer := show.Can{User: q.user, Permission: strings.ToLower(q.permType.String()), Keys: q.keys.permission()}
 	user, err := c.UserGet(ctx, q.user)
 	if err != nil {
 		return answer, err
 	}
-	var granted []span
+	var granted []keyRange
 	for _, role := range user.Roles {
 		permissions, err := q.permissions(ctx, c, role)
 		if err != nil {
@@ -92,7 +92,7 @@ func (q question) ask(ctx context.Context, c *clientv3.Client) (show.Can, error)
 			answer.Grants = append(answer.Grants, show.Grant{Role: role, Keys: p.permission()})
 		}
 	}
-	missing := q.keys.without(granted)
+	missing := q.keys.subtract(granted)
 	for _, m := range missing {
 		answer.Missing = append(answer.Missing, m.permission())
 	}
@@ -103,17 +103,17 @@ func (q question) ask(ctx context.Context, c *clientv3.Client) (show.Can, error)
 }
 
 // permissions are those of a role that have to do with the question.
-func (q question) permissions(ctx context.Context, c *clientv3.Client, role string) (found []span, err error) {
+func (q accessQuery) permissions(ctx context.Context, c *clientv3.Client, role string) (found []keyRange, err error) {
 	if role == rootRole {
-		return []span{{}}, nil
+		return []keyRange{{}}, nil
 	}
 	r, err := c.RoleGet(ctx, role)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range r.Perm {
-		keys := spanOf(string(p.GetKey()), string(p.GetRangeEnd()))
-		if allows(p, q.kind) && keys.overlaps(q.keys) {
+		keys := newKeyRange(string(p.GetKey()), string(p.GetRangeEnd()))
+		if permits(p, q.permType) && keys.overlaps(q.keys) {
 			found = append(found, keys)
 		}
 	}
@@ -121,7 +121,7 @@ func (q question) permissions(ctx context.Context, c *clientv3.Client, role stri
 }
 
 // otherRoles are the roles that have all that a user misses. Only root may see them; for anybody else there are none.
-func (q question) otherRoles(ctx context.Context, c *clientv3.Client, missing []show.Keys) (names []string) {
+func (q accessQuery) otherRoles(ctx context.Context, c *clientv3.Client, missing []show.Keys) (names []string) {
 	all, err := c.RoleList(ctx)
 	if err != nil {
 		return nil
@@ -131,7 +131,9 @@ func (q question) otherRoles(ctx context.Context, c *clientv3.Client, missing []
 			continue
 		}
 		permissions, err := q.permissions(ctx, c, role)
-		lacks := func(m show.Keys) bool { return len(spanOf(string(m.Key), string(m.RangeEnd)).without(permissions)) > 0 }
+		lacks := func(m show.Keys) bool {
+			return len(newKeyRange(string(m.Key), string(m.RangeEnd)).subtract(permissions)) > 0
+		}
 		if err == nil && !slices.ContainsFunc(missing, lacks) {
 			names = append(names, role)
 		}

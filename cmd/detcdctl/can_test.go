@@ -45,11 +45,11 @@ func TestRoleCan_SaysWhatTheServerDoes(t *testing.T) {
 		}
 		for i := range 30 {
 			key, end := drawRange(draw)
-			q := question{"alice", drawOne(draw, authpb.Permission_READ, authpb.Permission_WRITE), spanOf(key, end)}
-			can, err := q.ask(ctx, []*clientv3.Client{root, alice}[i%2])
+			q := accessQuery{"alice", drawOne(draw, authpb.Permission_READ, authpb.Permission_WRITE), newKeyRange(key, end)}
+			can, err := q.evaluate(ctx, []*clientv3.Client{root, alice}[i%2])
 			must(can, err)
-			if did := do(ctx, t, alice, q.kind, key, end); did != can.Allowed {
-				t.Errorf("%s of %q, %q: the server says %t, role can %+v", q.kind, key, end, did, can)
+			if did := do(ctx, t, alice, q.permType, key, end); did != can.Allowed {
+				t.Errorf("%s of %q, %q: the server says %t, role can %+v", q.permType, key, end, did, can)
 			}
 			said[can.Allowed]++
 		}
@@ -88,7 +88,7 @@ func drawRange(draw *rand.Rand) (key, end string) {
 	for {
 		key = drawOne(draw, "a", "a\x00", "ab", "b", "bb", "c", "d")
 		end = drawOne(draw, "", "", "\x00", "a\x00", "ab", "b", "bb", "c", "d")
-		if !spanOf(key, end).empty() {
+		if !newKeyRange(key, end).empty() {
 			return key, end
 		}
 	}

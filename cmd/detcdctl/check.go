@@ -36,8 +36,8 @@ func (f *checkFlags) register(fs *pflag.FlagSet, prefix string) {
 // loadSizes are the names of the four loads, small to large.
 var loadSizes = [][]string{{"s", "small"}, {"m", "medium"}, {"l", "large"}, {"xl", "xLarge"}}
 
-// size is 0 for small to 3.
-func (f *checkFlags) size() (int, error) {
+// sizeIndex is 0 for small to 3.
+func (f *checkFlags) sizeIndex() (int, error) {
 	i := slices.IndexFunc(loadSizes, func(names []string) bool { return slices.Contains(names, f.load) })
 	if i < 0 {
 		return 0, fail(exitBadFeature, "unknown load option %v", f.load)
@@ -46,15 +46,15 @@ func (f *checkFlags) size() (int, error) {
 }
 
 const (
-	// perfLasts is how long check perf puts.
-	perfLasts = time.Minute
-	// slowestPut and widestPut are what check perf lets pass, for one put and for the standard deviation.
-	slowestPut = 500 * time.Millisecond
-	widestPut  = 100 * time.Millisecond
-	// leastRate is the part of the asked rate that must be reached.
-	leastRate = 0.9
-	// cleaning is how long deleting the keys, compacting and defragmenting may take, each.
-	cleaning = 30 * time.Second
+	// perfDuration is how long check perf puts.
+	perfDuration = time.Minute
+	// maxPutLatency and maxPutStddev are what check perf lets pass, for one put and for the standard deviation.
+	maxPutLatency = 500 * time.Millisecond
+	maxPutStddev  = 100 * time.Millisecond
+	// minRateFraction is the part of the asked rate that must be reached.
+	minRateFraction = 0.9
+	// cleanupTimeout is how long deleting the keys, compacting and defragmenting may take, each.
+	cleanupTimeout = 30 * time.Second
 )
 
 func (a *app) checkCommand() *cobra.Command {
@@ -63,7 +63,7 @@ func (a *app) checkCommand() *cobra.Command {
 		Use:   "perf [options]",
 		Short: "Check write throughput and latency for 60 seconds",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			size, err := perf.size()
+			size, err := perf.sizeIndex()
 			if err != nil {
 				return err
 			}
@@ -71,14 +71,14 @@ func (a *app) checkCommand() *cobra.Command {
 				prefix: perf.prefix, keySize: 256, valueSize: 1024,
 				clients: []int{50, 200, 500, 1000}[size], perSecond: []int{150, 1000, 8000, 15000}[size],
 			}
-			return a.checkPerf(cmd, l, perfLasts, &perf)
+			return a.checkPerf(cmd, l, perfDuration, &perf)
 		},
 	}
 	scaleCommand := &cobra.Command{
 		Use:   "datascale [options]",
 		Short: "Measure the memory usage of the first endpoint with many keys",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			size, err := scale.size()
+			size, err := scale.sizeIndex()
 			if err != nil {
 				return err
 			}
@@ -91,13 +91,13 @@ func (a *app) checkCommand() *cobra.Command {
 	}
 	perf.register(perfCommand.Flags(), "/etcdctl-check-perf/")
 	scale.register(scaleCommand.Flags(), "/etcdctl-check-datascale/")
-	return parent("check <subcommand>", "Check the cluster's performance", perfCommand, scaleCommand)
+	return parentCommand("check <subcommand>", "Check the cluster's performance", perfCommand, scaleCommand)
 }
 
-// loadClients connects, and sees that there are no keys yet where the load's go. The clients, which are as many as it got, are the caller's to
+// dialLoadClients connects, and sees that there are no keys yet where the load's go. The clients, which are as many as it got, are the caller's to
 // close.
-func (a *app) loadClients(cmd *cobra.Command, l load) (clients []*clientv3.Client, err error) {
-	if err := a.begin(cmd, false); err != nil {
+func (a *app) dialLoadClients(cmd *cobra.Command, l load) (clients []*clientv3.Client, err error) {
+	if err := a.setup(cmd, false); err != nil {
 		return nil, err
 	}
 	config, err := a.config()
@@ -111,7 +111,7 @@ func (a *app) loadClients(cmd *cobra.Command, l load) (clients []*clientv3.Clien
 		}
 		clients = append(clients, c)
 	}
-	ctx, cancel := a.limited()
+	ctx, cancel := a.commandContext()
 	defer cancel()
 	found, err := clients[0].Get(ctx, l.prefix, clientv3.WithPrefix(), clientv3.WithLimit(1), clientv3.WithKeysOnly())
 	if err != nil {
@@ -129,21 +129,21 @@ func closeAll(clients []*clientv3.Client) {
 	}
 }
 
-func (a *app) checkPerf(cmd *cobra.Command, l load, lasts time.Duration, f *checkFlags) error {
-	clients, err := a.loadClients(cmd, l)
+func (a *app) checkPerf(cmd *cobra.Command, l load, duration time.Duration, f *checkFlags) error {
+	clients, err := a.dialLoadClients(cmd, l)
 	defer closeAll(clients)
 	if err != nil {
 		return err
 	}
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := context.WithTimeout(interrupted, lasts)
+	ctx, cancel := context.WithTimeout(interrupted, duration)
 	defer cancel()
 	r := a.runLoad(ctx, l, clients)
 	if err := a.cleanUp(clients[0], l.prefix, f); err != nil {
 		fmt.Fprintf(a.stdout, "FAIL: Cleanup failed during key deletion: ERROR(%v)\n", err)
 	}
-	if !a.verdict(r, l) {
+	if !a.checkPerfResult(r, l) {
 		fmt.Fprintln(a.stdout, "FAIL")
 		return failure{code: exitError}
 	}
@@ -151,23 +151,23 @@ func (a *app) checkPerf(cmd *cobra.Command, l load, lasts time.Duration, f *chec
 	return nil
 }
 
-// verdict prints a line for each thing that is measured.
-func (a *app) verdict(r loadResult, l load) bool {
-	ok := a.noFailures(r)
+// checkPerfResult prints a line for each thing that is measured.
+func (a *app) checkPerfResult(r loadResult, l load) bool {
+	ok := a.checkFailures(r)
 	rate := int(r.rate()) + 1
-	if r.rate()/float64(l.perSecond) <= leastRate {
+	if r.rate()/float64(l.perSecond) <= minRateFraction {
 		ok = false
 		fmt.Fprintf(a.stdout, "FAIL: Throughput too low: %d writes/s\n", rate)
 	} else {
 		fmt.Fprintf(a.stdout, "PASS: Throughput is %d writes/s\n", rate)
 	}
-	if s := r.slowest(); s > slowestPut {
+	if s := r.slowest(); s > maxPutLatency {
 		ok = false
 		fmt.Fprintf(a.stdout, "Slowest request took too long: %fs\n", s.Seconds())
 	} else {
 		fmt.Fprintf(a.stdout, "PASS: Slowest request took %fs\n", s.Seconds())
 	}
-	if d := r.deviation(); d > widestPut {
+	if d := r.stddev(); d > maxPutStddev {
 		ok = false
 		fmt.Fprintf(a.stdout, "Stddev too high: %fs\n", d.Seconds())
 	} else {
@@ -176,7 +176,7 @@ func (a *app) verdict(r loadResult, l load) bool {
 	return ok
 }
 
-func (a *app) noFailures(r loadResult) bool {
+func (a *app) checkFailures(r loadResult) bool {
 	if len(r.failures) == 0 {
 		return true
 	}
@@ -189,20 +189,20 @@ func (a *app) noFailures(r loadResult) bool {
 
 func (a *app) runLoad(ctx context.Context, l load, clients []*clientv3.Client) loadResult {
 	var puts atomic.Int64
-	progress := a.progress(func() string { return fmt.Sprintf("%d puts", puts.Load()) })
+	progress := a.startProgress(func() string { return fmt.Sprintf("%d puts", puts.Load()) })
 	defer progress.stop()
 	return l.run(ctx, clients, func() { puts.Add(1) })
 }
 
 // cleanUp deletes the keys. Its error is of that; the rest is said.
 func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
-	within := func(do func(context.Context) error) error {
-		ctx, cancel := context.WithTimeout(context.Background(), cleaning)
+	withTimeout := func(do func(context.Context) error) error {
+		ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 		defer cancel()
 		return do(ctx)
 	}
 	var revision int64
-	err := within(func(ctx context.Context) error {
+	err := withTimeout(func(ctx context.Context) error {
 		r, err := c.Delete(ctx, prefix, clientv3.WithPrefix())
 		if err == nil {
 			revision = r.Header.GetRevision()
@@ -214,7 +214,7 @@ func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
 	}
 	if f.autoCompact {
 		fmt.Fprintf(a.stdout, "Compacting with revision %d\n", revision)
-		err := within(func(ctx context.Context) error {
+		err := withTimeout(func(ctx context.Context) error {
 			_, err := c.Compact(ctx, revision, clientv3.WithCompactPhysical())
 			return err
 		})
@@ -228,7 +228,7 @@ func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
 			break
 		}
 		fmt.Fprintf(a.stdout, "Defragmenting %q\n", endpoint)
-		err := within(func(ctx context.Context) error {
+		err := withTimeout(func(ctx context.Context) error {
 			_, err := c.Defragment(ctx, endpoint)
 			return err
 		})
@@ -241,14 +241,14 @@ func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
 }
 
 func (a *app) checkDataScale(cmd *cobra.Command, l load, f *checkFlags) error {
-	clients, err := a.loadClients(cmd, l)
+	clients, err := a.dialLoadClients(cmd, l)
 	defer closeAll(clients)
 	if err != nil {
 		return err
 	}
 	before, err := a.residentMemory(clients[0].Endpoints()[0])
 	if err != nil {
-		return a.memoryUnknown("before", err)
+		return a.failMemoryCheck("before", err)
 	}
 	fmt.Fprintf(a.stdout, "Start data scale check for work load [%v key-value pairs, %v bytes per key-value, %v concurrent clients].\n",
 		l.puts, l.keySize+l.valueSize, l.clients)
@@ -260,18 +260,18 @@ func (a *app) checkDataScale(cmd *cobra.Command, l load, f *checkFlags) error {
 		return orFailure(err, exitError)
 	}
 	if memoryErr != nil {
-		return a.memoryUnknown("after", memoryErr)
+		return a.failMemoryCheck("after", memoryErr)
 	}
-	if !a.noFailures(r) {
+	if !a.checkFailures(r) {
 		return failure{code: exitError}
 	}
 	fmt.Fprintf(a.stdout, "PASS: Approximate system memory used : %.2f MB.\n", (after-before)/(1<<20))
 	return nil
 }
 
-func (a *app) memoryUnknown(when string, err error) error {
+func (a *app) failMemoryCheck(stage string, err error) error {
 	fmt.Fprintln(a.stderr, err)
-	fmt.Fprintf(a.stdout, "FAIL: Could not read process_resident_memory_bytes %s the put operations.\n", when)
+	fmt.Fprintf(a.stdout, "FAIL: Could not read process_resident_memory_bytes %s the put operations.\n", stage)
 	return failure{code: exitError}
 }
 

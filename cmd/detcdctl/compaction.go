@@ -13,7 +13,7 @@ import (
 
 func (a *app) compactionCommand() *cobra.Command {
 	var f request.Compaction
-	c := doing(a, "compaction [options] <revision>", "Compact the key history up to a revision",
+	c := actionCommand(a, "compaction [options] <revision>", "Compact the key history up to a revision",
 		f.Request,
 		func(ctx context.Context, c *clientv3.Client, r *pb.CompactionRequest) (string, error) {
 			var options []clientv3.CompactOption

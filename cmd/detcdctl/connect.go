@@ -18,7 +18,7 @@ import (
 
 // logger writes JSON lines to standard error, as the stock tool does; a person is not shown them.
 func (a *app) logger() *zap.Logger {
-	if !a.logs && !a.global.debug {
+	if !a.clientLogs && !a.global.debug {
 		return zap.NewNop()
 	}
 	log, err := logutil.CreateDefaultZapLogger(zap.InfoLevel)
@@ -65,18 +65,18 @@ func (a *app) config() (*clientv3.Config, error) {
 	if spec.Auth != nil && spec.Auth.Username == g.user {
 		g.password = spec.Auth.Password // a command that connects again does not ask again
 	}
-	return a.configOf(spec)
+	return a.configFromSpec(spec)
 }
 
-func (a *app) configOf(spec *clientv3.ConfigSpec) (*clientv3.Config, error) {
+func (a *app) configFromSpec(spec *clientv3.ConfigSpec) (*clientv3.Config, error) {
 	config, err := clientv3.NewClientConfig(spec, a.logger())
 	if err != nil {
 		return nil, failure{exitBadArgs, err}
 	}
-	if !a.logs && !a.global.debug {
+	if !a.clientLogs && !a.global.debug {
 		config.Logger = zap.NewNop()
 	}
-	a.dialed = config
+	a.lastConfig = config
 	return config, nil
 }
 
@@ -92,11 +92,11 @@ func (a *app) credentials(user, password, token, prompt string) (*clientv3.AuthC
 	}
 	name, password, found := strings.Cut(user, ":")
 	if !found {
-		asked, err := a.ask(prompt)
+		entered, err := a.promptPassword(prompt)
 		if err != nil {
 			return nil, orFailure(err, exitError)
 		}
-		password = asked
+		password = entered
 	}
 	return &clientv3.AuthConfig{Username: name, Password: password}, nil
 }
@@ -108,8 +108,8 @@ func (a *app) endpoints() ([]string, error) {
 		if err != nil {
 			return nil, failure{exitError, err}
 		}
-		if usable := a.usable(found.Endpoints); len(usable) > 0 {
-			return usable, nil
+		if filtered := a.filterInsecure(found.Endpoints); len(filtered) > 0 {
+			return filtered, nil
 		}
 	}
 	endpoints := make([]string, len(a.global.endpoints))
@@ -119,16 +119,16 @@ func (a *app) endpoints() ([]string, error) {
 	return endpoints, nil
 }
 
-// usable leaves endpoints without TLS out if --insecure-discovery=false.
-func (a *app) usable(discovered []string) (usable []string) {
+// filterInsecure leaves endpoints without TLS out if --insecure-discovery=false.
+func (a *app) filterInsecure(discovered []string) (endpoints []string) {
 	for _, e := range discovered {
 		if !a.global.insecureDiscovery && strings.HasPrefix(e, "http://") {
 			fmt.Fprintf(a.stderr, "ignoring discovered insecure endpoint %q\n", e)
 			continue
 		}
-		usable = append(usable, e)
+		endpoints = append(endpoints, e)
 	}
-	return usable
+	return endpoints
 }
 
 // client connects to the endpoints that the flags name.
@@ -148,29 +148,29 @@ func dial(config *clientv3.Config) (*clientv3.Client, error) {
 	return c, nil
 }
 
-// limited is the time that a short command has.
-func (a *app) limited() (context.Context, context.CancelFunc) {
+// commandContext is the time that a short command has.
+func (a *app) commandContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), a.global.commandTimeout)
 }
 
 // call makes one short request and prints its answer. An error that is no failure ends with exitError.
 func (a *app) call(cmd *cobra.Command, request func(context.Context, *clientv3.Client) (show.Answer, error)) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	return a.callNow(request)
+	return a.callAfterSetup(request)
 }
 
-// callNow is call for a command that has called begin.
-func (a *app) callNow(request func(context.Context, *clientv3.Client) (show.Answer, error)) error {
+// callAfterSetup is call for a command that has called begin.
+func (a *app) callAfterSetup(request func(context.Context, *clientv3.Client) (show.Answer, error)) error {
 	c, err := a.client()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := a.limited()
+	ctx, cancel := a.commandContext()
 	defer cancel()
-	progress := a.progress(func() string { return "waiting for " + strings.Join(c.Endpoints(), ", ") })
+	progress := a.startProgress(func() string { return "waiting for " + strings.Join(c.Endpoints(), ", ") })
 	answer, err := request(ctx, c)
 	progress.stop()
 	if err != nil {

@@ -12,25 +12,25 @@ import (
 // connection error. With TLS 1.3, a server can reject the client certificate at that point.
 var socketWriteError = regexp.MustCompile(`^write (tcp|unix) `)
 
-// brokenConnection says whether an error is one of the connection, and what went wrong. gRPC puts
+// connectionError says whether an error is one of the connection, and what went wrong. gRPC puts
 // its own words around that; they are left out.
-func brokenConnection(err error) (why string, broken bool) {
-	why = status.Convert(err).Message()
-	if _, after, found := strings.Cut(why, "latest balancer error: "); found {
-		why = after
-	} else if status.Code(err) == codes.Unavailable && socketWriteError.MatchString(why) {
-		return why, true
-	} else if !strings.HasPrefix(why, "connection error: ") {
+func connectionError(err error) (reason string, broken bool) {
+	reason = status.Convert(err).Message()
+	if _, after, found := strings.Cut(reason, "latest balancer error: "); found {
+		reason = after
+	} else if status.Code(err) == codes.Unavailable && socketWriteError.MatchString(reason) {
+		return reason, true
+	} else if !strings.HasPrefix(reason, "connection error: ") {
 		return "", false
 	}
-	why = strings.Trim(strings.TrimPrefix(why, "connection error: desc = "), `"`)
-	why = strings.TrimPrefix(why, "transport: ")
-	why = strings.TrimPrefix(why, "Error while dialing: ")
-	why = strings.TrimPrefix(why, "authentication handshake failed: ")
-	return strings.ReplaceAll(why, `\"`, `"`), true
+	reason = strings.Trim(strings.TrimPrefix(reason, "connection error: desc = "), `"`)
+	reason = strings.TrimPrefix(reason, "transport: ")
+	reason = strings.TrimPrefix(reason, "Error while dialing: ")
+	reason = strings.TrimPrefix(reason, "authentication handshake failed: ")
+	return strings.ReplaceAll(reason, `\"`, `"`), true
 }
 
-// lostConnection says whether a connection has ended during a call.
-func lostConnection(err error) bool {
+// isConnectionLost says whether a connection has ended during a call.
+func isConnectionLost(err error) bool {
 	return strings.Contains(status.Convert(err).Message(), "error reading from server")
 }

@@ -14,7 +14,7 @@ func TestBrokenConnection_RecognizesSocketWriteErrors(t *testing.T) {
 		"write /data/wal: no space left on device":               false,
 		"etcdserver: no leader":                                  false,
 	} {
-		why, broken := brokenConnection(status.Error(codes.Unavailable, text))
+		why, broken := connectionError(status.Error(codes.Unavailable, text))
 		if broken != want || broken && why != text {
 			t.Errorf("%q: got %q, %t; want %t", text, why, broken, want)
 		}

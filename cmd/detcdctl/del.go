@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// secondThoughts is how long a delete of a range waits for its user to interrupt it.
-const secondThoughts = 2 * time.Second
+// rangeDeleteDelay is how long a delete of a range waits for its user to interrupt it.
+const rangeDeleteDelay = 2 * time.Second
 
 func (a *app) delCommand() *cobra.Command {
 	var f request.Del
@@ -29,7 +29,7 @@ func (a *app) delCommand() *cobra.Command {
 			if len(args) == 2 && !f.MeansRange {
 				fmt.Fprintf(a.stderr, "Warning: Keys between %q and %q will be deleted. Please interrupt the command within next 2 seconds to cancel. "+
 					"You can provide `--range` flag to avoid the delay.\n", args[0], args[1])
-				time.Sleep(secondThoughts)
+				time.Sleep(rangeDeleteDelay)
 			}
 			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
 				response, err := c.Delete(ctx, string(r.GetKey()), delOptions(r)...)

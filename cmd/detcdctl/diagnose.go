@@ -23,10 +23,10 @@ import (
 // diagnose probes each endpoint to explain a timeout. The client retries until its deadline, so
 // its error is the same for a closed port, a TLS mismatch and quorum loss.
 func (a *app) diagnose() string {
-	lines := make([]string, len(a.dialed.Endpoints))
+	lines := make([]string, len(a.lastConfig.Endpoints))
 	advice := make([]string, len(lines))
 	var probes sync.WaitGroup
-	for i, endpoint := range a.dialed.Endpoints {
+	for i, endpoint := range a.lastConfig.Endpoints {
 		probes.Go(func() {
 			state, fix := a.diagnoseEndpoint(endpoint)
 			lines[i] = endpoint + ": " + state
@@ -50,7 +50,7 @@ func (a *app) diagnoseEndpoint(endpoint string) (state, advice string) {
 	ctx := context.Background()
 	// The leader requirement is checked before authentication, so this works without a login.
 	status, err := a.probeStatus(clientv3.WithRequireLeader(ctx), endpoint)
-	why, broken := brokenConnection(err)
+	reason, broken := connectionError(err)
 	denied := errors.Is(err, rpctypes.ErrGRPCUserEmpty) ||
 		errors.Is(err, rpctypes.ErrGRPCPermissionDenied)
 	switch {
@@ -58,24 +58,24 @@ func (a *app) diagnoseEndpoint(endpoint string) (state, advice string) {
 		return "connected, but no leader", a.adviceFor(rpctypes.ErrNoLeader)
 	case len(status.GetErrors()) > 0:
 		return strings.Join(status.GetErrors(), ", "), "`" + a.name + " top` explains alarms."
-	case denied && a.dialed.Username == "":
+	case denied && a.lastConfig.Username == "":
 		return "connected, but not authenticated", a.adviceFor(rpctypes.ErrUserEmpty)
 	case err == nil, denied:
 		return "connected, and has a leader", ""
 	case broken:
-		return why, a.connectionAdvice(ctx, endpoint, why)
-	case tookTooLong(err):
+		return reason, a.connectionAdvice(ctx, endpoint, reason)
+	case isTimeout(err):
 		return "no response (hung, unreachable or still starting)", a.tlsMismatch(ctx, endpoint)
 	}
 	return err.Error(), a.adviceFor(err)
 }
 
 // connectionAdvice says how to fix a connection that failed with the error text why.
-func (a *app) connectionAdvice(ctx context.Context, endpoint, why string) string {
-	if advice := connectAdvice(why); advice != "" {
+func (a *app) connectionAdvice(ctx context.Context, endpoint, reason string) string {
+	if advice := tlsAdvice(reason); advice != "" {
 		return advice
 	}
-	if strings.HasPrefix(why, "dial ") {
+	if strings.HasPrefix(reason, "dial ") {
 		return "Start the server, or set its address with --endpoints or ETCDCTL_ENDPOINTS."
 	}
 	if advice := a.tlsMismatch(ctx, endpoint); advice != "" {
@@ -90,20 +90,20 @@ func (a *app) connectionAdvice(ctx context.Context, endpoint, why string) string
 // usesTLS follows clientv3: the scheme decides if it can, and otherwise the TLS flags.
 func (a *app) usesTLS(endpoint string) bool {
 	scheme, _, _ := strings.Cut(endpoint, ":")
-	return scheme == "https" || scheme == "unixs" || scheme != "http" && a.dialed.TLS != nil
+	return scheme == "https" || scheme == "unixs" || scheme != "http" && a.lastConfig.TLS != nil
 }
 
-const dropTLS = "The server does not use TLS: use http:// in --endpoints, without --cacert, " +
+const adviceDropTLS = "The server does not use TLS: use http:// in --endpoints, without --cacert, " +
 	"--cert or --key."
 
 // tlsMismatch returns advice if only one of client and server uses TLS. It sends no credentials.
 func (a *app) tlsMismatch(ctx context.Context, endpoint string) string {
-	secure := speaks(ctx, endpoint, tls.Answers)
+	secure := probeProtocol(ctx, endpoint, tls.Answers)
 	switch {
 	case secure && !a.usesTLS(endpoint):
 		return "The server requires TLS: use https:// in --endpoints, with --cacert."
-	case !secure && a.usesTLS(endpoint) && speaks(ctx, endpoint, answersHTTP):
-		return dropTLS
+	case !secure && a.usesTLS(endpoint) && probeProtocol(ctx, endpoint, servesHTTP):
+		return adviceDropTLS
 	}
 	return ""
 }
@@ -111,8 +111,8 @@ func (a *app) tlsMismatch(ctx context.Context, endpoint string) string {
 // probeTimeout bounds each step of a protocol probe.
 const probeTimeout = 500 * time.Millisecond
 
-// speaks runs a protocol probe on a new connection to endpoint.
-func speaks(ctx context.Context, endpoint string, probe func(net.Conn) bool) bool {
+// probeProtocol runs a protocol probe on a new connection to endpoint.
+func probeProtocol(ctx context.Context, endpoint string, probe func(net.Conn) bool) bool {
 	network := "tcp"
 	address, _, _ := strings.Cut(hostOf(endpoint), "/")
 	if scheme, path, _ := strings.Cut(endpoint, ":"); scheme == "unix" || scheme == "unixs" {
@@ -127,7 +127,7 @@ func speaks(ctx context.Context, endpoint string, probe func(net.Conn) bool) boo
 	return c.SetDeadline(time.Now().Add(probeTimeout)) == nil && probe(c)
 }
 
-func answersHTTP(c net.Conn) bool {
+func servesHTTP(c net.Conn) bool {
 	if _, err := io.WriteString(c, "HEAD /livez HTTP/1.0\r\n\r\n"); err != nil {
 		return false
 	}

@@ -21,7 +21,7 @@ Keys are grouped up to the next separator. On a terminal, and without a prefix, 
 while there is only one group, such as /registry/ in Kubernetes.`
 
 func (a *app) duCommand() *cobra.Command {
-	ask := &inspectpb.UsageRequest{}
+	req := &inspectpb.UsageRequest{}
 	var separator string
 	var largest int32
 	var descend bool
@@ -33,21 +33,21 @@ func (a *app) duCommand() *cobra.Command {
 			if len(args) > 1 {
 				return badArgs("du command takes at most one prefix")
 			}
-			if ask.Parts < 0 || largest < 0 {
+			if req.Parts < 0 || largest < 0 {
 				return badArgs("--parts and --largest must not be negative")
 			}
 			if len(args) == 1 {
-				ask.Prefix = []byte(args[0])
+				req.Prefix = []byte(args[0])
 			}
-			ask.Separator, ask.Largest = []byte(separator), largest
+			req.Separator, req.Largest = []byte(separator), largest
 			if !cmd.Flags().Changed("descend") {
 				descend = a.terminal && len(args) == 0
 			}
 			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
 				inspect := inspectpb.NewInspectClient(c.ActiveConnection())
-				usage, err := inspect.Usage(ctx, ask)
+				usage, err := inspect.Usage(ctx, req)
 				if err == nil && descend {
-					err = goDown(ctx, inspect, ask, usage)
+					err = descendUsage(ctx, inspect, req, usage)
 				}
 				return show.Usage(usage, largest > 0), rpctypes.Error(err)
 			})
@@ -55,38 +55,38 @@ func (a *app) duCommand() *cobra.Command {
 	}
 	fs := c.Flags()
 	fs.StringVar(&separator, "separator", "/", "separator between the segments of a key")
-	fs.Int32Var(&ask.Parts, "parts", 0, "maximum number of prefixes (0: 100)")
+	fs.Int32Var(&req.Parts, "parts", 0, "maximum number of prefixes (0: 100)")
 	fs.Int32Var(&largest, "largest", 0, "also list this many of the largest keys")
 	fs.BoolVar(&descend, "descend", false,
 		"descend while there is only one prefix (default: true on a terminal if no prefix is given)")
 	return c
 }
 
-// goDown replaces the only part of usage that ends with the separator by what is in it, again and
+// descendUsage replaces the only part of usage that ends with the separator by what is in it, again and
 // again. Single keys beside it stay: Kubernetes has one beside /registry/.
-func goDown(ctx context.Context, inspect inspectpb.InspectClient, ask *inspectpb.UsageRequest,
+func descendUsage(ctx context.Context, inspect inspectpb.InspectClient, req *inspectpb.UsageRequest,
 	usage *inspectpb.UsageResponse,
 ) error {
-	separator := []byte(cmp.Or(string(ask.GetSeparator()), "/"))
-	within := ask.GetPrefix()
+	separator := []byte(cmp.Or(string(req.GetSeparator()), "/"))
+	prefix := req.GetPrefix()
 	// A key may end with the separator, too. It is the one part of itself, and no longer than that.
 	isFolder := func(p *inspectpb.Part) bool {
-		return bytes.HasSuffix(p.GetPrefix(), separator) && len(p.GetPrefix()) > len(within)
+		return bytes.HasSuffix(p.GetPrefix(), separator) && len(p.GetPrefix()) > len(prefix)
 	}
-	for depth := 0; depth < deepest && usage.PartsInAll == int64(len(usage.Parts)); depth++ {
-		at := slices.IndexFunc(usage.Parts, isFolder)
-		if at < 0 || slices.ContainsFunc(usage.Parts[at+1:], isFolder) {
+	for depth := 0; depth < maxDescendDepth && usage.PartsInAll == int64(len(usage.Parts)); depth++ {
+		i := slices.IndexFunc(usage.Parts, isFolder)
+		if i < 0 || slices.ContainsFunc(usage.Parts[i+1:], isFolder) {
 			break
 		}
-		within = usage.Parts[at].GetPrefix()
-		below, err := inspect.Usage(ctx, &inspectpb.UsageRequest{
-			Prefix: within, Separator: separator, Parts: ask.GetParts(), Largest: 1,
+		prefix = usage.Parts[i].GetPrefix()
+		children, err := inspect.Usage(ctx, &inspectpb.UsageRequest{
+			Prefix: prefix, Separator: separator, Parts: req.GetParts(), Largest: 1,
 		})
 		if err != nil {
 			return err
 		}
-		usage.Parts = slices.Replace(usage.Parts, at, at+1, below.GetParts()...)
-		usage.PartsInAll += below.GetPartsInAll() - 1
+		usage.Parts = slices.Replace(usage.Parts, i, i+1, children.GetParts()...)
+		usage.PartsInAll += children.GetPartsInAll() - 1
 	}
 	size := func(p *inspectpb.Part) int64 {
 		return p.GetAmount().GetLiveBytes() + p.GetAmount().GetHistoryBytes()
@@ -94,13 +94,13 @@ func goDown(ctx context.Context, inspect inspectpb.InspectClient, ask *inspectpb
 	slices.SortStableFunc(usage.Parts, func(a, b *inspectpb.Part) int {
 		return cmp.Compare(size(b), size(a))
 	})
-	usage.Parts = usage.Parts[:min(len(usage.Parts), int(cmp.Or(ask.GetParts(), usualParts)))]
+	usage.Parts = usage.Parts[:min(len(usage.Parts), int(cmp.Or(req.GetParts(), defaultUsageParts)))]
 	return nil
 }
 
 const (
-	// usualParts is how many parts a server tells if nobody says it.
-	usualParts = 100
-	// deepest bounds how often du goes down: each time is a question.
-	deepest = 8
+	// defaultUsageParts is how many parts a server tells if nobody says it.
+	defaultUsageParts = 100
+	// maxDescendDepth bounds how often du goes down: each time is a question.
+	maxDescendDepth = 8
 )

@@ -48,9 +48,9 @@ func (a *app) observe(ctx context.Context, election *concurrency.Election) error
 
 // campaign waits to lead, says so, and leads until interrupted.
 func (a *app) campaign(ctx context.Context, c *clientv3.Client, s *concurrency.Session, election *concurrency.Election, proposal string) error {
-	waiting := a.progress(func() string { return "waiting to be elected" })
+	progress := a.startProgress(func() string { return "waiting to be elected" })
 	err := election.Campaign(ctx, proposal)
-	waiting.stop()
+	progress.stop()
 	if err != nil {
 		return err
 	}

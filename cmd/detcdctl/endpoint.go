@@ -36,14 +36,14 @@ func (a *app) endpointCommand() *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.endpointHashKV(cmd, cluster, revision) },
 	}
 	hashKV.Flags().Int64Var(&revision, "rev", 0, "maximum `revision` to hash (0: latest)")
-	c := parent("endpoint <subcommand>", "Check the health and status of endpoints", health, status, hashKV)
+	c := parentCommand("endpoint <subcommand>", "Check the health and status of endpoints", health, status, hashKV)
 	c.PersistentFlags().BoolVar(&cluster, "cluster", false,
 		"use all endpoints from the cluster's member list")
 	return c
 }
 
-// each is the configurations for the endpoints one by one: those of the flags or, with cluster, what the cluster says of itself.
-func (a *app) each(cluster bool) ([]*clientv3.Config, error) {
+// endpointConfigs is the configurations for the endpoints one by one: those of the flags or, with cluster, what the cluster says of itself.
+func (a *app) endpointConfigs(cluster bool) ([]*clientv3.Config, error) {
 	config, err := a.config()
 	if err != nil {
 		return nil, err
@@ -56,9 +56,9 @@ func (a *app) each(cluster bool) ([]*clientv3.Config, error) {
 	}
 	all := make([]*clientv3.Config, len(endpoints))
 	for i, e := range endpoints {
-		one := *config
-		one.Endpoints = []string{e}
-		all[i] = &one
+		single := *config
+		single.Endpoints = []string{e}
+		all[i] = &single
 	}
 	return all, nil
 }
@@ -69,7 +69,7 @@ func (a *app) clientURLs(config *clientv3.Config) (urls []string, err error) {
 		return nil, err
 	}
 	defer c.Close()
-	ctx, cancel := a.limited()
+	ctx, cancel := a.commandContext()
 	defer cancel()
 	members, err := c.MemberList(ctx)
 	if err != nil {
@@ -82,24 +82,24 @@ func (a *app) clientURLs(config *clientv3.Config) (urls []string, err error) {
 }
 
 func (a *app) endpointHealth(cmd *cobra.Command, cluster bool) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	configs, err := a.each(cluster)
+	configs, err := a.endpointConfigs(cluster)
 	if err != nil {
 		return err
 	}
-	progress := a.progress(func() string { return "asking" })
-	found := a.allHealth(configs)
+	progress := a.startProgress(func() string { return "asking" })
+	results := a.checkAllHealth(configs)
 	progress.stop()
 	unhealthy := false
-	for _, h := range found {
+	for _, h := range results {
 		unhealthy = unhealthy || h.Error != ""
 		if h.Error != "" && a.printer.Simple() {
 			fmt.Fprintf(a.stderr, "%s is unhealthy: failed to commit proposal: %v\n", h.Endpoint, h.Error)
 		}
 	}
-	if err := a.print(show.EndpointHealth(found)); err != nil {
+	if err := a.print(show.EndpointHealth(results)); err != nil {
 		return err
 	}
 	if unhealthy {
@@ -108,23 +108,23 @@ func (a *app) endpointHealth(cmd *cobra.Command, cluster bool) error {
 	return nil
 }
 
-// allHealth asks all at once; the results are in the order in which they came, as in etcdctl.
-func (a *app) allHealth(configs []*clientv3.Config) (found []show.Health) {
+// checkAllHealth asks all at once; the results are in the order in which they came, as in etcdctl.
+func (a *app) checkAllHealth(configs []*clientv3.Config) (all []show.Health) {
 	results := make(chan show.Health, len(configs))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, c := range configs {
-		asking.Go(func() { results <- a.health(c) })
+		wg.Go(func() { results <- a.checkHealth(c) })
 	}
-	asking.Wait()
+	wg.Wait()
 	close(results)
 	for h := range results {
-		found = append(found, h)
+		all = append(all, h)
 	}
-	return found
+	return all
 }
 
-// health reads a key, which needs a quorum, and asks for alarms.
-func (a *app) health(config *clientv3.Config) show.Health {
+// checkHealth reads a key, which needs a quorum, and asks for alarms.
+func (a *app) checkHealth(config *clientv3.Config) show.Health {
 	h := show.Health{Endpoint: config.Endpoints[0]}
 	c, err := clientv3.New(*config)
 	if err != nil {
@@ -132,11 +132,11 @@ func (a *app) health(config *clientv3.Config) show.Health {
 		return h
 	}
 	defer c.Close()
-	began := time.Now()
-	ctx, cancel := a.limited()
+	start := time.Now()
+	ctx, cancel := a.commandContext()
 	defer cancel()
 	_, err = c.Get(ctx, "health")
-	h.Took = time.Since(began).String()
+	h.Took = time.Since(start).String()
 	if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) { // a denial, too, comes from a quorum
 		h.Error = err.Error()
 		return h
@@ -168,79 +168,79 @@ func alarmText(r *clientv3.AlarmResponse) string {
 }
 
 func (a *app) endpointStatus(cmd *cobra.Command, cluster bool) error {
-	var found []show.Status
-	var silent []string
-	err := a.askEach(cmd, cluster, "status", func(ctx context.Context, c *clientv3.Client, endpoint string) error {
+	var statuses []show.Status
+	var timedOut []string
+	err := a.forEachEndpoint(cmd, cluster, "status", func(ctx context.Context, c *clientv3.Client, endpoint string) error {
 		r, err := c.Status(ctx, endpoint)
 		if err == nil {
-			found = append(found, show.Status{Endpoint: endpoint, Status: (*pb.StatusResponse)(r)})
-		} else if tookTooLong(err) {
-			silent = append(silent, endpoint)
+			statuses = append(statuses, show.Status{Endpoint: endpoint, Status: (*pb.StatusResponse)(r)})
+		} else if isTimeout(err) {
+			timedOut = append(timedOut, endpoint)
 		}
 		return err
 	})
-	var unanswered failedEndpoint
-	if err != nil && !errors.As(err, &unanswered) {
+	var endpointErr endpointError
+	if err != nil && !errors.As(err, &endpointErr) {
 		return err
 	}
-	if printed := a.print(show.EndpointStatus(found)); printed != nil {
-		return printed
+	if printErr := a.print(show.EndpointStatus(statuses)); printErr != nil {
+		return printErr
 	}
 	if err != nil {
-		a.showStarting(silent)
+		a.showStarting(timedOut)
 		return failure{code: exitError} // all is said
 	}
 	return nil
 }
 
 func (a *app) endpointHashKV(cmd *cobra.Command, cluster bool, revision int64) error {
-	var found []show.HashKV
-	err := a.askEach(cmd, cluster, "hash", func(ctx context.Context, c *clientv3.Client, endpoint string) error {
+	var hashes []show.HashKV
+	err := a.forEachEndpoint(cmd, cluster, "hash", func(ctx context.Context, c *clientv3.Client, endpoint string) error {
 		r, err := c.HashKV(ctx, endpoint, revision)
 		if err == nil {
-			found = append(found, show.HashKV{Endpoint: endpoint, HashKV: (*pb.HashKVResponse)(r)})
+			hashes = append(hashes, show.HashKV{Endpoint: endpoint, HashKV: (*pb.HashKVResponse)(r)})
 		}
 		return err
 	})
-	var unanswered failedEndpoint
-	if err != nil && !errors.As(err, &unanswered) {
+	var endpointErr endpointError
+	if err != nil && !errors.As(err, &endpointErr) {
 		return err
 	}
-	if printed := a.print(show.EndpointHashKV(found)); printed != nil {
-		return printed
+	if printErr := a.print(show.EndpointHashKV(hashes)); printErr != nil {
+		return printErr
 	}
 	return orFailure(err, exitError)
 }
 
-// failedEndpoint is the error of the last endpoint that did not answer; others may have.
-type failedEndpoint struct{ error }
+// endpointError is the error of the last endpoint that did not answer; others may have.
+type endpointError struct{ error }
 
-func (f failedEndpoint) Unwrap() error { return f.error }
+func (f endpointError) Unwrap() error { return f.error }
 
-// askEach asks one endpoint after the other and says on standard error which did not answer.
-func (a *app) askEach(cmd *cobra.Command, cluster bool, what string, ask func(context.Context, *clientv3.Client, string) error) error {
-	if err := a.begin(cmd, false); err != nil {
+// forEachEndpoint asks one endpoint after the other and says on standard error which did not answer.
+func (a *app) forEachEndpoint(cmd *cobra.Command, cluster bool, resultName string, query func(context.Context, *clientv3.Client, string) error) error {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	configs, err := a.each(cluster)
+	configs, err := a.endpointConfigs(cluster)
 	if err != nil {
 		return err
 	}
 	for _, config := range configs {
 		endpoint := config.Endpoints[0]
-		c, dialed := dial(config)
-		if dialed != nil {
-			return dialed
+		c, dialErr := dial(config)
+		if dialErr != nil {
+			return dialErr
 		}
-		ctx, cancel := a.limited()
-		progress := a.progress(func() string { return "waiting for " + endpoint })
-		failed := ask(ctx, c, endpoint)
+		ctx, cancel := a.commandContext()
+		progress := a.startProgress(func() string { return "waiting for " + endpoint })
+		queryErr := query(ctx, c, endpoint)
 		progress.stop()
 		cancel()
 		c.Close()
-		if failed != nil {
-			fmt.Fprintf(a.stderr, "Failed to get the %s of endpoint %s (%v)\n", what, endpoint, failed)
-			err = failedEndpoint{failed}
+		if queryErr != nil {
+			fmt.Fprintf(a.stderr, "Failed to get the %s of endpoint %s (%v)\n", resultName, endpoint, queryErr)
+			err = endpointError{queryErr}
 		}
 	}
 	return err

@@ -115,9 +115,9 @@ func (a *app) addCompletions(c *cobra.Command) {
 	}
 	switch c.Name() {
 	case "grant-permission":
-		c.ValidArgsFunction = second("read", "write", "readwrite")
+		c.ValidArgsFunction = completeSecondArg("read", "write", "readwrite")
 	case "can":
-		c.ValidArgsFunction = second("read", "write")
+		c.ValidArgsFunction = completeSecondArg("read", "write")
 	case "save", "lock", "watch", "report": // a file, or a command
 	default:
 		if c.ValidArgs == nil && c.Runnable() {
@@ -129,8 +129,8 @@ func (a *app) addCompletions(c *cobra.Command) {
 	}
 }
 
-// second completes the second argument of a command.
-func second(values ...string) cobra.CompletionFunc {
+// completeSecondArg completes the second argument of a command.
+func completeSecondArg(values ...string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) != 1 {
 			return nil, cobra.ShellCompDirectiveNoFileComp

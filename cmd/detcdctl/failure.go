@@ -41,13 +41,13 @@ func (f failure) Error() string {
 
 func (f failure) Unwrap() error { return f.err }
 
-// failureIn finds the failure that an error is, or that package request has found in the arguments.
-func failureIn(err error) (f failure, ok bool) {
+// asFailure finds the failure that an error is, or that package request has found in the arguments.
+func asFailure(err error) (f failure, ok bool) {
 	if errors.As(err, &f) {
 		return f, true
 	}
-	if wrong := (*request.Error)(nil); errors.As(err, &wrong) {
-		return failure{wrong.Code, err}, true
+	if argErr := (*request.Error)(nil); errors.As(err, &argErr) {
+		return failure{argErr.Code, err}, true
 	}
 	return f, false
 }
@@ -60,14 +60,14 @@ func badArgs(format string, args ...any) error { return fail(exitBadArgs, format
 
 // orFailure gives an error a code, unless it has one.
 func orFailure(err error, code int) error {
-	if _, ok := failureIn(err); ok || err == nil {
+	if _, ok := asFailure(err); ok || err == nil {
 		return err
 	}
 	return failure{code, err}
 }
 
-// hint says what to try, to a person.
-func (a *app) hint(err error) {
+// printHint says what to try, to a person.
+func (a *app) printHint(err error) {
 	if !a.terminal {
 		return
 	}
@@ -78,8 +78,8 @@ func (a *app) hint(err error) {
 
 // advice is what to try about an error, and what the error leaves out: why no connection came about.
 func (a *app) advice(err error) string {
-	_, broken := brokenConnection(err)
-	if a.dialed != nil && (broken || tookTooLong(err) || errors.Is(err, rpctypes.ErrTimeout)) {
+	_, broken := connectionError(err)
+	if a.lastConfig != nil && (broken || isTimeout(err) || errors.Is(err, rpctypes.ErrTimeout)) {
 		return a.diagnose()
 	}
 	return a.adviceFor(err)
@@ -88,16 +88,16 @@ func (a *app) advice(err error) string {
 // unhealthyCluster is how endpoint health ends where an endpoint does not answer.
 const unhealthyCluster = "unhealthy cluster"
 
-// tookTooLong says whether an error means that an endpoint did not answer in time.
-func tookTooLong(err error) bool {
+// isTimeout says whether an error means that an endpoint did not answer in time.
+func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded || strings.Contains(err.Error(), unhealthyCluster)
 }
 
-// connectAdvice is what to try when a connection fails with these words.
-func connectAdvice(text string) string {
+// tlsAdvice is what to try when a connection fails with these words.
+func tlsAdvice(text string) string {
 	for _, c := range []struct{ words, advice string }{
 		{"first record does not look like a TLS handshake",
-			dropTLS},
+			adviceDropTLS},
 		{"certificate signed by unknown authority",
 			"The server certificate is signed by an unknown CA: pass the CA certificate with " +
 				"--cacert."},
@@ -122,7 +122,7 @@ func connectAdvice(text string) string {
 }
 
 func (a *app) adviceFor(err error) string {
-	if advice := connectAdvice(err.Error()); advice != "" {
+	if advice := tlsAdvice(err.Error()); advice != "" {
 		return advice
 	}
 	switch {
@@ -157,7 +157,7 @@ func (a *app) adviceFor(err error) string {
 	case errors.Is(err, rpctypes.ErrNoLeader):
 		return "The member has no leader: quorum is lost, or it is partitioned from the others. `" + a.name +
 			" top --cluster` shows which members are down."
-	case unknownCall(err):
+	case isUnknownMethod(err):
 		return "The server does not support this request."
 	}
 	return ""
@@ -171,21 +171,21 @@ func (a *app) userName() string {
 	return "NAME"
 }
 
-// unknownCall says whether gRPC itself found no such call. A call that is there may also answer Unimplemented, and then says what it lacks.
-func unknownCall(err error) bool {
+// isUnknownMethod says whether gRPC itself found no such call. A call that is there may also answer Unimplemented, and then says what it lacks.
+func isUnknownMethod(err error) bool {
 	text := err.Error()
 	return status.Code(err) == codes.Unimplemented && (strings.Contains(text, "unknown service") || strings.Contains(text, "unknown method"))
 }
 
-// lacksOwnCalls is said of a server without the services of detcd.v1.
-const lacksOwnCalls = "this command needs detcd, but the server is etcd or an etcd proxy"
+// needsDetcdMessage is said of a server without the services of detcd.v1.
+const needsDetcdMessage = "this command needs detcd, but the server is etcd or an etcd proxy"
 
 // errorText is what a command says of its error.
 func errorText(err error) string {
-	if unknownCall(err) && strings.Contains(err.Error(), "unknown service "+ownService) {
-		return lacksOwnCalls
+	if isUnknownMethod(err) && strings.Contains(err.Error(), "unknown service "+detcdProtoPackage) {
+		return needsDetcdMessage
 	}
 	return err.Error()
 }
 
-var ownService = string(inspectpb.File_inspect_proto.Package())
+var detcdProtoPackage = string(inspectpb.File_inspect_proto.Package())

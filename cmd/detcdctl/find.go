@@ -18,7 +18,7 @@ key; quote it for the shell. The search runs on the server.
 See also: history and restore, for deleted keys.`
 
 func (a *app) findCommand() *cobra.Command {
-	ask := &inspectpb.FindRequest{}
+	req := &inspectpb.FindRequest{}
 	var prefix string
 	var limit int
 	c := &cobra.Command{
@@ -32,20 +32,20 @@ func (a *app) findCommand() *cobra.Command {
 			if limit < 0 {
 				return badArgs("--limit must not be negative")
 			}
-			ask.Pattern, ask.Prefix = args[0], []byte(prefix)
-			return a.find(cmd, ask, limit)
+			req.Pattern, req.Prefix = args[0], []byte(prefix)
+			return a.find(cmd, req, limit)
 		},
 	}
 	fs := c.Flags()
 	fs.StringVar(&prefix, "prefix", "", "search only keys with this `prefix`")
-	fs.BoolVar(&ask.Deleted, "deleted", false, "include keys deleted since the last compaction")
-	fs.BoolVarP(&ask.IgnoreCase, "ignore-case", "i", false, "match case-insensitively")
+	fs.BoolVar(&req.Deleted, "deleted", false, "include keys deleted since the last compaction")
+	fs.BoolVarP(&req.IgnoreCase, "ignore-case", "i", false, "match case-insensitively")
 	fs.IntVar(&limit, "limit", 0, "maximum number of keys (0: no limit)")
 	return c
 }
 
-func (a *app) find(cmd *cobra.Command, ask *inspectpb.FindRequest, limit int) error {
-	if err := a.begin(cmd, false); err != nil {
+func (a *app) find(cmd *cobra.Command, req *inspectpb.FindRequest, limit int) error {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	c, err := a.client()
@@ -53,57 +53,57 @@ func (a *app) find(cmd *cobra.Command, ask *inspectpb.FindRequest, limit int) er
 		return err
 	}
 	defer c.Close()
-	progress := a.progress(func() string { return "searching" })
-	found, err := a.findAll(c, ask, limit)
+	progress := a.startProgress(func() string { return "searching" })
+	found, err := a.findAll(c, req, limit)
 	progress.stop()
 	if err != nil {
 		return failure{exitError, err}
 	}
 	if a.terminal && len(found.GetKeys()) == 0 {
-		fmt.Fprintln(a.stderr, whyNotFound(ask))
+		fmt.Fprintln(a.stderr, notFoundHint(req))
 	}
 	return a.print(show.Find(found))
 }
 
-// whyNotFound says that a search has found nothing, and what to try.
-func whyNotFound(ask *inspectpb.FindRequest) string {
-	pattern := ask.GetPattern()
-	wider := "*" + strings.Trim(pattern, "*") + "*"
+// notFoundHint says that a search has found nothing, and what to try.
+func notFoundHint(req *inspectpb.FindRequest) string {
+	pattern := req.GetPattern()
+	suggestion := "*" + strings.Trim(pattern, "*") + "*"
 	switch {
-	case strings.ContainsAny(pattern, "*?") && len(wider) > len(pattern):
+	case strings.ContainsAny(pattern, "*?") && len(suggestion) > len(pattern):
 		return fmt.Sprintf("No key matches. A pattern with * or ? must match the whole key: try "+
 			"'%s'.",
-			show.Plain(wider))
-	case !ask.GetDeleted():
+			show.Plain(suggestion))
+	case !req.GetDeleted():
 		return "No key matches. --deleted also finds deleted keys."
 	}
 	return "No key matches. Keys that were deleted before the last compaction are not kept."
 }
 
-// findMost is how many keys are asked for at a time: more than a server sends in one answer.
-const findMost = 1 << 20
+// maxFindLimit is how many keys are asked for at a time: more than a server sends in one answer.
+const maxFindLimit = 1 << 20
 
 // findAll asks until all keys were searched, or enough are found. Each answer has its own time.
-func (a *app) findAll(c *clientv3.Client, ask *inspectpb.FindRequest, limit int) (*inspectpb.FindResponse, error) {
+func (a *app) findAll(c *clientv3.Client, req *inspectpb.FindRequest, limit int) (*inspectpb.FindResponse, error) {
 	inspect := inspectpb.NewInspectClient(c.ActiveConnection())
 	all := &inspectpb.FindResponse{}
 	for {
-		ask.Limit = findMost
+		req.Limit = maxFindLimit
 		if limit > 0 {
-			ask.Limit = int32(min(limit-len(all.Keys), findMost))
+			req.Limit = int32(min(limit-len(all.Keys), maxFindLimit))
 		}
-		ctx, cancel := a.limited()
-		part, err := inspect.Find(ctx, ask)
+		ctx, cancel := a.commandContext()
+		page, err := inspect.Find(ctx, req)
 		cancel()
 		if err != nil {
 			return nil, rpctypes.Error(err)
 		}
-		all.Revision, all.Next = part.Revision, part.Next
-		all.Keys = append(all.Keys, part.Keys...)
-		all.Searched += part.Searched
-		if len(part.Next) == 0 || limit > 0 && len(all.Keys) >= limit {
+		all.Revision, all.Next = page.Revision, page.Next
+		all.Keys = append(all.Keys, page.Keys...)
+		all.Searched += page.Searched
+		if len(page.Next) == 0 || limit > 0 && len(all.Keys) >= limit {
 			return all, nil
 		}
-		ask.From = part.Next
+		req.From = page.Next
 	}
 }

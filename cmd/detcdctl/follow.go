@@ -39,8 +39,8 @@ const followAbortHelp = `Abort a promotion, and wait until the source accepts wr
 
 The source must be running: start its members if you have stopped them.`
 
-// usualBump is more revisions than a source makes while its shadow lags.
-const usualBump = 1_000_000_000
+// defaultRevisionBump is more revisions than a source makes while its shadow lags.
+const defaultRevisionBump = 1_000_000_000
 
 func (a *app) followCommand() *cobra.Command {
 	status := &cobra.Command{
@@ -50,10 +50,10 @@ func (a *app) followCommand() *cobra.Command {
 	abort := &cobra.Command{
 		Use: "abort", Short: "Abort a promotion", Long: followAbortHelp, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withShadow(cmd, (&promotion{app: a}).by((*promotion).abort))
+			return a.withShadow(cmd, (&promotion{app: a}).runner((*promotion).abort))
 		},
 	}
-	return parent("follow", "Inspect a shadow of another cluster, and promote it",
+	return parentCommand("follow", "Inspect a shadow of another cluster, and promote it",
 		status, a.promoteCommand(), abort)
 }
 
@@ -73,9 +73,9 @@ func (a *app) promoteCommand() *cobra.Command {
 			case force && len(p.stopped) > 0:
 				return badArgs("--stopped and --force exclude each other")
 			case force:
-				return a.withShadow(cmd, p.by((*promotion).force))
+				return a.withShadow(cmd, p.runner((*promotion).force))
 			}
-			return a.withShadow(cmd, p.by((*promotion).promote))
+			return a.withShadow(cmd, p.runner((*promotion).promote))
 		},
 	}
 	c.Flags().BoolVar(&p.yes, "yes", false,
@@ -85,27 +85,27 @@ func (a *app) promoteCommand() *cobra.Command {
 	c.Flags().StringSliceVar(&p.stopped, "stopped", nil,
 		"attest that these members of the frozen source are stopped: names, IDs, or all")
 	c.Flags().BoolVar(&force, "force", false, "promote at once, without the source")
-	c.Flags().Int64Var(&p.bump, "bump-revision", usualBump,
+	c.Flags().Int64Var(&p.bump, "bump-revision", defaultRevisionBump,
 		"with --force: how many revisions to skip, so that none of the source's is used again")
 	return c
 }
 
 // withShadow runs a command, once a member has told how its cluster stands.
 func (a *app) withShadow(cmd *cobra.Command, run func(*shadow) error) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	asked, err := a.askedMembers(cmd, false)
+	prober, err := a.newProber(cmd, false)
 	if err != nil {
 		return err
 	}
-	defer asked.close()
-	s := &shadow{asked: asked}
-	if err := s.look(); err != nil {
+	defer prober.close()
+	s := &shadow{prober: prober}
+	if err := s.refresh(); err != nil {
 		return failure{exitError, err}
 	}
-	for _, why := range s.unanswered {
-		fmt.Fprintln(a.stderr, show.Harmless(why))
+	for _, reason := range s.memberErrors {
+		fmt.Fprintln(a.stderr, show.Harmless(reason))
 	}
 	return orFailure(run(s), exitError)
 }

@@ -244,7 +244,7 @@ func TestFollow_TheFormerSourceGetsNoPasswordInPlaintext(t *testing.T) {
 	config := &clientv3.Config{Endpoints: []string{"https://127.0.0.1:1"}, Password: "secret"}
 	for scheme, want := range map[string]string{"http": "", "https": "secret"} {
 		url := scheme + "://127.0.0.1:2"
-		s := &shadow{asked: &askedMembers{config: config},
+		s := &shadow{prober: &prober{config: config},
 			status: &inspectpb.ShadowStatus{SourceEndpoints: []string{url}}}
 		if got := s.formerSource().config.Password; got != want {
 			t.Errorf("%s gets the password %q, want %q", url, got, want)
@@ -307,12 +307,12 @@ func TestFollow_ByForceAndForRootOnly(t *testing.T) {
 // A member that is cut off tells of a step that is over, and of obstacles that are gone.
 func TestFollow_TheNewestAnswerCounts(t *testing.T) {
 	s := &shadow{}
-	s.note(joined([]*inspectpb.ShadowStatus{
+	s.updateStatus(mergeStatuses([]*inspectpb.ShadowStatus{
 		{Phase: "copying", Step: 0, Revision: 9, Obstacles: []string{"old"}},
 		{Phase: "following", Step: 1, Revision: 8, Obstacles: []string{"of all", "of the second"}},
 		{Phase: "following", Step: 1, Revision: 9, Obstacles: []string{"of all"}},
 	}))
-	s.note(&inspectpb.ShadowStatus{Phase: "copying"})
+	s.updateStatus(&inspectpb.ShadowStatus{Phase: "copying"})
 	if got := s.status; got.Phase != "following" || got.Revision != 9 ||
 		!slices.Equal(got.Obstacles, []string{"of all", "of the second"}) {
 		t.Errorf("the status is %v", got)

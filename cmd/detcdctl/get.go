@@ -26,11 +26,11 @@ func (a *app) get(cmd *cobra.Command, f *request.Get, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.begin(cmd, f.ValueOnly); err != nil {
+	if err := a.setup(cmd, f.ValueOnly); err != nil {
 		return err
 	}
-	return a.callNow(func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
-		response, err := read(ctx, c, f.Stream, string(r.GetKey()), getOptions(r))
+	return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+		response, err := readRange(ctx, c, f.Stream, string(r.GetKey()), getOptions(r))
 		if err != nil {
 			return show.Answer{}, err
 		}
@@ -38,7 +38,7 @@ func (a *app) get(cmd *cobra.Command, f *request.Get, args []string) error {
 	})
 }
 
-func read(ctx context.Context, c *clientv3.Client, stream bool, key string, options []clientv3.OpOption) (*clientv3.GetResponse, error) {
+func readRange(ctx context.Context, c *clientv3.Client, stream bool, key string, options []clientv3.OpOption) (*clientv3.GetResponse, error) {
 	if !stream {
 		return c.Get(ctx, key, options...)
 	}

@@ -71,9 +71,9 @@ func envName(flag string) string {
 // watchVariables are read by the command watch itself.
 var watchVariables = []string{"ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"}
 
-// fromEnvironment sets global flags that were not given from ETCDCTL_* variables. A variable beside its flag is an error, as it is in etcdctl: one
+// applyEnv sets global flags that were not given from ETCDCTL_* variables. A variable beside its flag is an error, as it is in etcdctl: one
 // of the two is not what the caller thinks it is.
-func (a *app) fromEnvironment(cmd *cobra.Command) error {
+func (a *app) applyEnv(cmd *cobra.Command) error {
 	flags := cmd.Root().PersistentFlags()
 	byName := map[string]*pflag.Flag{}
 	flags.VisitAll(func(f *pflag.Flag) { byName[envName(f.Name)] = f })
@@ -103,22 +103,22 @@ func (a *app) fromEnvironment(cmd *cobra.Command) error {
 	return nil
 }
 
-// given says whether a global flag was set, by the arguments or a variable.
-func (a *app) given(cmd *cobra.Command, name string) bool {
+// isFlagSet says whether a global flag was set, by the arguments or a variable.
+func (a *app) isFlagSet(cmd *cobra.Command, name string) bool {
 	variable := envName(name) + "="
 	return cmd.Flags().Changed(name) || slices.ContainsFunc(a.environ, func(v string) bool { return strings.HasPrefix(v, variable) && v != variable })
 }
 
-// begin makes the global flags count: a command calls it once its own arguments are right.
-func (a *app) begin(cmd *cobra.Command, valueOnly bool) error {
-	if err := a.fromEnvironment(cmd); err != nil {
+// setup makes the global flags count: a command calls it once its own arguments are right.
+func (a *app) setup(cmd *cobra.Command, valueOnly bool) error {
+	if err := a.applyEnv(cmd); err != nil {
 		return err
 	}
 	if a.setGRPCLog != nil {
 		a.setGRPCLog(a.stderr, a.global.debug)
 	}
 	if a.global.debug {
-		cmd.Root().PersistentFlags().VisitAll(func(f *pflag.Flag) { fmt.Fprintf(a.stderr, "%s=%s\n", envName(f.Name), withoutSecret(f)) })
+		cmd.Root().PersistentFlags().VisitAll(func(f *pflag.Flag) { fmt.Fprintf(a.stderr, "%s=%s\n", envName(f.Name), redactedValue(f)) })
 	}
 	for _, f := range []string{"cert", "key", "cacert"} {
 		if flag := cmd.Flag(f); flag.Changed && flag.Value.String() == "" {
@@ -136,8 +136,8 @@ func (a *app) begin(cmd *cobra.Command, valueOnly bool) error {
 	return nil
 }
 
-// withoutSecret is what a log may say of a flag's value.
-func withoutSecret(f *pflag.Flag) string {
+// redactedValue is what a log may say of a flag's value.
+func redactedValue(f *pflag.Flag) string {
 	value := f.Value.String()
 	name, _, found := strings.Cut(value, ":")
 	switch {

@@ -27,7 +27,7 @@ See also: blame, restore.`
 
 // historyFlags are the flags of history.
 type historyFlags struct {
-	where           request.RangeFlags
+	rangeFlags      request.RangeFlags
 	values, deleted bool
 	view            viewFlags
 }
@@ -39,16 +39,16 @@ func (a *app) historyCommand() *cobra.Command {
 		Short: "List the changes to a key or range, including deletions",
 		Long:  historyHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := scanOf(args, &f.where)
+			keys, err := newKeyScan(args, &f.rangeFlags)
 			if err != nil {
 				return err
 			}
-			f.values = f.values || f.view.asked()
+			f.values = f.values || f.view.decodeRequested()
 			return a.history(cmd, keys, f)
 		},
 	}
 	fs := c.Flags()
-	f.where.Register(fs)
+	f.rangeFlags.Register(fs)
 	f.view.register(fs)
 	fs.BoolVar(&f.values, "values", false, "also show the values")
 	fs.BoolVar(&f.deleted, "deleted", false, "show only keys that are currently deleted")
@@ -56,7 +56,7 @@ func (a *app) historyCommand() *cobra.Command {
 }
 
 func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	client, err := a.client()
@@ -65,45 +65,45 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 	}
 	defer client.Close()
 	keys.client, keys.timeout = client, a.global.commandTimeout
-	progress := a.progress(func() string { return "reading the history" })
-	past, err := keys.history(f.values)
+	progress := a.startProgress(func() string { return "reading the history" })
+	history, err := keys.history(f.values)
 	progress.stop()
 	if err != nil {
 		return orFailure(err, exitError)
 	}
-	found := len(past.Events) > 0
+	found := len(history.Events) > 0
 	if f.deleted {
-		past.Events = ofDeleted(past.Events)
+		history.Events = filterDeleted(history.Events)
 	}
 	var authors show.Authors
 	if a.terminal && (a.printer.Simple() || a.printer.Format() == "table") {
-		authors, err = a.authorsOf(keys, past.Events)
-		if err != nil && !unknownCall(err) { // etcd records no authors
+		authors, err = a.fetchAuthors(keys, history.Events)
+		if err != nil && !isUnknownMethod(err) { // etcd records no authors
 			fmt.Fprintln(a.stderr, "Warning: failed to get times and authors:", show.Harmless(err.Error()))
 		}
 	}
-	if err := a.print(show.HistoryWithAuthors(past, authors, f.values, a.view(f.view))); err != nil {
+	if err := a.print(show.HistoryWithAuthors(history, authors, f.values, a.view(f.view))); err != nil {
 		return err
 	}
 	if !found {
-		fmt.Fprint(a.stderr, a.nothingFound(keys, past.CompactRevision))
-	} else if len(past.Events) == 0 && a.terminal {
+		fmt.Fprint(a.stderr, a.emptyHistoryHint(keys, history.CompactRevision))
+	} else if len(history.Events) == 0 && a.terminal {
 		fmt.Fprintln(a.stderr, "None of these keys is currently deleted. Omit --deleted to see "+
 			"them.")
 	}
 	return nil
 }
 
-// nothingFound is the line that tells a person that the server has no version of these keys, and
+// emptyHistoryHint is the line that tells a person that the server has no version of these keys, and
 // the likely reason. Scripts get none. compacted is the revision of the last compaction.
-func (a *app) nothingFound(keys keyScan, compacted int64) string {
+func (a *app) emptyHistoryHint(keys keyScan, compacted int64) string {
 	if !a.terminal {
 		return ""
 	}
 	if keys.end == "" {
-		below := keys
-		below.end = clientv3.GetPrefixRangeEnd(keys.key)
-		if r, err := below.newest(); err == nil && r.Count > 0 { // the user may lack the right
+		prefixed := keys
+		prefixed.end = clientv3.GetPrefixRangeEnd(keys.key)
+		if r, err := prefixed.countKeys(); err == nil && r.Count > 0 { // the user may lack the right
 			return fmt.Sprintf("Nothing found: there is no key %q, but other keys have this prefix. "+
 				"Try `%s history --prefix`.\n", keys.key, a.name)
 		}
@@ -116,8 +116,8 @@ func (a *app) nothingFound(keys keyScan, compacted int64) string {
 		reason, a.name)
 }
 
-// ofDeleted leaves out the events of keys that are there in the end.
-func ofDeleted(events []*mvccpb.Event) []*mvccpb.Event {
+// filterDeleted leaves out the events of keys that are there in the end.
+func filterDeleted(events []*mvccpb.Event) []*mvccpb.Event {
 	last := map[string]mvccpb.Event_EventType{}
 	for _, e := range events {
 		last[string(e.GetKv().GetKey())] = e.GetType()
@@ -133,28 +133,28 @@ func (compactedError) Error() string { return rpctypes.ErrCompacted.Error() }
 // history returns what happened to the keys, as far as the server still knows it, up to the present. A watch from the past tells all after the compacted revision. What there
 // was at that revision, a range request tells.
 func (s *keyScan) history(values bool) (*pb.WatchResponse, error) {
-	newest, err := s.newest()
+	newest, err := s.countKeys()
 	if err != nil {
 		return nil, err
 	}
-	past := &pb.WatchResponse{Header: newest.Header}
+	history := &pb.WatchResponse{Header: newest.Header}
 	var options []clientv3.OpOption
 	if !values {
 		options = append(options, clientv3.WithKeysOnly())
 	}
 	for from := int64(1); ; {
-		err := s.follow(from, newest.Header.Revision, func(e *mvccpb.Event) {
+		err := s.watchEvents(from, newest.Header.Revision, func(e *mvccpb.Event) {
 			if !values {
 				e.Kv.Value = nil
 			}
-			past.Events = append(past.Events, e)
+			history.Events = append(history.Events, e)
 		})
 		var compacted compactedError
 		if !errors.As(err, &compacted) {
-			return past, err
+			return history, err
 		}
-		past.CompactRevision, past.Events, from = compacted.revision, nil, compacted.revision+1
-		for kv, err := range s.at(compacted.revision, options...) {
+		history.CompactRevision, history.Events, from = compacted.revision, nil, compacted.revision+1
+		for kv, err := range s.keysAt(compacted.revision, options...) {
 			if errors.Is(err, rpctypes.ErrCompacted) { // once more, meanwhile
 				from = 1
 				break
@@ -162,19 +162,19 @@ func (s *keyScan) history(values bool) (*pb.WatchResponse, error) {
 			if err != nil {
 				return nil, err
 			}
-			past.Events = append(past.Events, &mvccpb.Event{Type: mvccpb.Event_PUT, Kv: kv})
+			history.Events = append(history.Events, &mvccpb.Event{Type: mvccpb.Event_PUT, Kv: kv})
 		}
-		slices.SortStableFunc(past.Events, func(a, b *mvccpb.Event) int {
+		slices.SortStableFunc(history.Events, func(a, b *mvccpb.Event) int {
 			return cmp.Compare(a.GetKv().GetModRevision(), b.GetKv().GetModRevision())
 		})
 	}
 }
 
-// askProgress is how often a watch is asked how far it is.
-const askProgress = 100 * time.Millisecond
+// progressRequestInterval is how often a watch is asked how far it is.
+const progressRequestInterval = 100 * time.Millisecond
 
-// follow tells the events of the keys from one revision on up to another. It fails with a compactedError if the server has not all of them any more.
-func (s *keyScan) follow(from, to int64, event func(*mvccpb.Event)) error {
+// watchEvents tells the events of the keys from one revision on up to another. It fails with a compactedError if the server has not all of them any more.
+func (s *keyScan) watchEvents(from, to int64, handle func(*mvccpb.Event)) error {
 	if from > to {
 		return nil
 	}
@@ -185,10 +185,10 @@ func (s *keyScan) follow(from, to int64, event func(*mvccpb.Event)) error {
 		options = append(options, clientv3.WithRange(s.end))
 	}
 	responses := s.client.Watch(ctx, s.key, options...)
-	ask := time.NewTicker(askProgress)
-	defer ask.Stop()
-	silent := time.NewTimer(s.timeout)
-	defer silent.Stop()
+	ticker := time.NewTicker(progressRequestInterval)
+	defer ticker.Stop()
+	idle := time.NewTimer(s.timeout)
+	defer idle.Stop()
 	for {
 		select {
 		case r, open := <-responses:
@@ -206,14 +206,14 @@ func (s *keyScan) follow(from, to int64, event func(*mvccpb.Event)) error {
 				if e.Kv.ModRevision > to {
 					return nil
 				}
-				event((*mvccpb.Event)(e))
+				handle((*mvccpb.Event)(e))
 			}
-			silent.Reset(s.timeout)
-		case <-ask.C:
+			idle.Reset(s.timeout)
+		case <-ticker.C:
 			if err := s.client.RequestProgress(ctx); err != nil {
 				return err
 			}
-		case <-silent.C:
+		case <-idle.C:
 			return context.DeadlineExceeded
 		}
 	}

@@ -23,8 +23,8 @@ func isBeingDeleted(object []byte) bool {
 	return kubeField(object, "metadata", "deletionTimestamp") != nil
 }
 
-// leaseDurationUsual is the default of --leader-elect-lease-duration.
-const leaseDurationUsual = 15 * time.Second
+// defaultLeaseDuration is the default of --leader-elect-lease-duration.
+const defaultLeaseDuration = 15 * time.Second
 
 // leaseDuration is the time within which the holder of a Lease renews it.
 func leaseDuration(lease []byte) time.Duration {
@@ -32,7 +32,7 @@ func leaseDuration(lease []byte) time.Duration {
 	if seconds, err := number.Int64(); err == nil && seconds > 0 {
 		return time.Duration(seconds) * time.Second
 	}
-	return leaseDurationUsual
+	return defaultLeaseDuration
 }
 
 // kubeField returns a field of a part of an object, or nil.

@@ -12,10 +12,10 @@ import (
 )
 
 func (a *app) leaseCommand() *cobra.Command {
-	return parent("lease <subcommand>", "Manage leases",
-		asking(a, "grant <ttl>", "Grant a lease with a TTL in seconds",
+	return parentCommand("lease <subcommand>", "Manage leases",
+		requestCommand(a, "grant <ttl>", "Grant a lease with a TTL in seconds",
 			request.LeaseGrant, leaseGrant),
-		asking(a, "revoke <leaseID>", "Revoke a lease and delete its keys",
+		requestCommand(a, "revoke <leaseID>", "Revoke a lease and delete its keys",
 			request.LeaseRevoke, leaseRevoke),
 		a.leaseTimeToLiveCommand(), a.leaseListCommand(), a.leaseKeepAliveCommand())
 }
@@ -40,7 +40,7 @@ func leaseRevoke(ctx context.Context, c *clientv3.Client, r *pb.LeaseRevokeReque
 
 func (a *app) leaseTimeToLiveCommand() *cobra.Command {
 	var f request.LeaseTimeToLive
-	c := asking(a, "timetolive <leaseID> [options]", "Show the remaining TTL of a lease", f.Request,
+	c := requestCommand(a, "timetolive <leaseID> [options]", "Show the remaining TTL of a lease", f.Request,
 		func(ctx context.Context, c *clientv3.Client, r *pb.LeaseTimeToLiveRequest) (show.Answer, error) {
 			var options []clientv3.LeaseOption
 			if r.GetKeys() {
@@ -106,7 +106,7 @@ func (a *app) leaseKeepAliveCommand() *cobra.Command {
 }
 
 func (a *app) keepAlive(cmd *cobra.Command, id clientv3.LeaseID) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	c, err := a.client()

@@ -24,52 +24,52 @@ type load struct {
 
 // loadResult says how the puts went.
 type loadResult struct {
-	took     []time.Duration // of each put that was answered
-	lasted   time.Duration
-	failures map[string]int // by error
+	latencies []time.Duration // of each put that was answered
+	elapsed   time.Duration
+	failures  map[string]int // by error
 }
 
 // run puts until all is done or the context ends; puts that are under way then are still waited for.
-func (l load) run(ctx context.Context, clients []*clientv3.Client, done func()) loadResult {
+func (l load) run(ctx context.Context, clients []*clientv3.Client, onPut func()) loadResult {
 	keys := make(chan string, len(clients))
 	result := loadResult{failures: map[string]int{}}
 	var mu sync.Mutex
-	var working sync.WaitGroup
+	var wg sync.WaitGroup
 	value := strings.Repeat("\x00", l.valueSize)
-	began := time.Now()
+	loadStart := time.Now()
 	for _, c := range clients {
-		working.Go(func() {
+		wg.Go(func() {
 			for key := range keys {
 				start := time.Now()
 				_, err := c.Put(context.WithoutCancel(ctx), key, value)
-				took := time.Since(start)
+				latency := time.Since(start)
 				mu.Lock()
 				if err != nil {
 					result.failures[err.Error()]++
 				} else {
-					result.took = append(result.took, took)
+					result.latencies = append(result.latencies, latency)
 				}
 				mu.Unlock()
-				done()
+				onPut()
 			}
 		})
 	}
-	l.begin(ctx, keys)
-	working.Wait()
-	result.lasted = time.Since(began)
+	l.generateKeys(ctx, keys)
+	wg.Wait()
+	result.elapsed = time.Since(loadStart)
 	return result
 }
 
-// begin hands out keys at the pace that is asked for.
-func (l load) begin(ctx context.Context, keys chan<- string) {
+// generateKeys hands out keys at the pace that is asked for.
+func (l load) generateKeys(ctx context.Context, keys chan<- string) {
 	defer close(keys)
-	began := time.Now()
+	start := time.Now()
 	for i := 0; l.puts == 0 || i < l.puts; i++ {
 		var due <-chan time.Time
 		if l.perSecond > 0 {
-			due = time.After(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(l.perSecond))))
+			due = time.After(time.Until(start.Add(time.Duration(i) * time.Second / time.Duration(l.perSecond))))
 		} else {
-			due = closed
+			due = closedTimeChan
 		}
 		select {
 		case <-ctx.Done():
@@ -84,34 +84,34 @@ func (l load) begin(ctx context.Context, keys chan<- string) {
 	}
 }
 
-// closed is always due.
-var closed = func() chan time.Time {
+// closedTimeChan is always due.
+var closedTimeChan = func() chan time.Time {
 	c := make(chan time.Time)
 	close(c)
 	return c
 }()
 
 // rate is how many puts were answered a second.
-func (r loadResult) rate() float64 { return float64(len(r.took)) / r.lasted.Seconds() }
+func (r loadResult) rate() float64 { return float64(len(r.latencies)) / r.elapsed.Seconds() }
 
 func (r loadResult) slowest() time.Duration {
-	if len(r.took) == 0 {
+	if len(r.latencies) == 0 {
 		return 0
 	}
-	return slices.Max(r.took)
+	return slices.Max(r.latencies)
 }
 
-// deviation is the standard deviation of the times.
-func (r loadResult) deviation() time.Duration {
-	if len(r.took) == 0 {
+// stddev is the standard deviation of the times.
+func (r loadResult) stddev() time.Duration {
+	if len(r.latencies) == 0 {
 		return 0
 	}
 	mean, squares := 0.0, 0.0
-	for _, d := range r.took {
-		mean += d.Seconds() / float64(len(r.took))
+	for _, d := range r.latencies {
+		mean += d.Seconds() / float64(len(r.latencies))
 	}
-	for _, d := range r.took {
+	for _, d := range r.latencies {
 		squares += (d.Seconds() - mean) * (d.Seconds() - mean)
 	}
-	return time.Duration(math.Sqrt(squares/float64(len(r.took))) * float64(time.Second))
+	return time.Duration(math.Sqrt(squares/float64(len(r.latencies))) * float64(time.Second))
 }

@@ -14,18 +14,18 @@ import (
 )
 
 func TestLoadResult_Figures(t *testing.T) {
-	r := loadResult{took: []time.Duration{2 * time.Second, 4 * time.Second, 6 * time.Second}, lasted: 2 * time.Second}
-	if r.rate() != 1.5 || r.slowest() != 6*time.Second || r.deviation().Round(time.Millisecond) != 1633*time.Millisecond {
-		t.Errorf("%v %v %v", r.rate(), r.slowest(), r.deviation())
+	r := loadResult{latencies: []time.Duration{2 * time.Second, 4 * time.Second, 6 * time.Second}, elapsed: 2 * time.Second}
+	if r.rate() != 1.5 || r.slowest() != 6*time.Second || r.stddev().Round(time.Millisecond) != 1633*time.Millisecond {
+		t.Errorf("%v %v %v", r.rate(), r.slowest(), r.stddev())
 	}
-	if none := (loadResult{lasted: time.Second}); none.slowest() != 0 || none.deviation() != 0 {
+	if none := (loadResult{elapsed: time.Second}); none.slowest() != 0 || none.stddev() != 0 {
 		t.Error("no puts have times")
 	}
 }
 
 func TestLoad_PutsAsOftenAsItSays(t *testing.T) {
 	keys := make(chan string, 10)
-	load{prefix: "p/", keySize: 20, puts: 10}.begin(context.Background(), keys)
+	load{prefix: "p/", keySize: 20, puts: 10}.generateKeys(context.Background(), keys)
 	n := 0
 	for k := range keys {
 		if n++; !strings.HasPrefix(k, "p/") || len(k) != 22 {
@@ -44,14 +44,14 @@ func TestVerdict(t *testing.T) {
 		ok   bool
 		says string
 	}{
-		{loadResult{took: make([]time.Duration, 10), lasted: time.Second}, true, "PASS: Throughput is 11 writes/s\n"},
-		{loadResult{took: make([]time.Duration, 9), lasted: time.Second}, false, "FAIL: Throughput too low: 10 writes/s\n"},
-		{loadResult{took: append(make([]time.Duration, 99), time.Second), lasted: time.Second}, false, "Slowest request took too long: 1.000000s\n"},
-		{loadResult{took: append(make([]time.Duration, 9), 400*time.Millisecond), lasted: time.Second}, false, "Stddev too high: 0.120000s\n"},
-		{loadResult{took: make([]time.Duration, 10), lasted: time.Second, failures: map[string]int{"no": 2}}, false, "FAIL: ERROR(no) -> 2\n"},
+		{loadResult{latencies: make([]time.Duration, 10), elapsed: time.Second}, true, "PASS: Throughput is 11 writes/s\n"},
+		{loadResult{latencies: make([]time.Duration, 9), elapsed: time.Second}, false, "FAIL: Throughput too low: 10 writes/s\n"},
+		{loadResult{latencies: append(make([]time.Duration, 99), time.Second), elapsed: time.Second}, false, "Slowest request took too long: 1.000000s\n"},
+		{loadResult{latencies: append(make([]time.Duration, 9), 400*time.Millisecond), elapsed: time.Second}, false, "Stddev too high: 0.120000s\n"},
+		{loadResult{latencies: make([]time.Duration, 10), elapsed: time.Second, failures: map[string]int{"no": 2}}, false, "FAIL: ERROR(no) -> 2\n"},
 	} {
 		a, stdout, _ := inProcess("etcdctl")
-		if ok := a.verdict(c.r, l); ok != c.ok || !strings.Contains(stdout.String(), c.says) {
+		if ok := a.checkPerfResult(c.r, l); ok != c.ok || !strings.Contains(stdout.String(), c.says) {
 			t.Errorf("%t: %q, want %q", ok, stdout, c.says)
 		}
 	}

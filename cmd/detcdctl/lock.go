@@ -36,8 +36,8 @@ func (a *app) lockCommand() *cobra.Command {
 }
 
 // withSession runs what with a lease that is kept alive and a context that ends on SIGINT or SIGTERM. A ttl of 0 is the client's default.
-func (a *app) withSession(cmd *cobra.Command, ttl int, what func(context.Context, *clientv3.Client, *concurrency.Session) error) error {
-	if err := a.begin(cmd, false); err != nil {
+func (a *app) withSession(cmd *cobra.Command, ttl int, fn func(context.Context, *clientv3.Client, *concurrency.Session) error) error {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	c, err := a.client()
@@ -55,14 +55,14 @@ func (a *app) withSession(cmd *cobra.Command, ttl int, what func(context.Context
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	return orFailure(what(ctx, c, session), exitError)
+	return orFailure(fn(ctx, c, session), exitError)
 }
 
 func (a *app) lock(ctx context.Context, c *clientv3.Client, s *concurrency.Session, name string, command []string) error {
 	mutex := concurrency.NewMutex(s, name)
-	waiting := a.progress(func() string { return "waiting for the lock " + name })
+	progress := a.startProgress(func() string { return "waiting for the lock " + name })
 	err := mutex.Lock(ctx)
-	waiting.stop()
+	progress.stop()
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (a *app) runLocked(mutex *concurrency.Mutex, command []string) error {
 	c.Env = append([]string{"ETCD_LOCK_KEY=" + mutex.Key(), fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().GetRevision())}, a.environ...)
 	c.Stdout, c.Stderr = a.stdout, a.stderr
 	err := c.Run()
-	unlocked := mutex.Unlock(context.Background())
+	unlockErr := mutex.Unlock(context.Background())
 	var exited *exec.ExitError
 	if errors.As(err, &exited) {
 		return failure{exited.ExitCode(), err}
@@ -101,5 +101,5 @@ func (a *app) runLocked(mutex *concurrency.Mutex, command []string) error {
 	if err != nil {
 		return err
 	}
-	return unlocked
+	return unlockErr
 }

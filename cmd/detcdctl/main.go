@@ -25,7 +25,7 @@ func main() {
 	terminal := isatty.IsTerminal(os.Stdout.Fd()) && isatty.IsTerminal(os.Stderr.Fd())
 	a := &app{
 		name: strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr,
-		environ: os.Environ(), terminal: terminal, logs: !terminal, setGRPCLog: setGRPCLog,
+		environ: os.Environ(), terminal: terminal, clientLogs: !terminal, setGRPCLog: setGRPCLog,
 	}
 	if width, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil {
 		a.width = width
@@ -41,12 +41,12 @@ type app struct {
 	environ        []string                      // NAME=value
 	terminal       bool                          // a person looks at stdout and stderr
 	width          int                           // of the terminal that stdout is, in columns; 0: it is none
-	logs           bool                          // the client logs to the process's standard error, as etcdctl's does; with --debug it always does
+	clientLogs     bool                          // the client logs to the process's standard error, as etcdctl's does; with --debug it always does
 	setGRPCLog     func(w io.Writer, debug bool) // nil: gRPC's log stays as it is
 
-	global  globalFlags
-	dialed  *clientv3.Config // of the latest connection, for diagnosing a failure
-	printer *show.Printer    // set when a command has read its flags and is about to connect
+	global     globalFlags
+	lastConfig *clientv3.Config // of the latest connection, for diagnosing a failure
+	printer    *show.Printer    // set when a command has read its flags and is about to connect
 }
 
 // run does what args say and returns the exit code.
@@ -55,12 +55,12 @@ func (a *app) run(args []string) int {
 	root.SetArgs(args)
 	root.SetIn(a.stdin)
 	root.SetErr(a.stderr)
-	ran, err := root.ExecuteC()
-	a.pointToDetcdutl(ran, args)
+	executed, err := root.ExecuteC()
+	a.pointToDetcdutl(executed, args)
 	if err == nil {
 		return exitSuccess
 	}
-	f, ok := failureIn(err)
+	f, ok := asFailure(err)
 	if !ok { // of the arguments: cobra has said so
 		return exitError
 	}
@@ -70,7 +70,7 @@ func (a *app) run(args []string) int {
 			text = show.Harmless(text)
 		}
 		fmt.Fprintln(a.stderr, "Error:", text)
-		a.hint(f.err)
+		a.printHint(f.err)
 	}
 	return f.code
 }

@@ -14,13 +14,13 @@ import (
 )
 
 func (a *app) alarmCommand() *cobra.Command {
-	return parent("alarm <subcommand>", "Manage alarms",
-		asking(a, "list", "List all alarms", request.AlarmList,
+	return parentCommand("alarm <subcommand>", "Manage alarms",
+		requestCommand(a, "list", "List all alarms", request.AlarmList,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AlarmRequest) (show.Answer, error) {
 				response, err := c.AlarmList(ctx)
 				return show.Alarm((*pb.AlarmResponse)(response)), err
 			}),
-		asking(a, "disarm", "Clear all alarms", request.AlarmDisarm,
+		requestCommand(a, "disarm", "Clear all alarms", request.AlarmDisarm,
 			func(ctx context.Context, c *clientv3.Client, r *pb.AlarmRequest) (show.Answer, error) {
 				all := &clientv3.AlarmMember{MemberID: r.GetMemberID(), Alarm: r.GetAlarm()}
 				response, err := c.AlarmDisarm(ctx, all)
@@ -41,10 +41,10 @@ func (a *app) defragCommand() *cobra.Command {
 }
 
 func (a *app) defrag(cmd *cobra.Command, cluster bool) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	configs, err := a.each(cluster)
+	configs, err := a.endpointConfigs(cluster)
 	if err != nil {
 		return err
 	}
@@ -55,17 +55,17 @@ func (a *app) defrag(cmd *cobra.Command, cluster bool) error {
 		if err != nil {
 			return err
 		}
-		ctx, cancel := a.limited()
-		progress := a.progress(func() string { return "defragmenting " + endpoint })
-		began := time.Now()
+		ctx, cancel := a.commandContext()
+		progress := a.startProgress(func() string { return "defragmenting " + endpoint })
+		start := time.Now()
 		_, err = c.Defragment(ctx, endpoint)
-		took := time.Since(began)
+		took := time.Since(start)
 		progress.stop()
 		cancel()
 		c.Close()
 		if err != nil {
 			fmt.Fprintf(a.stderr, "Failed to defragment etcd member[%s]. took %s. (%v)\n", endpoint, took, err)
-			a.hint(err)
+			a.printHint(err)
 			failed = true
 			continue
 		}
@@ -93,14 +93,14 @@ func (a *app) moveLeaderCommand() *cobra.Command {
 
 // moveLeader asks the endpoint that leads: the others refuse.
 func (a *app) moveLeader(cmd *cobra.Command, to uint64) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	configs, err := a.each(false)
+	configs, err := a.endpointConfigs(false)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := a.limited()
+	ctx, cancel := a.commandContext()
 	defer cancel()
 	var endpoints []string
 	for _, config := range configs {
@@ -129,12 +129,12 @@ func (a *app) moveLeader(cmd *cobra.Command, to uint64) error {
 
 func (a *app) downgradeCommand() *cobra.Command {
 	command := func(use, short, name string, parse func([]string) (*pb.DowngradeRequest, error)) *cobra.Command {
-		return asking(a, use, short, parse, func(ctx context.Context, c *clientv3.Client, r *pb.DowngradeRequest) (show.Answer, error) {
+		return requestCommand(a, use, short, parse, func(ctx context.Context, c *clientv3.Client, r *pb.DowngradeRequest) (show.Answer, error) {
 			response, err := c.Downgrade(ctx, clientv3.DowngradeAction(r.GetAction()), r.GetVersion())
 			return show.Downgrade(name, (*pb.DowngradeResponse)(response)), err
 		})
 	}
-	return parent("downgrade <TARGET_VERSION>",
+	return parentCommand("downgrade <TARGET_VERSION>",
 		"Prepare the cluster for a rollback to an earlier version",
 		command("validate <TARGET_VERSION>", "Check whether a downgrade is possible", "validate", request.DowngradeValidate),
 		command("enable <TARGET_VERSION>", "Begin", "enable", request.DowngradeEnable),

@@ -13,13 +13,13 @@ import (
 )
 
 func (a *app) memberCommand() *cobra.Command {
-	return parent("member <subcommand>", "Manage cluster membership",
+	return parentCommand("member <subcommand>", "Manage cluster membership",
 		a.memberAddCommand(), a.memberRemoveCommand(), a.memberUpdateCommand(), a.memberListCommand(), a.memberPromoteCommand())
 }
 
 func (a *app) memberListCommand() *cobra.Command {
 	var f request.MemberList
-	c := asking(a, "list", "List the members", f.Request,
+	c := requestCommand(a, "list", "List the members", f.Request,
 		func(ctx context.Context, c *clientv3.Client, r *pb.MemberListRequest) (show.Answer, error) {
 			var options []clientv3.OpOption
 			if !r.GetLinearizable() {
@@ -64,21 +64,21 @@ func (a *app) memberAdd(cmd *cobra.Command, name string, r *pb.MemberAddRequest,
 		return show.MemberAdd((*pb.MemberAddResponse)(response)), err
 	})
 	if err == nil && a.printer.Simple() {
-		err = a.printStart(name, strings.Join(r.GetPeerURLs(), ","), response)
+		err = a.printMemberEnv(name, strings.Join(r.GetPeerURLs(), ","), response)
 	}
 	if err != nil || !wait {
 		return err
 	}
 	ctx, cancel := context.Background(), context.CancelFunc(func() {})
-	if a.given(cmd, "command-timeout") {
-		ctx, cancel = a.limited()
+	if a.isFlagSet(cmd, "command-timeout") {
+		ctx, cancel = a.commandContext()
 	}
 	defer cancel()
 	return a.memberWait(ctx, response.Member.ID, name, promote)
 }
 
-// printStart prints the variables with which a new member is to be started.
-func (a *app) printStart(name, peerURLs string, response *clientv3.MemberAddResponse) error {
+// printMemberEnv prints the variables with which a new member is to be started.
+func (a *app) printMemberEnv(name, peerURLs string, response *clientv3.MemberAddResponse) error {
 	var cluster []string
 	for _, m := range response.Members {
 		memberName := m.Name
@@ -94,7 +94,7 @@ func (a *app) printStart(name, peerURLs string, response *clientv3.MemberAddResp
 }
 
 func (a *app) memberRemoveCommand() *cobra.Command {
-	return asking(a, "remove <memberID>", "Remove a member", request.MemberRemove,
+	return requestCommand(a, "remove <memberID>", "Remove a member", request.MemberRemove,
 		func(ctx context.Context, c *clientv3.Client, q *pb.MemberRemoveRequest) (show.Answer, error) {
 			r, err := c.MemberRemove(ctx, q.GetID())
 			return show.MemberRemove(q.GetID(), (*pb.MemberRemoveResponse)(r)), err
@@ -102,7 +102,7 @@ func (a *app) memberRemoveCommand() *cobra.Command {
 }
 
 func (a *app) memberPromoteCommand() *cobra.Command {
-	return asking(a, "promote <memberID>", "Promote a learner to a voting member", request.MemberPromote,
+	return requestCommand(a, "promote <memberID>", "Promote a learner to a voting member", request.MemberPromote,
 		func(ctx context.Context, c *clientv3.Client, q *pb.MemberPromoteRequest) (show.Answer, error) {
 			r, err := c.MemberPromote(ctx, q.GetID())
 			return show.MemberPromote(q.GetID(), (*pb.MemberPromoteResponse)(r)), err
@@ -111,7 +111,7 @@ func (a *app) memberPromoteCommand() *cobra.Command {
 
 func (a *app) memberUpdateCommand() *cobra.Command {
 	var f request.MemberUpdate
-	c := asking(a, "update <memberID> [options]", "Update a member's peer URLs", f.Request,
+	c := requestCommand(a, "update <memberID> [options]", "Update a member's peer URLs", f.Request,
 		func(ctx context.Context, c *clientv3.Client, q *pb.MemberUpdateRequest) (show.Answer, error) {
 			r, err := c.MemberUpdate(ctx, q.GetID(), q.GetPeerURLs())
 			return show.MemberUpdate(q.GetID(), (*pb.MemberUpdateResponse)(r)), err

@@ -21,17 +21,17 @@ import (
 )
 
 const (
-	// lookPause is the time between two looks at a new member, lookTimeout that of a question to it.
-	lookPause   = 500 * time.Millisecond
-	lookTimeout = 2 * time.Second
-	// tellAgain is how often a wait is told of where no person looks, if nothing but numbers changes.
-	tellAgain = 10 * time.Second
+	// memberPollInterval is the time between two looks at a new member, memberPollTimeout that of a question to it.
+	memberPollInterval = 500 * time.Millisecond
+	memberPollTimeout  = 2 * time.Second
+	// progressLogInterval is how often a wait is told of where no person looks, if nothing but numbers changes.
+	progressLogInterval = 10 * time.Second
 	// readyPercent is how much of the log a member must have to be called ready: servers ask for as much of a learner that is to be promoted.
 	readyPercent = 90
 )
 
-// newcomer is a member that was added a moment ago, and is waited for.
-type newcomer struct {
+// memberWaiter is a member that was added a moment ago, and is waited for.
+type memberWaiter struct {
 	app     *app
 	client  *clientv3.Client
 	config  *clientv3.Config
@@ -40,14 +40,14 @@ type newcomer struct {
 	promote bool
 }
 
-// stage is how far a newcomer has come.
-type stage struct {
-	what    string // in words
-	figures string // and in numbers; they change often
+// waitState is how far a newcomer has come.
+type waitState struct {
+	summary string // in words
+	detail  string // and in numbers; they change often
 	ready   bool
 }
 
-func (s stage) String() string { return s.what + s.figures }
+func (s waitState) String() string { return s.summary + s.detail }
 
 // memberWait waits until a new member serves and has caught up. With promote it lets the member vote then. The cluster may do that by itself, too (detcd's --learner-auto-promote). What it
 // waits for stands on a line of the terminal that is renewed, or else in lines of its own, on standard error. It ends when ctx does.
@@ -61,38 +61,38 @@ func (a *app) memberWait(ctx context.Context, id uint64, name string, promote bo
 		return err
 	}
 	defer c.Close()
-	n := &newcomer{app: a, client: c, config: config, id: id, name: name, promote: promote}
-	var now atomic.Pointer[stage]
-	now.Store(&stage{what: "waiting for " + name})
-	progress := a.progress(func() string { return now.Load().String() })
-	told, at := "", time.Time{}
+	n := &memberWaiter{app: a, client: c, config: config, id: id, name: name, promote: promote}
+	var state atomic.Pointer[waitState]
+	state.Store(&waitState{summary: "waiting for " + name})
+	progress := a.startProgress(func() string { return state.Load().String() })
+	printed, printedAt := "", time.Time{}
 	for {
-		s, err := n.look(ctx)
+		s, err := n.poll(ctx)
 		if err != nil || s.ready {
 			progress.stop()
 			if err != nil {
 				return orFailure(err, exitError)
 			}
-			return a.printLast(s)
+			return a.printFinalState(s)
 		}
 		if ctx.Err() == nil {
-			now.Store(&s)
+			state.Store(&s)
 		}
-		if !a.terminal && (s.what != told || time.Since(at) >= tellAgain) {
-			told, at = s.what, time.Now()
+		if !a.terminal && (s.summary != printed || time.Since(printedAt) >= progressLogInterval) {
+			printed, printedAt = s.summary, time.Now()
 			fmt.Fprintln(a.stderr, s)
 		}
 		select {
-		case <-time.After(lookPause):
+		case <-time.After(memberPollInterval):
 		case <-ctx.Done():
 			progress.stop()
-			return fail(exitError, "the member was added, but did not become ready in time: %s", now.Load())
+			return fail(exitError, "the member was added, but did not become ready in time: %s", state.Load())
 		}
 	}
 }
 
-// printLast prints how the wait ended. Where a program reads standard output, it has had its answer.
-func (a *app) printLast(s stage) error {
+// printFinalState prints how the wait ended. Where a program reads standard output, it has had its answer.
+func (a *app) printFinalState(s waitState) error {
 	if a.printer.Simple() {
 		return orFailure(a.printer.Printf("%s\n", s), exitError)
 	}
@@ -100,58 +100,58 @@ func (a *app) printLast(s stage) error {
 	return nil
 }
 
-// look finds out how far the member is. An error ends the wait.
-func (n *newcomer) look(ctx context.Context) (stage, error) {
+// poll finds out how far the member is. An error ends the wait.
+func (n *memberWaiter) poll(ctx context.Context) (waitState, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.app.global.commandTimeout)
 	defer cancel()
 	list, err := n.client.MemberList(ctx)
 	if err != nil {
-		return n.unanswered(err)
+		return n.handleError(err)
 	}
-	at := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return m.ID == n.id })
-	if at < 0 {
-		return stage{}, fmt.Errorf("member %x was removed from the cluster", n.id)
+	i := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return m.ID == n.id })
+	if i < 0 {
+		return waitState{}, fmt.Errorf("member %x was removed from the cluster", n.id)
 	}
-	one := list.Members[at]
-	if one.Name == "" {
-		return stage{what: n.name + " has not started yet"}, nil
+	member := list.Members[i]
+	if member.Name == "" {
+		return waitState{summary: n.name + " has not started yet"}, nil
 	}
 	cluster := n.status(ctx, n.client.Endpoints())
 	if cluster == nil {
-		return stage{what: "the cluster did not report its Raft index"}, nil
+		return waitState{summary: "the cluster did not report its Raft index"}, nil
 	}
-	own := n.status(ctx, one.ClientURLs)
-	if own == nil {
-		return stage{what: n.name + " has started, but does not serve clients yet", figures: n.sent(ctx, list.Members, cluster)}, nil
+	memberStatus := n.status(ctx, member.ClientURLs)
+	if memberStatus == nil {
+		return waitState{summary: n.name + " has started, but does not serve clients yet", detail: n.sentBytesText(ctx, list.Members, cluster)}, nil
 	}
-	if own.RaftAppliedIndex*100 < cluster.RaftIndex*readyPercent {
-		return stage{what: n.name + " is catching up", figures: fmt.Sprintf(": it has applied %s of %s log entries", humanize.Comma(int64(own.RaftAppliedIndex)), humanize.Comma(int64(cluster.RaftIndex)))}, nil
+	if memberStatus.RaftAppliedIndex*100 < cluster.RaftIndex*readyPercent {
+		return waitState{summary: n.name + " is catching up", detail: fmt.Sprintf(": it has applied %s of %s log entries", humanize.Comma(int64(memberStatus.RaftAppliedIndex)), humanize.Comma(int64(cluster.RaftIndex)))}, nil
 	}
-	if !one.IsLearner {
-		return stage{ready: true, what: fmt.Sprintf("Member %16x is ready, and votes", n.id)}, nil
+	if !member.IsLearner {
+		return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready, and votes", n.id)}, nil
 	}
 	if n.promote {
-		return n.promoted(ctx)
+		return n.tryPromote(ctx)
 	}
-	return stage{ready: true, what: fmt.Sprintf("Member %16x is ready: `%s member promote %x` lets it vote", n.id, n.app.name, n.id)}, nil
+	return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready: `%s member promote %x` lets it vote", n.id, n.app.name, n.id)}, nil
 }
 
-// unanswered is a stage where the cluster can't say anything just now. Where it refuses to, the wait is over.
-func (n *newcomer) unanswered(err error) (stage, error) {
+// handleError is a stage where the cluster can't say anything just now. Where it refuses to, the wait is over.
+func (n *memberWaiter) handleError(err error) (waitState, error) {
 	code := status.Code(err)
-	var known rpctypes.EtcdError // has its code elsewhere
-	if errors.As(err, &known) {
-		code = known.Code()
+	var etcdErr rpctypes.EtcdError // has its code elsewhere
+	if errors.As(err, &etcdErr) {
+		code = etcdErr.Code()
 	}
-	if code == codes.Unavailable || tookTooLong(err) {
-		return stage{what: "the cluster is not responding: " + err.Error()}, nil
+	if code == codes.Unavailable || isTimeout(err) {
+		return waitState{summary: "the cluster is not responding: " + err.Error()}, nil
 	}
-	return stage{}, err
+	return waitState{}, err
 }
 
 // status asks one of these URLs how the member there is; nil: none answers.
-func (n *newcomer) status(ctx context.Context, urls []string) *clientv3.StatusResponse {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+func (n *memberWaiter) status(ctx context.Context, urls []string) *clientv3.StatusResponse {
+	ctx, cancel := context.WithTimeout(ctx, memberPollTimeout)
 	defer cancel()
 	for _, u := range urls {
 		if s, err := n.client.Status(ctx, u); err == nil {
@@ -161,39 +161,39 @@ func (n *newcomer) status(ctx context.Context, urls []string) *clientv3.StatusRe
 	return nil
 }
 
-// promoted lets the member vote. Where the cluster does not want that yet, it is asked again later.
-func (n *newcomer) promoted(ctx context.Context) (stage, error) {
+// tryPromote lets the member vote. Where the cluster does not want that yet, it is asked again later.
+func (n *memberWaiter) tryPromote(ctx context.Context) (waitState, error) {
 	r, err := n.client.MemberPromote(ctx, n.id)
 	switch {
 	case err == nil:
-		return stage{ready: true, what: fmt.Sprintf("Member %16x promoted in cluster %16x", n.id, r.Header.ClusterId)}, nil
+		return waitState{ready: true, summary: fmt.Sprintf("Member %16x promoted in cluster %16x", n.id, r.Header.ClusterId)}, nil
 	case errors.Is(err, rpctypes.ErrMemberLearnerNotReady), errors.Is(err, rpctypes.ErrUnhealthy), errors.Is(err, rpctypes.ErrMemberNotLearner):
-		return stage{what: n.name + " is not promoted yet: " + err.Error()}, nil
+		return waitState{summary: n.name + " is not promoted yet: " + err.Error()}, nil
 	}
-	return n.unanswered(err)
+	return n.handleError(err)
 }
 
-// sent says how much the leader has sent to the member, as its metrics have it. While a member receives a snapshot there is no other sign of how far it is. Nothing where the metrics
+// sentBytesText says how much the leader has sent to the member, as its metrics have it. While a member receives a snapshot there is no other sign of how far it is. Nothing where the metrics
 // can't be had.
-func (n *newcomer) sent(ctx context.Context, members []*pb.Member, cluster *clientv3.StatusResponse) string {
-	at := slices.IndexFunc(members, func(m *pb.Member) bool { return m.ID == cluster.Leader })
-	if at < 0 || len(members[at].ClientURLs) == 0 {
+func (n *memberWaiter) sentBytesText(ctx context.Context, members []*pb.Member, cluster *clientv3.StatusResponse) string {
+	i := slices.IndexFunc(members, func(m *pb.Member) bool { return m.ID == cluster.Leader })
+	if i < 0 || len(members[i].ClientURLs) == 0 {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, memberPollTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, members[at].ClientURLs[0]+"/metrics", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, members[i].ClientURLs[0]+"/metrics", nil)
 	if err != nil {
 		return ""
 	}
-	door := &http.Transport{TLSClientConfig: n.config.TLS}
-	defer door.CloseIdleConnections()
-	answer, err := (&http.Client{Transport: door}).Do(request)
+	transport := &http.Transport{TLSClientConfig: n.config.TLS}
+	defer transport.CloseIdleConnections()
+	resp, err := (&http.Client{Transport: transport}).Do(request)
 	if err != nil {
 		return ""
 	}
-	defer answer.Body.Close()
-	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
+	defer resp.Body.Close()
+	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
 		if text, ok := strings.CutPrefix(lines.Text(), fmt.Sprintf(`etcd_network_peer_sent_bytes_total{To="%x"} `, n.id)); ok {
 			if bytes, err := strconv.ParseFloat(text, 64); err == nil {
 				return fmt.Sprintf(": it was sent %s, and the cluster stores %s", humanize.Bytes(uint64(bytes)), humanize.Bytes(uint64(cluster.DbSizeInUse)))

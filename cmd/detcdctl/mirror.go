@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/client/v3/mirror"
 )
 
-// mirrorCount is how often the number of mirrored keys is shown.
-const mirrorCount = 30 * time.Second
+// mirrorReportInterval is how often the number of mirrored keys is shown.
+const mirrorReportInterval = 30 * time.Second
 
 // mirrorFlags are the flags of make-mirror.
 type mirrorFlags struct {
@@ -60,10 +60,10 @@ func (a *app) makeMirrorCommand() *cobra.Command {
 }
 
 func (a *app) makeMirror(cmd *cobra.Command, f *mirrorFlags, destination string) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	to, err := a.destination(f, destination)
+	to, err := a.dialDestination(f, destination)
 	if err != nil {
 		return err
 	}
@@ -73,21 +73,21 @@ func (a *app) makeMirror(cmd *cobra.Command, f *mirrorFlags, destination string)
 		return err
 	}
 	defer from.Close()
-	m := &mirroring{flags: f, from: from, to: to}
+	m := &mirrorer{flags: f, from: from, to: to}
 	go func() {
-		for range time.Tick(mirrorCount) {
+		for range time.Tick(mirrorReportInterval) {
 			_ = a.printer.Printf("%d\n", m.total.Load())
 		}
 	}()
 	return failure{exitError, m.run(context.Background())}
 }
 
-func (a *app) destination(f *mirrorFlags, endpoint string) (*clientv3.Client, error) {
+func (a *app) dialDestination(f *mirrorFlags, endpoint string) (*clientv3.Client, error) {
 	auth, err := a.credentials(f.user, f.password, "", "Destination Password: ")
 	if err != nil {
 		return nil, err
 	}
-	config, err := a.configOf(&clientv3.ConfigSpec{
+	config, err := a.configFromSpec(&clientv3.ConfigSpec{
 		Endpoints: []string{endpoint}, DialTimeout: a.global.dialTimeout,
 		KeepAliveTime: a.global.keepAliveTime, KeepAliveTimeout: a.global.keepAliveTimeout,
 		MaxCallSendMsgSize: a.global.maxRequestBytes, MaxCallRecvMsgSize: a.global.maxRecvBytes,
@@ -100,8 +100,8 @@ func (a *app) destination(f *mirrorFlags, endpoint string) (*clientv3.Client, er
 	return dial(config)
 }
 
-// mirroring copies keys from one cluster to another.
-type mirroring struct {
+// mirrorer copies keys from one cluster to another.
+type mirrorer struct {
 	flags *mirrorFlags
 	from  *clientv3.Client
 	to    clientv3.KV
@@ -109,11 +109,11 @@ type mirroring struct {
 }
 
 // run returns only when it cannot go on.
-func (m *mirroring) run(ctx context.Context) error {
+func (m *mirrorer) run(ctx context.Context) error {
 	// The syncer's revision is the last one that the copy has.
 	syncer := mirror.NewSyncer(m.from, m.flags.prefix, max(m.flags.rev-1, 0))
 	if m.flags.rev <= 1 {
-		if err := m.base(ctx, syncer); err != nil {
+		if err := m.syncBase(ctx, syncer); err != nil {
 			return err
 		}
 	}
@@ -121,31 +121,31 @@ func (m *mirroring) run(ctx context.Context) error {
 		if response.CompactRevision != 0 {
 			return rpctypes.ErrCompacted
 		}
-		if err := m.events(ctx, response.Events); err != nil {
+		if err := m.applyEvents(ctx, response.Events); err != nil {
 			return err
 		}
 	}
 	return errors.New("the watch was closed")
 }
 
-func (m *mirroring) base(ctx context.Context, syncer mirror.Syncer) error {
-	parts, failed := syncer.SyncBase(ctx)
+func (m *mirrorer) syncBase(ctx context.Context, syncer mirror.Syncer) error {
+	parts, errc := syncer.SyncBase(ctx)
 	for part := range parts {
 		for _, kv := range part.Kvs {
-			if _, err := m.to.Put(ctx, m.name(string(kv.Key)), string(kv.Value)); err != nil {
+			if _, err := m.to.Put(ctx, m.destKey(string(kv.Key)), string(kv.Value)); err != nil {
 				return err
 			}
 			m.total.Add(1)
 		}
 	}
-	return <-failed
+	return <-errc
 }
 
-// events carries out what happened, a transaction for each revision, or several if it changed too many keys for one.
-func (m *mirroring) events(ctx context.Context, events []*clientv3.Event) error {
+// applyEvents carries out what happened, a transaction for each revision, or several if it changed too many keys for one.
+func (m *mirrorer) applyEvents(ctx context.Context, events []*clientv3.Event) error {
 	var ops []clientv3.Op
 	for i, e := range events {
-		name := m.name(string(e.Kv.Key))
+		name := m.destKey(string(e.Kv.Key))
 		if e.Type == clientv3.EventTypeDelete {
 			ops = append(ops, clientv3.OpDelete(name))
 		} else {
@@ -164,8 +164,8 @@ func (m *mirroring) events(ctx context.Context, events []*clientv3.Event) error 
 	return nil
 }
 
-// name is a key's name in the copy.
-func (m *mirroring) name(key string) string {
+// destKey is a key's name in the copy.
+func (m *mirrorer) destKey(key string) string {
 	switch {
 	case m.flags.noDestPrefix:
 		return strings.TrimPrefix(key, m.flags.prefix)

@@ -41,8 +41,8 @@ func event(revision int64, key, value string) *clientv3.Event {
 
 func TestMirror_ATransactionForEachRevision(t *testing.T) {
 	log := &txnLog{}
-	m := &mirroring{flags: &mirrorFlags{maxTxnOps: 2, prefix: "a/", destPrefix: "b/"}, to: clientv3.NewKVFromKVClient(log, nil)}
-	err := m.events(context.Background(), []*clientv3.Event{
+	m := &mirrorer{flags: &mirrorFlags{maxTxnOps: 2, prefix: "a/", destPrefix: "b/"}, to: clientv3.NewKVFromKVClient(log, nil)}
+	err := m.applyEvents(context.Background(), []*clientv3.Event{
 		event(5, "a/1", "x"), event(6, "a/1", "y"), event(6, "a/2", ""), event(6, "a/3", "z"), event(7, "a/a/", "x"),
 	})
 	if err != nil {
@@ -67,7 +67,7 @@ func TestMirror_Names(t *testing.T) {
 		{mirrorFlags{prefix: "a/", noDestPrefix: true}, "x/a/"},
 		{mirrorFlags{destPrefix: "b/"}, "b/a/x/a/"},
 	} {
-		if got := (&mirroring{flags: &c.flags}).name("a/x/a/"); got != c.want {
+		if got := (&mirrorer{flags: &c.flags}).destKey("a/x/a/"); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.flags, got, c.want)
 		}
 	}

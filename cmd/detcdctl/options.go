@@ -70,8 +70,8 @@ func watchOptions(r *pb.WatchCreateRequest) []clientv3.OpOption {
 	return options
 }
 
-// opOf is one request of a transaction.
-func opOf(op *pb.RequestOp) clientv3.Op {
+// toOp is one request of a transaction.
+func toOp(op *pb.RequestOp) clientv3.Op {
 	if r := op.GetRequestPut(); r != nil {
 		return clientv3.OpPut(string(r.GetKey()), string(r.GetValue()), putOptions(r)...)
 	}

@@ -15,16 +15,16 @@ import (
 // exitAtPrompt is the exit code of a command that was interrupted while it asked for a password.
 const exitAtPrompt = 255
 
-// ask asks for a password. On a terminal nothing that is typed shows; from anything else it takes a line. Spaces around a password don't count:
+// promptPassword asks for a password. On a terminal nothing that is typed shows; from anything else it takes a line. Spaces around a password don't count:
 // etcdctl leaves them out, too, when it makes a user and when it logs in.
-func (a *app) ask(prompt string) (string, error) {
-	keyboard := a.keyboard()
+func (a *app) promptPassword(prompt string) (string, error) {
+	tty := a.stdinTerminal()
 	out := a.stdout
-	if keyboard != nil && !isTerminal(a.stdout) {
+	if tty != nil && !isTerminal(a.stdout) {
 		out = a.stderr // standard output goes to a program or a file, and the person sees only this
 	}
 	fmt.Fprint(out, prompt)
-	line, err := a.readUnseen(keyboard)
+	line, err := a.readPassword(tty)
 	if errors.As(err, new(failure)) {
 		out = a.stderr // the command has ended, as etcdctl does in the middle of a line; the person's next one is not to begin there
 	}
@@ -32,8 +32,8 @@ func (a *app) ask(prompt string) (string, error) {
 	return strings.TrimSpace(line), err
 }
 
-// keyboard is standard input if that is a terminal.
-func (a *app) keyboard() *os.File {
+// stdinTerminal is standard input if that is a terminal.
+func (a *app) stdinTerminal() *os.File {
 	if isTerminal(a.stdin) {
 		return a.stdin.(*os.File)
 	}
@@ -45,37 +45,37 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// readUnseen reads a line from keyboard, or from standard input if that is nil. A signal ends the command, and the terminal shows again what is
+// readPassword reads a line from keyboard, or from standard input if that is nil. A signal ends the command, and the terminal shows again what is
 // typed.
-func (a *app) readUnseen(keyboard *os.File) (string, error) {
-	if keyboard == nil {
+func (a *app) readPassword(tty *os.File) (string, error) {
+	if tty == nil {
 		return readLine(a.stdin)
 	}
-	fd := int(keyboard.Fd())
-	before, err := term.GetState(fd)
+	fd := int(tty.Fd())
+	oldState, err := term.GetState(fd)
 	if err != nil {
 		return "", err
 	}
 	interrupted := make(chan os.Signal, 1)
 	signal.Notify(interrupted, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)
 	defer signal.Stop(interrupted)
-	type answer struct {
+	type result struct {
 		line []byte
 		err  error
 	}
-	answered := make(chan answer, 1)
+	results := make(chan result, 1)
 	go func() {
 		line, err := term.ReadPassword(fd)
-		answered <- answer{line, err}
+		results <- result{line, err}
 	}()
 	select {
-	case got := <-answered:
+	case got := <-results:
 		if errors.Is(got.err, io.EOF) { // Ctrl-D: no password
 			got.err = nil
 		}
 		return string(got.line), got.err
 	case <-interrupted:
-		_ = term.Restore(fd, before)
+		_ = term.Restore(fd, oldState)
 		return "", failure{code: exitAtPrompt}
 	}
 }
@@ -104,25 +104,25 @@ func (a *app) newPassword(user string, interactive bool) (string, error) {
 		_, _ = fmt.Fscanf(a.stdin, "%s", &password) // no word there is an empty password, as with etcdctl
 		return password, nil
 	}
-	first, err := a.ask(fmt.Sprintf("Password of %s: ", user))
+	first, err := a.promptPassword(fmt.Sprintf("Password of %s: ", user))
 	switch {
 	case err != nil:
-		return "", notAsked(err)
+		return "", passwordPromptError(err)
 	case first == "":
 		return "", badArgs("empty password")
 	}
-	second, err := a.ask(fmt.Sprintf("Type password of %s again for confirmation: ", user))
+	second, err := a.promptPassword(fmt.Sprintf("Type password of %s again for confirmation: ", user))
 	switch {
 	case err != nil:
-		return "", notAsked(err)
+		return "", passwordPromptError(err)
 	case first != second:
 		return "", badArgs("given passwords are different")
 	}
 	return first, nil
 }
 
-// notAsked says that a password could not be read, unless the user has ended the command.
-func notAsked(err error) error {
+// passwordPromptError says that a password could not be read, unless the user has ended the command.
+func passwordPromptError(err error) error {
 	if errors.As(err, new(failure)) {
 		return err
 	}

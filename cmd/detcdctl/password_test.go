@@ -31,10 +31,10 @@ func TestPassword_PromptStaysOutOfAPipe(t *testing.T) {
 func TestPassword_TakesOneLine(t *testing.T) {
 	a, stdout, _ := inProcess("detcdctl")
 	a.stdin = strings.NewReader(" secret \r\nrest")
-	if got, err := a.ask("Password: "); got != "secret" || err != nil || stdout.String() != "Password: \n" {
+	if got, err := a.promptPassword("Password: "); got != "secret" || err != nil || stdout.String() != "Password: \n" {
 		t.Errorf("%q, %v, asked %q", got, err, stdout)
 	}
-	if got, err := a.ask(""); got != "rest" || err != nil {
+	if got, err := a.promptPassword(""); got != "rest" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
 }

@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// patience is how long something may take before a person is told what it is.
-const patience = time.Second
+// progressInterval is how long something may take before a person is told what it is.
+const progressInterval = time.Second
 
 // progress is a line on the terminal that says what is going on, renewed each second and wiped away when it ends. Where no person looks there is
 // none.
-type progress struct{ quit, gone chan struct{} }
+type progress struct{ quit, done chan struct{} }
 
-func (a *app) progress(what func() string) *progress {
+func (a *app) startProgress(text func() string) *progress {
 	p := &progress{make(chan struct{}), make(chan struct{})}
 	if !a.terminal {
-		close(p.gone)
+		close(p.done)
 		return p
 	}
 	go func() {
-		defer close(p.gone)
-		began := time.Now()
-		ticker := time.NewTicker(patience)
+		defer close(p.done)
+		start := time.Now()
+		ticker := time.NewTicker(progressInterval)
 		defer ticker.Stop()
 		for shown := false; ; {
 			select {
 			case <-ticker.C:
 				shown = true
-				fmt.Fprintf(a.stderr, "\r\x1b[K%s (%s)", what(), time.Since(began).Round(time.Second))
+				fmt.Fprintf(a.stderr, "\r\x1b[K%s (%s)", text(), time.Since(start).Round(time.Second))
 			case <-p.quit:
 				if shown {
 					fmt.Fprint(a.stderr, "\r\x1b[K")
@@ -42,5 +42,5 @@ func (a *app) progress(what func() string) *progress {
 // stop wipes the line away; what is printed next begins where it began.
 func (p *progress) stop() {
 	close(p.quit)
-	<-p.gone
+	<-p.done
 }

@@ -25,22 +25,22 @@ type promotion struct {
 	stopped []string
 	renewal
 
-	// touched says that the source may be frozen, be it by an earlier run.
-	touched bool
-	// agreed is the step for which the operator has given the word; 0: none.
-	agreed uint64
-	// answered gets the next line of standard input; nil: no read is pending.
-	answered chan string
+	// sourceMayBeFrozen says that the source may be frozen, be it by an earlier run.
+	sourceMayBeFrozen bool
+	// confirmedStep is the step for which the operator has given the word; 0: none.
+	confirmedStep uint64
+	// input gets the next line of standard input; nil: no read is pending.
+	input chan string
 	// The step and the trouble that were said last.
-	saidStep    uint64
-	saidTrouble string
+	printedStep       uint64
+	printedWaitReason string
 }
 
-// promotePause is the time between two looks. Clients can't write meanwhile, so it is short.
-const promotePause = 100 * time.Millisecond
+// promotePollInterval is the time between two looks. Clients can't write meanwhile, so it is short.
+const promotePollInterval = 100 * time.Millisecond
 
-// by makes a command of one of the ways below. A signal ends it with a word on what is left.
-func (p *promotion) by(way func(*promotion) error) func(*shadow) error {
+// runner makes a command of one of the ways below. A signal ends it with a word on what is left.
+func (p *promotion) runner(action func(*promotion) error) func(*shadow) error {
 	return func(s *shadow) error {
 		if s.status.GetPhase() == "none" {
 			return errors.New("this cluster is no shadow: its members were not started with --follow")
@@ -50,12 +50,12 @@ func (p *promotion) by(way func(*promotion) error) func(*shadow) error {
 		}
 		signalled, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		defer context.AfterFunc(signalled, s.asked.cancel)()
-		p.shadow, p.touched = s, mayBeFrozen(s.status)
-		err := way(p)
+		defer context.AfterFunc(signalled, s.prober.cancel)()
+		p.shadow, p.sourceMayBeFrozen = s, mayBeFrozen(s.status)
+		err := action(p)
 		switch {
 		case err != nil && signalled.Err() != nil:
-			return fail(exitInterrupted, "interrupted. %s", p.left())
+			return fail(exitInterrupted, "interrupted. %s", p.resumeAdvice())
 		case err == nil && !p.app.printer.Simple():
 			return p.app.print(show.Shadow(p.status, time.Now()))
 		}
@@ -64,17 +64,17 @@ func (p *promotion) by(way func(*promotion) error) func(*shadow) error {
 }
 
 func mayBeFrozen(s *inspectpb.ShadowStatus) bool {
-	return promoting(s) || s.GetPhase() == "thawing"
+	return isPromoting(s) || s.GetPhase() == "thawing"
 }
 
-func promoting(s *inspectpb.ShadowStatus) bool {
+func isPromoting(s *inspectpb.ShadowStatus) bool {
 	phase := s.GetPhase()
 	return phase == "freezing" || phase == "frozen" || phase == "silent" || phase == "confirmed"
 }
 
-// left says how things stand after a run that has not come to its end.
-func (p *promotion) left() string {
-	if !p.touched {
+// resumeAdvice says how things stand after a run that has not come to its end.
+func (p *promotion) resumeAdvice() string {
+	if !p.sourceMayBeFrozen {
 		return "Nothing was changed."
 	}
 	return fmt.Sprintf("The source may still be frozen, and then takes no writes. `%[1]s follow "+
@@ -85,41 +85,41 @@ func (p *promotion) left() string {
 // promote begins a promotion, unless one is under way, and goes with it to its end.
 func (p *promotion) promote() error {
 	if p.status.GetPhase() != "promoted" {
-		if err := p.canAsk(); err != nil { // found out before the source is frozen
+		if err := p.checkCanPrompt(); err != nil { // found out before the source is frozen
 			return err
 		}
 	}
-	begun := false
-	return p.rounds(func() (over bool, _ error) {
-		begun = begun || promoting(p.status)
+	started := false
+	return p.pollUntilDone(func() (done bool, _ error) {
+		started = started || isPromoting(p.status)
 		p.renew()
 		s := p.status
-		if promoting(s) {
-			p.sayStep()
+		if isPromoting(s) {
+			p.printStep()
 		}
 		switch {
-		case s.GetPhase() == "promoted" && !begun:
+		case s.GetPhase() == "promoted" && !started:
 			return true, p.reportEarlierPromotion()
 		case s.GetPhase() == "promoted":
-			p.sayStep()
+			p.printStep()
 			return true, nil
-		case !promoting(s) && s.GetCancelled() != "" && (begun || s.GetPhase() == "thawing"):
-			return true, p.cancelled()
+		case !isPromoting(s) && s.GetCancelled() != "" && (started || s.GetPhase() == "thawing"):
+			return true, p.cancelledError()
 		case len(p.stopped) > 0:
 			return p.attest()
-		case !begun && len(s.GetObstacles()) > 0:
+		case !started && len(s.GetObstacles()) > 0:
 			return true, fmt.Errorf("the shadow can't be promoted now:\n- %s",
 				strings.Join(s.GetObstacles(), "\n- "))
-		case !begun:
-			p.touched = true
+		case !started:
+			p.sourceMayBeFrozen = true
 			err := p.sendDeadline(inspectpb.ShadowCommand_PROMOTE)
-			begun = err == nil
-			return errors.As(err, new(errRefused)), err
+			started = err == nil
+			return errors.As(err, new(rejectedError)), err
 		case s.GetStopped() != "":
 			return true, fmt.Errorf("the promotion is off, as the shadow has stopped following: %s. "+
 				"The source takes writes again once `%s follow status` shows the phase following",
 				s.GetStopped(), p.app.name)
-		case !promoting(s):
+		case !isPromoting(s):
 			return true, errors.New("somebody has called the promotion off")
 		case s.GetPhase() == "silent":
 			return p.confirm(s.GetStep())
@@ -128,8 +128,8 @@ func (p *promotion) promote() error {
 	})
 }
 
-// cancelled explains a promotion that the shadow has ended.
-func (p *promotion) cancelled() error {
+// cancelledError explains a promotion that the shadow has ended.
+func (p *promotion) cancelledError() error {
 	next := "The source is not frozen."
 	if p.status.GetPhase() == "thawing" {
 		next = "If the source is stopped, start it: the shadow thaws it, and you can promote again " +
@@ -139,18 +139,18 @@ func (p *promotion) cancelled() error {
 }
 
 // confirm passes the operator's word on. It is for one step: a source that was back may be again.
-func (p *promotion) confirm(step uint64) (over bool, _ error) {
-	if p.agreed != step {
-		if err := p.ask("Have all processes of the source ended, and will nothing start them " +
+func (p *promotion) confirm(step uint64) (done bool, _ error) {
+	if p.confirmedStep != step {
+		if err := p.prompt("Have all processes of the source ended, and will nothing start them " +
 			"again (systemd, a kubelet)?"); errors.Is(err, errPromptOutdated) {
 			return false, nil
 		} else if err != nil {
 			return true, err
 		}
-		p.agreed = step
+		p.confirmedStep = step
 	}
 	// If it is refused, the phase is another by now, and the next look shows which.
-	return false, p.command(&inspectpb.ShadowCommand{
+	return false, p.sendCommand(&inspectpb.ShadowCommand{
 		Action: inspectpb.ShadowCommand_CONFIRM, Step: step})
 }
 
@@ -162,90 +162,90 @@ func (p *promotion) force() error {
 	case "copying":
 		return errors.New("the shadow has not copied all of its source, and can't take its place")
 	}
-	p.say(show.ForcedPromotion(p.status, p.answers, p.bump))
-	if err := p.ask("Is the source gone, and does it stay so?"); err != nil {
+	p.print(show.ForcedPromotion(p.status, p.statuses, p.bump))
+	if err := p.prompt("Is the source gone, and does it stay so?"); err != nil {
 		return err
 	}
-	p.touched = true
-	return p.rounds(func() (bool, error) {
-		err := p.command(&inspectpb.ShadowCommand{
+	p.sourceMayBeFrozen = true
+	return p.pollUntilDone(func() (bool, error) {
+		err := p.sendCommand(&inspectpb.ShadowCommand{
 			Action: inspectpb.ShadowCommand_FORCE, BumpRevision: p.bump})
 		if err == nil {
-			p.sayStep()
+			p.printStep()
 		}
-		return err == nil || errors.As(err, new(errRefused)), err
+		return err == nil || errors.As(err, new(rejectedError)), err
 	})
 }
 
 // abort calls a promotion off, and waits until the source's alarm is lifted.
 func (p *promotion) abort() error {
-	begun := false
-	p.touched = true // by an alarm that an earlier shadow has left, perhaps
-	return p.rounds(func() (over bool, _ error) {
-		if !begun {
-			err := p.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_ABORT})
-			if begun = err == nil; !begun {
-				return errors.As(err, new(errRefused)), err
+	started := false
+	p.sourceMayBeFrozen = true // by an alarm that an earlier shadow has left, perhaps
+	return p.pollUntilDone(func() (done bool, _ error) {
+		if !started {
+			err := p.sendCommand(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_ABORT})
+			if started = err == nil; !started {
+				return errors.As(err, new(rejectedError)), err
 			}
 		}
 		switch p.status.GetPhase() {
 		case "thawing":
-			p.sayStep()
+			p.printStep()
 			return false, nil
 		case "following":
-			p.say("The promotion is called off, and the source is not frozen.")
+			p.print("The promotion is called off, and the source is not frozen.")
 			return true, nil
 		}
 		return true, errors.New("somebody has begun another promotion meanwhile")
 	})
 }
 
-// rounds does a round after each look, until one says that it is over. The errors of the others
+// pollUntilDone does a round after each look, until one says that it is over. The errors of the others
 // may pass: they are said, as is the leader's trouble.
-func (p *promotion) rounds(round func() (over bool, _ error)) error {
-	for err := error(nil); ; err = p.look() {
-		over := errors.Is(err, errTwoClusters)
+func (p *promotion) pollUntilDone(step func() (done bool, _ error)) error {
+	for err := error(nil); ; err = p.refresh() {
+		done := errors.Is(err, errMultipleClusters)
 		if err == nil {
-			over, err = round()
+			done, err = step()
 		}
-		if over {
+		if done {
 			return err
 		}
 		if p.lostContact() {
-			return fmt.Errorf("the promotion could not be renewed for %v. %s", p.deadline, p.left())
+			return fmt.Errorf("the promotion could not be renewed for %v. %s", p.deadline, p.resumeAdvice())
 		}
-		if p.asked.ctx.Err() == nil {
-			p.sayTrouble(err)
+		if p.prober.ctx.Err() == nil {
+			p.printWaitReason(err)
 		}
 		select {
-		case <-time.After(promotePause):
-		case <-p.asked.ctx.Done():
-			return p.asked.ctx.Err()
+		case <-time.After(promotePollInterval):
+		case <-p.prober.ctx.Done():
+			return p.prober.ctx.Err()
 		}
 	}
 }
 
-func (p *promotion) sayTrouble(err error) {
+func (p *promotion) printWaitReason(err error) {
 	trouble := p.status.GetTrouble()
 	if err != nil {
 		trouble = err.Error()
 	}
-	if trouble != "" && trouble != p.saidTrouble {
-		p.say("Waiting: " + trouble)
+	if trouble != "" && trouble != p.printedWaitReason {
+		p.print("Waiting: " + trouble)
 	}
-	p.saidTrouble = trouble
+	p.printedWaitReason = trouble
 }
 
-// sayStep says what the present phase means, once for each step.
-func (p *promotion) sayStep() {
-	if step := p.status.GetStep(); step != p.saidStep {
-		p.saidStep = step
-		p.say(show.PromotionStep(p.status))
+// printStep says what the present phase means, once for each step.
+func (p *promotion) printStep() {
+	if step := p.status.GetStep(); step != p.printedStep {
+		p.printedStep = step
+		p.print(show.PromotionStep(p.status))
 	}
 }
 
-// say writes for people. Where a program reads standard output, that has the last status only.
-func (p *promotion) say(text string) {
+// print writes for people. Where a program reads standard output, that has the last status only.
+func (p *promotion) print(text string) {
 	out := p.app.stdout
 	if !p.app.printer.Simple() {
 		out = p.app.stderr
@@ -255,8 +255,8 @@ func (p *promotion) say(text string) {
 	}
 }
 
-func (p *promotion) canAsk() error {
-	if !p.yes && p.app.keyboard() == nil {
+func (p *promotion) checkCanPrompt() error {
+	if !p.yes && p.app.stdinTerminal() == nil {
 		return badArgs("there is no terminal to ask whether the source stays stopped: " +
 			"--yes confirms it")
 	}
@@ -267,17 +267,17 @@ func (p *promotion) canAsk() error {
 // once: there may be only seconds left to attest a stop.
 var errPromptOutdated = errors.New("the promotion changed during the prompt")
 
-// ask fails unless the operator says yes.
-func (p *promotion) ask(question string) error {
-	if err := p.canAsk(); err != nil || p.yes {
+// prompt fails unless the operator says yes.
+func (p *promotion) prompt(question string) error {
+	if err := p.checkCanPrompt(); err != nil || p.yes {
 		return err
 	}
-	if p.answered == nil || len(p.answered) > 0 { // an answer to an outdated prompt is dropped
-		answered := make(chan string, 1)
-		p.answered = answered
+	if p.input == nil || len(p.input) > 0 { // an answer to an outdated prompt is dropped
+		input := make(chan string, 1)
+		p.input = input
 		go func() {
 			line, _ := readLine(p.app.stdin) // what can't be read is no yes
-			answered <- strings.TrimSpace(line)
+			input <- strings.TrimSpace(line)
 		}()
 	}
 	fmt.Fprintf(p.app.stderr, "%s Type yes: ", question)
@@ -285,22 +285,22 @@ func (p *promotion) ask(question string) error {
 	for {
 		select {
 		case <-time.After(renewInterval):
-			if p.renewing() && p.look() == nil {
+			if p.renewing() && p.refresh() == nil {
 				p.renew()
 			}
 			if p.status.GetStep() != step || p.lostContact() {
 				fmt.Fprintln(p.app.stderr)
 				return errPromptOutdated
 			}
-		case line := <-p.answered:
-			p.answered = nil
+		case line := <-p.input:
+			p.input = nil
 			if !strings.EqualFold(line, "yes") {
-				return fmt.Errorf("the answer was not yes, so the shadow takes no writes. %s", p.left())
+				return fmt.Errorf("the answer was not yes, so the shadow takes no writes. %s", p.resumeAdvice())
 			}
 			return nil
-		case <-p.asked.ctx.Done():
+		case <-p.prober.ctx.Done():
 			fmt.Fprintln(p.app.stderr)
-			return p.asked.ctx.Err()
+			return p.prober.ctx.Err()
 		}
 	}
 }

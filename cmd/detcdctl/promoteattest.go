@@ -26,15 +26,15 @@ func (p *promotion) stoppedIDs() (ids []uint64, _ error) {
 }
 
 // attest declares the members of --stopped stopped, once.
-func (p *promotion) attest() (over bool, _ error) {
+func (p *promotion) attest() (done bool, _ error) {
 	ids, err := p.stoppedIDs()
 	if err != nil {
 		return true, err
 	}
-	err = p.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_ATTEST,
+	err = p.sendCommand(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_ATTEST,
 		Step: p.status.GetStep(), StoppedMembers: ids})
 	if err == nil {
 		p.stopped = nil
 	}
-	return errors.As(err, new(errRefused)), err
+	return errors.As(err, new(rejectedError)), err
 }

@@ -18,7 +18,7 @@ import (
 func (p *promotion) reportEarlierPromotion() error {
 	err := p.checkFormerSource()
 	if err == nil {
-		p.say(show.EarlierPromotion(p.status))
+		p.print(show.EarlierPromotion(p.status))
 	}
 	return err
 }
@@ -28,20 +28,20 @@ func (p *promotion) reportEarlierPromotion() error {
 func (s *shadow) checkFormerSource() error {
 	source := s.formerSource()
 	defer source.disconnect()
-	source.patience = max(source.patience, source.app.global.commandTimeout)
-	foreign := askAll(source, s.isAnotherCluster)
+	source.timeout = max(source.timeout, source.app.global.commandTimeout)
+	foreign := queryAll(source, s.isAnotherCluster)
 	var live []string
-	for i, one := range source.members {
-		switch failed := one.failed; {
-		case failed == nil:
-			if foreign[i] && !isFrozen(one.status) {
-				live = append(live, one.endpoint)
+	for i, member := range source.members {
+		switch err := member.err; {
+		case err == nil:
+			if foreign[i] && !isFrozen(member.status) {
+				live = append(live, member.endpoint)
 			}
-		case failed.denied && !s.advertises(one.endpoint):
-			live = append(live, one.endpoint) // this cluster has just accepted the user
-		case failed.why != connectionRefused:
+		case err.denied && !s.advertises(member.endpoint):
+			live = append(live, member.endpoint) // this cluster has just accepted the user
+		case err.reason != connectionRefused:
 			fmt.Fprintln(source.app.stderr, show.Harmless(fmt.Sprintf(
-				"Warning: cannot verify that the source at %s is stopped: %v", one.endpoint, failed)))
+				"Warning: cannot verify that the source at %s is stopped: %v", member.endpoint, err)))
 		}
 	}
 	if len(live) == 0 {
@@ -54,33 +54,33 @@ func (s *shadow) checkFormerSource() error {
 }
 
 // isAnotherCluster reports whether an endpoint has answered for another cluster than this one.
-func (s *shadow) isAnotherCluster(ctx context.Context, one *askedMember) bool {
-	if one.failed != nil {
+func (s *shadow) isAnotherCluster(ctx context.Context, member *probedMember) bool {
+	if member.err != nil {
 		return false
 	}
-	if one.status.GetHeader().GetClusterId() != s.cluster {
+	if member.status.GetHeader().GetClusterId() != s.clusterID {
 		return true
 	}
 	// A rollback by export keeps the cluster ID, but etcd lacks detcd's services. So does a gRPC
 	// proxy for this cluster, which lists these members, or itself without an ID.
-	_, err := shadowAt(one).Status(ctx, &inspectpb.ShadowStatusRequest{})
-	return err != nil && unknownCall(err) && slices.ContainsFunc(one.list, func(m *pb.Member) bool {
+	_, err := shadowClient(member).Status(ctx, &inspectpb.ShadowStatusRequest{})
+	return err != nil && isUnknownMethod(err) && slices.ContainsFunc(member.memberList, func(m *pb.Member) bool {
 		urls := m.GetClientURLs()
 		return m.GetID() != 0 && len(urls) > 0 && !s.advertises(urls[0])
 	})
 }
 
 // formerSource returns the source's endpoints, with this command's connection settings.
-func (s *shadow) formerSource() *askedMembers {
-	config := *s.asked.config
-	source := *s.asked
+func (s *shadow) formerSource() *prober {
+	config := *s.prober.config
+	source := *s.prober
 	source.config = &config
 	source.members = nil
 	usesTLS := config.TLS != nil || slices.ContainsFunc(config.Endpoints, func(url string) bool {
 		return strings.HasPrefix(url, "https://")
 	})
 	for _, url := range s.status.GetSourceEndpoints() {
-		source.members = append(source.members, &askedMember{endpoint: url})
+		source.members = append(source.members, &probedMember{endpoint: url})
 		// Credentials that were given for a TLS connection are never sent in plaintext.
 		if usesTLS && strings.HasPrefix(url, "http://") {
 			config.Password = ""
@@ -92,7 +92,7 @@ func (s *shadow) formerSource() *askedMembers {
 
 // advertises reports whether a member of this cluster has the client URL.
 func (s *shadow) advertises(url string) bool {
-	return slices.ContainsFunc(s.asked.known(), func(m *pb.Member) bool {
+	return slices.ContainsFunc(s.prober.newestMemberList(), func(m *pb.Member) bool {
 		return slices.Contains(m.GetClientURLs(), url)
 	})
 }

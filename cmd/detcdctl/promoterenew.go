@@ -24,7 +24,7 @@ func (r *renewal) lostContact() bool { return r.renewing() && time.Since(r.renew
 // renew sends a renewal if one is due. A refusal needs no action: either the promotion is over,
 // which the status shows, or the cluster is too old for renewals.
 func (p *promotion) renew() {
-	if !promoting(p.status) || time.Since(p.renewedAt) < renewInterval || p.lostContact() {
+	if !isPromoting(p.status) || time.Since(p.renewedAt) < renewInterval || p.lostContact() {
 		return
 	}
 	_ = p.sendDeadline(inspectpb.ShadowCommand_RENEW) // lostContact reports a lasting failure
@@ -35,8 +35,8 @@ func (p *promotion) sendDeadline(action inspectpb.ShadowCommand_Action) error {
 	if !p.renewing() {
 		p.renewedAt = time.Now()
 	}
-	err := p.command(&inspectpb.ShadowCommand{Action: action, DeadlineMs: p.deadline.Milliseconds()})
-	if err == nil || errors.As(err, new(errRefused)) {
+	err := p.sendCommand(&inspectpb.ShadowCommand{Action: action, DeadlineMs: p.deadline.Milliseconds()})
+	if err == nil || errors.As(err, new(rejectedError)) {
 		p.renewedAt = time.Now()
 	}
 	return err

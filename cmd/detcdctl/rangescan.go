@@ -11,10 +11,10 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 )
 
-// A range is read in pages. The first page has firstPageKeys. The next ones have as many keys as make about pageBytes, and at most pageKeys.
+// A range is read in pages. The first page has firstPageKeys. The next ones have as many keys as make about pageBytes, and at most maxPageKeys.
 const (
 	firstPageKeys = 256
-	pageKeys      = 10_000
+	maxPageKeys   = 10_000
 	pageBytes     = 4 << 20
 )
 
@@ -25,8 +25,8 @@ type keyScan struct {
 	timeout  time.Duration // of each request
 }
 
-// scanOf is the range that the arguments and flags of a command name.
-func scanOf(args []string, f *request.RangeFlags) (keyScan, error) {
+// newKeyScan is the range that the arguments and flags of a command name.
+func newKeyScan(args []string, f *request.RangeFlags) (keyScan, error) {
 	if len(args) == 0 || len(args) > 2 {
 		return keyScan{}, badArgs("expected a key and an optional range_end")
 	}
@@ -43,13 +43,13 @@ func (s *keyScan) get(key string, options ...clientv3.OpOption) (*clientv3.GetRe
 	return s.client.Get(ctx, key, options...)
 }
 
-// newest returns the header of an answer about the present.
-func (s *keyScan) newest() (*clientv3.GetResponse, error) {
+// countKeys returns the header of an answer about the present.
+func (s *keyScan) countKeys() (*clientv3.GetResponse, error) {
 	return s.get(s.key, clientv3.WithCountOnly())
 }
 
-// at yields the keys there were at a revision, in their order. After an error it ends.
-func (s *keyScan) at(revision int64, options ...clientv3.OpOption) iter.Seq2[*mvccpb.KeyValue, error] {
+// keysAt yields the keys there were at a revision, in their order. After an error it ends.
+func (s *keyScan) keysAt(revision int64, options ...clientv3.OpOption) iter.Seq2[*mvccpb.KeyValue, error] {
 	return func(yield func(*mvccpb.KeyValue, error) bool) {
 		key, limit := s.key, int64(firstPageKeys)
 		for {
@@ -69,7 +69,7 @@ func (s *keyScan) at(revision int64, options ...clientv3.OpOption) iter.Seq2[*mv
 				return
 			}
 			key = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
-			limit = min(max(1, int64(len(page.Kvs))*pageBytes/bytes), pageKeys)
+			limit = min(max(1, int64(len(page.Kvs))*pageBytes/bytes), maxPageKeys)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (a *app) reportCommand() *cobra.Command {
 		Long:  reportHelp,
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.begin(cmd, false); err != nil {
+			if err := a.setup(cmd, false); err != nil {
 				return err
 			}
 			return a.report(cmd, cluster, args)
@@ -55,35 +55,35 @@ func (a *app) reportCommand() *cobra.Command {
 	return c
 }
 
-func (a *app) report(cmd *cobra.Command, cluster bool, path []string) error {
-	asked, err := a.askedMembers(cmd, cluster)
+func (a *app) report(cmd *cobra.Command, cluster bool, args []string) error {
+	prober, err := a.newProber(cmd, cluster)
 	if err != nil {
 		return err
 	}
-	defer asked.close()
-	progress := a.progress(func() string { return "querying the members" })
-	r, wrong := asked.report()
+	defer prober.close()
+	progress := a.startProgress(func() string { return "querying the members" })
+	r, summary := prober.report()
 	progress.stop()
-	if len(path) == 0 {
+	if len(args) == 0 {
 		err = a.print(show.BugReport(r))
 	} else {
-		err = orFailure(a.writeReport(path[0], r), exitError)
+		err = orFailure(a.writeReport(args[0], r), exitError)
 	}
 	if err != nil {
 		return err
 	}
-	wrong.Terminal = a.terminal
-	for _, line := range wrong.Troubles(a.width) {
+	summary.Terminal = a.terminal
+	for _, line := range summary.Troubles(a.width) {
 		fmt.Fprintln(a.stderr, line.Text)
 	}
-	told := func(m show.ReportMember) bool { return len(m.Status) > 0 || m.Metrics != "" }
-	if !slices.ContainsFunc(r.Members, told) {
+	hasData := func(m show.ReportMember) bool { return len(m.Status) > 0 || m.Metrics != "" }
+	if !slices.ContainsFunc(r.Members, hasData) {
 		fmt.Fprintln(a.stderr, "No member responded, so the report has no member data.")
 	}
-	if len(path) == 0 {
+	if len(args) == 0 {
 		return nil
 	}
-	return a.printer.Printf("Report saved at %s\n", path[0])
+	return a.printer.Printf("Report saved at %s\n", args[0])
 }
 
 // writeReport writes a whole file, over an older one.
@@ -101,52 +101,52 @@ func (a *app) writeReport(path string, r show.Report) error {
 }
 
 // report asks for a report. wrong is for who has asked: it names members and addresses.
-func (m *askedMembers) report() (r show.Report, wrong show.Top) {
+func (m *prober) report() (r show.Report, summary show.Top) {
 	r.Time = time.Now().UTC().Format(time.RFC3339)
 	r.About = []show.Setting{
 		{Name: "version", Value: build.Version}, {Name: "commit", Value: build.Commit()},
 		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH},
 	}
-	r.Members = askAll(m, m.partOf)
+	r.Members = queryAll(m, m.memberReport)
 	r.Problems = m.problems(nil)
-	wrong.Problems = slices.Clone(r.Problems)
-	for i, one := range m.members {
+	summary.Problems = slices.Clone(r.Problems)
+	for i, member := range m.members {
 		part := &r.Members[i]
-		if part.ID == "" && one.who != nil {
-			part.ID = fmt.Sprintf("%x", one.who.GetID())
+		if part.ID == "" && member.info != nil {
+			part.ID = fmt.Sprintf("%x", member.info.GetID())
 		}
-		if one.failed != nil {
-			part.Error, part.Why = one.failed.code.String(), one.failed.why
-			row := topMember(memberAnswer{endpoint: one.endpoint, failed: one.failed}, one.who)
-			wrong.Members = append(wrong.Members, row)
+		if member.err != nil {
+			part.Error, part.Why = member.err.code.String(), member.err.reason
+			row := topMember(memberResponse{endpoint: member.endpoint, err: member.err}, member.info)
+			summary.Members = append(summary.Members, row)
 		}
 		for _, p := range part.Problems {
 			if p.Urgent {
-				wrong.Problems = withProblem(wrong.Problems, p, cmp.Or(one.who.GetName(), part.ID))
+				summary.Problems = addProblem(summary.Problems, p, cmp.Or(member.info.GetName(), part.ID))
 			}
 		}
 	}
-	return r, wrong
+	return r, summary
 }
 
-// partOf is a member's part of a report. It notes in one why there is no more.
-func (m *askedMembers) partOf(ctx context.Context, one *askedMember) (part show.ReportMember) {
-	if one.failed != nil {
-		if metrics := m.metricsOf(ctx, one); metrics != nil {
-			part.ID, part.Metrics = fmt.Sprintf("%x", metrics.id()), metrics.harmless()
+// memberReport is a member's part of a report. It notes in one why there is no more.
+func (m *prober) memberReport(ctx context.Context, member *probedMember) (report show.ReportMember) {
+	if member.err != nil {
+		if metrics := m.fetchMetrics(ctx, member); metrics != nil {
+			report.ID, report.Metrics = fmt.Sprintf("%x", metrics.memberID()), metrics.redacted()
 		}
-		return part
+		return report
 	}
-	part, err := reportOf(ctx, one.client, one.status)
+	report, err := fetchMemberReport(ctx, member.client, member.status)
 	if err != nil {
-		one.failed = m.explain(err, m.app.global.commandTimeout)
+		member.err = m.explain(err, m.app.global.commandTimeout)
 	}
-	return part
+	return report
 }
 
-// reportOf asks one member, whose status is s. What it names of the answers is all that gets into
+// fetchMemberReport asks one member, whose status is s. What it names of the answers is all that gets into
 // the report: the errors of a status name users, and an activity has keys.
-func reportOf(
+func fetchMemberReport(
 	ctx context.Context, c *clientv3.Client, s *pb.StatusResponse,
 ) (m show.ReportMember, err error) {
 	m.ID = fmt.Sprintf("%x", s.Header.GetMemberId())
@@ -162,32 +162,32 @@ func reportOf(
 	if err != nil {
 		return m, err
 	}
-	m.About, m.Settings, m.Log, m.Metrics = settingsOf(r.GetAbout()), settingsOf(r.GetSettings()), r.GetLog(), r.GetMetrics()
+	m.About, m.Settings, m.Log, m.Metrics = toSettings(r.GetAbout()), toSettings(r.GetSettings()), r.GetLog(), r.GetMetrics()
 	m.Turns = r.GetTurns()
 	for _, p := range r.GetProblems() {
 		m.Problems = append(m.Problems, show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()})
 	}
 	activity, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{})
 	for _, s := range activity.GetSeries() {
-		m.Hour = append(m.Hour, show.Setting{Name: s.GetName(), Value: minutes(s.GetValues())})
+		m.Hour = append(m.Hour, show.Setting{Name: s.GetName(), Value: formatPerMinute(s.GetValues())})
 	}
 	return m, err
 }
 
-func settingsOf(all []*inspectpb.Setting) (shown []show.Setting) {
+func toSettings(all []*inspectpb.Setting) (settings []show.Setting) {
 	for _, s := range all {
-		shown = append(shown, show.Setting{Name: s.GetName(), Value: s.GetValue()})
+		settings = append(settings, show.Setting{Name: s.GetName(), Value: s.GetValue()})
 	}
-	return shown
+	return settings
 }
 
-// pointsInMinute is how many points of an hour there are in a minute.
-const pointsInMinute = 6
+// samplesPerMinute is how many points of an hour there are in a minute.
+const samplesPerMinute = 6
 
-// minutes is each sixth value, with the newest one, in a few digits.
-func minutes(values []float64) string {
+// formatPerMinute is each sixth value, with the newest one, in a few digits.
+func formatPerMinute(values []float64) string {
 	var texts []string
-	for i := (len(values) - 1) % pointsInMinute; i >= 0 && i < len(values); i += pointsInMinute {
+	for i := (len(values) - 1) % samplesPerMinute; i >= 0 && i < len(values); i += samplesPerMinute {
 		if math.IsNaN(values[i]) {
 			texts = append(texts, "-")
 			continue

@@ -41,8 +41,8 @@ See also: find, history, blame.`
 
 // restoreFlags are the flags of restore.
 type restoreFlags struct {
-	where                request.RangeFlags
-	match, to            string
+	rangeFlags           request.RangeFlags
+	match, toTime        string
 	dryRun, keysOnly     bool
 	keepNew, endedLeases bool
 	force, yes           bool
@@ -62,7 +62,7 @@ func (a *app) restoreCommand() *cobra.Command {
 			if cmd.Flags().Changed("match") && f.match == "" { // such as a variable that is not set
 				return badArgs("--match needs a pattern")
 			}
-			r, err := a.newRestoring(f, args)
+			r, err := a.newRestorer(f, args)
 			if err != nil {
 				return err
 			}
@@ -70,12 +70,12 @@ func (a *app) restoreCommand() *cobra.Command {
 		},
 	}
 	fs := c.Flags()
-	f.where.Register(fs)
+	f.rangeFlags.Register(fs)
 	f.view.register(fs)
 	fs.StringVar(&f.match, "match", "",
 		"restore only keys that match this `pattern`: a substring, or a whole key with * and ?")
 	fs.Int64Var(&f.revision, "to-revision", 0, "target `revision`")
-	fs.StringVar(&f.to, "to-time", "", "target `time`: "+parse.TimeForms)
+	fs.StringVar(&f.toTime, "to-time", "", "target `time`: "+parse.TimeForms)
 	for alias, name := range map[string]string{"revision": "to-revision", "to": "to-time"} {
 		fs.VarPF(fs.Lookup(name).Value, alias, "", "alias of --"+name).Hidden = true
 	}
@@ -91,41 +91,41 @@ func (a *app) restoreCommand() *cobra.Command {
 	return c
 }
 
-// restoring is one run of restore.
-type restoring struct {
+// restorer is one run of restore.
+type restorer struct {
 	restoreFlags
-	keys    keyScan
-	pattern statemachine.Pattern // the zero value fits all keys
-	moment  time.Time            // what --to says; zero: a revision was given
-	plan    show.Restoration
+	keys       keyScan
+	pattern    statemachine.Pattern // the zero value fits all keys
+	targetTime time.Time            // what --to says; zero: a revision was given
+	plan       show.Restoration
 	// compared is how many keys there are now or were then; kept, how many --keep-new leaves alone.
 	compared, kept int
-	// leases has what is known of leases: whether they have not ended. listed: it has all that there are.
-	leases map[int64]bool
-	listed bool
+	// liveLeases has what is known of leases: whether they have not ended. listed: it has all that there are.
+	liveLeases   map[int64]bool
+	leasesListed bool
 }
 
-// newRestoring checks the arguments and flags.
-func (a *app) newRestoring(f restoreFlags, args []string) (r *restoring, err error) {
-	r = &restoring{restoreFlags: f, pattern: statemachine.NewPattern(f.match, false)}
+// newRestorer checks the arguments and flags.
+func (a *app) newRestorer(f restoreFlags, args []string) (r *restorer, err error) {
+	r = &restorer{restoreFlags: f, pattern: statemachine.NewPattern(f.match, false)}
 	if f.match != "" && len(args) == 0 {
-		if f.where.FromKey {
+		if f.rangeFlags.FromKey {
 			return nil, badArgs("--from-key needs a key")
 		}
 		// Only the keys that can fit are read: those that begin as a pattern for whole names does.
 		args = []string{f.match[:max(0, strings.IndexAny(f.match, "*?"))]}
-		f.where = request.RangeFlags{Prefix: true}
+		f.rangeFlags = request.RangeFlags{Prefix: true}
 	}
-	r.keys, err = scanOf(args, &f.where)
+	r.keys, err = newKeyScan(args, &f.rangeFlags)
 	switch {
 	case err != nil:
 		return nil, err
 	case f.maxTxnOps <= 0:
 		return nil, badArgs("--max-txn-ops must be at least 1")
-	case f.to != "" && f.revision != 0:
+	case f.toTime != "" && f.revision != 0:
 		return nil, badArgs("pass either --to-revision or --to-time")
-	case f.to != "":
-		r.moment, err = parseMoment(f.to, time.Now())
+	case f.toTime != "":
+		r.targetTime, err = parseTargetTime(f.toTime, time.Now())
 	case f.revision <= 0:
 		return nil, badArgs("--to-revision or --to-time is required; `%s history` lists the "+
 			"revisions", a.name)
@@ -133,8 +133,8 @@ func (a *app) newRestoring(f restoreFlags, args []string) (r *restoring, err err
 	return r, err
 }
 
-func (a *app) restore(cmd *cobra.Command, r *restoring) error {
-	if err := a.begin(cmd, false); err != nil {
+func (a *app) restore(cmd *cobra.Command, r *restorer) error {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	client, err := a.client()
@@ -145,7 +145,7 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 	r.keys.client, r.keys.timeout = client, a.global.commandTimeout
 	kube, err := a.planRestore(r)
 	if errors.Is(err, rpctypes.ErrCompacted) {
-		err = r.tooOld(fmt.Sprint("revision ", r.revision))
+		err = r.tooOldError(fmt.Sprint("revision ", r.revision))
 	}
 	if err != nil {
 		return orFailure(err, exitError)
@@ -155,7 +155,7 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 	}
 	if len(r.plan.Changes) == 0 {
 		if a.terminal {
-			fmt.Fprintln(a.stderr, r.whyNothing(a.name))
+			fmt.Fprintln(a.stderr, r.emptyPlanHint(a.name))
 		}
 		return nil
 	}
@@ -165,36 +165,36 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 	if err := a.confirmDeletions(r); err != nil {
 		return err
 	}
-	revision, passed, err := a.carryOutAll(r)
+	revision, skipped, err := a.applyPlan(r)
 	if err != nil {
 		return err
 	}
-	takeBack := fmt.Sprintf("To take it back, restore revision %d.", r.plan.Now)
+	revertHint := fmt.Sprintf("To take it back, restore revision %d.", r.plan.Now)
 	if a.terminal {
-		takeBack = fmt.Sprintf("To revert, restore with --to-revision=%d.", r.plan.Now)
+		revertHint = fmt.Sprintf("To revert, restore with --to-revision=%d.", r.plan.Now)
 	}
 	written := "all keys were written"
-	if len(passed) > 0 {
-		for _, why := range passed {
-			fmt.Fprintln(a.stderr, "Not restored:", why)
+	if len(skipped) > 0 {
+		for _, reason := range skipped {
+			fmt.Fprintln(a.stderr, "Not restored:", reason)
 		}
-		written += fmt.Sprintf(" except %d that changed concurrently", len(passed))
+		written += fmt.Sprintf(" except %d that changed concurrently", len(skipped))
 	}
-	if err := kube.stayedStopped(); err != nil {
-		return fail(exitError, "%s, but %w. %s", written, err, takeBack)
+	if err := kube.checkStillStopped(); err != nil {
+		return fail(exitError, "%s, but %w. %s", written, err, revertHint)
 	}
-	if len(passed) > 0 {
+	if len(skipped) > 0 {
 		return fail(exitError,
 			"%s. Renewed Leases need no restore; for other keys, retry with --to-revision=%d. Then "+
 				"start kube-controller-manager, if it is stopped. %s",
-			written, r.revision, takeBack)
+			written, r.revision, revertHint)
 	}
 	outcome := "Done"
 	if kube.forced {
 		outcome = "Written by force"
 	}
 	if a.printer.Simple() {
-		err = a.printer.Printf("%s at revision %d. %s\n", outcome, revision, takeBack)
+		err = a.printer.Printf("%s at revision %d. %s\n", outcome, revision, revertHint)
 	}
 	if kube.needsStop {
 		fmt.Fprintln(a.stderr, "Now start kube-controller-manager. If it ran meanwhile, restart it.")
@@ -204,7 +204,7 @@ func (a *app) restore(cmd *cobra.Command, r *restoring) error {
 
 // confirmDeletions asks before keys are deleted: a second restore brings them back, but watchers
 // have acted by then. Scripts are not asked.
-func (a *app) confirmDeletions(r *restoring) error {
+func (a *app) confirmDeletions(r *restorer) error {
 	deleted := 0
 	for _, c := range r.plan.Changes {
 		if c.Then == nil {
@@ -225,39 +225,39 @@ func (a *app) confirmDeletions(r *restoring) error {
 }
 
 // planRestore finds the revision, what has to change, and what that means for Kubernetes.
-func (a *app) planRestore(r *restoring) (kube *kubeCheck, err error) {
-	if !r.moment.IsZero() {
-		progress := a.progress(func() string { return "reading the history" })
-		r.revision, err = r.revisionAt(r.moment)
+func (a *app) planRestore(r *restorer) (kube *kubeCheck, err error) {
+	if !r.targetTime.IsZero() {
+		progress := a.startProgress(func() string { return "reading the history" })
+		r.revision, err = r.revisionAt(r.targetTime)
 		progress.stop()
 		if err != nil {
 			return nil, err
 		}
-		fmt.Fprintf(a.stderr, "For these keys, %s is revision %d.\n", stamp(r.moment), r.revision)
+		fmt.Fprintf(a.stderr, "For these keys, %s is revision %d.\n", formatTime(r.targetTime), r.revision)
 	}
-	defer a.progress(func() string { return "comparing" }).stop()
+	defer a.startProgress(func() string { return "comparing" }).stop()
 	if err := r.compare(); err != nil {
 		return nil, err
 	}
 	return r.checkKubernetes()
 }
 
-// carryOutAll makes the changes of the plan, and returns the revision of the last one. It goes on
+// applyPlan makes the changes of the plan, and returns the revision of the last one. It goes on
 // past keys of Kubernetes that others have changed, and returns their errors: kubelets and API
 // servers write all the time, so no second run would get further.
-func (a *app) carryOutAll(r *restoring) (revision int64, passed []error, err error) {
+func (a *app) applyPlan(r *restorer) (revision int64, skipped []error, err error) {
 	done, total := 0, len(r.plan.Changes)
-	defer a.progress(func() string { return fmt.Sprintf("restoring %d keys", total) }).stop()
+	defer a.startProgress(func() string { return fmt.Sprintf("restoring %d keys", total) }).stop()
 	inUse := map[string]bool{} // the namespaces of those keys
-	for part := range r.parts() {
-		key := string(part[0].Key())
-		if deletesNamespace(part[0], inUse) {
-			passed = append(passed, fmt.Errorf("%w an object in %q during the restore", errChanged, key))
+	for batch := range r.batches() {
+		key := string(batch[0].Key())
+		if deletesNamespace(batch[0], inUse) {
+			skipped = append(skipped, fmt.Errorf("%w an object in %q during the restore", errConcurrentChange, key))
 			continue
 		}
-		revision, err = r.carryOut(part)
-		if errors.Is(err, errChanged) && ofKubernetes(part[0]) {
-			passed, inUse[path.Base(path.Dir(key))] = append(passed, err), true
+		revision, err = r.applyBatch(batch)
+		if errors.Is(err, errConcurrentChange) && isKubeChange(batch[0]) {
+			skipped, inUse[path.Base(path.Dir(key))] = append(skipped, err), true
 			continue
 		}
 		if err != nil {
@@ -267,50 +267,50 @@ func (a *app) carryOutAll(r *restoring) (revision int64, passed []error, err err
 					"--to-revision=%d)",
 				err, done, total, r.revision, r.plan.Now)
 		}
-		done += len(part)
+		done += len(batch)
 	}
-	return revision, passed, nil
+	return revision, skipped, nil
 }
 
 // compare finds what has to change.
-func (r *restoring) compare() error {
-	newest, err := r.keys.newest()
+func (r *restorer) compare() error {
+	newest, err := r.keys.countKeys()
 	if err != nil {
 		return err
 	}
 	r.plan.Header, r.plan.Now, r.plan.Revision = newest.Header, newest.Header.Revision, r.revision
-	now, stopNow := iter.Pull2(r.keys.at(r.plan.Now))
-	defer stopNow()
-	then, stopThen := iter.Pull2(r.keys.at(r.revision))
-	defer stopThen()
-	is, errIs, _ := now()
-	was, errWas, _ := then()
-	for is != nil || was != nil || errIs != nil || errWas != nil {
-		if err := errors.Join(errWas, errIs); err != nil {
+	nextCurrent, stopCurrent := iter.Pull2(r.keys.keysAt(r.plan.Now))
+	defer stopCurrent()
+	nextOld, stopOld := iter.Pull2(r.keys.keysAt(r.revision))
+	defer stopOld()
+	current, currentErr, _ := nextCurrent()
+	old, oldErr, _ := nextOld()
+	for current != nil || old != nil || currentErr != nil || oldErr != nil {
+		if err := errors.Join(oldErr, currentErr); err != nil {
 			return err
 		}
-		order := bytes.Compare(is.GetKey(), was.GetKey())
-		change := show.Change{Now: is, Then: was}
-		if was == nil || is != nil && order < 0 {
+		order := bytes.Compare(current.GetKey(), old.GetKey())
+		change := show.Change{Now: current, Then: old}
+		if old == nil || current != nil && order < 0 {
 			change.Then = nil
-		} else if is == nil || order > 0 {
+		} else if current == nil || order > 0 {
 			change.Now = nil
 		}
 		if change.Now != nil {
-			is, errIs, _ = now()
+			current, currentErr, _ = nextCurrent()
 		}
 		if change.Then != nil {
-			was, errWas, _ = then()
+			old, oldErr, _ = nextOld()
 		}
-		if err := r.consider(change); err != nil {
+		if err := r.planChange(change); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// consider puts one key into the plan, unless nothing about it is to change.
-func (r *restoring) consider(c show.Change) error {
+// planChange puts one key into the plan, unless nothing about it is to change.
+func (r *restorer) planChange(c show.Change) error {
 	if !r.pattern.Fits(c.Key()) {
 		return nil
 	}
@@ -327,11 +327,11 @@ func (r *restoring) consider(c show.Change) error {
 	if same && c.Now.Lease == c.Then.Lease {
 		return nil
 	}
-	lives, err := r.lives(c.Then.Lease)
+	live, err := r.isLeaseLive(c.Then.Lease)
 	switch {
 	case err != nil:
 		return err
-	case lives:
+	case live:
 		r.plan.Changes = append(r.plan.Changes, c)
 	case c.Now == nil && r.endedLeases:
 		c.Then.Lease = 0
@@ -342,88 +342,88 @@ func (r *restoring) consider(c show.Change) error {
 	return nil
 }
 
-// lives says whether a lease has not ended. No lease is one that never does.
-func (r *restoring) lives(lease int64) (bool, error) {
-	if lives, known := r.leases[lease]; known || lease == 0 {
-		return lives || lease == 0, nil
+// isLeaseLive says whether a lease has not ended. No lease is one that never does.
+func (r *restorer) isLeaseLive(lease int64) (bool, error) {
+	if live, known := r.liveLeases[lease]; known || lease == 0 {
+		return live || lease == 0, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), r.keys.timeout)
 	defer cancel()
-	if r.leases == nil {
-		r.leases = map[int64]bool{}
+	if r.liveLeases == nil {
+		r.liveLeases = map[int64]bool{}
 		if all, err := r.keys.client.Leases(ctx); err == nil { // a user who may not list them may still ask for each
-			r.listed = true
+			r.leasesListed = true
 			for _, l := range all.Leases {
-				r.leases[int64(l.ID)] = true
+				r.liveLeases[int64(l.ID)] = true
 			}
 		}
 	}
-	if !r.listed {
-		left, err := r.keys.client.TimeToLive(ctx, clientv3.LeaseID(lease))
+	if !r.leasesListed {
+		resp, err := r.keys.client.TimeToLive(ctx, clientv3.LeaseID(lease))
 		if err != nil {
 			return false, err
 		}
-		r.leases[lease] = left.TTL > 0
+		r.liveLeases[lease] = resp.TTL > 0
 	}
-	return r.leases[lease], nil
+	return r.liveLeases[lease], nil
 }
 
-// partBytes is how large a transaction may become: a server takes requests of 1.5 MiB unless it is told otherwise. opBytes is what an operation takes beside its
+// maxTxnBytes is how large a transaction may become: a server takes requests of 1.5 MiB unless it is told otherwise. opOverheadBytes is what an operation takes beside its
 // keys and values, at most.
 const (
-	partBytes = 1 << 20
-	opBytes   = 100
+	maxTxnBytes     = 1 << 20
+	opOverheadBytes = 100
 )
 
-// parts are the changes that go into one transaction each. One that is too large by itself has its
+// batches are the changes that go into one transaction each. One that is too large by itself has its
 // own. So has each key of Kubernetes, which takes a revision for one event: a watch that broke off
 // within a revision would resume behind it, and never see the rest.
-func (r *restoring) parts() iter.Seq[[]show.Change] {
+func (r *restorer) batches() iter.Seq[[]show.Change] {
 	return func(yield func([]show.Change) bool) {
-		var part, objects []show.Change
+		var batch, objects []show.Change
 		size := 0
 		for _, c := range r.plan.Changes {
-			if ofKubernetes(c) {
+			if isKubeChange(c) {
 				objects = append(objects, c)
 				continue
 			}
-			bytes := 3*len(c.Key()) + len(c.Then.GetValue()) + opBytes
-			if len(part) > 0 && (len(part) == r.maxTxnOps || size+bytes > partBytes) {
-				if !yield(part) {
+			bytes := 3*len(c.Key()) + len(c.Then.GetValue()) + opOverheadBytes
+			if len(batch) > 0 && (len(batch) == r.maxTxnOps || size+bytes > maxTxnBytes) {
+				if !yield(batch) {
 					return
 				}
-				part, size = nil, 0
+				batch, size = nil, 0
 			}
-			part, size = append(part, c), size+bytes
+			batch, size = append(batch, c), size+bytes
 		}
-		if len(part) > 0 && !yield(part) {
+		if len(batch) > 0 && !yield(batch) {
 			return
 		}
-		slices.SortStableFunc(objects, ownersFirst)
+		slices.SortStableFunc(objects, compareOwnersFirst)
 		slices.Chunk(objects, 1)(yield)
 	}
 }
 
-// errChanged begins the error about a key that is not what the plan has found.
-var errChanged = errors.New("another client changed")
+// errConcurrentChange begins the error about a key that is not what the plan has found.
+var errConcurrentChange = errors.New("another client changed")
 
-// carryOut makes changes in one transaction, if none of the keys has changed since they were compared. It returns the revision of that.
-func (r *restoring) carryOut(changes []show.Change) (revision int64, err error) {
-	var guards []clientv3.Cmp
-	var do, look []clientv3.Op
+// applyBatch makes changes in one transaction, if none of the keys has changed since they were compared. It returns the revision of that.
+func (r *restorer) applyBatch(changes []show.Change) (revision int64, err error) {
+	var compares []clientv3.Cmp
+	var writes, reads []clientv3.Op
 	for _, c := range changes {
 		key := string(c.Key())
-		guards = append(guards, clientv3.Compare(clientv3.ModRevision(key), "=", c.Now.GetModRevision())) // 0: it is not there
-		look = append(look, clientv3.OpGet(key, clientv3.WithKeysOnly()))
+		compares = append(compares, clientv3.Compare(clientv3.ModRevision(key), "=", c.Now.GetModRevision())) // 0: it is not there
+		reads = append(reads, clientv3.OpGet(key, clientv3.WithKeysOnly()))
 		if c.Then == nil {
-			do = append(do, clientv3.OpDelete(key))
+			writes = append(writes, clientv3.OpDelete(key))
 		} else {
-			do = append(do, clientv3.OpPut(key, string(c.Then.Value), clientv3.WithLease(clientv3.LeaseID(c.Then.Lease))))
+			writes = append(writes, clientv3.OpPut(key, string(c.Then.Value), clientv3.WithLease(clientv3.LeaseID(c.Then.Lease))))
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), r.keys.timeout)
 	defer cancel()
-	response, err := r.keys.client.Txn(ctx).If(guards...).Then(do...).Else(look...).Commit()
+	response, err := r.keys.client.Txn(ctx).If(compares...).Then(writes...).Else(reads...).Commit()
 	if err != nil {
 		return 0, err
 	}
@@ -431,13 +431,13 @@ func (r *restoring) carryOut(changes []show.Change) (revision int64, err error) 
 		return response.Header.Revision, nil
 	}
 	for i, c := range changes {
-		var is *mvccpb.KeyValue
+		var current *mvccpb.KeyValue
 		if found := response.Responses[i].GetResponseRange().GetKvs(); len(found) > 0 {
-			is = found[0]
+			current = found[0]
 		}
-		if is.GetModRevision() != c.Now.GetModRevision() {
-			return 0, fmt.Errorf("%w %q during the restore", errChanged, c.Key())
+		if current.GetModRevision() != c.Now.GetModRevision() {
+			return 0, fmt.Errorf("%w %q during the restore", errConcurrentChange, c.Key())
 		}
 	}
-	return 0, fmt.Errorf("%w a key during the restore", errChanged)
+	return 0, fmt.Errorf("%w a key during the restore", errConcurrentChange)
 }

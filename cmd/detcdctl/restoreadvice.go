@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 )
 
-// whyNothing tells a person the likely reason for a plan without changes.
-func (r *restoring) whyNothing(program string) string {
+// emptyPlanHint tells a person the likely reason for a plan without changes.
+func (r *restorer) emptyPlanHint(program string) string {
 	const nothing = "Nothing to restore. "
 	switch {
 	case len(r.plan.LeaseEnded) > 0 && !r.endedLeases:
@@ -22,7 +22,7 @@ func (r *restoring) whyNothing(program string) string {
 			"The keys marked with ! were rewritten after their lease expired or was revoked."
 	case r.kept > 0:
 		return nothing + "Keys were created after the target, but --keep-new keeps them."
-	case r.keys.end == "" && r.hadKeysBelow():
+	case r.keys.end == "" && r.hadKeysWithPrefix():
 		return nothing + "Other keys had this prefix: add --prefix to restore them."
 	case r.compared > 0:
 		return fmt.Sprintf("%sThe keys are the same as at revision %d. To undo a write, restore a "+
@@ -37,25 +37,25 @@ func (r *restoring) whyNothing(program string) string {
 		"a revision before it: `%s history` lists them.", nothing, r.revision, program)
 }
 
-// hadKeysBelow says whether longer keys began with the single key that was named, at the revision.
+// hadKeysWithPrefix says whether longer keys began with the single key that was named, at the revision.
 // An error counts as no: this is only for a hint.
-func (r *restoring) hadKeysBelow() bool {
-	below := r.keys
-	below.key, below.end = r.keys.key+"\x00", request.PrefixEnd(r.keys.key)
-	for _, err := range below.at(r.revision) {
+func (r *restorer) hadKeysWithPrefix() bool {
+	prefixed := r.keys
+	prefixed.key, prefixed.end = r.keys.key+"\x00", request.PrefixEnd(r.keys.key)
+	for _, err := range prefixed.keysAt(r.revision) {
 		return err == nil
 	}
 	return false
 }
 
-// tooOld is the error for a revision or a time that a compaction has removed. It does not wrap
+// tooOldError is the error for a revision or a time that a compaction has removed. It does not wrap
 // ErrCompacted, whose hint is for those who read.
-func (r *restoring) tooOld(what string) error {
+func (r *restorer) tooOldError(target string) error {
 	oldest := ""
 	var compacted compactedError
-	if errors.As(r.keys.follow(1, 1, func(*mvccpb.Event) {}), &compacted) {
+	if errors.As(r.keys.watchEvents(1, 1, func(*mvccpb.Event) {}), &compacted) {
 		oldest = fmt.Sprintf(" The oldest available revision is %d.", compacted.revision)
 	}
 	return fmt.Errorf("%v: %s is too old.%s For earlier data, restore a backup, or run `detcdutl "+
-		"restore --from DIR` on a member's data directory: see docs/undo.md", rpctypes.ErrCompacted, what, oldest)
+		"restore --from DIR` on a member's data directory: see docs/undo.md", rpctypes.ErrCompacted, target, oldest)
 }

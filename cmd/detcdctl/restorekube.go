@@ -19,28 +19,28 @@ import (
 
 // Keys of Kubernetes, below the --etcd-prefix of its API server.
 const (
-	kubeUsualPrefix = "/registry/"
-	kubeNamespaces  = "namespaces/"
-	// kubeLandmark is in every cluster. So it shows where the prefix ends.
-	kubeLandmark = kubeNamespaces + "kube-system"
-	// kubeControllers is the Lease that kube-controller-manager renews while it leads.
-	kubeControllers = "leases/kube-system/kube-controller-manager"
+	kubeDefaultPrefix = "/registry/"
+	kubeNamespaces    = "namespaces/"
+	// kubeSystemNamespace is in every cluster. So it shows where the prefix ends.
+	kubeSystemNamespace = kubeNamespaces + "kube-system"
+	// kubeControllerLease is the Lease that kube-controller-manager renews while it leads.
+	kubeControllerLease = "leases/kube-system/kube-controller-manager"
 )
 
-// ofKubernetes says whether a change is to a key of Kubernetes: by its name, or, as the API server
+// isKubeChange says whether a change is to a key of Kubernetes: by its name, or, as the API server
 // may have another prefix, by its value.
-func ofKubernetes(c show.Change) bool {
-	return bytes.HasPrefix(c.Key(), []byte(kubeUsualPrefix)) || holdsObject(c)
+func isKubeChange(c show.Change) bool {
+	return bytes.HasPrefix(c.Key(), []byte(kubeDefaultPrefix)) || hasKubeObject(c)
 }
 
-func holdsObject(c show.Change) bool {
+func hasKubeObject(c show.Change) bool {
 	return isKubeObject(c.Then.GetValue()) || isKubeObject(c.Now.GetValue())
 }
 
-// ownersFirst orders changes so that whoever watches sees no object without what it needs. New
+// compareOwnersFirst orders changes so that whoever watches sees no object without what it needs. New
 // objects go first, the newest one first. Then the old ones come in the order in which they were
 // made: a namespace before its objects, an owner before what it owns.
-func ownersFirst(a, b show.Change) int {
+func compareOwnersFirst(a, b show.Change) int {
 	rank := func(c show.Change) int64 {
 		if c.Then == nil {
 			return -c.Now.CreateRevision
@@ -61,8 +61,8 @@ func deletesNamespace(c show.Change, names map[string]bool) bool {
 type kubeCheck struct {
 	// needsStop says that controllers would work against the restore.
 	needsStop bool
-	// objections say why the restore would leave a cluster wrong, and what to do.
-	objections []string
+	// violations say why the restore would leave a cluster wrong, and what to do.
+	violations []string
 	// forced says that the restore goes on against objections.
 	forced bool
 
@@ -73,17 +73,17 @@ type kubeCheck struct {
 // controllerLease is the Lease of one cluster's kube-controller-manager.
 type controllerLease struct {
 	key string
-	// found is its value when the plan was made; restored is the value that the plan gives it, if
+	// initial is its value when the plan was made; restored is the value that the plan gives it, if
 	// any.
-	found, restored []byte
+	initial, restored []byte
 }
 
 // checkKubernetes looks at the clusters that the plan changes. It does not wait: see
 // guardKubernetes.
-func (r *restoring) checkKubernetes() (*kubeCheck, error) {
+func (r *restorer) checkKubernetes() (*kubeCheck, error) {
 	k := &kubeCheck{keys: r.keys}
 	k.keys.end = ""
-	clusters, err := k.byCluster(r.plan.Changes, r.revision)
+	clusters, err := k.groupByCluster(r.plan.Changes, r.revision)
 	if err != nil {
 		return nil, err
 	}
@@ -94,10 +94,10 @@ func (r *restoring) checkKubernetes() (*kubeCheck, error) {
 		}
 		if err == nil && c.needsStop() {
 			k.needsStop = true
-			err = k.findControllers(c)
+			err = k.findControllerLease(c)
 		}
 		if errors.Is(err, rpctypes.ErrPermissionDenied) {
-			k.object(mayNotCheck)
+			k.addViolation(kubeCheckDeniedMessage)
 		} else if err != nil {
 			return nil, err
 		}
@@ -105,11 +105,11 @@ func (r *restoring) checkKubernetes() (*kubeCheck, error) {
 	return k, nil
 }
 
-const mayNotCheck = "This user may not read Kubernetes namespaces and Leases, so the safety " +
+const kubeCheckDeniedMessage = "This user may not read Kubernetes namespaces and Leases, so the safety " +
 	"checks cannot run. Use another user, or stop kube-controller-manager and add --force."
 
-func (k *kubeCheck) object(format string, args ...any) {
-	k.objections = append(k.objections, fmt.Sprintf(format, args...))
+func (k *kubeCheck) addViolation(format string, args ...any) {
+	k.violations = append(k.violations, fmt.Sprintf(format, args...))
 }
 
 // get returns a key as of a revision (0: now), or nil.
@@ -127,14 +127,14 @@ type kubeCluster struct {
 	changes []show.Change // in the order of their keys
 }
 
-// byCluster finds the cluster of each object. Objects that belong to none, such as copies, are left
+// groupByCluster finds the cluster of each object. Objects that belong to none, such as copies, are left
 // out: no controller acts on them.
-func (k *kubeCheck) byCluster(changes []show.Change, revision int64) ([]*kubeCluster, error) {
+func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*kubeCluster, error) {
 	var clusters []*kubeCluster
-	asked := map[string]*kubeCluster{} // by prefix; nil: no cluster has that one
+	byPrefix := map[string]*kubeCluster{} // by prefix; nil: no cluster has that one
 	denied := false
 	for _, c := range changes {
-		if !holdsObject(c) {
+		if !hasKubeObject(c) {
 			continue
 		}
 		prefix := ""
@@ -142,30 +142,30 @@ func (k *kubeCheck) byCluster(changes []show.Change, revision int64) ([]*kubeClu
 			if prefix += part; !strings.HasSuffix(part, "/") {
 				break
 			}
-			if _, known := asked[prefix]; !known {
-				landmark, err := k.get(prefix+kubeLandmark, 0)
-				if landmark == nil && err == nil { // somebody has deleted it from the store
-					landmark, err = k.get(prefix+kubeLandmark, revision)
+			if _, known := byPrefix[prefix]; !known {
+				kubeSystem, err := k.get(prefix+kubeSystemNamespace, 0)
+				if kubeSystem == nil && err == nil { // somebody has deleted it from the store
+					kubeSystem, err = k.get(prefix+kubeSystemNamespace, revision)
 				}
 				if errors.Is(err, rpctypes.ErrPermissionDenied) {
 					// That is usual above a user's own prefix, where a value only looks like an object.
-					denied = denied || prefix == kubeUsualPrefix
+					denied = denied || prefix == kubeDefaultPrefix
 				} else if err != nil {
 					return nil, err
 				}
-				if asked[prefix] = nil; landmark != nil {
-					asked[prefix] = &kubeCluster{prefix: prefix}
-					clusters = append(clusters, asked[prefix])
+				if byPrefix[prefix] = nil; kubeSystem != nil {
+					byPrefix[prefix] = &kubeCluster{prefix: prefix}
+					clusters = append(clusters, byPrefix[prefix])
 				}
 			}
-			if cluster := asked[prefix]; cluster != nil {
+			if cluster := byPrefix[prefix]; cluster != nil {
 				cluster.changes = append(cluster.changes, c)
 				break
 			}
 		}
 	}
 	if denied && len(clusters) == 0 {
-		k.object(mayNotCheck)
+		k.addViolation(kubeCheckDeniedMessage)
 	}
 	return clusters, nil
 }
@@ -174,8 +174,8 @@ func (k *kubeCheck) byCluster(changes []show.Change, revision int64) ([]*kubeClu
 // object. Between several changes, controllers make objects of their own. And if an object takes
 // the place of another one of its name, they see no deletion, and leave what that one owned.
 func (c *kubeCluster) needsStop() bool {
-	now, then := c.changes[0].Now, c.changes[0].Then
-	return len(c.changes) > 1 || now != nil && then != nil && now.CreateRevision != then.CreateRevision
+	current, old := c.changes[0].Now, c.changes[0].Then
+	return len(c.changes) > 1 || current != nil && old != nil && current.CreateRevision != old.CreateRevision
 }
 
 // change returns what the plan does to a key.
@@ -210,60 +210,60 @@ func (k *kubeCheck) checkNamespaces(c *kubeCluster, revision int64) error {
 }
 
 func (k *kubeCheck) checkNamespace(c *kubeCluster, key string, revision int64) error {
-	then, err := k.get(key, revision)
-	if err != nil || then == nil {
+	old, err := k.get(key, revision)
+	if err != nil || old == nil {
 		return err
 	}
-	if isBeingDeleted(then.Value) {
-		return k.objectToDeletion(key, then, revision)
+	if isBeingDeleted(old.Value) {
+		return k.rejectTerminating(key, old, revision)
 	}
 	if _, planned := c.change(key); planned {
 		return nil
 	}
-	now, err := k.get(key, 0)
-	if err == nil && (now == nil || isBeingDeleted(now.Value)) {
-		k.object("The namespace %q is deleted, or is being deleted. Restore its key %q first.",
+	current, err := k.get(key, 0)
+	if err == nil && (current == nil || isBeingDeleted(current.Value)) {
+		k.addViolation("The namespace %q is deleted, or is being deleted. Restore its key %q first.",
 			path.Base(key), key)
 	}
 	return err
 }
 
-// objectToDeletion is for a namespace whose deletion had begun at the revision: some of its objects
+// rejectTerminating is for a namespace whose deletion had begun at the revision: some of its objects
 // were gone then, and Kubernetes would delete the rest again. It finds the last revision before
 // that.
-func (k *kubeCheck) objectToDeletion(key string, namespace *mvccpb.KeyValue, revision int64) error {
-	said := fmt.Sprintf("At revision %d the namespace %q was already terminating.",
+func (k *kubeCheck) rejectTerminating(key string, namespace *mvccpb.KeyValue, revision int64) error {
+	message := fmt.Sprintf("At revision %d the namespace %q was already terminating.",
 		revision, path.Base(key))
 	for namespace != nil && isBeingDeleted(namespace.Value) {
 		var err error
 		revision = namespace.ModRevision - 1
 		if namespace, err = k.get(key, revision); errors.Is(err, rpctypes.ErrCompacted) {
-			k.object("%s Earlier revisions are compacted. --force restores the remaining objects.", said)
+			k.addViolation("%s Earlier revisions are compacted. --force restores the remaining objects.", message)
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	k.object("%s The last revision before that is %d.", said, revision)
+	k.addViolation("%s The last revision before that is %d.", message, revision)
 	return nil
 }
 
 // checkOrphans objects to deleting a namespace whose objects stay: Kubernetes would never remove
 // them. now is the revision at which the plan was made.
 func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
-	going := map[string]bool{}
+	deleted := map[string]bool{}
 	for _, change := range c.changes {
-		name, is := strings.CutPrefix(string(change.Key()), c.prefix+kubeNamespaces)
-		if is && change.Then == nil {
-			going[name] = true
+		name, isNamespace := strings.CutPrefix(string(change.Key()), c.prefix+kubeNamespaces)
+		if isNamespace && change.Then == nil {
+			deleted[name] = true
 		}
 	}
-	if len(going) == 0 {
+	if len(deleted) == 0 {
 		return nil
 	}
 	all := k.keys
 	all.key, all.end = c.prefix, clientv3.GetPrefixRangeEnd(c.prefix)
-	for kv, err := range all.at(now, clientv3.WithKeysOnly()) {
+	for kv, err := range all.keysAt(now, clientv3.WithKeysOnly()) {
 		if err != nil {
 			return err
 		}
@@ -273,24 +273,24 @@ func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
 		if resource == "" || strings.Count(resource, "/") == 1 && strings.Contains(resource, ".") {
 			continue
 		}
-		if _, planned := c.change(key); going[name] && !planned {
-			delete(going, name)
-			k.object("Deleting the namespace %q would orphan objects such as %q. Delete it with "+
+		if _, planned := c.change(key); deleted[name] && !planned {
+			delete(deleted, name)
+			k.addViolation("Deleting the namespace %q would orphan objects such as %q. Delete it with "+
 				"kubectl.", name, key)
 		}
 	}
 	return nil
 }
 
-// findControllers notes the Lease of a cluster's kube-controller-manager.
-func (k *kubeCheck) findControllers(c *kubeCluster) error {
-	key := c.prefix + kubeControllers
+// findControllerLease notes the Lease of a cluster's kube-controller-manager.
+func (k *kubeCheck) findControllerLease(c *kubeCluster) error {
+	key := c.prefix + kubeControllerLease
 	lease, err := k.get(key, 0)
 	if err != nil {
 		return err
 	}
 	if lease == nil {
-		k.object("There is no Lease %q that shows whether kube-controller-manager runs (it has none "+
+		k.addViolation("There is no Lease %q that shows whether kube-controller-manager runs (it has none "+
 			"with --leader-elect=false). Stop it, and add --force.", key)
 		return nil
 	}
@@ -299,46 +299,46 @@ func (k *kubeCheck) findControllers(c *kubeCluster) error {
 	return nil
 }
 
-// renewed says whether a kube-controller-manager has written its Lease since the plan was made.
-func (k *kubeCheck) renewed() (bool, error) {
+// leaseRenewed says whether a kube-controller-manager has written its Lease since the plan was made.
+func (k *kubeCheck) leaseRenewed() (bool, error) {
 	for _, l := range k.leases {
-		now, err := k.get(l.key, 0)
+		current, err := k.get(l.key, 0)
 		if err != nil {
 			return false, err
 		}
-		if now != nil && !bytes.Equal(now.Value, l.found) && !bytes.Equal(now.Value, l.restored) {
+		if current != nil && !bytes.Equal(current.Value, l.initial) && !bytes.Equal(current.Value, l.restored) {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// askLeases is how often the Leases are read while a restore waits for them.
-const askLeases = 200 * time.Millisecond
+// leasePollInterval is how often the Leases are read while a restore waits for them.
+const leasePollInterval = 200 * time.Millisecond
 
-// controllersRun waits until a Lease is renewed, or all have run out. It measures that time itself,
+// controllersRunning waits until a Lease is renewed, or all have run out. It measures that time itself,
 // as the times in a Lease are by another machine's clock.
-func (k *kubeCheck) controllersRun() (bool, error) {
+func (k *kubeCheck) controllersRunning() (bool, error) {
 	var longest time.Duration
 	for _, l := range k.leases {
-		longest = max(longest, leaseDuration(l.found))
+		longest = max(longest, leaseDuration(l.initial))
 	}
-	for end := time.Now().Add(longest); ; time.Sleep(askLeases) {
-		over := !time.Now().Before(end)
-		if renewed, err := k.renewed(); renewed || over || err != nil {
+	for deadline := time.Now().Add(longest); ; time.Sleep(leasePollInterval) {
+		expired := !time.Now().Before(deadline)
+		if renewed, err := k.leaseRenewed(); renewed || expired || err != nil {
 			return renewed, err
 		}
 	}
 }
 
-// stayedStopped is asked after the last write: a kube-controller-manager that stood by on another
+// checkStillStopped is asked after the last write: a kube-controller-manager that stood by on another
 // node may have taken over.
-func (k *kubeCheck) stayedStopped() error {
+func (k *kubeCheck) checkStillStopped() error {
 	if k.forced {
 		return nil
 	}
 	const advice = "Stop it on all nodes, restore the same revision again, and start it"
-	switch renewed, err := k.renewed(); {
+	switch renewed, err := k.leaseRenewed(); {
 	case err != nil:
 		return fmt.Errorf("kube-controller-manager may have run meanwhile (%w). %s", err, advice)
 	case renewed:
@@ -347,36 +347,36 @@ func (k *kubeCheck) stayedStopped() error {
 	return nil
 }
 
-const stopFirst = "Stop kube-controller-manager on all nodes first, and the operators that manage " +
+const adviceStopControllers = "Stop kube-controller-manager on all nodes first, and the operators that manage " +
 	"these objects."
 
 // guardKubernetes refuses a restore that would leave Kubernetes wrong. A dry run, or one by force,
 // only gets the warnings.
-func (a *app) guardKubernetes(k *kubeCheck, r *restoring) error {
+func (a *app) guardKubernetes(k *kubeCheck, r *restorer) error {
 	if k.needsStop && r.dryRun {
-		fmt.Fprintln(a.stderr, "Warning: These keys are Kubernetes objects.", stopFirst)
-	} else if k.needsStop && len(k.objections) == 0 {
-		progress := a.progress(func() string {
+		fmt.Fprintln(a.stderr, "Warning: These keys are Kubernetes objects.", adviceStopControllers)
+	} else if k.needsStop && len(k.violations) == 0 {
+		progress := a.startProgress(func() string {
 			return "checking that kube-controller-manager is " +
 				"stopped"
 		})
-		run, err := k.controllersRun()
+		running, err := k.controllersRunning()
 		progress.stop()
 		if err != nil {
 			return err
 		}
-		if run {
-			k.object("kube-controller-manager is running, and would interfere with the restore. %s", stopFirst)
+		if running {
+			k.addViolation("kube-controller-manager is running, and would interfere with the restore. %s", adviceStopControllers)
 		}
 	}
-	if len(k.objections) > 0 && !r.dryRun && !r.force {
+	if len(k.violations) > 0 && !r.dryRun && !r.force {
 		return fmt.Errorf("nothing was written, because Kubernetes could become inconsistent (see "+
 			"docs/undo.md):\n%s",
-			strings.Join(k.objections, "\n"))
+			strings.Join(k.violations, "\n"))
 	}
-	for _, objection := range k.objections {
-		fmt.Fprintln(a.stderr, "Warning:", objection)
+	for _, violation := range k.violations {
+		fmt.Fprintln(a.stderr, "Warning:", violation)
 	}
-	k.forced = len(k.objections) > 0
+	k.forced = len(k.violations) > 0
 	return nil
 }

@@ -32,7 +32,7 @@ func aLease(seconds int) string {
 func (u undoing) deletedPods(prefix string) []string {
 	u.Helper()
 	var ops []clientv3.Op
-	for _, key := range []string{kubeLandmark, "namespaces/shop", "pods/shop/a", "pods/shop/b"} {
+	for _, key := range []string{kubeSystemNamespace, "namespaces/shop", "pods/shop/a", "pods/shop/b"} {
 		ops = append(ops, clientv3.OpPut(prefix+key, anObject))
 	}
 	before := u.do(ops...)
@@ -57,7 +57,7 @@ func testRestoreKubeRevisions(u undoing) {
 	u.ctl("restore", "/", "--prefix", "--max-txn-ops=128", fmt.Sprint("--revision=", before))
 	var got strings.Builder
 	keys := keyScan{client: u.client, key: "/", end: "0", timeout: time.Minute}
-	if err := keys.follow(now+1, u.do(), func(e *mvccpb.Event) {
+	if err := keys.watchEvents(now+1, u.do(), func(e *mvccpb.Event) {
 		fmt.Fprintf(&got, "%d %s %s\n", e.Kv.ModRevision-now, e.Type, e.Kv.Key)
 	}); err != nil {
 		u.Fatal(err)
@@ -82,13 +82,13 @@ func testRestoreKubeControllers(u undoing) {
 	restore := u.deletedPods(prefix)
 	u.refused("There is no Lease", restore...)
 
-	u.do(clientv3.OpPut(prefix+kubeControllers, aLease(60)))
+	u.do(clientv3.OpPut(prefix+kubeControllerLease, aLease(60)))
 	ctx, stop := context.WithCancel(u.Context())
 	stopped := make(chan struct{})
 	go func() { // the controller manager
 		defer close(stopped)
 		for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-			_, _ = u.client.Put(context.Background(), prefix+kubeControllers, aLease(60))
+			_, _ = u.client.Put(context.Background(), prefix+kubeControllerLease, aLease(60))
 		}
 	}()
 	try := func(wantCode int, wantSaid string, wantPods int, args ...string) (out string) {
@@ -111,26 +111,26 @@ func testRestoreKubeControllers(u undoing) {
 
 	stop()
 	<-stopped
-	u.do(clientv3.OpPut(prefix+kubeControllers, aLease(1)), clientv3.OpDelete(prefix+"pods/", clientv3.WithPrefix()))
+	u.do(clientv3.OpPut(prefix+kubeControllerLease, aLease(1)), clientv3.OpDelete(prefix+"pods/", clientv3.WithPrefix()))
 	if out := try(exitSuccess, "Now start kube-controller-manager", 2, restore...); !strings.Contains(out, "Done") {
 		u.Errorf("over stopped controllers it says %s", out)
 	}
 	// Where the Lease is among the keys, the restore's own write is no renewal.
-	before := u.do(clientv3.OpPut(prefix+kubeControllers, aLease(1)))
-	u.do(clientv3.OpPut(prefix+kubeControllers, aLease(1)), clientv3.OpDelete(prefix+"pods/shop/a"))
+	before := u.do(clientv3.OpPut(prefix+kubeControllerLease, aLease(1)))
+	u.do(clientv3.OpPut(prefix+kubeControllerLease, aLease(1)), clientv3.OpDelete(prefix+"pods/shop/a"))
 	try(exitSuccess, "Now start", 2, "restore", prefix, "--prefix", fmt.Sprint("--revision=", before))
 }
 
 // A controller manager that takes over while the keys are written leaves the restore without its
 // "Done".
 func testRestoreKubeTakeover(u undoing) {
-	restore := u.deletedPods(kubeUsualPrefix)
-	u.do(clientv3.OpPut(kubeUsualPrefix+kubeControllers, aLease(1)))
+	restore := u.deletedPods(kubeDefaultPrefix)
+	u.do(clientv3.OpPut(kubeDefaultPrefix+kubeControllerLease, aLease(1)))
 	a, out, said := inProcess("detcdctl", "ETCDCTL_COMMAND_TIMEOUT=1m")
 	// The relay renews the Lease when the first pod is about to be written.
 	address := relayTo(u, func(sent []byte) {
 		if bytes.Contains(sent, []byte(anObject)) {
-			_, _ = u.client.Put(u.Context(), kubeUsualPrefix+kubeControllers, aLease(1))
+			_, _ = u.client.Put(u.Context(), kubeDefaultPrefix+kubeControllerLease, aLease(1))
 		}
 	})
 	code := a.run(append(restore, "--endpoints", address))
@@ -171,14 +171,14 @@ func (l looker) Write(b []byte) (int, error) {
 }
 
 func testRestoreKubeNamespace(u undoing) {
-	const shop = kubeUsualPrefix + "namespaces/shop"
-	pods := u.deletedPods(kubeUsualPrefix) // at revision 2
+	const shop = kubeDefaultPrefix + "namespaces/shop"
+	pods := u.deletedPods(kubeDefaultPrefix) // at revision 2
 	u.ctl(append(pods, "--force")...)
-	u.do(clientv3.OpPut(kubeUsualPrefix+kubeControllers, aLease(1)))
+	u.do(clientv3.OpPut(kubeDefaultPrefix+kubeControllerLease, aLease(1)))
 	begun := u.do(clientv3.OpPut(shop, terminating))
-	u.do(clientv3.OpDelete(kubeUsualPrefix + "pods/shop/a"))
+	u.do(clientv3.OpDelete(kubeDefaultPrefix + "pods/shop/a"))
 	late := fmt.Sprint("--revision=", u.do(clientv3.OpPut(shop, terminating+" ")))
-	u.do(clientv3.OpDelete(kubeUsualPrefix + "pods/shop/b"))
+	u.do(clientv3.OpDelete(kubeDefaultPrefix + "pods/shop/b"))
 	u.refused("Restore its key", pods...)
 	u.do(clientv3.OpDelete(shop))
 	u.refused("Restore its key", pods...)
@@ -188,7 +188,7 @@ func testRestoreKubeNamespace(u undoing) {
 	u.ctl("restore", shop, pods[3])
 	u.refused(last, append(pods[:3:3], late)...)
 	u.ctl(pods...)
-	if got := u.state(kubeUsualPrefix + "pods/"); len(got) != 2 {
+	if got := u.state(kubeDefaultPrefix + "pods/"); len(got) != 2 {
 		u.Errorf("the pods are %v", got)
 	}
 	u.ctl("compaction", "--physical", fmt.Sprint(begun))
@@ -199,7 +199,7 @@ func testRestoreKubeNamespace(u undoing) {
 // more rights.
 func testRestoreKubeRights(u undoing) {
 	u.do(clientv3.OpPut("/registry/pods/plain/a", "1"), clientv3.OpPut("/registry/pods/plain/b", "1"))
-	restore := append(u.deletedPods(kubeUsualPrefix), "--user=ann:ann")
+	restore := append(u.deletedPods(kubeDefaultPrefix), "--user=ann:ann")
 	at := u.do(clientv3.OpPut("/app/a", "\xd9\xd9\xf7 any CBOR begins as Kubernetes' does"))
 	own := []string{"restore", "/app/a", "--user=ann:ann", "--revision", fmt.Sprint(at)}
 	u.do(clientv3.OpDelete("/app/a"))

@@ -16,36 +16,36 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// parseMoment reads --to-time. The result is a whole second, as versions record no more of their time.
-func parseMoment(text string, now time.Time) (time.Time, error) {
-	moment, err := parse.Time(text, now)
+// parseTargetTime reads --to-time. The result is a whole second, as versions record no more of their time.
+func parseTargetTime(text string, now time.Time) (time.Time, error) {
+	target, err := parse.Time(text, now)
 	switch {
 	case err != nil:
-		return moment, badArgs("--to-time %q: %v", text, err)
-	case moment.Unix() <= 0:
-		return moment, badArgs("--to-time %q: expected %s", text, parse.TimeForms)
-	case moment.After(now):
-		return moment, badArgs("--to-time %q is in the future: it is %s now", text, stamp(now))
+		return target, badArgs("--to-time %q: %v", text, err)
+	case target.Unix() <= 0:
+		return target, badArgs("--to-time %q: expected %s", text, parse.TimeForms)
+	case target.After(now):
+		return target, badArgs("--to-time %q is in the future: it is %s now", text, formatTime(now))
 	}
-	return moment.Truncate(time.Second), nil
+	return target.Truncate(time.Second), nil
 }
 
-// stamp writes a time as blame does.
-func stamp(t time.Time) string { return t.Local().Format(time.RFC3339) }
+// formatTime writes a time as blame does.
+func formatTime(t time.Time) string { return t.Local().Format(time.RFC3339) }
 
 // revisionAt returns the first revision at which the keys had all writes from before a moment, and
 // no other. Where the recorded times do not prove that, it fails. A later revision would do for
 // these keys, but may lie after the moment: their namespace may be on its way out by then.
-func (r *restoring) revisionAt(moment time.Time) (int64, error) {
-	past, err := r.keys.history(false)
+func (r *restorer) revisionAt(target time.Time) (int64, error) {
+	history, err := r.keys.history(false)
 	if err != nil {
 		return 0, err
 	}
-	events := slices.DeleteFunc(past.Events, func(e *mvccpb.Event) bool {
+	events := slices.DeleteFunc(history.Events, func(e *mvccpb.Event) bool {
 		return !r.pattern.Fits(e.Kv.Key)
 	})
-	times := &writeTimes{keys: &r.keys, known: map[int64]time.Time{}}
-	before, err := writesBefore(moment, events, times.of)
+	times := &writeTimes{keys: &r.keys, cache: map[int64]time.Time{}}
+	before, err := countWritesBefore(target, events, times.lookup)
 	if err != nil {
 		return 0, err
 	}
@@ -53,32 +53,32 @@ func (r *restoring) revisionAt(moment time.Time) (int64, error) {
 	if before > 0 {
 		last = events[before-1].Kv.ModRevision
 	}
-	compacted := past.CompactRevision
+	compacted := history.CompactRevision
 	if last >= compacted {
 		return last, nil
 	}
 	// A key that was deleted between the moment and the compacted revision has left no trace. So
 	// that revision itself must be older than the moment.
 	if before == len(events) || events[before].Kv.ModRevision > compacted {
-		written, err := times.ofCompacted(compacted, past.Header.Revision)
+		written, err := times.lookupCompacted(compacted, history.Header.Revision)
 		if err != nil {
 			return 0, fmt.Errorf("cannot determine whether the compaction at revision %d removed %s "+
-				"(%v): use --to-revision", compacted, stamp(moment), err)
+				"(%v): use --to-revision", compacted, formatTime(target), err)
 		}
-		if written.Before(moment) {
+		if written.Before(target) {
 			return compacted, nil
 		}
 	}
-	return 0, r.tooOld(stamp(moment))
+	return 0, r.tooOldError(formatTime(target))
 }
 
-// clockSkewMax is how far the clocks of two members are taken to differ at most.
-const clockSkewMax = time.Minute
+// maxClockSkew is how far the clocks of two members are taken to differ at most.
+const maxClockSkew = time.Minute
 
-// writesBefore returns how many events, from the oldest on, were written before a moment. timeOf
+// countWritesBefore returns how many events, from the oldest on, were written before a moment. timeOf
 // returns the zero time for a write that has none. Each time is by the clock of the member that
 // took the write, so it may be out of order with the revisions: that is an error where it matters.
-func writesBefore(moment time.Time, events []*mvccpb.Event,
+func countWritesBefore(target time.Time, events []*mvccpb.Event,
 	timeOf func(*mvccpb.KeyValue) (time.Time, error)) (before int, err error) {
 	for i, e := range slices.Backward(events) {
 		written, err := timeOf(e.Kv)
@@ -87,15 +87,15 @@ func writesBefore(moment time.Time, events []*mvccpb.Event,
 			return 0, err
 		case written.IsZero() && before == 0:
 			return 0, fmt.Errorf("revision %d of %q has no timestamp, so it may be from before or "+
-				"after %s: use --to-revision", e.Kv.ModRevision, e.Kv.Key, stamp(moment))
-		case written.Before(moment.Add(-clockSkewMax)):
+				"after %s: use --to-revision", e.Kv.ModRevision, e.Kv.Key, formatTime(target))
+		case written.Before(target.Add(-maxClockSkew)):
 			return max(before, i+1), nil
-		case written.Before(moment):
+		case written.Before(target):
 			before = max(before, i+1)
 		case before > 0:
 			return 0, fmt.Errorf("no revision corresponds to %s because of clock skew: revision %d "+
 				"was written before that time, but the earlier revision %d was not: use --to-revision",
-				stamp(moment), events[before-1].Kv.ModRevision, e.Kv.ModRevision)
+				formatTime(target), events[before-1].Kv.ModRevision, e.Kv.ModRevision)
 		}
 	}
 	return before, nil
@@ -104,44 +104,44 @@ func writesBefore(moment time.Time, events []*mvccpb.Event,
 // writeTimes asks the server when revisions were written.
 type writeTimes struct {
 	keys  *keyScan
-	known map[int64]time.Time // by revision
+	cache map[int64]time.Time // by revision
 }
 
-// timesAtOnce is how many versions of a key are asked for in one request.
-const timesAtOnce = 1000
+// historyPageSize is how many versions of a key are asked for in one request.
+const historyPageSize = 1000
 
-// of returns when a version or a deletion was written, or the zero time if that was not recorded.
-func (w *writeTimes) of(kv *mvccpb.KeyValue) (time.Time, error) {
-	if written, known := w.known[kv.ModRevision]; known {
+// lookup returns when a version or a deletion was written, or the zero time if that was not recorded.
+func (w *writeTimes) lookup(kv *mvccpb.KeyValue) (time.Time, error) {
+	if written, known := w.cache[kv.ModRevision]; known {
 		return written, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), w.keys.timeout)
 	defer cancel()
-	ask := &inspectpb.HistoryRequest{
-		Key: kv.Key, Before: kv.ModRevision + 1, Limit: timesAtOnce, WithoutValues: true,
+	req := &inspectpb.HistoryRequest{
+		Key: kv.Key, Before: kv.ModRevision + 1, Limit: historyPageSize, WithoutValues: true,
 	}
-	past, err := inspectpb.NewInspectClient(w.keys.client.ActiveConnection()).History(ctx, ask)
-	if err != nil && unknownCall(err) {
+	history, err := inspectpb.NewInspectClient(w.keys.client.ActiveConnection()).History(ctx, req)
+	if err != nil && isUnknownMethod(err) {
 		return time.Time{}, errors.New("this server does not record write timestamps: use " +
 			"--to-revision")
 	} else if err != nil {
 		return time.Time{}, rpctypes.Error(err)
 	}
-	for _, v := range past.Versions {
-		w.known[v.ModRevision] = time.Time{}
+	for _, v := range history.Versions {
+		w.cache[v.ModRevision] = time.Time{}
 		if v.Author != nil {
-			w.known[v.ModRevision] = time.UnixMilli(v.Author.UnixMs)
+			w.cache[v.ModRevision] = time.UnixMilli(v.Author.UnixMs)
 		}
 	}
-	if written, known := w.known[kv.ModRevision]; known {
+	if written, known := w.cache[kv.ModRevision]; known {
 		return written, nil
 	}
 	return time.Time{}, errors.New("the history was compacted during the read: retry the command")
 }
 
-// ofCompacted returns when the compacted revision was written, whichever key that was. A deletion
+// lookupCompacted returns when the compacted revision was written, whichever key that was. A deletion
 // there has left no trace: then it is the time of the next revision, which is no earlier.
-func (w *writeTimes) ofCompacted(compacted, newest int64) (time.Time, error) {
+func (w *writeTimes) lookupCompacted(compacted, newest int64) (time.Time, error) {
 	all := *w.keys
 	all.key, all.end = "\x00", "\x00"
 	found, err := all.get(all.key, clientv3.WithRev(compacted), clientv3.WithMinModRev(compacted),
@@ -152,13 +152,13 @@ func (w *writeTimes) ofCompacted(compacted, newest int64) (time.Time, error) {
 	kvs := found.Kvs
 	if len(kvs) == 0 {
 		next := func(e *mvccpb.Event) { kvs = append(kvs, e.Kv) }
-		if err := all.follow(compacted+1, min(compacted+1, newest), next); err != nil {
+		if err := all.watchEvents(compacted+1, min(compacted+1, newest), next); err != nil {
 			return time.Time{}, err
 		}
 	}
 	var written time.Time
 	if len(kvs) > 0 {
-		written, err = w.of(kvs[0])
+		written, err = w.lookup(kvs[0])
 	}
 	if err == nil && written.IsZero() {
 		err = errors.New("that revision has no timestamp")

@@ -21,7 +21,7 @@ func TestParseMoment(t *testing.T) {
 		"2030-01-02T09:00:00+02:00": "07:00:00",
 		"2030-01-02 09:00:00":       "08:00:00",
 	} {
-		got, err := parseMoment(text, now)
+		got, err := parseTargetTime(text, now)
 		if want = "2030-01-02T" + want + "Z"; err != nil || got.UTC().Format(time.RFC3339Nano) != want {
 			t.Errorf("%s is %v, %v; want %s", text, got, err, want)
 		}
@@ -48,7 +48,7 @@ func TestWritesBefore(t *testing.T) {
 		for i := range c.seconds {
 			events = append(events, &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: []byte("k"), ModRevision: int64(i)}})
 		}
-		before, err := writesBefore(time.Unix(moment, 0), events, func(kv *mvccpb.KeyValue) (time.Time, error) {
+		before, err := countWritesBefore(time.Unix(moment, 0), events, func(kv *mvccpb.KeyValue) (time.Time, error) {
 			if second := c.seconds[kv.ModRevision]; second != none {
 				return time.Unix(second, 0), nil
 			}
@@ -112,8 +112,8 @@ func TestRestore_ANamespaceToATime(t *testing.T) {
 	t.Parallel()
 	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
-	const shop, pod = kubeUsualPrefix + "namespaces/shop", kubeUsualPrefix + "pods/shop/a"
-	for _, key := range []string{kubeUsualPrefix + kubeLandmark, shop, pod} {
+	const shop, pod = kubeDefaultPrefix + "namespaces/shop", kubeDefaultPrefix + "pods/shop/a"
+	for _, key := range []string{kubeDefaultPrefix + kubeSystemNamespace, shop, pod} {
 		u.do(clientv3.OpPut(key, anObject))
 	}
 	to := nextSecond()

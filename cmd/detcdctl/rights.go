@@ -9,22 +9,22 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// span is the keys from one on, up to another that is not in it. An empty end is none: there are no keys after it.
-type span struct{ from, to string }
+// keyRange is the keys from one on, up to another that is not in it. An empty end is none: there are no keys after it.
+type keyRange struct{ from, to string }
 
-// spanOf reads a range as permissions have it: no end is the key alone, a single zero byte no end at all.
-func spanOf(key, end string) span {
+// newKeyRange reads a range as permissions have it: no end is the key alone, a single zero byte no end at all.
+func newKeyRange(key, end string) keyRange {
 	switch end {
 	case "":
-		return span{key, key + "\x00"}
+		return keyRange{key, key + "\x00"}
 	case "\x00":
-		return span{key, ""}
+		return keyRange{key, ""}
 	}
-	return span{key, end}
+	return keyRange{key, end}
 }
 
 // permission writes a range as permissions have it.
-func (r span) permission() show.Keys {
+func (r keyRange) permission() show.Keys {
 	switch r.to {
 	case "":
 		return show.Keys{Key: []byte(r.from), RangeEnd: []byte{0}}
@@ -34,34 +34,34 @@ func (r span) permission() show.Keys {
 	return show.Keys{Key: []byte(r.from), RangeEnd: []byte(r.to)}
 }
 
-func (r span) empty() bool { return r.to != "" && r.to <= r.from }
+func (r keyRange) empty() bool { return r.to != "" && r.to <= r.from }
 
-func (r span) overlaps(other span) bool {
+func (r keyRange) overlaps(other keyRange) bool {
 	return (r.to == "" || other.from < r.to) && (other.to == "" || r.from < other.to)
 }
 
-// without is what is left of r where none of the others is. Ranges that touch count as one, as they do for the server.
-func (r span) without(others []span) (left []span) {
-	others = slices.SortedFunc(slices.Values(others), func(a, b span) int { return cmp.Compare(a.from, b.from) })
+// subtract is what is left of r where none of the others is. Ranges that touch count as one, as they do for the server.
+func (r keyRange) subtract(others []keyRange) (rest []keyRange) {
+	others = slices.SortedFunc(slices.Values(others), func(a, b keyRange) int { return cmp.Compare(a.from, b.from) })
 	for _, o := range others {
 		if r.empty() || o.empty() || !r.overlaps(o) {
 			continue
 		}
 		if r.from < o.from {
-			left = append(left, span{r.from, o.from})
+			rest = append(rest, keyRange{r.from, o.from})
 		}
 		if o.to == "" {
-			return left
+			return rest
 		}
 		r.from = o.to
 	}
 	if !r.empty() {
-		left = append(left, r)
+		rest = append(rest, r)
 	}
-	return left
+	return rest
 }
 
-// allows says whether a permission is one to read, or to write.
-func allows(p *authpb.Permission, kind authpb.Permission_Type) bool {
-	return p.GetPermType() == kind || p.GetPermType() == authpb.Permission_READWRITE
+// permits says whether a permission is one to read, or to write.
+func permits(p *authpb.Permission, permType authpb.Permission_Type) bool {
+	return p.GetPermType() == permType || p.GetPermType() == authpb.Permission_READWRITE
 }

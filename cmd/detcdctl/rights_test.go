@@ -21,18 +21,18 @@ func shortKeys() (keys []string) {
 	return keys
 }
 
-func (r span) has(key string) bool { return r.from <= key && (r.to == "" || key < r.to) }
+func (r keyRange) has(key string) bool { return r.from <= key && (r.to == "" || key < r.to) }
 
 // What is left of a range without others holds the keys of the range that none of them has: looked up key by key.
 func TestSpan_Without(t *testing.T) {
 	keys := shortKeys()
-	drawn := rapid.Custom(func(t *rapid.T) span {
+	drawn := rapid.Custom(func(t *rapid.T) keyRange {
 		key := rapid.SampledFrom(keys).Draw(t, "key")
-		return spanOf(key, rapid.SampledFrom(append([]string{""}, keys...)).Draw(t, "end"))
+		return newKeyRange(key, rapid.SampledFrom(append([]string{""}, keys...)).Draw(t, "end"))
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		r, others := drawn.Draw(t, "range"), rapid.SliceOfN(drawn, 0, 5).Draw(t, "others")
-		left := r.without(others)
+		left := r.subtract(others)
 		for _, key := range keys {
 			want := r.has(key)
 			for _, o := range others {
@@ -49,7 +49,7 @@ func TestSpan_Without(t *testing.T) {
 			}
 		}
 		for _, l := range left {
-			if p := l.permission(); l.empty() || spanOf(string(p.Key), string(p.RangeEnd)) != l {
+			if p := l.permission(); l.empty() || newKeyRange(string(p.Key), string(p.RangeEnd)) != l {
 				t.Fatalf("%q becomes %q", l, p)
 			}
 		}

@@ -12,23 +12,23 @@ import (
 )
 
 func (a *app) roleCommand() *cobra.Command {
-	return parent("role <subcommand>", "Manage roles",
-		asking(a, "add <role name>", "Add a role", request.RoleAdd,
+	return parentCommand("role <subcommand>", "Manage roles",
+		requestCommand(a, "add <role name>", "Add a role", request.RoleAdd,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleAddRequest) (show.Answer, error) {
 				r, err := c.RoleAdd(ctx, q.GetName())
 				return show.RoleAdd(q.GetName(), (*pb.AuthRoleAddResponse)(r)), err
 			}),
-		asking(a, "delete <role name>", "Delete a role", request.RoleDelete,
+		requestCommand(a, "delete <role name>", "Delete a role", request.RoleDelete,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleDeleteRequest) (show.Answer, error) {
 				r, err := c.RoleDelete(ctx, q.GetRole())
 				return show.RoleDelete(q.GetRole(), (*pb.AuthRoleDeleteResponse)(r)), err
 			}),
-		asking(a, "get <role name>", "Show a role's permissions", request.RoleGet,
+		requestCommand(a, "get <role name>", "Show a role's permissions", request.RoleGet,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleGetRequest) (show.Answer, error) {
 				r, err := c.RoleGet(ctx, q.GetRole())
 				return show.RoleGet(q.GetRole(), (*pb.AuthRoleGetResponse)(r)), err
 			}),
-		asking(a, "list", "List all roles", request.RoleList,
+		requestCommand(a, "list", "List all roles", request.RoleList,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthRoleListRequest) (show.Answer, error) {
 				r, err := c.RoleList(ctx)
 				return show.RoleList((*pb.AuthRoleListResponse)(r)), err
@@ -38,7 +38,7 @@ func (a *app) roleCommand() *cobra.Command {
 
 func (a *app) roleGrantCommand() *cobra.Command {
 	var f request.RoleGrant
-	c := asking(a, "grant-permission [options] <role name> <permission type> <key> [endkey]",
+	c := requestCommand(a, "grant-permission [options] <role name> <permission type> <key> [endkey]",
 		"Grant a role read, write or readwrite permission on a key or range", f.Request,
 		func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleGrantPermissionRequest) (show.Answer, error) {
 			p := q.GetPerm()
@@ -61,10 +61,10 @@ func (a *app) roleRevokeCommand() *cobra.Command {
 				return err
 			}
 			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
-				typed, end := args[1], string(q.GetRangeEnd())
+				keyArg, end := args[1], string(q.GetRangeEnd())
 				r, err := c.RoleRevokePermission(ctx, q.GetRole(), string(q.GetKey()), end)
 				revoked := (*pb.AuthRoleRevokePermissionResponse)(r)
-				return show.RoleRevokePermission(q.GetRole(), typed, end, revoked), err
+				return show.RoleRevokePermission(q.GetRole(), keyArg, end, revoked), err
 			})
 		},
 	}

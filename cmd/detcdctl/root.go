@@ -20,11 +20,11 @@ const (
 	groupUtility     = "utility"
 )
 
-// matchPrefixes has cobra understand `etcdctl mem li`.
-var matchPrefixes = sync.OnceFunc(func() { cobra.EnablePrefixMatching = true })
+// enablePrefixMatching has cobra understand `etcdctl mem li`.
+var enablePrefixMatching = sync.OnceFunc(func() { cobra.EnablePrefixMatching = true })
 
 func (a *app) rootCommand() *cobra.Command {
-	matchPrefixes()
+	enablePrefixMatching()
 	root := &cobra.Command{
 		Use: a.name,
 		Short: "Command-line client for detcd. All commands except top, du, find, blame, report " +
@@ -45,14 +45,14 @@ func (a *app) rootCommand() *cobra.Command {
 		&cobra.Group{ID: groupUtility, Title: "Other"},
 	)
 	root.SetHelpCommandGroupID(groupUtility)
-	a.add(root, groupKV, a.getCommand(), a.putCommand(), a.delCommand(), a.txnCommand(), a.watchCommand(), a.compactionCommand(), a.leaseCommand(),
+	a.addCommands(root, groupKV, a.getCommand(), a.putCommand(), a.delCommand(), a.txnCommand(), a.watchCommand(), a.compactionCommand(), a.leaseCommand(),
 		a.findCommand(), a.historyCommand(), a.blameCommand(), a.restoreCommand())
-	a.add(root, groupMaintenance, a.endpointCommand(), a.memberCommand(), a.alarmCommand(), a.defragCommand(), a.moveLeaderCommand(),
+	a.addCommands(root, groupMaintenance, a.endpointCommand(), a.memberCommand(), a.alarmCommand(), a.defragCommand(), a.moveLeaderCommand(),
 		a.snapshotCommand(), a.downgradeCommand(), a.topCommand(), a.duCommand(), a.reportCommand(),
 		a.followCommand())
-	a.add(root, groupConcurrency, a.lockCommand(), a.electCommand())
-	a.add(root, groupAuth, a.authCommand(), a.userCommand(), a.roleCommand())
-	a.add(root, groupUtility, a.checkCommand(), a.makeMirrorCommand(), a.uiCommand(), a.versionCommand(), a.completionCommand(), a.optionsCommand())
+	a.addCommands(root, groupConcurrency, a.lockCommand(), a.electCommand())
+	a.addCommands(root, groupAuth, a.authCommand(), a.userCommand(), a.roleCommand())
+	a.addCommands(root, groupUtility, a.checkCommand(), a.makeMirrorCommand(), a.uiCommand(), a.versionCommand(), a.completionCommand(), a.optionsCommand())
 	a.addExamples(root)
 	a.addCompletions(root)
 	help := root.HelpFunc()
@@ -64,15 +64,15 @@ func (a *app) rootCommand() *cobra.Command {
 	return root
 }
 
-func (a *app) add(root *cobra.Command, group string, commands ...*cobra.Command) {
+func (a *app) addCommands(root *cobra.Command, group string, commands ...*cobra.Command) {
 	for _, c := range commands {
 		c.GroupID = group
 		root.AddCommand(c)
 	}
 }
 
-// parent is a command that only holds others.
-func parent(use, short string, children ...*cobra.Command) *cobra.Command {
+// parentCommand is a command that only holds others.
+func parentCommand(use, short string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short}
 	c.AddCommand(children...)
 	return c

@@ -24,21 +24,21 @@ func (a *app) snapshotCommand() *cobra.Command {
 			return a.snapshotSave(cmd, args[0])
 		},
 	}
-	return parent("snapshot <subcommand>", "Save snapshots (detcdutl restores and inspects them)", save)
+	return parentCommand("snapshot <subcommand>", "Save snapshots (detcdutl restores and inspects them)", save)
 }
 
 // pointToDetcdutl explains the snapshot subcommands that etcdctl had before 3.6. They are not
 // registered, so that abbreviations, stdout and exit codes stay those of etcdctl 3.7.
-func (a *app) pointToDetcdutl(ran *cobra.Command, args []string) {
+func (a *app) pointToDetcdutl(executed *cobra.Command, args []string) {
 	for _, moved := range []string{"restore", "status"} {
-		if ran.Name() == "snapshot" && slices.Contains(args, moved) {
+		if executed.Name() == "snapshot" && slices.Contains(args, moved) {
 			fmt.Fprintf(a.stderr, "Nothing was done: use `detcdutl snapshot %s` instead.\n", moved)
 		}
 	}
 }
 
 func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	config, err := a.config()
@@ -46,11 +46,11 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	if a.given(cmd, "command-timeout") {
-		ctx, cancel = a.limited()
+	if a.isFlagSet(cmd, "command-timeout") {
+		ctx, cancel = a.commandContext()
 	}
 	defer cancel()
-	progress := a.progress(func() string { return "saving " + path + saved(path+".part") })
+	progress := a.startProgress(func() string { return "saving " + path + savedSizeText(path+".part") })
 	version, err := snapshot.SaveWithVersion(ctx, a.logger(), *config, path)
 	progress.stop()
 	if err != nil {
@@ -62,8 +62,8 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
 	return a.printer.Printf("Server version %s\n", version)
 }
 
-// saved says how much of a snapshot has come; it is written beside its place until it is whole.
-func saved(part string) string {
+// savedSizeText says how much of a snapshot has come; it is written beside its place until it is whole.
+func savedSizeText(part string) string {
 	info, err := os.Stat(part)
 	if err != nil {
 		return ""

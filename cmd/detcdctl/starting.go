@@ -14,9 +14,9 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// diagnostic returns config for a single endpoint, marked so that a member that started without
+// diagnosticConfig returns config for a single endpoint, marked so that a member that started without
 // quorum accepts the connection.
-func diagnostic(config *clientv3.Config, endpoint string) clientv3.Config {
+func diagnosticConfig(config *clientv3.Config, endpoint string) clientv3.Config {
 	c := *config
 	c.Endpoints = []string{endpoint}
 	c.DialOptions = append(slices.Clip(c.DialOptions),
@@ -26,7 +26,7 @@ func diagnostic(config *clientv3.Config, endpoint string) clientv3.Config {
 
 // probeStatus makes one short Status call. It does not log in, which would need quorum.
 func (a *app) probeStatus(ctx context.Context, endpoint string) (*pb.StatusResponse, error) {
-	config := diagnostic(a.dialed, endpoint)
+	config := diagnosticConfig(a.lastConfig, endpoint)
 	config.Username = ""
 	config.Password = ""
 	config.MaxUnaryRetries = 1
@@ -36,7 +36,7 @@ func (a *app) probeStatus(ctx context.Context, endpoint string) (*pb.StatusRespo
 		return nil, err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, usualPatience)
+	ctx, cancel := context.WithTimeout(ctx, defaultProbeTimeout)
 	defer cancel()
 	return pb.NewMaintenanceClient(c.ActiveConnection()).Status(ctx, &pb.StatusRequest{})
 }
@@ -44,17 +44,17 @@ func (a *app) probeStatus(ctx context.Context, endpoint string) (*pb.StatusRespo
 // showStarting prints the status of endpoints that timed out because they wait for quorum. It goes
 // to stderr, and the command still fails: scripts use `endpoint status` as a readiness check.
 func (a *app) showStarting(endpoints []string) {
-	var found []show.Status
+	var statuses []show.Status
 	for _, endpoint := range endpoints {
 		status, err := a.probeStatus(context.Background(), endpoint)
 		if err == nil && status.GetLeader() == 0 {
-			found = append(found, show.Status{Endpoint: endpoint, Status: status})
+			statuses = append(statuses, show.Status{Endpoint: endpoint, Status: status})
 		}
 	}
-	if len(found) == 0 {
+	if len(statuses) == 0 {
 		return
 	}
 	fmt.Fprintln(a.stderr, "Not ready, waiting for quorum:")
 	printer, _ := show.New(a.stderr, show.Options{Format: a.global.format, Width: a.width})
-	_ = printer.Print(show.EndpointStatus(found)) // the command has failed already
+	_ = printer.Print(show.EndpointStatus(statuses)) // the command has failed already
 }

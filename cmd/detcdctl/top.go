@@ -28,43 +28,43 @@ It works without quorum. A member counts as down after 1.5 s, unless --command-t
 
 func (a *app) topCommand() *cobra.Command {
 	var cluster bool
-	var every time.Duration
+	var interval time.Duration
 	c := &cobra.Command{
 		Use:   "top [options]",
 		Short: "Monitor the cluster's health, throughput and latency",
 		Long:  topHelp,
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if every < minTopPause {
-				return badArgs("--interval must be at least %v", minTopPause)
+			if interval < minTopInterval {
+				return badArgs("--interval must be at least %v", minTopInterval)
 			}
-			return a.top(cmd, cluster, every)
+			return a.top(cmd, cluster, interval)
 		},
 	}
 	c.Flags().BoolVar(&cluster, "cluster", false,
 		"use all endpoints from the cluster's member list")
-	c.Flags().Var(parse.DurationFlag(&every, 2*time.Second), "interval",
+	c.Flags().Var(parse.DurationFlag(&interval, 2*time.Second), "interval",
 		"refresh interval")
 	return c
 }
 
-// minTopPause is the least time between two questions to a member.
-const minTopPause = 500 * time.Millisecond
+// minTopInterval is the least time between two questions to a member.
+const minTopInterval = 500 * time.Millisecond
 
-func (a *app) top(cmd *cobra.Command, cluster bool, every time.Duration) error {
-	if err := a.begin(cmd, false); err != nil {
+func (a *app) top(cmd *cobra.Command, cluster bool, interval time.Duration) error {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	asked, err := a.askedMembers(cmd, cluster)
+	prober, err := a.newProber(cmd, cluster)
 	if err != nil {
 		return err
 	}
-	defer asked.close()
+	defer prober.close()
 	if screen := a.screen(); screen != nil && a.printer.Simple() {
-		return asked.live(screen, every)
+		return prober.runTopScreen(screen, interval)
 	}
-	progress := a.progress(func() string { return "querying the members" })
-	all := asked.top()
+	progress := a.startProgress(func() string { return "querying the members" })
+	all := prober.top()
 	progress.stop()
 	if all.Verdict.Urgent && !a.terminal && a.printer.Simple() {
 		fmt.Fprintln(a.stderr, show.Plain(all.Verdict.Text)) // scripts expect the table first on stdout
@@ -78,33 +78,33 @@ func (a *app) top(cmd *cobra.Command, cluster bool, every time.Duration) error {
 	return nil
 }
 
-// memberAnswer is what one endpoint has answered.
-type memberAnswer struct {
+// memberResponse is what one endpoint has answered.
+type memberResponse struct {
 	endpoint string
-	failed   *unanswered // then there is nothing else, but for what its metrics tell
+	err      *probeError // then there is nothing else, but for what its metrics tell
 	status   *pb.StatusResponse
 	activity *inspectpb.ActivityResponse
-	// ahead is how far the member's clock is ahead of this machine's.
-	ahead time.Duration
+	// clockOffset is how far the member's clock is ahead of this machine's.
+	clockOffset time.Duration
 }
 
 // topSeconds is how much of the last hour top asks for: the present.
 const topSeconds = 1
 
 // top asks how the members do, and joins their answers.
-func (m *askedMembers) top() (t show.Top) {
-	all := askAll(m, m.activityOf)
+func (m *prober) top() (t show.Top) {
+	all := queryAll(m, m.fetchActivity)
 	var newest *inspectpb.ActivityResponse
-	for i, one := range all {
-		t.Members = append(t.Members, topMember(one, m.members[i].who))
-		if one.failed == nil && one.activity.GetRevision() > newest.GetRevision() {
-			newest = one.activity
+	for i, resp := range all {
+		t.Members = append(t.Members, topMember(resp, m.members[i].info))
+		if resp.err == nil && resp.activity.GetRevision() > newest.GetRevision() {
+			newest = resp.activity
 		}
-		if a := one.activity; a != nil && a.ShadowBehindMs != nil {
+		if a := resp.activity; a != nil && a.ShadowBehindMs != nil {
 			t.Shadow, t.ShadowBehindMs = true, max(t.ShadowBehindMs, a.GetShadowBehindMs())
 		}
 	}
-	t.Problems = append(m.problems(pendingVoters(all)), problemsOf(all)...)
+	t.Problems = append(m.problems(pendingVoters(all)), collectProblems(all)...)
 	slices.SortStableFunc(t.Problems, func(a, b show.TopProblem) int {
 		return -cmp.Compare(urgency(a), urgency(b))
 	})
@@ -113,9 +113,9 @@ func (m *askedMembers) top() (t show.Top) {
 	if m.app.terminal && m.app.printer.Simple() {
 		t.Terminal = true
 		t.Problems = rest
-		for i, one := range all {
+		for i, resp := range all {
 			// The verdict has the advice for a plain outage, but not for TLS errors.
-			if verdict.Advice != "" && one.failed != nil && one.failed.down && one.failed.detail == "" {
+			if verdict.Advice != "" && resp.err != nil && resp.err.down && resp.err.detail == "" {
 				t.Members[i].Advice = ""
 			}
 		}
@@ -131,56 +131,56 @@ func (m *askedMembers) top() (t show.Top) {
 	return t
 }
 
-func (m *askedMembers) activityOf(ctx context.Context, one *askedMember) memberAnswer {
-	told := memberAnswer{endpoint: one.endpoint, failed: one.failed, status: one.status}
-	if one.failed != nil {
-		if metrics := m.metricsOf(ctx, one); metrics != nil {
-			told.status, told.activity = metrics.answers()
-			told.activity.Problems = append(told.activity.Problems, &inspectpb.Problem{
-				Text:   fmt.Sprintf("Only /metrics is available from this member: %v.", one.failed),
-				Advice: one.failed.advice, Urgent: true,
+func (m *prober) fetchActivity(ctx context.Context, member *probedMember) memberResponse {
+	resp := memberResponse{endpoint: member.endpoint, err: member.err, status: member.status}
+	if member.err != nil {
+		if metrics := m.fetchMetrics(ctx, member); metrics != nil {
+			resp.status, resp.activity = metrics.toResponses()
+			resp.activity.Problems = append(resp.activity.Problems, &inspectpb.Problem{
+				Text:   fmt.Sprintf("Only /metrics is available from this member: %v.", member.err),
+				Advice: member.err.advice, Urgent: true,
 			})
 		}
-		return told
+		return resp
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.patience) // the screen waits for all
+	ctx, cancel := context.WithTimeout(ctx, m.timeout) // the screen waits for all
 	defer cancel()
-	inspect := inspectpb.NewInspectClient(one.client.ActiveConnection())
+	inspect := inspectpb.NewInspectClient(member.client.ActiveConnection())
 	activity, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{Seconds: topSeconds})
 	if err != nil {
-		told.failed = m.explain(err, m.patience)
-		return told
+		resp.err = m.explain(err, m.timeout)
+		return resp
 	}
-	told.activity = activity
+	resp.activity = activity
 	if times := activity.GetUnixMs(); len(times) > 0 {
-		told.ahead = time.Until(time.UnixMilli(times[len(times)-1]))
+		resp.clockOffset = time.Until(time.UnixMilli(times[len(times)-1]))
 	}
-	return told
+	return resp
 }
 
 // topMember is the row of an answer. who is known to be at its endpoint, or nil.
-func topMember(m memberAnswer, who *pb.Member) show.TopMember {
+func topMember(m memberResponse, info *pb.Member) show.TopMember {
 	if m.activity == nil {
 		return show.TopMember{
-			Endpoint: m.endpoint, ID: who.GetID(), Name: who.GetName(),
-			Error: m.failed.Error(), Advice: m.failed.advice,
+			Endpoint: m.endpoint, ID: info.GetID(), Name: info.GetName(),
+			Error: m.err.Error(), Advice: m.err.advice,
 		}
 	}
 	id := m.status.Header.GetMemberId()
-	told := show.TopMember{
-		Endpoint: m.endpoint, ID: id, Name: cmp.Or(who.GetName(), m.name()), Version: m.status.Version, Leader: m.status.Leader == id, Learner: m.status.IsLearner,
+	row := show.TopMember{
+		Endpoint: m.endpoint, ID: id, Name: cmp.Or(info.GetName(), m.name()), Version: m.status.Version, Leader: m.status.Leader == id, Learner: m.status.IsLearner,
 		Revision: m.activity.GetRevision(), Numbers: map[string]float64{},
 	}
 	for _, s := range m.activity.GetSeries() {
 		if n := len(s.GetValues()); n > 0 && !math.IsNaN(s.GetValues()[n-1]) {
-			told.Numbers[s.GetName()] = s.GetValues()[n-1]
+			row.Numbers[s.GetName()] = s.GetValues()[n-1]
 		}
 	}
-	return told
+	return row
 }
 
 // name is the member's or, if it has none, its id.
-func (m *memberAnswer) name() string {
+func (m *memberResponse) name() string {
 	id := m.status.Header.GetMemberId()
 	for _, p := range m.activity.GetMembers() {
 		if p.GetId() == id && p.GetName() != "" {
@@ -190,46 +190,46 @@ func (m *memberAnswer) name() string {
 	return fmt.Sprintf("%x", id)
 }
 
-// clocksApart is how far clocks may be apart. A member's answer may itself be a second old.
-const clocksApart = 5 * time.Second
+// clockSkewThreshold is how far clocks may be apart. A member's answer may itself be a second old.
+const clockSkewThreshold = 5 * time.Second
 
-// problemsOf says each problem once, whoever has told it.
-func problemsOf(all []memberAnswer) (found []show.TopProblem) {
-	var first, last *memberAnswer
+// collectProblems says each problem once, whoever has told it.
+func collectProblems(all []memberResponse) (problems []show.TopProblem) {
+	var earliest, latest *memberResponse
 	for i := range all {
 		m := &all[i]
-		if m.failed == nil && (first == nil || m.ahead < first.ahead) {
-			first = m
+		if m.err == nil && (earliest == nil || m.clockOffset < earliest.clockOffset) {
+			earliest = m
 		}
-		if m.failed == nil && (last == nil || m.ahead > last.ahead) {
-			last = m
+		if m.err == nil && (latest == nil || m.clockOffset > latest.clockOffset) {
+			latest = m
 		}
 		for _, p := range m.activity.GetProblems() {
-			told := show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()}
-			found = withProblem(found, told, m.name())
+			problem := show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()}
+			problems = addProblem(problems, problem, m.name())
 		}
 	}
-	if first != nil && last.ahead-first.ahead > clocksApart {
-		found = append(found, show.TopProblem{
-			Text: fmt.Sprintf("Clock skew: %s is %v ahead of %s.", last.name(), (last.ahead - first.ahead).Round(time.Second), first.name()),
+	if earliest != nil && latest.clockOffset-earliest.clockOffset > clockSkewThreshold {
+		problems = append(problems, show.TopProblem{
+			Text: fmt.Sprintf("Clock skew: %s is %v ahead of %s.", latest.name(), (latest.clockOffset - earliest.clockOffset).Round(time.Second), earliest.name()),
 			Advice: "Synchronize the clocks with NTP. Certificates, tokens and log timestamps depend " +
 				"on them.",
 		})
 	}
-	return found
+	return problems
 }
 
-// withProblem adds what a member has told, unless another one has. If it is about that member
+// addProblem adds what a member has told, unless another one has. If it is about that member
 // itself, its name is noted.
-func withProblem(found []show.TopProblem, p show.TopProblem, member string) []show.TopProblem {
-	at := slices.IndexFunc(found, func(f show.TopProblem) bool { return f.Text == p.Text })
-	if at < 0 {
-		at, found = len(found), append(found, p)
+func addProblem(problems []show.TopProblem, p show.TopProblem, member string) []show.TopProblem {
+	i := slices.IndexFunc(problems, func(f show.TopProblem) bool { return f.Text == p.Text })
+	if i < 0 {
+		i, problems = len(problems), append(problems, p)
 	}
 	if strings.Contains(strings.ToLower(p.Text), "this member") {
-		found[at].Members = append(found[at].Members, member)
+		problems[i].Members = append(problems[i].Members, member)
 	}
-	return found
+	return problems
 }
 
 func urgency(p show.TopProblem) int {

@@ -40,12 +40,12 @@ Requests are put, get and del, with their options.`,
 }
 
 func (a *app) txn(cmd *cobra.Command, interactive bool) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	r, err := request.ReadTxn(a.stdin, func(what string) {
+	r, err := request.ReadTxn(a.stdin, func(section string) {
 		if interactive {
-			_ = a.printer.Printf("%s:\n", what)
+			_ = a.printer.Printf("%s:\n", section)
 		}
 	})
 	if err != nil {
@@ -55,15 +55,15 @@ func (a *app) txn(cmd *cobra.Command, interactive bool) error {
 	for _, c := range r.GetCompare() {
 		compares = append(compares, clientv3.FromCompare(c))
 	}
-	return a.callNow(func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
-		response, err := c.Txn(ctx).If(compares...).Then(opsOf(r.GetSuccess())...).Else(opsOf(r.GetFailure())...).Commit()
+	return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+		response, err := c.Txn(ctx).If(compares...).Then(toOps(r.GetSuccess())...).Else(toOps(r.GetFailure())...).Commit()
 		return show.Txn((*pb.TxnResponse)(response)), err
 	})
 }
 
-func opsOf(requests []*pb.RequestOp) (ops []clientv3.Op) {
+func toOps(requests []*pb.RequestOp) (ops []clientv3.Op) {
 	for _, r := range requests {
-		ops = append(ops, opOf(r))
+		ops = append(ops, toOp(r))
 	}
 	return ops
 }

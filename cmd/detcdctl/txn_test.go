@@ -29,7 +29,7 @@ func TestParseOp_ExitCodes(t *testing.T) {
 		`"" k`:                      exitInvalidInput,
 	} {
 		_, err := readTxn("\n" + line + "\n\n\n")
-		if f, ok := failureIn(err); !ok || f.code != want {
+		if f, ok := asFailure(err); !ok || f.code != want {
 			t.Errorf("%s: %v (exit %d), want exit %d", line, err, f.code, want)
 		}
 	}

@@ -49,10 +49,10 @@ func (a *app) uiCommand() *cobra.Command {
 }
 
 func (a *app) ui(cmd *cobra.Command, port uint16) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	servers, err := a.connectEach()
+	servers, err := a.newFailoverConn()
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 	}
 	defer l.Close()
 	token := rand.Text()
-	page, err := localPage(l.Addr().String(), token, servers)
+	handler, err := newUIHandler(l.Addr().String(), token, servers)
 	if err != nil {
 		return failure{exitError, err}
 	}
@@ -77,13 +77,13 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 	if a.terminal {
 		fmt.Fprintln(a.stderr, "Open this URL in a browser. Press Ctrl-C to stop.")
 	}
-	server := &http.Server{Handler: page, ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
 	return failure{exitError, server.Serve(l)}
 }
 
-// localPage serves the page and what it asks for below /token/. A browser has other pages open, too:
+// newUIHandler serves the page and what it asks for below /token/. A browser has other pages open, too:
 // they do not know the token, and their requests name another host or origin.
-func localPage(host, token string, servers grpc.ClientConnInterface) (http.Handler, error) {
+func newUIHandler(host, token string, servers grpc.ClientConnInterface) (http.Handler, error) {
 	gateway := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.JSONPb{
 			MarshalOptions: protojson.MarshalOptions{UseProtoNames: true}, UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
@@ -110,10 +110,10 @@ func localPage(host, token string, servers grpc.ClientConnInterface) (http.Handl
 			return nil, err
 		}
 	}
-	pages := http.NewServeMux()
-	pages.Handle(ui.Path, ui.Handler())
-	pages.Handle("POST /v3/", gateway)
-	below := http.StripPrefix("/"+token, pages)
+	mux := http.NewServeMux()
+	mux.Handle(ui.Path, ui.Handler())
+	mux.Handle("POST /v3/", gateway)
+	handler := http.StripPrefix("/"+token, mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		origin := r.Header.Get("Origin")
 		switch {
@@ -122,114 +122,114 @@ func localPage(host, token string, servers grpc.ClientConnInterface) (http.Handl
 		case !strings.HasPrefix(r.URL.Path, "/"+token+"/"):
 			http.NotFound(w, r)
 		default:
-			below.ServeHTTP(w, r)
+			handler.ServeHTTP(w, r)
 		}
 	}), nil
 }
 
-// eachServer has a connection to each endpoint. The page is to see one member, and not a little of
+// failoverConn has a connection to each endpoint. The page is to see one member, and not a little of
 // each, so it asks the same one until that does not answer.
-type eachServer struct {
+type failoverConn struct {
 	clients []*clientv3.Client
-	turn    atomic.Uint32
+	current atomic.Uint32
 }
 
-func (a *app) connectEach() (*eachServer, error) {
+func (a *app) newFailoverConn() (*failoverConn, error) {
 	config, err := a.config()
 	if err != nil {
 		return nil, err
 	}
-	s := &eachServer{}
-	var failed error
+	f := &failoverConn{}
+	var lastErr error
 	for _, endpoint := range config.Endpoints {
-		one := diagnostic(config, endpoint)
+		single := diagnosticConfig(config, endpoint)
 		if !a.global.debug { // the page tells what fails
-			one.Logger = zap.NewNop()
+			single.Logger = zap.NewNop()
 		}
-		c, err := dial(&one) // with a user it logs in, so the server must be there
+		c, err := dial(&single) // with a user it logs in, so the server must be there
 		if err != nil {
-			failed = err
+			lastErr = err
 			continue
 		}
-		s.clients = append(s.clients, c)
+		f.clients = append(f.clients, c)
 	}
-	if len(s.clients) == 0 {
-		return nil, failed
+	if len(f.clients) == 0 {
+		return nil, lastErr
 	}
-	return s, nil
+	return f, nil
 }
 
-func (s *eachServer) close() {
+func (s *failoverConn) close() {
 	for _, c := range s.clients {
 		_ = c.Close()
 	}
 }
 
-func (s *eachServer) now() (*grpc.ClientConn, uint32) {
-	turn := s.turn.Load()
-	return s.clients[int(turn)%len(s.clients)].ActiveConnection(), turn
+func (s *failoverConn) currentConn() (*grpc.ClientConn, uint32) {
+	index := s.current.Load()
+	return s.clients[int(index)%len(s.clients)].ActiveConnection(), index
 }
 
-// note goes on to the next endpoint, for the next request, where the one of this turn is gone, or
+// handleError goes on to the next endpoint, for the next request, where the one of this turn is gone, or
 // hangs without a connection. It puts what gRPC says of a connection into words for the page.
-func (s *eachServer) note(turn uint32, err error) error {
-	c := s.clients[int(turn)%len(s.clients)]
-	hangs := err != nil && c.ActiveConnection().GetState() != connectivity.Ready
-	if status.Code(err) == codes.Unavailable || hangs {
-		s.turn.CompareAndSwap(turn, turn+1)
+func (s *failoverConn) handleError(index uint32, err error) error {
+	c := s.clients[int(index)%len(s.clients)]
+	notReady := err != nil && c.ActiveConnection().GetState() != connectivity.Ready
+	if status.Code(err) == codes.Unavailable || notReady {
+		s.current.CompareAndSwap(index, index+1)
 	}
-	why, broken := brokenConnection(err)
-	if !broken && !lostConnection(err) {
+	reason, broken := connectionError(err)
+	if !broken && !isConnectionLost(err) {
 		return err
 	}
 	// A member that ends while it is dialled fails the handshake in any way.
-	if !strings.Contains(why, "x509:") && !strings.Contains(why, "tls:") {
-		why = "it is down or unreachable"
+	if !strings.Contains(reason, "x509:") && !strings.Contains(reason, "tls:") {
+		reason = "it is down or unreachable"
 	}
-	return status.Errorf(codes.Unavailable, "%s does not answer: %s", c.Endpoints()[0], why)
+	return status.Errorf(codes.Unavailable, "%s does not answer: %s", c.Endpoints()[0], reason)
 }
 
-// headStart is how much sooner than the others the endpoint of this turn is asked whether it is there.
-const headStart = 300 * time.Millisecond
+// currentEndpointHeadStart is how much sooner than the others the endpoint of this turn is asked whether it is there.
+const currentEndpointHeadStart = 300 * time.Millisecond
 
-// choose goes on to the first endpoint that answers, unless that of this turn does. A member that
+// selectEndpoint goes on to the first endpoint that answers, unless that of this turn does. A member that
 // hangs keeps its connection, and several may hang: one after the other would take too long.
-func (s *eachServer) choose(ctx context.Context) {
+func (s *failoverConn) selectEndpoint(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	turn := s.turn.Load()
-	var asking sync.WaitGroup
+	index := s.current.Load()
+	var wg sync.WaitGroup
 	var first sync.Once
 	for i := range uint32(len(s.clients)) {
-		asking.Go(func() {
+		wg.Go(func() {
 			select {
-			case <-time.After(time.Duration(min(i, 1)) * headStart):
+			case <-time.After(time.Duration(min(i, 1)) * currentEndpointHeadStart):
 			case <-ctx.Done():
 				return
 			}
-			conn := s.clients[int(turn+i)%len(s.clients)].ActiveConnection()
+			conn := s.clients[int(index+i)%len(s.clients)].ActiveConnection()
 			_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
 			if ctx.Err() == nil && status.Code(err) != codes.Unavailable { // a refusal is an answer
-				first.Do(func() { s.turn.Store(turn + i) })
+				first.Do(func() { s.current.Store(index + i) })
 				cancel()
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 }
 
 // Invoke implements grpc.ClientConnInterface.
-func (s *eachServer) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (s *failoverConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if method == pb.Maintenance_Status_FullMethodName && len(s.clients) > 1 {
-		s.choose(ctx) // the page asks this all the time
+		s.selectEndpoint(ctx) // the page asks this all the time
 	}
-	conn, turn := s.now()
-	return s.note(turn, conn.Invoke(ctx, method, args, reply, opts...))
+	conn, index := s.currentConn()
+	return s.handleError(index, conn.Invoke(ctx, method, args, reply, opts...))
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (s *eachServer) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	conn, turn := s.now()
+func (s *failoverConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	conn, index := s.currentConn()
 	stream, err := conn.NewStream(ctx, d, method, opts...)
-	return stream, s.note(turn, err)
+	return stream, s.handleError(index, err)
 }

@@ -32,7 +32,7 @@ func (onlyRanges) Invoke(_ context.Context, method string, _, reply any, _ ...gr
 // browser makes for other pages, or under another name of this machine, are refused.
 func TestUI_ServesItsOwnPageOnly(t *testing.T) {
 	const host, token = "127.0.0.1:4000", "secret"
-	page, err := localPage(host, token, onlyRanges{})
+	page, err := newUIHandler(host, token, onlyRanges{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestUI_GoesOnFromAMemberThatIsGone(t *testing.T) {
 	a, _, _ := inProcess("detcdctl")
 	a.global.endpoints = []string{gone, hanging.Addr().String(), there}
 	a.global.insecureTransport = true
-	servers, err := a.connectEach()
+	servers, err := a.newFailoverConn()
 	if err != nil {
 		t.Fatal(err)
 	}

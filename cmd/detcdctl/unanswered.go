@@ -15,14 +15,14 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// unanswered is why a member has not answered top or report, and what to do.
-type unanswered struct {
+// probeError is why a member has not answered top or report, and what to do.
+type probeError struct {
 	code codes.Code
-	// why has only this program's own words, so a report may have it. detail may name addresses and
+	// reason has only this program's own words, so a report may have it. detail may name addresses and
 	// users.
-	why, detail, advice string
-	// down: nothing came from it. noLogin: it is there, but has no majority for a login.
-	down, noLogin bool
+	reason, detail, advice string
+	// down: nothing came from it. loginUnavailable: it is there, but has no majority for a login.
+	down, loginUnavailable bool
 	// denied is set if the server has rejected the user, or requires one.
 	denied bool
 }
@@ -30,62 +30,62 @@ type unanswered struct {
 const connectionRefused = "connection refused"
 
 // Error has all that is known.
-func (u *unanswered) Error() string {
-	if u.why == "" || u.detail == "" {
-		return u.why + u.detail
+func (e *probeError) Error() string {
+	if e.reason == "" || e.detail == "" {
+		return e.reason + e.detail
 	}
-	return u.why + ": " + u.detail
+	return e.reason + ": " + e.detail
 }
 
 // explain says what an error means that has come of waiting so long at most.
-func (m *askedMembers) explain(err error, waited time.Duration) *unanswered {
+func (m *prober) explain(err error, timeout time.Duration) *probeError {
 	err = rpctypes.Error(err)
-	u := &unanswered{code: codeOf(err)}
-	u.denied = errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) ||
+	e := &probeError{code: codeOf(err)}
+	e.denied = errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) ||
 		errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrInvalidAuthToken)
-	reason, broken := brokenConnection(err)
+	reason, broken := connectionError(err)
 	switch {
 	case errors.Is(err, inspectpb.ErrStarting):
-		u.why = "it is starting, and cannot authenticate clients without quorum"
-		u.advice = "Start the members that are down."
-		u.noLogin = true
-	case tookTooLong(err):
-		u.why, u.down = fmt.Sprintf("timed out after %v", waited), true
-		u.advice = "It is hung, unreachable or still starting. Raise --command-timeout to wait " +
+		e.reason = "it is starting, and cannot authenticate clients without quorum"
+		e.advice = "Start the members that are down."
+		e.loginUnavailable = true
+	case isTimeout(err):
+		e.reason, e.down = fmt.Sprintf("timed out after %v", timeout), true
+		e.advice = "It is hung, unreachable or still starting. Raise --command-timeout to wait " +
 			"longer."
 	case broken && strings.Contains(reason, "refused"):
-		u.why, u.down = connectionRefused, true
-		u.advice = "Start it. If it is running, check its --listen-client-urls."
+		e.reason, e.down = connectionRefused, true
+		e.advice = "Start it. If it is running, check its --listen-client-urls."
 	case broken:
-		u.why, u.detail, u.down, u.advice = "no connection", reason, true, connectAdvice(reason)
-	case lostConnection(err):
-		u.why, u.down = "connection closed", true
-	case unknownCall(err):
-		u.why, u.advice = lacksOwnCalls, "`"+m.app.name+" endpoint status` works with it."
+		e.reason, e.detail, e.down, e.advice = "no connection", reason, true, tlsAdvice(reason)
+	case isConnectionLost(err):
+		e.reason, e.down = "connection closed", true
+	case isUnknownMethod(err):
+		e.reason, e.advice = needsDetcdMessage, "`"+m.app.name+" endpoint status` works with it."
 	case errors.Is(err, rpctypes.ErrUserEmpty):
-		u.why, u.advice = "authentication required", m.app.adviceFor(err)
+		e.reason, e.advice = "authentication required", m.app.adviceFor(err)
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		u.why, u.advice = "the root role is required", "Pass --user root."
+		e.reason, e.advice = "the root role is required", "Pass --user root."
 	default:
-		u.detail, u.advice = status.Convert(err).Message(), m.app.adviceFor(err)
+		e.detail, e.advice = status.Convert(err).Message(), m.app.adviceFor(err)
 	}
-	return u
+	return e
 }
 
 // explainLogin is explain for a login at a member that has just answered.
-func (m *askedMembers) explainLogin(err error) *unanswered {
-	u := &unanswered{code: codeOf(err), noLogin: true}
+func (m *prober) explainLogin(err error) *probeError {
+	e := &probeError{code: codeOf(err), loginUnavailable: true}
 	switch {
 	case errors.Is(err, rpctypes.ErrNoLeader), errors.Is(err, inspectpb.ErrStarting):
-		u.why = "login needs quorum, and there is no leader"
-	case tookTooLong(err), errors.Is(err, rpctypes.ErrTimeout):
-		u.why = fmt.Sprintf("login needs quorum, and timed out after %v", m.patience)
+		e.reason = "login needs quorum, and there is no leader"
+	case isTimeout(err), errors.Is(err, rpctypes.ErrTimeout):
+		e.reason = fmt.Sprintf("login needs quorum, and timed out after %v", m.timeout)
 	default:
-		return m.explain(err, m.patience)
+		return m.explain(err, m.timeout)
 	}
-	u.advice = "Without quorum, authenticate with a client certificate (--cert, --key) or an " +
+	e.advice = "Without quorum, authenticate with a client certificate (--cert, --key) or an " +
 		"existing token (--auth-jwt-token)."
-	return u
+	return e
 }
 
 func codeOf(err error) codes.Code {
@@ -100,26 +100,26 @@ func codeOf(err error) codes.Code {
 
 // problems says what follows from who has not answered the last greeting. A member itself takes
 // seconds to find out that the others hang. pending are the voters that are known not to count yet.
-func (m *askedMembers) problems(pending []uint64) (found []show.TopProblem) {
+func (m *prober) problems(pending []uint64) (problems []show.TopProblem) {
 	voters, down := 0, 0
-	for _, who := range m.known() {
-		if !who.GetIsLearner() && !slices.Contains(pending, who.GetID()) {
+	for _, info := range m.newestMemberList() {
+		if !info.GetIsLearner() && !slices.Contains(pending, info.GetID()) {
 			voters++
-			if m.isDown(who.GetID()) {
+			if m.isDown(info.GetID()) {
 				down++
 			}
 		}
 	}
 	if down > 0 && voters-down <= voters/2 {
-		found = append(found, show.TopProblem{
+		problems = append(problems, show.TopProblem{
 			Text: fmt.Sprintf("No response from %d of %d voting members. If they are down, quorum is "+
 				"lost and writes fail.", down, voters),
-			Advice: restoreQuorum, Urgent: true,
+			Advice: adviceRestoreQuorum, Urgent: true,
 		})
 	}
-	for _, one := range m.members {
-		if downgrade := one.status.GetDowngradeInfo(); downgrade.GetEnabled() {
-			found = append(found, show.TopProblem{
+	for _, member := range m.members {
+		if downgrade := member.status.GetDowngradeInfo(); downgrade.GetEnabled() {
+			problems = append(problems, show.TopProblem{
 				Text: fmt.Sprintf("A downgrade to %s is enabled, which blocks format upgrades.",
 					downgrade.GetTargetVersion()),
 				Advice: "Once you no longer need a rollback, run `" + m.app.name + " downgrade cancel`.",
@@ -127,21 +127,21 @@ func (m *askedMembers) problems(pending []uint64) (found []show.TopProblem) {
 			break
 		}
 	}
-	there := func(one *askedMember) bool { return one.failed == nil || one.failed.noLogin }
-	if m.unlisted && slices.ContainsFunc(m.members, there) {
-		found = append(found, show.TopProblem{
+	isUp := func(member *probedMember) bool { return member.err == nil || member.err.loginUnavailable }
+	if m.needsDiscovery && slices.ContainsFunc(m.members, isUp) {
+		problems = append(problems, show.TopProblem{
 			Text:   "The member list is unavailable, so only --endpoints were queried.",
 			Advice: "Make sure that --endpoints lists all members.",
 		})
 	}
-	return found
+	return problems
 }
 
 // isDown says whether a member was asked, and nothing came from any of its endpoints.
-func (m *askedMembers) isDown(id uint64) (down bool) {
-	for _, one := range m.members {
-		if one.who.GetID() == id {
-			if down = one.failed != nil && one.failed.down; !down {
+func (m *prober) isDown(id uint64) (down bool) {
+	for _, member := range m.members {
+		if member.info.GetID() == id {
+			if down = member.err != nil && member.err.down; !down {
 				break
 			}
 		}

@@ -162,8 +162,8 @@ func testRestoreDeletedPrefix(u undoing) {
 	u.expect("app", gone, "after a dry run")
 
 	r := u.restoring(before, "app/")
-	for part := range r.parts() {
-		if _, err := r.carryOut(part); err != nil {
+	for part := range r.batches() {
+		if _, err := r.applyBatch(part); err != nil {
 			u.Fatal(err)
 		}
 		break // the command is interrupted
@@ -179,14 +179,14 @@ func testRestoreDeletedPrefix(u undoing) {
 }
 
 // restoring is the command restore after it has looked what is to change.
-func (u undoing) restoring(revision int64, prefix string) *restoring {
+func (u undoing) restoring(revision int64, prefix string) *restorer {
 	u.Helper()
-	keys, err := scanOf([]string{prefix}, &request.RangeFlags{Prefix: true})
+	keys, err := newKeyScan([]string{prefix}, &request.RangeFlags{Prefix: true})
 	if err != nil {
 		u.Fatal(err)
 	}
 	keys.client, keys.timeout = u.client, time.Minute
-	r := &restoring{restoreFlags: restoreFlags{revision: revision, maxTxnOps: 128}, keys: keys}
+	r := &restorer{restoreFlags: restoreFlags{revision: revision, maxTxnOps: 128}, keys: keys}
 	if err := r.compare(); err != nil {
 		u.Fatal(err)
 	}
@@ -205,8 +205,8 @@ func testRestoreOthersMeanwhile(u undoing) {
 		r := u.restoring(before, "k/")
 		u.do(op)
 		theirs := u.state("k/")
-		for part := range r.parts() {
-			if _, err := r.carryOut(part); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%q", key)) {
+		for part := range r.batches() {
+			if _, err := r.applyBatch(part); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%q", key)) {
 				u.Errorf("somebody has changed %s, and the error is %v", key, err)
 			}
 		}

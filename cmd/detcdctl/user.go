@@ -12,24 +12,24 @@ import (
 )
 
 func (a *app) userCommand() *cobra.Command {
-	return parent("user <subcommand>", "Users",
+	return parentCommand("user <subcommand>", "Users",
 		a.userAddCommand(), a.userGetCommand(), a.userPasswordCommand(),
-		asking(a, "delete <user name>", "Delete a user", request.UserDelete,
+		requestCommand(a, "delete <user name>", "Delete a user", request.UserDelete,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserDeleteRequest) (show.Answer, error) {
 				r, err := c.UserDelete(ctx, q.GetName())
 				return show.UserDelete(q.GetName(), (*pb.AuthUserDeleteResponse)(r)), err
 			}),
-		asking(a, "list", "List all users", request.UserList,
+		requestCommand(a, "list", "List all users", request.UserList,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthUserListRequest) (show.Answer, error) {
 				r, err := c.UserList(ctx)
 				return show.UserList((*pb.AuthUserListResponse)(r)), err
 			}),
-		asking(a, "grant-role <user name> <role name>", "Grant a role to a user", request.UserGrantRole,
+		requestCommand(a, "grant-role <user name> <role name>", "Grant a role to a user", request.UserGrantRole,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserGrantRoleRequest) (show.Answer, error) {
 				r, err := c.UserGrantRole(ctx, q.GetUser(), q.GetRole())
 				return show.UserGrantRole(q.GetUser(), q.GetRole(), (*pb.AuthUserGrantRoleResponse)(r)), err
 			}),
-		asking(a, "revoke-role <user name> <role name>", "Revoke a role from a user", request.UserRevokeRole,
+		requestCommand(a, "revoke-role <user name> <role name>", "Revoke a role from a user", request.UserRevokeRole,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserRevokeRoleRequest) (show.Answer, error) {
 				r, err := c.UserRevokeRole(ctx, q.GetName(), q.GetRole())
 				return show.UserRevokeRole(q.GetName(), q.GetRole(), (*pb.AuthUserRevokeRoleResponse)(r)), err
@@ -41,7 +41,7 @@ func (a *app) userAddCommand() *cobra.Command {
 	parse := func(args []string) (*pb.AuthUserAddRequest, error) {
 		return f.Request(args, a.newPassword)
 	}
-	c := asking(a, "add <user name or user:password> [options]", "Add a user", parse,
+	c := requestCommand(a, "add <user name or user:password> [options]", "Add a user", parse,
 		func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserAddRequest) (show.Answer, error) {
 			options := (*clientv3.UserAddOptions)(q.GetOptions())
 			r, err := c.UserAddWithOptions(ctx, q.GetName(), q.GetPassword(), options)
@@ -56,7 +56,7 @@ func (a *app) userPasswordCommand() *cobra.Command {
 	parse := func(args []string) (*pb.AuthUserChangePasswordRequest, error) {
 		return f.Request(args, a.newPassword)
 	}
-	c := asking(a, "passwd <user name> [options]", "Change a user's password", parse,
+	c := requestCommand(a, "passwd <user name> [options]", "Change a user's password", parse,
 		func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserChangePasswordRequest) (show.Answer, error) {
 			r, err := c.UserChangePassword(ctx, q.GetName(), q.GetPassword())
 			return show.UserChangePassword((*pb.AuthUserChangePasswordResponse)(r)), err
@@ -83,7 +83,7 @@ func (a *app) userGetCommand() *cobra.Command {
 }
 
 func (a *app) userGet(cmd *cobra.Command, user string, detail bool) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	c, err := a.client()
@@ -91,7 +91,7 @@ func (a *app) userGet(cmd *cobra.Command, user string, detail bool) error {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := a.limited()
+	ctx, cancel := a.commandContext()
 	defer cancel()
 	response, err := c.UserGet(ctx, user)
 	if err != nil {

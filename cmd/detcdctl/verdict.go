@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	startMissing  = "Start the missing members, or check the network."
-	restoreQuorum = startMissing +
+	adviceStartMissing  = "Start the missing members, or check the network."
+	adviceRestoreQuorum = adviceStartMissing +
 		" If they are permanently lost, see docs/disaster-recovery.md#recover-from-quorum-loss."
-	chooseHistory = "Do not delete any data directory: the side without a leader may have " +
+	adviceSplitHistory = "Do not delete any data directory: the side without a leader may have " +
 		"the only copy. See docs/disaster-recovery.md#members-have-different-histories."
-	// differentHistory ends the problem of a member that drops a peer's messages.
-	differentHistory = " has a different history than this member."
+	// differentHistorySuffix ends the problem of a member that drops a peer's messages.
+	differentHistorySuffix = " has a different history than this member."
 	// unhealthyPrefix begins the problem of an unhealthy member. Its cause and ")" follow.
 	unhealthyPrefix = "This member is unhealthy ("
 )
 
-// census is what the responses to top show about the membership.
-type census struct {
+// memberSummary is what the responses to top show about the membership.
+type memberSummary struct {
 	responding []string
 	leader     string // empty if no responding member has one
 	// missing members do not respond, and no responding member is connected to them.
@@ -35,31 +35,31 @@ type census struct {
 	voters, missingVoters int // without pending ones
 }
 
-// takeCensus combines the responses. rows[i] belongs to all[i].
-func takeCensus(all []memberAnswer, rows []show.TopMember) (c census) {
+// summarizeMembers combines the responses. rows[i] belongs to all[i].
+func summarizeMembers(all []memberResponse, rows []show.TopMember) (c memberSummary) {
 	var members []*inspectpb.Peer
 	var applied, term, leader uint64
 	alive := map[uint64]bool{}
 	queried := map[uint64]bool{}
-	for i, one := range all {
+	for i, resp := range all {
 		queried[rows[i].ID] = true
-		if one.failed == nil || !one.failed.down {
+		if resp.err == nil || !resp.err.down {
 			alive[rows[i].ID] = true
 		}
-		if one.activity == nil {
+		if resp.activity == nil {
 			continue
 		}
 		c.responding = append(c.responding, rows[i].Name)
-		for _, p := range one.activity.GetMembers() {
+		for _, p := range resp.activity.GetMembers() {
 			alive[p.GetId()] = alive[p.GetId()] || p.GetReached()
 		}
-		if one.status.GetRaftAppliedIndex() >= applied {
-			applied = one.status.GetRaftAppliedIndex()
-			members = one.activity.GetMembers()
+		if resp.status.GetRaftAppliedIndex() >= applied {
+			applied = resp.status.GetRaftAppliedIndex()
+			members = resp.activity.GetMembers()
 		}
-		if one.status.GetLeader() != 0 && one.status.GetRaftTerm() >= term {
-			term = one.status.GetRaftTerm()
-			leader = one.status.GetLeader()
+		if resp.status.GetLeader() != 0 && resp.status.GetRaftTerm() >= term {
+			term = resp.status.GetRaftTerm()
+			leader = resp.status.GetLeader()
 			c.leader = fmt.Sprintf("%x", leader)
 		}
 	}
@@ -87,26 +87,26 @@ func takeCensus(all []memberAnswer, rows []show.TopMember) (c census) {
 	return c
 }
 
-func (c *census) quorumLost() bool {
+func (c *memberSummary) quorumLost() bool {
 	return c.missingVoters > 0 && c.voters-c.missingVoters <= c.voters/2
 }
 
-// absence is a clause such as "m2 and m3 are down".
-func (c *census) absence() string {
-	who := english.WordSeries(c.missing, "and") + english.PluralWord(len(c.missing), " is", " are")
+// missingText is a clause such as "m2 and m3 are down".
+func (c *memberSummary) missingText() string {
+	subject := english.WordSeries(c.missing, "and") + english.PluralWord(len(c.missing), " is", " are")
 	if c.unqueried {
-		return who + " unreachable from " + english.WordSeries(c.responding, "and")
+		return subject + " unreachable from " + english.WordSeries(c.responding, "and")
 	}
-	return who + " down"
+	return subject + " down"
 }
 
 // covers reports whether the verdict already states a problem. Problems have no codes, so it
 // matches their texts, including those of earlier server versions.
-func (c *census) covers(p show.TopProblem) bool {
+func (c *memberSummary) covers(p show.TopProblem) bool {
 	if strings.HasPrefix(p.Text, "No leader") {
 		return c.leader == "" || c.quorumLost()
 	}
-	if p.Advice == restoreQuorum {
+	if p.Advice == adviceRestoreQuorum {
 		return c.quorumLost()
 	}
 	return slices.ContainsFunc(c.missing, func(name string) bool {
@@ -115,8 +115,8 @@ func (c *census) covers(p show.TopProblem) bool {
 }
 
 // verdictOf sums up the cluster's health in one line, and returns the problems that it leaves out.
-func verdictOf(all []memberAnswer, t show.Top) (v show.TopProblem, rest []show.TopProblem) {
-	c := takeCensus(all, t.Members)
+func verdictOf(all []memberResponse, t show.Top) (v show.TopProblem, rest []show.TopProblem) {
+	c := summarizeMembers(all, t.Members)
 	rest = slices.DeleteFunc(slices.Clone(t.Problems), c.covers)
 	unhealthy := unhealthyMembers(rest)
 	v.Urgent = true
@@ -125,31 +125,31 @@ func verdictOf(all []memberAnswer, t show.Top) (v show.TopProblem, rest []show.T
 		v.Text = "Unknown: no endpoint returned its status"
 	case slices.ContainsFunc(rest, isSplit): // one side may look healthy
 		v.Text = "Split: members have different histories"
-		v.Advice = chooseHistory
+		v.Advice = adviceSplitHistory
 		for i := range rest {
 			if isSplit(rest[i]) {
 				rest[i].Advice = "" // the verdict has it
 			}
 		}
 	case c.quorumLost():
-		v.Text = "Quorum lost: " + c.absence()
-		v.Advice = restoreQuorum
+		v.Text = "Quorum lost: " + c.missingText()
+		v.Advice = adviceRestoreQuorum
 		if c.unqueried {
-			v.Advice = "If they are running, they may have quorum among themselves. " + restoreQuorum
+			v.Advice = "If they are running, they may have quorum among themselves. " + adviceRestoreQuorum
 		}
 	case c.leader == "":
 		v.Text = "No leader: writes and linearizable reads fail"
-		v.Advice = restoreQuorum
+		v.Advice = adviceRestoreQuorum
 		if len(c.missing) > 0 {
-			v.Text = "No leader: " + c.absence()
+			v.Text = "No leader: " + c.missingText()
 		}
 	case len(c.missing) > 0:
-		v.Text = "Degraded: " + c.absence()
-		v.Advice = startMissing
+		v.Text = "Degraded: " + c.missingText()
+		v.Advice = adviceStartMissing
 	case len(unhealthy) > 0:
 		v.Text = "Degraded: " + english.WordSeries(unhealthy, "and") +
 			english.PluralWord(len(unhealthy), " is", " are") + " unhealthy"
-	case slices.ContainsFunc(all, func(one memberAnswer) bool { return one.failed != nil }):
+	case slices.ContainsFunc(all, func(resp memberResponse) bool { return resp.err != nil }):
 		v.Text = "Degraded: not all endpoints returned their status"
 	case len(rest) > 0:
 		v.Text = "Needs attention: " + english.Plural(len(rest), "problem", "")
@@ -177,13 +177,13 @@ func unhealthyMembers(problems []show.TopProblem) (all []string) {
 	return slices.Compact(all)
 }
 
-func isSplit(p show.TopProblem) bool { return strings.HasSuffix(p.Text, differentHistory) }
+func isSplit(p show.TopProblem) bool { return strings.HasSuffix(p.Text, differentHistorySuffix) }
 
 // pendingVoters returns the members that any response shows as pending. etcd's member list has them
 // as voters.
-func pendingVoters(all []memberAnswer) (ids []uint64) {
-	for _, one := range all {
-		for _, p := range one.activity.GetMembers() {
+func pendingVoters(all []memberResponse) (ids []uint64) {
+	for _, resp := range all {
+		for _, p := range resp.activity.GetMembers() {
 			if p.GetPending() {
 				ids = append(ids, p.GetId())
 			}

@@ -31,7 +31,7 @@ func TestTop_Verdict(t *testing.T) {
 		{"firewalled firewalled", 2, "Degraded: not all endpoints returned their status"},
 	} {
 		activity := &inspectpb.ActivityResponse{}
-		all := []memberAnswer{{status: &pb.StatusResponse{Leader: c.leader}, activity: activity}}
+		all := []memberResponse{{status: &pb.StatusResponse{Leader: c.leader}, activity: activity}}
 		top := show.Top{Members: []show.TopMember{{ID: 1, Name: "m1"}}}
 		for i, state := range strings.Fields("up " + c.others) {
 			id := uint64(i + 1)
@@ -39,7 +39,7 @@ func TestTop_Verdict(t *testing.T) {
 				Id: id, Name: fmt.Sprint("m", id), Reached: state == "up" || state == "firewalled",
 				Pending: state == "pending"})
 			if state == "down" || state == "firewalled" || state == "pending" {
-				all = append(all, memberAnswer{failed: &unanswered{down: true}})
+				all = append(all, memberResponse{err: &probeError{down: true}})
 				top.Members = append(top.Members, show.TopMember{ID: id})
 			}
 		}
@@ -51,15 +51,15 @@ func TestTop_Verdict(t *testing.T) {
 
 // The side that has a leader looks healthy otherwise.
 func TestTop_VerdictOfDifferentHistories(t *testing.T) {
-	all := []memberAnswer{{
+	all := []memberResponse{{
 		status:   &pb.StatusResponse{Leader: 1},
 		activity: &inspectpb.ActivityResponse{Members: []*inspectpb.Peer{{Id: 1, Reached: true}}},
 	}}
 	got, rest := verdictOf(all, show.Top{
 		Members:  []show.TopMember{{ID: 1, Name: "m1"}},
-		Problems: []show.TopProblem{{Text: "Member m2" + differentHistory, Advice: chooseHistory}},
+		Problems: []show.TopProblem{{Text: "Member m2" + differentHistorySuffix, Advice: adviceSplitHistory}},
 	})
-	if !strings.HasPrefix(got.Text, "Split") || !got.Urgent || got.Advice != chooseHistory {
+	if !strings.HasPrefix(got.Text, "Split") || !got.Urgent || got.Advice != adviceSplitHistory {
 		t.Errorf("the verdict is %+v", got)
 	}
 	if len(rest) != 1 || rest[0].Advice != "" {
@@ -68,7 +68,7 @@ func TestTop_VerdictOfDifferentHistories(t *testing.T) {
 }
 
 func TestTop_VerdictNamesUnhealthyMembers(t *testing.T) {
-	all := []memberAnswer{{
+	all := []memberResponse{{
 		status: &pb.StatusResponse{Header: &pb.ResponseHeader{MemberId: 1}, Leader: 1},
 		activity: &inspectpb.ActivityResponse{
 			Members:  []*inspectpb.Peer{{Id: 1, Name: "m1", Reached: true}},
@@ -76,7 +76,7 @@ func TestTop_VerdictNamesUnhealthyMembers(t *testing.T) {
 		},
 	}}
 	got, rest := verdictOf(all, show.Top{
-		Members: []show.TopMember{{ID: 1, Name: "m1"}}, Problems: problemsOf(all),
+		Members: []show.TopMember{{ID: 1, Name: "m1"}}, Problems: collectProblems(all),
 	})
 	if got.Text != "Degraded: m1 (lagging) is unhealthy" || !got.Urgent || len(rest) != 1 {
 		t.Errorf("the verdict is %+v, and the problems are %+v", got, rest)

@@ -22,14 +22,14 @@ func (f *viewFlags) register(fs *pflag.FlagSet) {
 	f.decode = fs.Lookup("decode")
 }
 
-// asked says whether a flag asks for decoded values.
-func (f viewFlags) asked() bool { return f.Decode || f.Secrets || f.Full }
+// decodeRequested says whether a flag asks for decoded values.
+func (f viewFlags) decodeRequested() bool { return f.Decode || f.Secrets || f.Full }
 
 // view is how values are shown. Standard output alone decides: a secret stays hidden on a
 // terminal, wherever the errors go.
 func (a *app) view(f viewFlags) show.View {
 	if !f.decode.Changed {
-		f.Decode = f.asked() || a.terminal || isTerminal(a.stdout)
+		f.Decode = f.decodeRequested() || a.terminal || isTerminal(a.stdout)
 	}
 	return f.View
 }

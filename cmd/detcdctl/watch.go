@@ -24,7 +24,7 @@ func (a *app) watchCommand() *cobra.Command {
 			"ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can replace the arguments.\nWith -i, " +
 			"each line of stdin is a watch command or the word progress.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			env := request.WatchKeys{Key: a.variable("ETCDCTL_WATCH_KEY"), End: a.variable("ETCDCTL_WATCH_RANGE_END")}
+			env := request.WatchKeys{Key: a.getenv("ETCDCTL_WATCH_KEY"), End: a.getenv("ETCDCTL_WATCH_RANGE_END")}
 			if env.Key == "" && env.End != "" {
 				return badArgs("ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=%q", env.End)
 			}
@@ -42,8 +42,8 @@ func (a *app) watchCommand() *cobra.Command {
 	return c
 }
 
-// variable is the value of an environment variable.
-func (a *app) variable(name string) string {
+// getenv is the value of an environment variable.
+func (a *app) getenv(name string) string {
 	for _, v := range a.environ {
 		if value, found := strings.CutPrefix(v, name+"="); found {
 			return value
@@ -53,19 +53,19 @@ func (a *app) variable(name string) string {
 }
 
 func (a *app) watchOne(cmd *cobra.Command, r *request.Watch) error {
-	where, err := r.Request()
+	req, err := r.Request()
 	if err != nil {
 		return failure{exitBadArgs, err}
 	}
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	c, err := a.client()
 	if err != nil {
 		return err
 	}
-	events := c.Watch(clientv3.WithRequireLeader(context.Background()), string(where.GetKey()), watchOptions(where)...)
-	if err := a.follow(events, r.Command); err != nil {
+	events := c.Watch(clientv3.WithRequireLeader(context.Background()), string(req.GetKey()), watchOptions(req)...)
+	if err := a.printWatchEvents(events, r.Command); err != nil {
 		return err
 	}
 	if err := c.Close(); err != nil {
@@ -74,12 +74,12 @@ func (a *app) watchOne(cmd *cobra.Command, r *request.Watch) error {
 	return fail(exitInterrupted, "watch is canceled by the server")
 }
 
-// follow shows what comes until the watch ends; its error is that of a command that could not be run or failed, which ends the process.
-func (a *app) follow(responses clientv3.WatchChan, command []string) error {
+// printWatchEvents shows what comes until the watch ends; its error is that of a command that could not be run or failed, which ends the process.
+func (a *app) printWatchEvents(responses clientv3.WatchChan, command []string) error {
 	for r := range responses {
 		if r.Canceled {
 			fmt.Fprintf(a.stderr, "watch was canceled (%v)\n", r.Err())
-			a.hint(r.Err())
+			a.printHint(r.Err())
 		}
 		if r.IsProgressNotify() {
 			_ = a.printer.Printf("progress notify: %d\n", r.Header.GetRevision())
@@ -91,7 +91,7 @@ func (a *app) follow(responses clientv3.WatchChan, command []string) error {
 			continue
 		}
 		for _, e := range r.Events {
-			if err := a.runFor(r.Header.GetRevision(), e, command); err != nil {
+			if err := a.runEventCommand(r.Header.GetRevision(), e, command); err != nil {
 				fmt.Fprintf(a.stderr, "command %q error (%v)\n", command, err)
 				return failure{code: exitError}
 			}
@@ -100,7 +100,7 @@ func (a *app) follow(responses clientv3.WatchChan, command []string) error {
 	return nil
 }
 
-func (a *app) runFor(revision int64, e *clientv3.Event, command []string) error {
+func (a *app) runEventCommand(revision int64, e *clientv3.Event, command []string) error {
 	c := exec.Command(command[0], command[1:]...)
 	c.Env = append(a.environ[:len(a.environ):len(a.environ)],
 		fmt.Sprintf("ETCD_WATCH_REVISION=%d", revision),
@@ -113,7 +113,7 @@ func (a *app) runFor(revision int64, e *clientv3.Event, command []string) error 
 
 // watchInteractive reads lines until standard input or a command ends. A line that is not understood is passed over, with a word about it.
 func (a *app) watchInteractive(cmd *cobra.Command, env request.WatchKeys) error {
-	if err := a.begin(cmd, false); err != nil {
+	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
 	c, err := a.client()
@@ -153,14 +153,14 @@ func (a *app) watchLines(c *clientv3.Client, env request.WatchKeys, failed chan<
 			if err != nil {
 				return failure{exitBadArgs, err}
 			}
-			where, err := r.Request()
+			req, err := r.Request()
 			if err != nil {
 				fmt.Fprintf(a.stderr, "Invalid command %s (%v)\n", line, err)
 				continue
 			}
-			responses := c.Watch(clientv3.WithRequireLeader(context.Background()), string(where.GetKey()), watchOptions(where)...)
+			responses := c.Watch(clientv3.WithRequireLeader(context.Background()), string(req.GetKey()), watchOptions(req)...)
 			go func() {
-				if err := a.follow(responses, r.Command); err != nil {
+				if err := a.printWatchEvents(responses, r.Command); err != nil {
 					select {
 					case failed <- err:
 					default: // the process is about to end

@@ -35,11 +35,11 @@ func (f *Put) Request(args []string, stdin io.Reader) (*pb.PutRequest, error) {
 	case len(args) > 1:
 		value = []byte(args[1])
 	default:
-		read, err := io.ReadAll(stdin)
-		if err != nil || len(read) == 0 {
+		data, err := io.ReadAll(stdin)
+		if err != nil || len(data) == 0 {
 			return nil, badArgs(usage)
 		}
-		value = read
+		value = data
 	}
 	lease, err := strconv.ParseInt(f.lease, 16, 64)
 	if err != nil {

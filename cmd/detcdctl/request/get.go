@@ -45,7 +45,7 @@ var (
 	sortOrders = map[string]pb.RangeRequest_SortOrder{
 		"": pb.RangeRequest_NONE, "ASCEND": pb.RangeRequest_ASCEND, "DESCEND": pb.RangeRequest_DESCEND,
 	}
-	sortKeys = map[string]pb.RangeRequest_SortTarget{
+	sortTargets = map[string]pb.RangeRequest_SortTarget{
 		"": pb.RangeRequest_KEY, "KEY": pb.RangeRequest_KEY, "VERSION": pb.RangeRequest_VERSION,
 		"CREATE": pb.RangeRequest_CREATE, "MODIFY": pb.RangeRequest_MOD, "VALUE": pb.RangeRequest_VALUE,
 	}
@@ -56,7 +56,7 @@ func (f *Get) Request(args []string) (*pb.RangeRequest, error) {
 	if len(args) == 0 {
 		return nil, badArgs("get command needs one argument as key and an optional argument as range_end")
 	}
-	if err := f.keys.exclusive(); err != nil {
+	if err := f.keys.checkExclusive(); err != nil {
 		return nil, err
 	}
 	if err := Exclusive(f.keysOnly, "keys-only", f.CountOnly, "count-only"); err != nil {
@@ -66,7 +66,7 @@ func (f *Get) Request(args []string) (*pb.RangeRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, end, err := f.keys.span(args)
+	key, end, err := f.keys.parseRange(args)
 	if err != nil {
 		return nil, err
 	}
@@ -74,18 +74,18 @@ func (f *Get) Request(args []string) (*pb.RangeRequest, error) {
 		Key: []byte(key), RangeEnd: []byte(end), Serializable: serializable, Limit: f.limit, Revision: max(f.rev, 0),
 		KeysOnly: f.keysOnly, CountOnly: f.CountOnly,
 	}
-	if err := f.sort(r); err != nil {
+	if err := f.setSort(r); err != nil {
 		return nil, err
 	}
-	return r, f.bound(r)
+	return r, f.setRevisionFilters(r)
 }
 
-func (f *Get) sort(r *pb.RangeRequest) error {
+func (f *Get) setSort(r *pb.RangeRequest) error {
 	var ok bool
 	if r.SortOrder, ok = sortOrders[strings.ToUpper(f.order)]; !ok {
 		return fail(BadFeature, "bad sort order %v", f.order)
 	}
-	if r.SortTarget, ok = sortKeys[strings.ToUpper(f.sortBy)]; !ok {
+	if r.SortTarget, ok = sortTargets[strings.ToUpper(f.sortBy)]; !ok {
 		return fail(BadFeature, "bad sort target %v", f.sortBy)
 	}
 	if r.SortTarget == pb.RangeRequest_KEY && r.SortOrder == pb.RangeRequest_ASCEND {
@@ -94,8 +94,8 @@ func (f *Get) sort(r *pb.RangeRequest) error {
 	return nil
 }
 
-// bound leaves out keys by their revisions.
-func (f *Get) bound(r *pb.RangeRequest) error {
+// setRevisionFilters leaves out keys by their revisions.
+func (f *Get) setRevisionFilters(r *pb.RangeRequest) error {
 	for _, b := range []struct {
 		name              string
 		least, most       int64

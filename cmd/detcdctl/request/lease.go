@@ -9,7 +9,7 @@ import (
 
 // LeaseGrant says for how many seconds lease grant makes a lease.
 func LeaseGrant(args []string) (*pb.LeaseGrantRequest, error) {
-	if err := exactly(args, 1, "lease grant command needs TTL argument"); err != nil {
+	if err := checkArgCount(args, 1, "lease grant command needs TTL argument"); err != nil {
 		return nil, err
 	}
 	ttl, err := strconv.ParseInt(args[0], 10, 64)
@@ -67,7 +67,7 @@ func (f *LeaseKeepAlive) Request(args []string) (*pb.LeaseKeepAliveRequest, erro
 
 // leaseID reads the one argument of a command: the id of a lease, in base 16.
 func leaseID(args []string, usage string) (int64, error) {
-	if err := exactly(args, 1, usage); err != nil {
+	if err := checkArgCount(args, 1, usage); err != nil {
 		return 0, err
 	}
 	id, err := strconv.ParseInt(args[0], 16, 64)

@@ -17,7 +17,7 @@ func (f *Compaction) Register(fs *pflag.FlagSet) {
 
 // Request says up to which revision history is forgotten.
 func (f *Compaction) Request(args []string) (*pb.CompactionRequest, error) {
-	if err := exactly(args, 1, "compaction command needs 1 argument"); err != nil {
+	if err := checkArgCount(args, 1, "compaction command needs 1 argument"); err != nil {
 		return nil, err
 	}
 	revision, err := strconv.ParseInt(args[0], 10, 64)
@@ -29,18 +29,18 @@ func (f *Compaction) Request(args []string) (*pb.CompactionRequest, error) {
 
 // AlarmList asks for all alarms.
 func AlarmList(args []string) (*pb.AlarmRequest, error) {
-	return &pb.AlarmRequest{Action: pb.AlarmRequest_GET}, exactly(args, 0, "alarm list command accepts no arguments")
+	return &pb.AlarmRequest{Action: pb.AlarmRequest_GET}, checkArgCount(args, 0, "alarm list command accepts no arguments")
 }
 
 // AlarmDisarm ends all alarms. The API has a request for one alarm only, so whoever sends this one
 // sends it for each alarm that AlarmList finds.
 func AlarmDisarm(args []string) (*pb.AlarmRequest, error) {
-	return &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE}, exactly(args, 0, "alarm disarm command accepts no arguments")
+	return &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE}, checkArgCount(args, 0, "alarm disarm command accepts no arguments")
 }
 
 // MoveLeader says which member is to lead.
 func MoveLeader(args []string) (*pb.MoveLeaderRequest, error) {
-	if err := exactly(args, 1, "move-leader command needs 1 argument"); err != nil {
+	if err := checkArgCount(args, 1, "move-leader command needs 1 argument"); err != nil {
 		return nil, err
 	}
 	id, err := strconv.ParseUint(args[0], 16, 64)

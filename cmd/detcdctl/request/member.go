@@ -51,15 +51,15 @@ func (f *MemberAdd) Request(args []string) (*pb.MemberAddRequest, error) {
 	case len(args) == 0:
 		return nil, badArgs("member name not provided")
 	case len(args) > 1:
-		return nil, badArgs("too many arguments%s", meantPeerURLs(args))
+		return nil, badArgs("too many arguments%s", peerURLsHint(args))
 	case f.peerURLs == "":
 		return nil, errNoPeerURLs
 	}
 	return &pb.MemberAddRequest{PeerURLs: strings.Split(f.peerURLs, ","), IsLearner: f.learner || f.Promote}, nil
 }
 
-// meantPeerURLs helps those who forgot the flag.
-func meantPeerURLs(args []string) (hint string) {
+// peerURLsHint helps those who forgot the flag.
+func peerURLsHint(args []string) (hint string) {
 	for _, arg := range args {
 		if strings.HasPrefix(strings.ToLower(arg), "http") {
 			hint += ", did you mean --peer-urls=" + arg
@@ -110,7 +110,7 @@ var errNoPeerURLs = badArgs("member peer urls not provided")
 
 // memberID reads the one argument of a command: the id of a member, in base 16.
 func memberID(args []string) (uint64, error) {
-	if err := exactly(args, 1, "member ID is not provided"); err != nil {
+	if err := checkArgCount(args, 1, "member ID is not provided"); err != nil {
 		return 0, err
 	}
 	id, err := strconv.ParseUint(args[0], 16, 64)

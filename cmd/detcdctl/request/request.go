@@ -38,8 +38,8 @@ func fail(code int, format string, args ...any) error {
 
 func badArgs(format string, args ...any) error { return fail(BadArgs, format, args...) }
 
-// exactly refuses another number of arguments, with a line that says what the command needs.
-func exactly(args []string, n int, usage string) error {
+// checkArgCount refuses another number of arguments, with a line that says what the command needs.
+func checkArgCount(args []string, n int, usage string) error {
 	if len(args) != n {
 		return badArgs("%s", usage)
 	}
@@ -83,16 +83,18 @@ func (f *RangeFlags) Register(fs *pflag.FlagSet) {
 // Range turns a key, and perhaps the end of a range, into a range of the API: without an end it is
 // the key alone.
 func (f *RangeFlags) Range(args []string) (key, end string, err error) {
-	if err := f.exclusive(); err != nil {
+	if err := f.checkExclusive(); err != nil {
 		return "", "", err
 	}
-	return f.span(args)
+	return f.parseRange(args)
 }
 
-func (f *RangeFlags) exclusive() error { return Exclusive(f.Prefix, "prefix", f.FromKey, "from-key") }
+func (f *RangeFlags) checkExclusive() error {
+	return Exclusive(f.Prefix, "prefix", f.FromKey, "from-key")
+}
 
-// span is Range for flags that are not exclusive, or were looked at before.
-func (f *RangeFlags) span(args []string) (key, end string, err error) {
+// parseRange is Range for flags that are not exclusive, or were looked at before.
+func (f *RangeFlags) parseRange(args []string) (key, end string, err error) {
 	key = args[0]
 	switch {
 	case len(args) > 1 && (f.Prefix || f.FromKey):

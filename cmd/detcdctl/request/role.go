@@ -9,7 +9,7 @@ import (
 
 // RoleAdd says which role to make.
 func RoleAdd(args []string) (*pb.AuthRoleAddRequest, error) {
-	if err := exactly(args, 1, "role add command requires role name as its argument"); err != nil {
+	if err := checkArgCount(args, 1, "role add command requires role name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleAddRequest{Name: args[0]}, nil
@@ -17,7 +17,7 @@ func RoleAdd(args []string) (*pb.AuthRoleAddRequest, error) {
 
 // RoleDelete says which role to delete.
 func RoleDelete(args []string) (*pb.AuthRoleDeleteRequest, error) {
-	if err := exactly(args, 1, "role delete command requires role name as its argument"); err != nil {
+	if err := checkArgCount(args, 1, "role delete command requires role name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleDeleteRequest{Role: args[0]}, nil
@@ -25,7 +25,7 @@ func RoleDelete(args []string) (*pb.AuthRoleDeleteRequest, error) {
 
 // RoleGet says which role is asked about.
 func RoleGet(args []string) (*pb.AuthRoleGetRequest, error) {
-	if err := exactly(args, 1, "role get command requires role name as its argument"); err != nil {
+	if err := checkArgCount(args, 1, "role get command requires role name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleGetRequest{Role: args[0]}, nil
@@ -33,7 +33,7 @@ func RoleGet(args []string) (*pb.AuthRoleGetRequest, error) {
 
 // RoleList asks for all roles.
 func RoleList(args []string) (*pb.AuthRoleListRequest, error) {
-	return &pb.AuthRoleListRequest{}, exactly(args, 0, "role list command requires no arguments")
+	return &pb.AuthRoleListRequest{}, checkArgCount(args, 0, "role list command requires no arguments")
 }
 
 // RoleGrant is the flags of role grant-permission.
@@ -44,16 +44,16 @@ func (f *RoleGrant) Request(args []string) (*pb.AuthRoleGrantPermissionRequest, 
 	if len(args) < 3 {
 		return nil, badArgs("role grant command requires role name, permission type, and key [endkey] as its argument")
 	}
-	kind, known := authpb.Permission_Type_value[strings.ToUpper(args[1])]
+	permType, known := authpb.Permission_Type_value[strings.ToUpper(args[1])]
 	if !known {
 		return nil, badArgs("invalid permission type: %s", args[1])
 	}
-	key, end, err := f.permitted(args[2:])
+	key, end, err := f.permissionRange(args[2:])
 	if err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleGrantPermissionRequest{Name: args[0], Perm: &authpb.Permission{
-		PermType: authpb.Permission_Type(kind), Key: []byte(key), RangeEnd: []byte(end),
+		PermType: authpb.Permission_Type(permType), Key: []byte(key), RangeEnd: []byte(end),
 	}}, nil
 }
 
@@ -65,7 +65,7 @@ func (f *RoleRevoke) Request(args []string) (*pb.AuthRoleRevokePermissionRequest
 	if len(args) < 2 {
 		return nil, badArgs("role revoke-permission command requires role name and key [endkey] as its argument")
 	}
-	key, end, err := f.permitted(args[1:])
+	key, end, err := f.permissionRange(args[1:])
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 	default:
 		return "", nil, badArgs("expected read or write, got %q", args[1])
 	}
-	key, end, err := f.permitted(args[2:])
+	key, end, err := f.permissionRange(args[2:])
 	if err != nil {
 		return "", nil, err
 	}
@@ -97,9 +97,9 @@ func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 	return args[0], p, nil
 }
 
-// permitted turns the arguments of a permission into its range. It is Range, but for the texts of
+// permissionRange turns the arguments of a permission into its range. It is Range, but for the texts of
 // errors and for the empty key, which stands for the first one and has no end among the arguments.
-func (f *RangeFlags) permitted(args []string) (key, end string, err error) {
+func (f *RangeFlags) permissionRange(args []string) (key, end string, err error) {
 	if args[0] == "" {
 		args = args[:1]
 	}
@@ -113,5 +113,5 @@ func (f *RangeFlags) permitted(args []string) (key, end string, err error) {
 	case args[0] == "" && !f.Prefix && !f.FromKey:
 		return firstKey, "", nil
 	}
-	return f.span(args)
+	return f.parseRange(args)
 }

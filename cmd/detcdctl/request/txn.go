@@ -14,50 +14,50 @@ import (
 
 // ReadTxn reads a transaction: comparisons, requests for when they hold, and requests for when they
 // do not. Each part ends with an empty line, and ask is told of each before it is read.
-func ReadTxn(from io.Reader, ask func(what string)) (r *pb.TxnRequest, err error) {
-	in, r := bufio.NewReader(from), &pb.TxnRequest{}
-	ask("compares")
-	if r.Compare, err = section(in, "compares", ParseCompare); err == nil {
-		ask("success requests (get, put, del)")
-		r.Success, err = section(in, "success requests", ParseOp)
+func ReadTxn(input io.Reader, prompt func(section string)) (r *pb.TxnRequest, err error) {
+	in, r := bufio.NewReader(input), &pb.TxnRequest{}
+	prompt("compares")
+	if r.Compare, err = readSection(in, "compares", ParseCompare); err == nil {
+		prompt("success requests (get, put, del)")
+		r.Success, err = readSection(in, "success requests", ParseOp)
 	}
 	if err == nil {
-		ask("failure requests (get, put, del)")
-		r.Failure, err = section(in, "failure requests", ParseOp)
+		prompt("failure requests (get, put, del)")
+		r.Failure, err = readSection(in, "failure requests", ParseOp)
 	}
 	if err == nil {
 		return r, nil
 	}
-	if coded := (*Error)(nil); !errors.As(err, &coded) {
+	if argErr := (*Error)(nil); !errors.As(err, &argErr) {
 		err = &Error{InvalidInput, err}
 	}
 	return nil, err
 }
 
-const txnForm = "Compares, success requests and failure requests each end with an empty line, " +
+const txnFormatHelp = "Compares, success requests and failure requests each end with an empty line, " +
 	"even if the section is empty."
 
-// section reads lines up to an empty one. An input that ends before is an error: half a transaction
+// readSection reads lines up to an empty one. An input that ends before is an error: half a transaction
 // must not be carried out.
-func section[T any](in *bufio.Reader, name string, parse func(string) (T, error)) (all []T, err error) {
+func readSection[T any](in *bufio.Reader, name string, parse func(string) (T, error)) (all []T, err error) {
 	for {
 		line, err := in.ReadString('\n')
 		if errors.Is(err, io.EOF) { // the first line is etcdctl's, for scripts
-			return nil, fmt.Errorf("%w\nThe empty line after the %s is missing, so nothing was done.\n%s", err, name, txnForm)
+			return nil, fmt.Errorf("%w\nThe empty line after the %s is missing, so nothing was done.\n%s", err, name, txnFormatHelp)
 		}
 		if line = strings.TrimSpace(line); err != nil || line == "" {
 			return all, err
 		}
-		one, err := parse(line)
+		item, err := parse(line)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, one)
+		all = append(all, item)
 	}
 }
 
-// comparisons are the operators that there are.
-var comparisons = map[string]pb.Compare_CompareResult{
+// compareOperators are the operators that there are.
+var compareOperators = map[string]pb.Compare_CompareResult{
 	"=": pb.Compare_EQUAL, "!=": pb.Compare_NOT_EQUAL, "<": pb.Compare_LESS, ">": pb.Compare_GREATER,
 }
 
@@ -69,7 +69,7 @@ func ParseCompare(line string) (*pb.Compare, error) {
 	}
 	var key, operator, value string
 	n, err := fmt.Sscanf(rest, "%q) %s %q", &key, &operator, &value)
-	result, known := comparisons[operator]
+	result, known := compareOperators[operator]
 	switch {
 	case n != 3:
 		return nil, fmt.Errorf("malformed comparison: %s; got %s(%q) %s %q", line, target, key, operator, value)
@@ -117,7 +117,7 @@ func ParseOp(line string) (*pb.RequestOp, error) {
 	if len(args) < 2 {
 		return nil, fmt.Errorf("invalid txn compare request: %s", line)
 	}
-	is := func(name string) bool { return strings.HasPrefix(name, args[0]) && args[0] != "" }
+	abbreviates := func(name string) bool { return strings.HasPrefix(name, args[0]) && args[0] != "" }
 	flags := pflag.NewFlagSet(args[0], pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.Usage = func() {}
@@ -128,19 +128,19 @@ func ParseOp(line string) (*pb.RequestOp, error) {
 	)
 	var build func([]string) (*pb.RequestOp, error)
 	switch {
-	case is("get"):
+	case abbreviates("get"):
 		get.Register(flags)
 		build = func(args []string) (*pb.RequestOp, error) {
 			r, err := get.Request(args)
 			return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}, err
 		}
-	case is("put"):
+	case abbreviates("put"):
 		put.Register(flags)
 		build = func(args []string) (*pb.RequestOp, error) {
 			r, err := put.Request(args, strings.NewReader("")) // standard input holds the transaction, and no value
 			return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}, err
 		}
-	case is("del"):
+	case abbreviates("del"):
 		del.Register(flags)
 		build = func(args []string) (*pb.RequestOp, error) {
 			r, err := del.Request(args)

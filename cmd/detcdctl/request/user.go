@@ -31,8 +31,8 @@ func (f *UserAdd) Register(fs *pflag.FlagSet) {
 }
 
 // Request says which user to make. A password that no argument has is asked for.
-func (f *UserAdd) Request(args []string, ask AskPassword) (*pb.AuthUserAddRequest, error) {
-	if err := exactly(args, 1, "user add command requires user name as its argument"); err != nil {
+func (f *UserAdd) Request(args []string, prompt AskPassword) (*pb.AuthUserAddRequest, error) {
+	if err := checkArgCount(args, 1, "user add command requires user name as its argument"); err != nil {
 		return nil, err
 	}
 	r := &pb.AuthUserAddRequest{Name: args[0], Options: &authpb.UserAddOptions{NoPassword: f.noPassword}}
@@ -45,11 +45,11 @@ func (f *UserAdd) Request(args []string, ask AskPassword) (*pb.AuthUserAddReques
 	case found:
 		r.Name, r.Password = name, password
 	default:
-		asked, err := ask(name, f.interactive)
+		entered, err := prompt(name, f.interactive)
 		if err != nil {
 			return nil, err
 		}
-		r.Password = asked
+		r.Password = entered
 	}
 	return r, nil
 }
@@ -61,11 +61,11 @@ type UserPassword struct{ interactive bool }
 func (f *UserPassword) Register(fs *pflag.FlagSet) { registerInteractive(fs, &f.interactive) }
 
 // Request says which user gets which password. It is always asked for.
-func (f *UserPassword) Request(args []string, ask AskPassword) (*pb.AuthUserChangePasswordRequest, error) {
-	if err := exactly(args, 1, "user passwd command requires user name as its argument"); err != nil {
+func (f *UserPassword) Request(args []string, prompt AskPassword) (*pb.AuthUserChangePasswordRequest, error) {
+	if err := checkArgCount(args, 1, "user passwd command requires user name as its argument"); err != nil {
 		return nil, err
 	}
-	password, err := ask(args[0], f.interactive)
+	password, err := prompt(args[0], f.interactive)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (f *UserGet) Register(fs *pflag.FlagSet) {
 
 // Request says which user is asked about.
 func (f *UserGet) Request(args []string) (*pb.AuthUserGetRequest, error) {
-	if err := exactly(args, 1, "user get command requires user name as its argument"); err != nil {
+	if err := checkArgCount(args, 1, "user get command requires user name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthUserGetRequest{Name: args[0]}, nil
@@ -93,7 +93,7 @@ func (f *UserGet) Request(args []string) (*pb.AuthUserGetRequest, error) {
 
 // UserDelete says which user to delete.
 func UserDelete(args []string) (*pb.AuthUserDeleteRequest, error) {
-	if err := exactly(args, 1, "user delete command requires user name as its argument"); err != nil {
+	if err := checkArgCount(args, 1, "user delete command requires user name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthUserDeleteRequest{Name: args[0]}, nil
@@ -101,12 +101,12 @@ func UserDelete(args []string) (*pb.AuthUserDeleteRequest, error) {
 
 // UserList asks for all users.
 func UserList(args []string) (*pb.AuthUserListRequest, error) {
-	return &pb.AuthUserListRequest{}, exactly(args, 0, "user list command requires no arguments")
+	return &pb.AuthUserListRequest{}, checkArgCount(args, 0, "user list command requires no arguments")
 }
 
 // UserGrantRole says which user gets which role.
 func UserGrantRole(args []string) (*pb.AuthUserGrantRoleRequest, error) {
-	if err := exactly(args, 2, "user grant command requires user name and role name as its argument"); err != nil {
+	if err := checkArgCount(args, 2, "user grant command requires user name and role name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthUserGrantRoleRequest{User: args[0], Role: args[1]}, nil
@@ -114,7 +114,7 @@ func UserGrantRole(args []string) (*pb.AuthUserGrantRoleRequest, error) {
 
 // UserRevokeRole says which user loses which role.
 func UserRevokeRole(args []string) (*pb.AuthUserRevokeRoleRequest, error) {
-	if err := exactly(args, 2, "user revoke-role requires user name and role name as its argument"); err != nil {
+	if err := checkArgCount(args, 2, "user revoke-role requires user name and role name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthUserRevokeRoleRequest{Name: args[0], Role: args[1]}, nil
@@ -122,15 +122,15 @@ func UserRevokeRole(args []string) (*pb.AuthUserRevokeRoleRequest, error) {
 
 // AuthEnable switches authentication on.
 func AuthEnable(args []string) (*pb.AuthEnableRequest, error) {
-	return &pb.AuthEnableRequest{}, exactly(args, 0, "auth enable command does not accept any arguments")
+	return &pb.AuthEnableRequest{}, checkArgCount(args, 0, "auth enable command does not accept any arguments")
 }
 
 // AuthDisable switches authentication off.
 func AuthDisable(args []string) (*pb.AuthDisableRequest, error) {
-	return &pb.AuthDisableRequest{}, exactly(args, 0, "auth disable command does not accept any arguments")
+	return &pb.AuthDisableRequest{}, checkArgCount(args, 0, "auth disable command does not accept any arguments")
 }
 
 // AuthStatus asks whether authentication is on.
 func AuthStatus(args []string) (*pb.AuthStatusRequest, error) {
-	return &pb.AuthStatusRequest{}, exactly(args, 0, "auth status command does not accept any arguments")
+	return &pb.AuthStatusRequest{}, checkArgCount(args, 0, "auth status command does not accept any arguments")
 }

@@ -28,7 +28,7 @@ type Watch struct {
 	Flags   WatchFlags
 	Command []string
 
-	where []string // key and end of the range; etcdctl passes over what follows
+	rangeArgs []string // key and end of the range; etcdctl passes over what follows
 }
 
 // WatchKeys are the key and the end of the range that variables name; empty: the arguments do.
@@ -37,25 +37,25 @@ type WatchKeys struct{ Key, End string }
 // Arguments fills in the arguments that are left once flags are taken out. dash is how many of them
 // stood before --, or -1.
 func (r *Watch) Arguments(args []string, dash int, env WatchKeys) error {
-	r.where = args
+	r.rangeArgs = args
 	if dash >= 0 {
-		r.where, r.Command = args[:dash], args[dash:]
+		r.rangeArgs, r.Command = args[:dash], args[dash:]
 		if len(r.Command) == 0 {
 			return errNoCommand
 		}
 	}
 	if env.Key == "" {
-		if len(r.where) == 0 {
+		if len(r.rangeArgs) == 0 {
 			return errArgs
 		}
 		return nil
 	}
-	if len(r.where) > 0 {
+	if len(r.rangeArgs) > 0 {
 		return errArgsConflict
 	}
-	r.where = []string{env.Key}
+	r.rangeArgs = []string{env.Key}
 	if env.End != "" {
-		r.where = append(r.where, env.End)
+		r.rangeArgs = append(r.rangeArgs, env.End)
 	}
 	return nil
 }
@@ -75,12 +75,12 @@ func ParseWatch(args []string, env WatchKeys) (*Watch, error) {
 
 // Request says which range is watched, and how.
 func (r *Watch) Request() (*pb.WatchCreateRequest, error) {
-	key, end := r.where[0], ""
+	key, end := r.rangeArgs[0], ""
 	switch f := &r.Flags; {
-	case len(r.where) == 2 && f.prefix:
+	case len(r.rangeArgs) == 2 && f.prefix:
 		return nil, errors.New("`range_end` and `--prefix` are mutually exclusive")
-	case len(r.where) == 2:
-		end = r.where[1]
+	case len(r.rangeArgs) == 2:
+		end = r.rangeArgs[1]
 	case f.prefix && key == "":
 		key, end = firstKey, openEnd
 	case f.prefix:

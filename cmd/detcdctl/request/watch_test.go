@@ -42,7 +42,7 @@ func TestParseWatch_Arguments(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		if where, command := strings.Join(r.where, " "), strings.Join(r.Command, " "); where != c.where || command != c.command {
+		if where, command := strings.Join(r.rangeArgs, " "), strings.Join(r.Command, " "); where != c.where || command != c.command {
 			t.Errorf("watch %s: watches %q and runs %q", c.line, where, command)
 		}
 		if !reflect.DeepEqual(r.Flags, c.flags) {

@@ -5,22 +5,22 @@ import (
 	"regexp"
 )
 
-// word is one argument of a line: "double quoted" with Go's escapes, 'single quoted' to the letter,
+// wordPattern is one argument of a line: "double quoted" with Go's escapes, 'single quoted' to the letter,
 // or anything up to a space. A quote inside a word does not begin a new one.
-var word = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?`)
+var wordPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?`)
 
 // Words splits a line of txn or watch, read from standard input, into arguments.
 func Words(line string) ([]string, error) {
-	found := word.FindAllString(line, -1)
-	for i, w := range found {
+	words := wordPattern.FindAllString(line, -1)
+	for i, w := range words {
 		switch w[0] {
 		case '\'':
-			found[i] = w[1 : len(w)-1]
+			words[i] = w[1 : len(w)-1]
 		case '"':
-			if _, err := fmt.Sscanf(w, "%q", &found[i]); err != nil {
+			if _, err := fmt.Sscanf(w, "%q", &words[i]); err != nil {
 				return nil, &Error{InvalidInput, err}
 			}
 		}
 	}
-	return found, nil
+	return words, nil
 }

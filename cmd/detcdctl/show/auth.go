@@ -17,42 +17,42 @@ type messageWithHeader interface {
 	GetHeader() *pb.ResponseHeader
 }
 
-// done shows that something was done: a line that says so, or the header.
-func done(message messageWithHeader, format string, args ...any) Answer {
-	return Answer{message: message, simple: text(format, args...), fields: headerOnly(message.GetHeader())}
+// confirmation shows that something was done: a line that says so, or the header.
+func confirmation(message messageWithHeader, format string, args ...any) Answer {
+	return Answer{message: message, simple: simpleLine(format, args...), fields: headerOnly(message.GetHeader())}
 }
 
 // AuthStatus shows whether authentication is on.
 func AuthStatus(r *pb.AuthStatusResponse) Answer {
 	return Answer{
 		message: r,
-		simple:  text("Authentication Status: %t\nAuthRevision: %d", r.GetEnabled(), r.GetAuthRevision()),
+		simple:  simpleLine("Authentication Status: %t\nAuthRevision: %d", r.GetEnabled(), r.GetAuthRevision()),
 	}
 }
 
 // UserAdd shows that a user was made.
 func UserAdd(user string, r *pb.AuthUserAddResponse) Answer {
-	return done(r, "User %s created", user)
+	return confirmation(r, "User %s created", user)
 }
 
 // UserDelete shows that a user was deleted.
 func UserDelete(user string, r *pb.AuthUserDeleteResponse) Answer {
-	return done(r, "User %s deleted", user)
+	return confirmation(r, "User %s deleted", user)
 }
 
 // UserChangePassword shows that a user has another password.
 func UserChangePassword(r *pb.AuthUserChangePasswordResponse) Answer {
-	return done(r, "Password updated")
+	return confirmation(r, "Password updated")
 }
 
 // UserGrantRole shows that a user was given a role.
 func UserGrantRole(user, role string, r *pb.AuthUserGrantRoleResponse) Answer {
-	return done(r, "Role %s is granted to user %s", role, user)
+	return confirmation(r, "Role %s is granted to user %s", role, user)
 }
 
 // UserRevokeRole shows that a role was taken from a user.
 func UserRevokeRole(user, role string, r *pb.AuthUserRevokeRoleResponse) Answer {
-	return done(r, "Role %s is revoked from user %s", role, user)
+	return confirmation(r, "Role %s is revoked from user %s", role, user)
 }
 
 // UserGet shows a user's roles.
@@ -71,38 +71,38 @@ func UserGet(user string, r *pb.AuthUserGetResponse) Answer {
 
 // UserList lists the users.
 func UserList(r *pb.AuthUserListResponse) Answer {
-	return Answer{message: r, simple: lines(r.GetUsers())}
+	return Answer{message: r, simple: simpleLines(r.GetUsers())}
 }
 
 // RoleAdd shows that a role was made.
 func RoleAdd(role string, r *pb.AuthRoleAddResponse) Answer {
-	return done(r, "Role %s created", role)
+	return confirmation(r, "Role %s created", role)
 }
 
 // RoleDelete shows that a role was deleted.
 func RoleDelete(role string, r *pb.AuthRoleDeleteResponse) Answer {
-	return done(r, "Role %s deleted", role)
+	return confirmation(r, "Role %s deleted", role)
 }
 
 // RoleGrantPermission shows that a role may do more.
 func RoleGrantPermission(role string, r *pb.AuthRoleGrantPermissionResponse) Answer {
-	return done(r, "Role %s updated", role)
+	return confirmation(r, "Role %s updated", role)
 }
 
 // RoleRevokePermission shows that a role may do less.
 func RoleRevokePermission(role, key, end string, r *pb.AuthRoleRevokePermissionResponse) Answer {
-	what := "range " + interval(key, end)
+	target := "range " + formatRange(key, end)
 	if end == "" {
-		what = "key " + key
+		target = "key " + key
 	}
-	return done(r, "Permission of %s is revoked from role %s", what, role)
+	return confirmation(r, "Permission of %s is revoked from role %s", target, role)
 }
 
 // RoleList lists the roles.
 func RoleList(r *pb.AuthRoleListResponse) Answer {
 	return Answer{
 		message: r,
-		simple:  lines(r.GetRoles()),
+		simple:  simpleLines(r.GetRoles()),
 		fields: func(w *fieldsWriter) {
 			w.header(r.GetHeader())
 			w.WriteString(`"Roles" :`)
@@ -141,9 +141,9 @@ func RoleGet(role string, r *pb.AuthRoleGetResponse) Answer {
 }
 
 // permissions writes those that allow what kind says, alone or among others.
-func (w *simpleWriter) permissions(all []*authpb.Permission, kind authpb.Permission_Type) {
+func (w *simpleWriter) permissions(all []*authpb.Permission, permType authpb.Permission_Type) {
 	for _, p := range all {
-		if !slices.Contains([]authpb.Permission_Type{kind, authpb.Permission_READWRITE}, p.GetPermType()) {
+		if !slices.Contains([]authpb.Permission_Type{permType, authpb.Permission_READWRITE}, p.GetPermType()) {
 			continue
 		}
 		key, end := string(p.GetKey()), string(p.GetRangeEnd())
@@ -151,25 +151,25 @@ func (w *simpleWriter) permissions(all []*authpb.Permission, kind authpb.Permiss
 		case end == "":
 			w.printf("\t%s\n", key)
 		case key != "" && request.PrefixEnd(key) == end:
-			w.printf("\t%s (prefix %s)\n", interval(key, end), key)
+			w.printf("\t%s (prefix %s)\n", formatRange(key, end), key)
 		default:
-			w.printf("\t%s\n", interval(key, end))
+			w.printf("\t%s\n", formatRange(key, end))
 		}
 	}
 }
 
-// interval writes a range; one up to the last key has a single zero byte for its end.
-func interval(key, end string) string {
+// formatRange writes a range; one up to the last key has a single zero byte for its end.
+func formatRange(key, end string) string {
 	if end == "\x00" {
 		return fmt.Sprintf("[%s, <open ended>", key)
 	}
 	return fmt.Sprintf("[%s, %s)", key, end)
 }
 
-func lines(all []string) func(*simpleWriter) {
+func simpleLines(all []string) func(*simpleWriter) {
 	return func(w *simpleWriter) {
-		for _, one := range all {
-			w.line(one)
+		for _, line := range all {
+			w.line(line)
 		}
 	}
 }

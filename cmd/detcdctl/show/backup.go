@@ -25,7 +25,7 @@ func BackupStatus(b Backup) Answer {
 		value: b,
 		simple: func(w *simpleWriter) {
 			_, rows := table()
-			w.join(rows)
+			w.joinRows(rows)
 		},
 		fields: func(w *fieldsWriter) {
 			w.value("Hash", b.Hash)

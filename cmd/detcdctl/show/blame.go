@@ -19,9 +19,9 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 	if limit > 0 && len(versions) > limit {
 		versions = versions[:limit]
 	}
-	form := &inspectpb.HistoryResponse{Revision: r.GetRevision(), Versions: versions, CompactRevision: r.GetCompactRevision(), More: r.GetMore() || len(versions) < len(r.GetVersions())}
+	resp := &inspectpb.HistoryResponse{Revision: r.GetRevision(), Versions: versions, CompactRevision: r.GetCompactRevision(), More: r.GetMore() || len(versions) < len(r.GetVersions())}
 	return Answer{
-		message: form,
+		message: resp,
 		simple: func(w *simpleWriter) {
 			values := valueWriter{simpleWriter: w, View: view}
 			for i, v := range versions {
@@ -29,20 +29,20 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 				if i+1 < len(r.GetVersions()) {
 					c.Now = valueOf(r.GetVersions()[i+1])
 				}
-				values.blame(key, "", v, c)
+				values.writeBlame(key, "", v, c)
 			}
-			values.end()
+			values.writeFooter()
 		},
 		fields: func(w *fieldsWriter) {
-			w.value("Revision", form.Revision)
-			w.value("CompactRevision", form.CompactRevision)
+			w.value("Revision", resp.Revision)
+			w.value("CompactRevision", resp.CompactRevision)
 			for _, v := range versions {
 				w.version(v)
 			}
 		},
 		table: func() (header []string, rows rows) {
 			for _, v := range versions {
-				rows = append(rows, slices.Concat([]string{strconv.FormatInt(v.GetModRevision(), 10), change(v).String()}, signature(v.GetAuthor()),
+				rows = append(rows, slices.Concat([]string{strconv.FormatInt(v.GetModRevision(), 10), eventType(v).String()}, authorCells(v.GetAuthor()),
 					[]string{view.cell(key, valueOf(v))}))
 			}
 			return []string{"Revision", "Type", "Time", "User", "Address", "Value"}, rows
@@ -50,21 +50,21 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 	}
 }
 
-// blame writes a version's heading, with label before the author, and its diff.
-func (w *valueWriter) blame(key []byte, label string, v *inspectpb.KeyVersion, c Change) {
-	before, after := w.read(key, c.Now), w.read(key, c.Then)
-	added, by := "+", byline(v.GetAuthor())
+// writeBlame writes a version's heading, with label before the author, and its diff.
+func (w *valueWriter) writeBlame(key []byte, label string, v *inspectpb.KeyVersion, c Change) {
+	before, after := w.decodeValue(key, c.Now), w.decodeValue(key, c.Then)
+	addedMark, by := "+", byline(v.GetAuthor())
 	if c.Now == nil && v.GetVersion() > 1 { // the one before is compacted
-		added = " "
+		addedMark = " "
 	} else if names := decode.Managers(before.decoded, after.decoded); names != nil {
 		by += " (manager: " + w.excerpt(Plain(strings.Join(names, ", ")), "") + ")"
 	}
-	w.printf("%d %s %s%s\n", v.GetModRevision(), change(v), label+by, c.lease())
-	w.change(before, after, added)
+	w.printf("%d %s %s%s\n", v.GetModRevision(), eventType(v), label+by, c.lease())
+	w.writeChange(before, after, addedMark)
 }
 
 func (w *fieldsWriter) version(v *inspectpb.KeyVersion) {
-	w.value("Change", change(v))
+	w.value("Change", eventType(v))
 	w.value("CreateRevision", v.GetCreateRevision())
 	w.value("ModRevision", v.GetModRevision())
 	w.value("Version", v.GetVersion())
@@ -75,8 +75,8 @@ func (w *fieldsWriter) version(v *inspectpb.KeyVersion) {
 	w.value("UnixMs", v.GetAuthor().GetUnixMs())
 }
 
-// change is the type of the event that has made a version.
-func change(v *inspectpb.KeyVersion) mvccpb.Event_EventType {
+// eventType is the type of the event that has made a version.
+func eventType(v *inspectpb.KeyVersion) mvccpb.Event_EventType {
 	if v.GetDeleted() {
 		return mvccpb.Event_DELETE
 	}
@@ -91,8 +91,8 @@ func valueOf(v *inspectpb.KeyVersion) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{Value: v.GetValue(), Lease: v.GetLease()}
 }
 
-// signature is when a version was written, by whom and from where.
-func signature(a *inspectpb.Author) []string {
+// authorCells is when a version was written, by whom and from where.
+func authorCells(a *inspectpb.Author) []string {
 	if a == nil {
 		return []string{"unknown", "unknown", "unknown"}
 	}
@@ -104,7 +104,7 @@ func byline(a *inspectpb.Author) string {
 	if a == nil {
 		return "by unknown"
 	}
-	s := signature(a)
+	s := authorCells(a)
 	line := s[0]
 	if s[1] != "" {
 		line += " by " + s[1]

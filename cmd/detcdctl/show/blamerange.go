@@ -19,8 +19,8 @@ type keyedVersion struct {
 
 // BlameRange is Blame for the history of many keys. Events before the index first serve only as
 // the base of diffs.
-func BlameRange(past *pb.WatchResponse, first int, authors Authors, view View) Answer {
-	versions := keyedVersions(past.GetEvents(), authors)[first:]
+func BlameRange(history *pb.WatchResponse, first int, authors Authors, view View) Answer {
+	versions := keyedVersions(history.GetEvents(), authors)[first:]
 	slices.Reverse(versions)
 	return Answer{
 		value: struct {
@@ -28,17 +28,17 @@ func BlameRange(past *pb.WatchResponse, first int, authors Authors, view View) A
 			Versions        []keyedVersion `json:"versions,omitempty"`
 			CompactRevision int64          `json:"compact_revision,omitempty"`
 			More            bool           `json:"more,omitempty"`
-		}{past.GetHeader().GetRevision(), versions, past.GetCompactRevision(), first > 0},
+		}{history.GetHeader().GetRevision(), versions, history.GetCompactRevision(), first > 0},
 		simple: func(w *simpleWriter) {
 			values := valueWriter{simpleWriter: w, View: view}
 			for _, v := range versions {
-				values.blame(v.Key, w.plain(v.Key)+"  ", v.KeyVersion, v.diff)
+				values.writeBlame(v.Key, w.plain(v.Key)+"  ", v.KeyVersion, v.diff)
 			}
-			values.end()
+			values.writeFooter()
 		},
 		fields: func(w *fieldsWriter) {
-			w.value("Revision", past.GetHeader().GetRevision())
-			w.value("CompactRevision", past.GetCompactRevision())
+			w.value("Revision", history.GetHeader().GetRevision())
+			w.value("CompactRevision", history.GetCompactRevision())
 			for _, v := range versions {
 				w.quoted("Key", v.Key)
 				w.version(v.KeyVersion)
@@ -46,9 +46,9 @@ func BlameRange(past *pb.WatchResponse, first int, authors Authors, view View) A
 		},
 		table: func() (header []string, rows rows) {
 			for _, v := range versions {
-				row := []string{strconv.FormatInt(v.ModRevision, 10), change(v.KeyVersion).String(),
+				row := []string{strconv.FormatInt(v.ModRevision, 10), eventType(v.KeyVersion).String(),
 					Plain(string(v.Key))}
-				row = append(row, signature(v.Author)...)
+				row = append(row, authorCells(v.Author)...)
 				rows = append(rows, append(row, view.cell(v.Key, v.diff.Then)))
 			}
 			return []string{"Revision", "Type", "Key", "Time", "User", "Address", "Value"}, rows

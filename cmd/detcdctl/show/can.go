@@ -55,15 +55,15 @@ func RoleCan(c Can) Answer {
 func (c Can) simple(w *simpleWriter) {
 	user := Plain(c.User)
 	if c.Allowed {
-		w.printf("yes: %s may %s %s\n", user, c.Permission, w.keys(c.Keys))
+		w.printf("yes: %s may %s %s\n", user, c.Permission, w.formatKeys(c.Keys))
 	} else {
-		w.printf("no: %s may not %s %s\n", user, c.Permission, w.keys(c.Keys))
+		w.printf("no: %s may not %s %s\n", user, c.Permission, w.formatKeys(c.Keys))
 	}
 	for _, g := range c.Grants {
-		w.printf("\trole %s: %s\n", Plain(g.Role), w.keys(g.Keys))
+		w.printf("\trole %s: %s\n", Plain(g.Role), w.formatKeys(g.Keys))
 	}
 	for _, m := range c.Missing {
-		w.printf("\tmissing: %s\n", w.keys(m))
+		w.printf("\tmissing: %s\n", w.formatKeys(m))
 	}
 	for _, role := range c.OtherRoles {
 		w.printf("\trole %s has what is missing, but %s does not have that role\n", Plain(role), user)
@@ -73,8 +73,8 @@ func (c Can) simple(w *simpleWriter) {
 	}
 }
 
-// keys writes a range for a person.
-func (w *simpleWriter) keys(k Keys) string {
+// formatKeys writes a range for a person.
+func (w *simpleWriter) formatKeys(k Keys) string {
 	key, end := w.plain(k.Key), w.plain(k.RangeEnd)
 	switch {
 	case len(k.RangeEnd) == 0:
@@ -82,11 +82,11 @@ func (w *simpleWriter) keys(k Keys) string {
 	case string(k.RangeEnd) == "\x00" && (len(k.Key) == 0 || string(k.Key) == "\x00"):
 		return "all keys"
 	case string(k.RangeEnd) == "\x00":
-		return interval(key, "\x00")
+		return formatRange(key, "\x00")
 	case request.PrefixEnd(string(k.Key)) == string(k.RangeEnd):
-		return interval(key, end) + " (prefix " + key + ")"
+		return formatRange(key, end) + " (prefix " + key + ")"
 	}
-	return interval(key, end)
+	return formatRange(key, end)
 }
 
 func (w *fieldsWriter) keys(k Keys) {

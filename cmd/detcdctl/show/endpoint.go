@@ -64,7 +64,7 @@ func EndpointStatus(all []Status) Answer {
 		value: all,
 		simple: func(w *simpleWriter) {
 			_, rows := statusTable(all)
-			w.join(rows)
+			w.joinRows(rows)
 		},
 		fields: func(w *fieldsWriter) {
 			for _, s := range all {
@@ -101,10 +101,10 @@ func statusTable(all []Status) (header []string, rows rows) {
 			hexID(r.GetHeader().GetMemberId()),
 			r.GetVersion(),
 			r.GetStorageVersion(),
-			size(r.GetDbSize()),
-			size(r.GetDbSizeInUse()),
-			unused(r.GetDbSize(), r.GetDbSizeInUse()),
-			size(r.GetDbSizeQuota()),
+			formatSize(r.GetDbSize()),
+			formatSize(r.GetDbSizeInUse()),
+			percentUnused(r.GetDbSize(), r.GetDbSizeInUse()),
+			formatSize(r.GetDbSizeQuota()),
 			strconv.FormatBool(r.GetLeader() == r.GetHeader().GetMemberId()),
 			strconv.FormatBool(r.GetIsLearner()),
 			strconv.FormatUint(r.GetRaftTerm(), 10),
@@ -121,10 +121,10 @@ func statusTable(all []Status) (header []string, rows rows) {
 	}, rows
 }
 
-func size(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
+func formatSize(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
 
-// unused is the part of the database that is free, in whole percent, rounded up.
-func unused(size, inUse int64) string {
+// percentUnused is the part of the database that is free, in whole percent, rounded up.
+func percentUnused(size, inUse int64) string {
 	if size == 0 {
 		return "0%"
 	}
@@ -144,7 +144,7 @@ func EndpointHashKV(all []HashKV) Answer {
 		value: all,
 		simple: func(w *simpleWriter) {
 			_, rows := table()
-			w.join(rows)
+			w.joinRows(rows)
 		},
 		fields: func(w *fieldsWriter) {
 			for _, h := range all {

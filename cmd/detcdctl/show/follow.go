@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// phases say what the names of a shadow's phases mean.
-var phases = map[string]string{
+// phaseDescriptions say what the names of a shadow's phases mean.
+var phaseDescriptions = map[string]string{
 	"none":      "this cluster is no shadow",
 	"copying":   "the source's data is being copied, and no keys are served yet",
 	"following": "it serves reads and watches, and takes no writes",
@@ -43,23 +43,23 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 		add("", "To follow again, start all members with empty data directories.")
 	}
 	if s.GetStopped() == "" || phase == "thawing" {
-		add("Phase:", phase+": "+phases[phase])
+		add("Phase:", phase+": "+phaseDescriptions[phase])
 	}
 	if phase == "none" {
 		return rows
 	}
 	add("Source:", strings.Join(s.GetSourceEndpoints(), ","))
 	for _, m := range s.GetSourceMembers() {
-		add("", sourceMember(m))
+		add("", formatSourceMember(m))
 	}
-	add("Revision:", revisions(s))
+	add("Revision:", revisionText(s))
 	if phase != "promoted" && phase != "copying" {
-		add("Behind:", behindText(s))
+		add("Behind:", lagText(s))
 	}
 	hashes := "not compared yet"
 	if at := time.UnixMilli(s.GetEqualUnixMs()); s.GetEqualRevision() > 0 {
 		hashes = fmt.Sprintf("equal at revision %d, %s ago (%s)", s.GetEqualRevision(),
-			age(max(now.Sub(at).Seconds(), 0)), at.UTC().Format(time.RFC3339))
+			formatAge(max(now.Sub(at).Seconds(), 0)), at.UTC().Format(time.RFC3339))
 	}
 	if phase != "promoted" { // an old comparison says nothing about the present data
 		add("Hashes:", hashes)
@@ -70,8 +70,8 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 	if s.GetStopped() != "" {
 		return rows // that is the obstacle
 	}
-	for _, why := range s.GetObstacles() {
-		add("Obstacle:", why)
+	for _, obstacle := range s.GetObstacles() {
+		add("Obstacle:", obstacle)
 	}
 	if len(s.GetObstacles()) == 0 && phase == "following" {
 		add("Promotion:", "no obstacle is known")
@@ -79,37 +79,37 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 	return rows
 }
 
-func sourceMember(m *inspectpb.SourceMember) string {
+func formatSourceMember(m *inspectpb.SourceMember) string {
 	return fmt.Sprintf("%s (%x) at %s", m.GetName(), m.GetId(),
 		cmp.Or(m.GetEndpoint(), "none of these endpoints"))
 }
 
-func revisions(s *inspectpb.ShadowStatus) string {
-	switch own := s.GetRevision(); {
+func revisionText(s *inspectpb.ShadowStatus) string {
+	switch revision := s.GetRevision(); {
 	case s.GetForced():
-		return fmt.Sprintf("%d; promoted by force after the source's %d", own, s.GetFinalRevision())
+		return fmt.Sprintf("%d; promoted by force after the source's %d", revision, s.GetFinalRevision())
 	case s.GetFinalRevision() > 0:
-		return fmt.Sprintf("%d; the source's last is %d", own, s.GetFinalRevision())
+		return fmt.Sprintf("%d; the source's last is %d", revision, s.GetFinalRevision())
 	case s.GetSourceRevision() > 0:
 		// The source is asked now and then, and its events come at once.
-		return fmt.Sprintf("%d; the source's is %d", own, max(own, s.GetSourceRevision()))
+		return fmt.Sprintf("%d; the source's is %d", revision, max(revision, s.GetSourceRevision()))
 	}
 	return fmt.Sprint(s.GetRevision())
 }
 
-func behindText(s *inspectpb.ShadowStatus) string {
+func lagText(s *inspectpb.ShadowStatus) string {
 	if s.GetSourceRevision() == 0 {
 		return "unknown: the source has not answered since this member started, " +
-			lag(s.GetBehindMs()) + " ago"
+			formatLag(s.GetBehindMs()) + " ago"
 	}
-	return lag(s.GetBehindMs()) + " at most"
+	return formatLag(s.GetBehindMs()) + " at most"
 }
 
-func lag(ms int64) string {
+func formatLag(ms int64) string {
 	if ms < 10_000 {
 		return fmt.Sprintf("%.1f s", float64(ms)/1000)
 	}
-	return age(float64(ms) / 1000)
+	return formatAge(float64(ms) / 1000)
 }
 
 // PromotionStep says what happens in a phase of a promotion, and what the operator is to do.
@@ -122,7 +122,7 @@ func PromotionStep(s *inspectpb.ShadowStatus) string {
 			"Stop all members of the source now. Disable their restart, then kill them (SIGKILL):",
 			s.GetFinalRevision())
 		for _, m := range s.GetSourceMembers() {
-			text += "\n    " + Plain(sourceMember(m))
+			text += "\n    " + Plain(formatSourceMember(m))
 		}
 		return text + "\nIf they lose their addresses, as pods do, repeat this command with " +
 			"--stopped=all within 15 s of the kill."
@@ -133,7 +133,7 @@ func PromotionStep(s *inspectpb.ShadowStatus) string {
 	case "thawing":
 		return "Lifting the source's alarm. If its members are stopped, start them."
 	case "promoted":
-		return "Promoted: this cluster takes writes. Its revision is " + revisions(s) + ".\n" +
+		return "Promoted: this cluster takes writes. Its revision is " + revisionText(s) + ".\n" +
 			"Send the clients here, and never start the source again."
 	}
 	return ""
@@ -141,39 +141,39 @@ func PromotionStep(s *inspectpb.ShadowStatus) string {
 
 // EarlierPromotion reports a promotion that had ended before the command began.
 func EarlierPromotion(s *inspectpb.ShadowStatus) string {
-	return "Promoted earlier: this command changed nothing. The revision is " + revisions(s) +
+	return "Promoted earlier: this command changed nothing. The revision is " + revisionText(s) +
 		".\nIf the source has accepted writes since, as after a rollback, this cluster lacks them."
 }
 
 // ForcedPromotion says what a promotion by force may cost. all are the answers of the members.
-func ForcedPromotion(s *inspectpb.ShadowStatus, all []*inspectpb.ShadowStatus, bump int64) string {
+func ForcedPromotion(s *inspectpb.ShadowStatus, statuses []*inspectpb.ShadowStatus, bump int64) string {
 	lines := []string{fmt.Sprintf("The shadow has the source's revision %d. All later writes are "+
 		"lost, and so are the last changes of leases and users.", s.GetRevision())}
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	heard := slices.DeleteFunc(slices.Clone(all), func(m *inspectpb.ShadowStatus) bool {
+	contacted := slices.DeleteFunc(slices.Clone(statuses), func(m *inspectpb.ShadowStatus) bool {
 		return m.GetSourceRevision() == 0
 	})
-	highest, last, answers := int64(0), int64(-1), false
-	for _, m := range heard {
-		highest, answers = max(highest, m.GetSourceRevision()), answers || m.GetSourceProblem() == ""
-		if last < 0 || m.GetBehindMs() < last {
-			last = m.GetBehindMs()
+	highest, minLagMs, reachable := int64(0), int64(-1), false
+	for _, m := range contacted {
+		highest, reachable = max(highest, m.GetSourceRevision()), reachable || m.GetSourceProblem() == ""
+		if minLagMs < 0 || m.GetBehindMs() < minLagMs {
+			minLagMs = m.GetBehindMs()
 		}
 	}
-	if len(heard) == 0 {
+	if len(contacted) == 0 {
 		add("The source has not been heard since the members that were asked have started.")
 	} else {
-		add("The source was last heard to have nothing more %s ago.", lag(last))
+		add("The source was last heard to have nothing more %s ago.", formatLag(minLagMs))
 	}
 	if highest > s.GetRevision() {
 		add("Since then it has had revision %d.", highest)
 	}
 	add("A lock may have two holders for one TTL: its holder at the source is told nothing.")
 	add("%d revisions are skipped, and all before them count as compacted: watchers start over.", bump)
-	for _, why := range s.GetObstacles() {
-		add("Warning: %s.", why)
+	for _, obstacle := range s.GetObstacles() {
+		add("Warning: %s.", obstacle)
 	}
-	if answers && s.GetStopped() == "" { // else nobody asks it any more
+	if reachable && s.GetStopped() == "" { // else nobody asks it any more
 		add("Warning: the source still answers, or did a moment ago. If it goes on, two clusters " +
 			"take writes. A promotion without --force loses nothing.")
 	}

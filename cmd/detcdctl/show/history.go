@@ -24,7 +24,7 @@ func HistoryWithAuthors(r *pb.WatchResponse, authors Authors, values bool, view 
 	return Answer{
 		message: r,
 		simple: func(w *simpleWriter) {
-			past := pastWriter{valueWriter{simpleWriter: w, View: view}, map[string]*mvccpb.KeyValue{}}
+			history := historyWriter{valueWriter{simpleWriter: w, View: view}, map[string]*mvccpb.KeyValue{}}
 			for _, e := range r.GetEvents() {
 				revision := e.GetKv().GetModRevision()
 				by := ""
@@ -33,10 +33,10 @@ func HistoryWithAuthors(r *pb.WatchResponse, authors Authors, values bool, view 
 				}
 				w.printf("%d %s %s%s\n", revision, e.GetType(), w.plain(e.GetKv().GetKey()), by)
 				if values {
-					past.value(e)
+					history.writeValue(e)
 				}
 			}
-			past.end()
+			history.writeFooter()
 		},
 		fields: func(w *fieldsWriter) {
 			w.header(r.GetHeader())
@@ -56,9 +56,9 @@ func HistoryWithAuthors(r *pb.WatchResponse, authors Authors, values bool, view 
 			}
 			for _, e := range r.GetEvents() {
 				kv := e.GetKv()
-				row := []string{strconv.FormatInt(kv.GetModRevision(), 10), e.GetType().String(), Plain(string(kv.GetKey())), strconv.FormatInt(kv.GetVersion(), 10), leaseName(kv.GetLease())}
+				row := []string{strconv.FormatInt(kv.GetModRevision(), 10), e.GetType().String(), Plain(string(kv.GetKey())), strconv.FormatInt(kv.GetVersion(), 10), formatLeaseID(kv.GetLease())}
 				if authors != nil {
-					row = append(row, signature(authors[kv.GetModRevision()])...)
+					row = append(row, authorCells(authors[kv.GetModRevision()])...)
 				}
 				if values {
 					row = append(row, view.cell(kv.GetKey(), eventValue(e)))
@@ -78,16 +78,16 @@ func eventValue(e *mvccpb.Event) *mvccpb.KeyValue {
 	return e.GetKv()
 }
 
-// pastWriter writes the values of events, the oldest first.
-type pastWriter struct {
+// historyWriter writes the values of events, the oldest first.
+type historyWriter struct {
 	valueWriter
 	last map[string]*mvccpb.KeyValue // of the keys whose last value was an object
 }
 
-// value writes a value as one line. Of an object it writes what differs from the key's last one.
-func (w *pastWriter) value(e *mvccpb.Event) {
+// writeValue writes a value as one line. Of an object it writes what differs from the key's last one.
+func (w *historyWriter) writeValue(e *mvccpb.Event) {
 	key := e.GetKv().GetKey()
-	before, after := w.read(key, w.last[string(key)]), w.read(key, eventValue(e))
+	before, after := w.decodeValue(key, w.last[string(key)]), w.decodeValue(key, eventValue(e))
 	delete(w.last, string(key))
 	if after.decoded.Tree != nil {
 		w.last[string(key)] = after.KeyValue
@@ -95,15 +95,15 @@ func (w *pastWriter) value(e *mvccpb.Event) {
 		w.line(w.excerpt(w.plain(e.GetKv().GetValue()), ""))
 		return
 	}
-	added := "+"
+	addedMark := "+"
 	if before.KeyValue == nil && after.GetVersion() > 1 { // it is not known what has changed
-		added = " "
+		addedMark = " "
 	}
-	w.change(before, after, added)
+	w.writeChange(before, after, addedMark)
 }
 
-// leaseName is a lease's id as people are shown it; empty: no lease.
-func leaseName(id int64) string {
+// formatLeaseID is a lease's id as people are shown it; empty: no lease.
+func formatLeaseID(id int64) string {
 	if id == 0 {
 		return ""
 	}

@@ -64,7 +64,7 @@ func Delete(r *pb.DeleteRangeResponse) Answer {
 func Txn(r *pb.TxnResponse) Answer {
 	return Answer{
 		message: r,
-		value:   txnJSON(r),
+		value:   newTxnJSON(r),
 		simple: func(w *simpleWriter) {
 			if r.GetSucceeded() {
 				w.line("SUCCESS")
@@ -73,20 +73,20 @@ func Txn(r *pb.TxnResponse) Answer {
 			}
 			for _, op := range r.GetResponses() {
 				w.line()
-				operation(op).simple(w)
+				responseOpAnswer(op).simple(w)
 			}
 		},
 		fields: func(w *fieldsWriter) {
 			w.header(r.GetHeader())
 			w.value("Succeeded", r.GetSucceeded())
 			for _, op := range r.GetResponses() {
-				operation(op).fields(w)
+				responseOpAnswer(op).fields(w)
 			}
 		},
 	}
 }
 
-func operation(op *pb.ResponseOp) Answer {
+func responseOpAnswer(op *pb.ResponseOp) Answer {
 	switch r := op.GetResponse().(type) {
 	case *pb.ResponseOp_ResponseRange:
 		return Get(r.ResponseRange)
@@ -105,36 +105,36 @@ func operation(op *pb.ResponseOp) Answer {
 
 // The JSON form of a transaction's answer names the oneof "Response", as encoding/json did with the Go types of older versions of the API.
 type (
-	txnForm struct {
+	txnJSON struct {
 		Header    *pb.ResponseHeader `json:"header,omitempty"`
 		Succeeded bool               `json:"succeeded,omitempty"`
-		Responses []operationForm    `json:"responses,omitempty"`
+		Responses []responseOpJSON   `json:"responses,omitempty"`
 	}
-	operationForm struct {
-		Response oneOf `json:"Response"`
+	responseOpJSON struct {
+		Response responseOneofJSON `json:"Response"`
 	}
-	oneOf struct {
+	responseOneofJSON struct {
 		Range  *pb.RangeResponse       `json:"response_range,omitempty"`
 		Put    *pb.PutResponse         `json:"response_put,omitempty"`
 		Delete *pb.DeleteRangeResponse `json:"response_delete_range,omitempty"`
-		Txn    *txnForm                `json:"response_txn,omitempty"`
+		Txn    *txnJSON                `json:"response_txn,omitempty"`
 	}
 )
 
-func txnJSON(r *pb.TxnResponse) *txnForm {
-	form := &txnForm{Header: r.GetHeader(), Succeeded: r.GetSucceeded()}
+func newTxnJSON(r *pb.TxnResponse) *txnJSON {
+	out := &txnJSON{Header: r.GetHeader(), Succeeded: r.GetSucceeded()}
 	for _, op := range r.GetResponses() {
-		one := oneOf{Range: op.GetResponseRange(), Put: op.GetResponsePut(), Delete: op.GetResponseDeleteRange()}
+		oneof := responseOneofJSON{Range: op.GetResponseRange(), Put: op.GetResponsePut(), Delete: op.GetResponseDeleteRange()}
 		if nested := op.GetResponseTxn(); nested != nil {
-			one.Txn = txnJSON(nested)
+			oneof.Txn = newTxnJSON(nested)
 		}
-		form.Responses = append(form.Responses, operationForm{one})
+		out.Responses = append(out.Responses, responseOpJSON{oneof})
 	}
-	return form
+	return out
 }
 
-// watched is the JSON form of a message of a watch, which has the names of the Go client's type.
-type watched struct {
+// watchJSON is the JSON form of a message of a watch, which has the names of the Go client's type.
+type watchJSON struct {
 	Header            *pb.ResponseHeader
 	Events            []*mvccpb.Event
 	CompactRevision   int64
@@ -145,7 +145,7 @@ type watched struct {
 // Watch shows one message of a watch.
 func Watch(r *pb.WatchResponse) Answer {
 	return Answer{
-		value: watched{r.GetHeader(), r.GetEvents(), r.GetCompactRevision(), r.GetCanceled(), r.GetCreated(), r.GetCancelReason()},
+		value: watchJSON{r.GetHeader(), r.GetEvents(), r.GetCompactRevision(), r.GetCanceled(), r.GetCreated(), r.GetCancelReason()},
 		message: &pb.WatchResponse{ // etcdctl's has no reason
 			Header: r.GetHeader(), Events: r.GetEvents(), CompactRevision: r.GetCompactRevision(), Canceled: r.GetCanceled(), Created: r.GetCreated(),
 		},

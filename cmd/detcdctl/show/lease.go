@@ -4,35 +4,35 @@ import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 // The JSON forms have the names of the Go client's types.
 type (
-	leaseGranted struct {
+	leaseGrantJSON struct {
 		*pb.ResponseHeader
 		ID, TTL int64
 		Error   string
 	}
-	leaseKept struct {
+	leaseKeepAliveJSON struct {
 		*pb.ResponseHeader
 		ID, TTL int64
 	}
-	leaseLeft struct {
+	leaseTimeToLiveJSON struct {
 		*pb.ResponseHeader
 		ID         int64    `json:"id"`
 		TTL        int64    `json:"ttl"`
 		GrantedTTL int64    `json:"granted-ttl"`
 		Keys       [][]byte `json:"keys"`
 	}
-	leaseID struct {
+	leaseIDJSON struct {
 		ID int64 `json:"id"`
 	}
-	leaseIDs struct {
+	leasesJSON struct {
 		*pb.ResponseHeader
-		Leases []leaseID `json:"leases"`
+		Leases []leaseIDJSON `json:"leases"`
 	}
 )
 
 // LeaseGrant shows a granted lease.
 func LeaseGrant(r *pb.LeaseGrantResponse) Answer {
 	return Answer{
-		value:   leaseGranted{r.GetHeader(), r.GetID(), r.GetTTL(), r.GetError()},
+		value:   leaseGrantJSON{r.GetHeader(), r.GetID(), r.GetTTL(), r.GetError()},
 		message: r,
 		simple: func(w *simpleWriter) {
 			// Scripts read the second word, and "granted with TTL(60s)". Introductions to etcd look for "ID X", which stock etcdctl lacks.
@@ -51,7 +51,7 @@ func LeaseRevoke(id int64, r *pb.LeaseRevokeResponse) Answer {
 	return Answer{
 		value:   r,
 		message: r,
-		simple:  text("lease %016x revoked", id),
+		simple:  simpleLine("lease %016x revoked", id),
 		fields:  headerOnly(r.GetHeader()),
 	}
 }
@@ -59,9 +59,9 @@ func LeaseRevoke(id int64, r *pb.LeaseRevokeResponse) Answer {
 // LeaseKeepAlive shows one renewal.
 func LeaseKeepAlive(r *pb.LeaseKeepAliveResponse) Answer {
 	return Answer{
-		value:   leaseKept{r.GetHeader(), r.GetID(), r.GetTTL()},
+		value:   leaseKeepAliveJSON{r.GetHeader(), r.GetID(), r.GetTTL()},
 		message: r,
-		simple:  text("lease %016x keepalived with TTL(%d)", r.GetID(), r.GetTTL()),
+		simple:  simpleLine("lease %016x keepalived with TTL(%d)", r.GetID(), r.GetTTL()),
 		fields: func(w *fieldsWriter) {
 			w.header(r.GetHeader())
 			w.lease("ID", r.GetID())
@@ -73,7 +73,7 @@ func LeaseKeepAlive(r *pb.LeaseKeepAliveResponse) Answer {
 // LeaseTimeToLive shows what is left of a lease, and its keys if they were asked for.
 func LeaseTimeToLive(r *pb.LeaseTimeToLiveResponse, keys bool) Answer {
 	return Answer{
-		value:   leaseLeft{r.GetHeader(), r.GetID(), r.GetTTL(), r.GetGrantedTTL(), r.GetKeys()},
+		value:   leaseTimeToLiveJSON{r.GetHeader(), r.GetID(), r.GetTTL(), r.GetGrantedTTL(), r.GetKeys()},
 		message: r,
 		simple: func(w *simpleWriter) {
 			if r.GetGrantedTTL() == 0 && r.GetTTL() == -1 {
@@ -100,9 +100,9 @@ func LeaseTimeToLive(r *pb.LeaseTimeToLiveResponse, keys bool) Answer {
 
 // Leases lists all leases.
 func Leases(r *pb.LeaseLeasesResponse) Answer {
-	value := leaseIDs{r.GetHeader(), make([]leaseID, 0, len(r.GetLeases()))} // not nil: "leases" is a list even if empty
+	value := leasesJSON{r.GetHeader(), make([]leaseIDJSON, 0, len(r.GetLeases()))} // not nil: "leases" is a list even if empty
 	for _, l := range r.GetLeases() {
-		value.Leases = append(value.Leases, leaseID{l.GetID()})
+		value.Leases = append(value.Leases, leaseIDJSON{l.GetID()})
 	}
 	return Answer{
 		value:   value,

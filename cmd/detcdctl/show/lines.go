@@ -42,8 +42,8 @@ func (w *simpleWriter) bytes(b []byte) string {
 	return s.String()
 }
 
-// join writes a row of a table as one line.
-func (w *simpleWriter) join(rows rows) {
+// joinRows writes a row of a table as one line.
+func (w *simpleWriter) joinRows(rows rows) {
 	for _, row := range rows {
 		w.line(strings.Join(row, ", "))
 	}
@@ -105,8 +105,8 @@ func headerOnly(h *pb.ResponseHeader) func(*fieldsWriter) {
 	return func(w *fieldsWriter) { w.header(h) }
 }
 
-// text is the simple form of an answer that is one line.
-func text(format string, args ...any) func(*simpleWriter) {
+// simpleLine is the simple form of an answer that is one line.
+func simpleLine(format string, args ...any) func(*simpleWriter) {
 	return func(w *simpleWriter) { w.printf(format+"\n", args...) }
 }
 

@@ -38,7 +38,7 @@ func Alarm(r *pb.AlarmResponse) Answer {
 func MoveLeader(from, to uint64, r *pb.MoveLeaderResponse) Answer {
 	return Answer{
 		message: r,
-		simple:  text("Leadership transferred from %x to %x", from, to),
+		simple:  simpleLine("Leadership transferred from %x to %x", from, to),
 	}
 }
 
@@ -46,6 +46,6 @@ func MoveLeader(from, to uint64, r *pb.MoveLeaderResponse) Answer {
 func Downgrade(action string, r *pb.DowngradeResponse) Answer {
 	return Answer{
 		message: r,
-		simple:  text("Downgrade %s success, cluster version %s", action, r.GetVersion()),
+		simple:  simpleLine("Downgrade %s success, cluster version %s", action, r.GetVersion()),
 	}
 }

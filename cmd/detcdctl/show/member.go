@@ -22,7 +22,7 @@ func MemberAdd(r *pb.MemberAddResponse) Answer {
 				Members []*hexMember `json:"members"`
 			}{newHexHeader(r.GetHeader()), newHexMember(r.GetMember()), newHexMembers(r.GetMembers())}
 		},
-		simple: text("Member %16x added%s to cluster %16x", r.GetMember().GetID(), as, r.GetHeader().GetClusterId()),
+		simple: simpleLine("Member %16x added%s to cluster %16x", r.GetMember().GetID(), as, r.GetHeader().GetClusterId()),
 	}
 }
 
@@ -48,7 +48,7 @@ func MemberList(r *pb.MemberListResponse) Answer {
 		hexJSON: func() any { return newHexMembership(r) },
 		simple: func(w *simpleWriter) {
 			_, rows := memberTable(r)
-			w.join(rows)
+			w.joinRows(rows)
 		},
 		fields: func(w *fieldsWriter) {
 			w.header(r.GetHeader())
@@ -85,17 +85,17 @@ func memberTable(r *pb.MemberListResponse) (header []string, rows rows) {
 
 func hexID(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// membership is what the answers to changes of the membership have in common.
-type membership interface {
+// membershipResponse is what the answers to changes of the membership have in common.
+type membershipResponse interface {
 	messageWithHeader
 	GetMembers() []*pb.Member
 }
 
-func memberChange(message membership, what string, id uint64) Answer {
+func memberChange(message membershipResponse, action string, id uint64) Answer {
 	return Answer{
 		message: message,
 		hexJSON: func() any { return newHexMembership(message) },
-		simple:  text("Member %16x %s cluster %16x", id, what, message.GetHeader().GetClusterId()),
+		simple:  simpleLine("Member %16x %s cluster %16x", id, action, message.GetHeader().GetClusterId()),
 	}
 }
 
@@ -120,7 +120,7 @@ type (
 	}
 )
 
-func newHexMembership(m membership) hexMembership {
+func newHexMembership(m membershipResponse) hexMembership {
 	return hexMembership{newHexHeader(m.GetHeader()), newHexMembers(m.GetMembers())}
 }
 

@@ -18,7 +18,7 @@ func FileHashKV(h FileHash) Answer {
 		value: h,
 		simple: func(w *simpleWriter) {
 			_, rows := table()
-			w.join(rows)
+			w.joinRows(rows)
 		},
 		fields: func(w *fieldsWriter) {
 			w.value("Hash", h.Hash)

@@ -14,7 +14,7 @@ import (
 // Plain is a text for a person: as it is, or quoted as in Go where some of it would not show. Then
 // it can't end a line, write over one, or begin another.
 func Plain(text string) string {
-	if showsIn(text, "") {
+	if isPrintable(text, "") {
 		return text
 	}
 	return strconv.Quote(text)
@@ -23,16 +23,16 @@ func Plain(text string) string {
 // Harmless is a text of several lines, such as an error, in which nothing can move the cursor or
 // change the terminal.
 func Harmless(text string) string {
-	if showsIn(text, "\n\t") {
+	if isPrintable(text, "\n\t") {
 		return text
 	}
 	var b strings.Builder
 	for len(text) > 0 {
 		_, size := utf8.DecodeRuneInString(text)
-		if one := text[:size]; showsIn(one, "\n\t") {
-			b.WriteString(one)
+		if char := text[:size]; isPrintable(char, "\n\t") {
+			b.WriteString(char)
 		} else {
-			quoted := strconv.Quote(one)
+			quoted := strconv.Quote(char)
 			b.WriteString(quoted[1 : len(quoted)-1])
 		}
 		text = text[size:]
@@ -40,9 +40,9 @@ func Harmless(text string) string {
 	return b.String()
 }
 
-// showsIn says whether a text has only what can be seen, spaces, and these others.
-func showsIn(text, others string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsPrint(c) && !strings.ContainsRune(others, c) })
+// isPrintable says whether a text has only what can be seen, spaces, and these others.
+func isPrintable(text, allowed string) bool {
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsPrint(c) && !strings.ContainsRune(allowed, c) })
 }
 
 // plain is Plain, or with --hex what that shows.

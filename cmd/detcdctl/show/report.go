@@ -57,7 +57,7 @@ func (r Report) simple(w *simpleWriter) {
 	}
 	w.printf("# Report of %s\n", r.Time)
 	settings("detcdctl", r.About)
-	settings("What is wrong", numbered(r.Problems))
+	settings("What is wrong", numberProblems(r.Problems))
 	for i, m := range r.Members {
 		w.printf("\n# Member %d of %d: %s\n", i+1, len(r.Members), m.ID)
 		if m.Error != "" {
@@ -68,7 +68,7 @@ func (r Report) simple(w *simpleWriter) {
 		}
 		settings("Status", m.Status)
 		settings("Build", m.About)
-		settings("What is wrong", numbered(m.Problems))
+		settings("What is wrong", numberProblems(m.Problems))
 		settings("Settings", m.Settings)
 		lines("The last lines of its log", m.Log)
 		lines("The last turns of its event loop", m.Turns)
@@ -79,7 +79,7 @@ func (r Report) simple(w *simpleWriter) {
 	}
 }
 
-func numbered(problems []TopProblem) (all []Setting) {
+func numberProblems(problems []TopProblem) (all []Setting) {
 	for i, p := range problems {
 		all = append(all, Setting{fmt.Sprint(i + 1), p.Text})
 	}

@@ -49,7 +49,7 @@ func (c Change) lease() string {
 	case lease == 0:
 		return " (without a lease)"
 	default:
-		return " (with lease " + leaseName(lease) + ")"
+		return " (with lease " + formatLeaseID(lease) + ")"
 	}
 }
 
@@ -64,14 +64,14 @@ func Restore(r *Restoration, keysOnly bool, view View) Answer {
 				counts[c.sign()]++
 				w.line(c.sign(), w.plain(c.Key())+c.lease())
 				if !keysOnly {
-					values.change(view.read(c.Key(), c.Now), view.read(c.Key(), c.Then), "+")
+					values.writeChange(view.decodeValue(c.Key(), c.Now), view.decodeValue(c.Key(), c.Then), "+")
 				}
 			}
 			for _, kv := range r.LeaseEnded {
 				w.line("!", w.plain(kv.GetKey()), w.wording("skipped: lease", "stays as it is: lease"),
-					leaseName(kv.GetLease()), w.wording("expired or was revoked", "has ended"))
+					formatLeaseID(kv.GetLease()), w.wording("expired or was revoked", "has ended"))
 			}
-			values.end()
+			values.writeFooter()
 			summary := w.wording("From revision %d back to %d: %d restored, %d updated, %d deleted.\n",
 				"From revision %d back to %d. Keys that come back: %d, change: %d, go: %d.\n")
 			w.printf(summary, r.Now, r.Revision, counts["+"], counts["~"], counts["-"])
@@ -108,23 +108,23 @@ func Restore(r *Restoration, keysOnly bool, view View) Answer {
 }
 
 func restorationJSON(r *Restoration, keysOnly bool) any {
-	form := struct {
+	out := struct {
 		*Restoration
 		From int64 `json:"from_revision"`
 		To   int64 `json:"to_revision"`
 	}{&Restoration{Header: r.Header, Changes: []Change{}}, r.Now, r.Revision}
 	for _, c := range r.Changes {
-		form.Changes = append(form.Changes, Change{withValue(c.Now, !keysOnly), withValue(c.Then, !keysOnly)})
+		out.Changes = append(out.Changes, Change{withValue(c.Now, !keysOnly), withValue(c.Then, !keysOnly)})
 	}
 	for _, kv := range r.LeaseEnded {
-		form.LeaseEnded = append(form.LeaseEnded, withValue(kv, !keysOnly))
+		out.LeaseEnded = append(out.LeaseEnded, withValue(kv, !keysOnly))
 	}
-	return form
+	return out
 }
 
 // withValue is a key-value, or the same without its value.
-func withValue(kv *mvccpb.KeyValue, with bool) *mvccpb.KeyValue {
-	if with || kv == nil {
+func withValue(kv *mvccpb.KeyValue, keep bool) *mvccpb.KeyValue {
+	if keep || kv == nil {
 		return kv
 	}
 	return &mvccpb.KeyValue{Key: kv.Key, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version, Lease: kv.Lease}

@@ -125,27 +125,27 @@ func (a Answer) json(hex bool) any {
 
 // fitTable draws a table. Where it is too wide for a terminal, a line of it becomes a column: as many of them side by side as fit.
 func fitTable(b io.Writer, header []string, rows rows, width int) error {
-	var drawn bytes.Buffer
-	if err := renderTable(&drawn, header, rows); err != nil {
+	var rendered bytes.Buffer
+	if err := renderTable(&rendered, header, rows); err != nil {
 		return err
 	}
-	if width == 0 || widest(drawn.String()) <= width {
-		_, err := b.Write(drawn.Bytes())
+	if width == 0 || displayWidth(rendered.String()) <= width {
+		_, err := b.Write(rendered.Bytes())
 		return err
 	}
 	for len(rows) > 0 {
 		n := len(rows)
 		for {
-			drawn.Reset()
-			if err := renderTable(&drawn, nil, turned(header, rows[:n])); err != nil {
+			rendered.Reset()
+			if err := renderTable(&rendered, nil, transpose(header, rows[:n])); err != nil {
 				return err
 			}
-			if n == 1 || widest(drawn.String()) <= width {
+			if n == 1 || displayWidth(rendered.String()) <= width {
 				break
 			}
 			n--
 		}
-		if _, err := b.Write(drawn.Bytes()); err != nil {
+		if _, err := b.Write(rendered.Bytes()); err != nil {
 			return err
 		}
 		rows = rows[n:]
@@ -153,22 +153,22 @@ func fitTable(b io.Writer, header []string, rows rows, width int) error {
 	return nil
 }
 
-// widest is how many columns of a terminal a text takes.
-func widest(text string) (columns int) {
+// displayWidth is how many columns of a terminal a text takes.
+func displayWidth(text string) (columns int) {
 	for line := range strings.Lines(text) {
 		columns = max(columns, runewidth.StringWidth(strings.TrimRight(line, "\n")))
 	}
 	return columns
 }
 
-// turned makes a line for each column.
-func turned(header []string, lines rows) (all rows) {
+// transpose makes a line for each column.
+func transpose(header []string, lines rows) (all rows) {
 	for i, name := range header {
-		one := []string{strings.ToUpper(name)}
+		row := []string{strings.ToUpper(name)}
 		for _, line := range lines {
-			one = append(one, line[i])
+			row = append(row, line[i])
 		}
-		all = append(all, one)
+		all = append(all, row)
 	}
 	return all
 }

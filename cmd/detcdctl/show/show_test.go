@@ -138,7 +138,7 @@ func TestUnused_IsRoundedUp(t *testing.T) {
 		size, inUse int64
 		want        string
 	}{{0, 0, "0%"}, {1000, 1000, "0%"}, {1000, 999, "1%"}, {20480, 16384, "20%"}, {20480, 0, "100%"}} {
-		if got := unused(c.size, c.inUse); got != c.want {
+		if got := percentUnused(c.size, c.inUse); got != c.want {
 			t.Errorf("%d of %d: %s", c.inUse, c.size, got)
 		}
 	}

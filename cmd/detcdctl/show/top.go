@@ -76,13 +76,13 @@ const (
 // topColumn is a column of the members' table. Where a terminal is narrow, those with the highest
 // rank are left out.
 type topColumn struct {
-	head  string
-	rank  int
-	value func(*TopMember) float64 // what it is sorted by
-	text  func(float64) string
+	header string
+	rank   int
+	value  func(*TopMember) float64 // what it is sorted by
+	format func(float64) string
 }
 
-func number(name string) func(*TopMember) float64 {
+func seriesValue(name string) func(*TopMember) float64 {
 	return func(m *TopMember) float64 {
 		if n, known := m.Numbers[name]; known {
 			return n
@@ -92,24 +92,24 @@ func number(name string) func(*TopMember) float64 {
 }
 
 var topColumns = []topColumn{
-	{"WRITES/S", 0, func(m *TopMember) float64 { return number("puts")(m) + number("deletes")(m) }, rate},
-	{"READS/S", 1, number("ranges"), rate},
-	{"P50", 4, number("write_p50_ms"), milliseconds},
-	{"P99", 0, number("write_p99_ms"), milliseconds},
-	{"SYNC P99", 5, number("sync_p99_ms"), milliseconds},
-	{"CPU", 1, func(m *TopMember) float64 { return 100 * number("processors")(m) }, func(n float64) string { return fmt.Sprintf("%.0f%%", n) }},
-	{"MEMORY", 1, number("memory_bytes"), bytesText},
-	{"DATA", 2, number("data_bytes"), bytesText},
-	{"FREE", 3, number("disk_free_bytes"), bytesText},
-	{"CLIENTS", 4, number("clients"), rate},
-	{"WATCHERS", 5, number("watchers"), rate},
-	{"EVENTS/S", 5, number("events"), rate},
-	{"LEASES", 6, number("leases"), rate},
-	{"BEHIND", 4, number("behind_entries"), rate},
+	{"WRITES/S", 0, func(m *TopMember) float64 { return seriesValue("puts")(m) + seriesValue("deletes")(m) }, formatCount},
+	{"READS/S", 1, seriesValue("ranges"), formatCount},
+	{"P50", 4, seriesValue("write_p50_ms"), formatMillis},
+	{"P99", 0, seriesValue("write_p99_ms"), formatMillis},
+	{"SYNC P99", 5, seriesValue("sync_p99_ms"), formatMillis},
+	{"CPU", 1, func(m *TopMember) float64 { return 100 * seriesValue("processors")(m) }, func(n float64) string { return fmt.Sprintf("%.0f%%", n) }},
+	{"MEMORY", 1, seriesValue("memory_bytes"), formatBytes},
+	{"DATA", 2, seriesValue("data_bytes"), formatBytes},
+	{"FREE", 3, seriesValue("disk_free_bytes"), formatBytes},
+	{"CLIENTS", 4, seriesValue("clients"), formatCount},
+	{"WATCHERS", 5, seriesValue("watchers"), formatCount},
+	{"EVENTS/S", 5, seriesValue("events"), formatCount},
+	{"LEASES", 6, seriesValue("leases"), formatCount},
+	{"BEHIND", 4, seriesValue("behind_entries"), formatCount},
 }
 
 // backupColumn is there only where members make backups.
-var backupColumn = topColumn{"UNSHIPPED", 2, number("unshipped_seconds"), age}
+var backupColumn = topColumn{"UNSHIPPED", 2, seriesValue("unshipped_seconds"), formatAge}
 
 func (t *Top) columns() []topColumn {
 	known := func(m TopMember) bool { return !math.IsNaN(backupColumn.value(&m)) }
@@ -119,7 +119,7 @@ func (t *Top) columns() []topColumn {
 	return topColumns
 }
 
-func age(seconds float64) string {
+func formatAge(seconds float64) string {
 	switch {
 	case seconds < 120:
 		return fmt.Sprintf("%.0f s", seconds)
@@ -129,21 +129,21 @@ func age(seconds float64) string {
 	return fmt.Sprintf("%.0f h", seconds/3600)
 }
 
-func rate(n float64) string {
+func formatCount(n float64) string {
 	if n < 10 && n != math.Trunc(n) {
 		return strconv.FormatFloat(n, 'f', 1, 64)
 	}
 	return humanize.Comma(int64(math.Round(n)))
 }
 
-func milliseconds(n float64) string {
+func formatMillis(n float64) string {
 	if n < 10 {
 		return fmt.Sprintf("%.1f ms", n)
 	}
 	return fmt.Sprintf("%.0f ms", n)
 }
 
-func bytesText(n float64) string { return humanize.Bytes(uint64(max(n, 0))) }
+func formatBytes(n float64) string { return humanize.Bytes(uint64(max(n, 0))) }
 
 // Columns is how many columns the members can be sorted by, the names aside.
 func (t *Top) Columns() int { return len(t.columns()) }
@@ -163,7 +163,7 @@ func (t *Top) Sort(column int) {
 
 // Lines shows all of it, no line wider than width; 0: they may be of any width. A mark shows the
 // column that the members are sorted by.
-func (t *Top) Lines(width, sorted int) (lines []TopLine) {
+func (t *Top) Lines(width, sortColumn int) (lines []TopLine) {
 	add := func(kind TopKind, format string, args ...any) {
 		text := fmt.Sprintf(format, args...)
 		if width > 0 {
@@ -171,25 +171,25 @@ func (t *Top) Lines(width, sorted int) (lines []TopLine) {
 		}
 		lines = append(lines, TopLine{text, kind})
 	}
-	say := Options{Terminal: t.Terminal}.wording
+	wording := Options{Terminal: t.Terminal}.wording
 	if t.Terminal {
 		lines = t.headline(width)
 	}
-	for i, row := range t.table(width, sorted) {
+	for i, row := range t.table(width, sortColumn) {
 		add([]TopKind{TopHead, TopPlain}[min(i, 1)], "%s", row)
 	}
 	if t.Shadow {
-		add(TopPlain, say("Read-only shadow, at most %s behind its source.",
+		add(TopPlain, wording("Read-only shadow, at most %s behind its source.",
 			"This is a shadow, at most %s behind its source. It takes no writes."),
-			lag(t.ShadowBehindMs))
+			formatLag(t.ShadowBehindMs))
 	}
 	lines = append(lines, t.Troubles(width)...)
 	for _, part := range []struct {
 		head  string
 		names []TopWritten
 	}{
-		{say("RECENT WRITES BY KEY", "WRITTEN MOST IN THE LAST MINUTES"), t.Written},
-		{say("RECENT WRITES BY CLIENT", "WHO WROTE MOST"), t.Writers},
+		{wording("RECENT WRITES BY KEY", "WRITTEN MOST IN THE LAST MINUTES"), t.Written},
+		{wording("RECENT WRITES BY CLIENT", "WHO WROTE MOST"), t.Writers},
 	} {
 		if len(part.names) == 0 {
 			continue
@@ -213,11 +213,11 @@ func (t *Top) headline(width int) (lines []TopLine) {
 	if t.Verdict.Urgent {
 		kind = TopUrgent
 	}
-	for _, line := range wrapped(Plain(t.Verdict.Text), width) {
+	for _, line := range wrapText(Plain(t.Verdict.Text), width) {
 		lines = append(lines, TopLine{line, kind})
 	}
 	if t.Verdict.Advice != "" {
-		for _, line := range wrapped(t.Verdict.Advice, width) {
+		for _, line := range wrapText(t.Verdict.Advice, width) {
 			lines = append(lines, TopLine{line, TopPlain})
 		}
 	}
@@ -228,36 +228,36 @@ func (t *Top) headline(width int) (lines []TopLine) {
 // where a line is wider than width, it goes on in the next one.
 func (t *Top) Troubles(width int) (lines []TopLine) {
 	add := func(kind TopKind, indent, text string) {
-		for _, line := range wrapped(text, width-len(indent)) {
+		for _, line := range wrapText(text, width-len(indent)) {
 			lines = append(lines, TopLine{indent + line, kind})
 		}
 	}
-	say := Options{Terminal: t.Terminal}.wording
-	silent := slices.DeleteFunc(slices.Clone(t.Members), func(m TopMember) bool {
+	wording := Options{Terminal: t.Terminal}.wording
+	failed := slices.DeleteFunc(slices.Clone(t.Members), func(m TopMember) bool {
 		return m.Error == ""
 	})
-	for i, m := range silent {
-		who := Plain(m.Endpoint)
+	for i, m := range failed {
+		label := Plain(m.Endpoint)
 		if m.Name != "" {
-			who = Plain(m.Name) + " at " + who
+			label = Plain(m.Name) + " at " + label
 		}
-		add(TopUrgent, "", who+say(": ", " does not answer: ")+Plain(m.Error))
-		if m.Advice != "" && (i+1 == len(silent) || silent[i+1].Advice != m.Advice) {
+		add(TopUrgent, "", label+wording(": ", " does not answer: ")+Plain(m.Error))
+		if m.Advice != "" && (i+1 == len(failed) || failed[i+1].Advice != m.Advice) {
 			add(TopPlain, "    ", Plain(strings.ReplaceAll(m.Advice, "\n", " ")))
 		}
 	}
 	if len(t.Problems) > 0 {
-		lines = append(lines, TopLine{}, TopLine{say("PROBLEMS", "WHAT IS WRONG"), TopHead})
+		lines = append(lines, TopLine{}, TopLine{wording("PROBLEMS", "WHAT IS WRONG"), TopHead})
 	}
 	for _, p := range t.Problems {
-		whose, kind := "", TopPlain
+		prefix, kind := "", TopPlain
 		if len(p.Members) > 0 {
-			whose = Plain(strings.Join(p.Members, ", ")) + ": "
+			prefix = Plain(strings.Join(p.Members, ", ")) + ": "
 		}
 		if p.Urgent {
 			kind = TopUrgent
 		}
-		add(kind, "", whose+Plain(p.Text))
+		add(kind, "", prefix+Plain(p.Text))
 		if p.Advice != "" {
 			add(TopPlain, "    ", Plain(p.Advice))
 		}
@@ -265,16 +265,16 @@ func (t *Top) Troubles(width int) (lines []TopLine) {
 	return lines
 }
 
-// wrapped breaks a text into lines of that width at most, between words if it can. Without a
+// wrapText breaks a text into lines of that width at most, between words if it can. Without a
 // positive width it is one line.
-func wrapped(text string, width int) (lines []string) {
+func wrapText(text string, width int) (lines []string) {
 	for width > 0 && runewidth.StringWidth(text) > width {
 		line := runewidth.Truncate(text, width, "")
 		if line == "" { // not even one character fits
 			break
 		}
-		if blank := strings.LastIndexByte(line, ' '); blank > 0 && text[len(line)] != ' ' {
-			line = line[:blank]
+		if space := strings.LastIndexByte(line, ' '); space > 0 && text[len(line)] != ' ' {
+			line = line[:space]
 		}
 		lines, text = append(lines, line), strings.TrimLeft(text[len(line):], " ")
 	}
@@ -282,8 +282,8 @@ func wrapped(text string, width int) (lines []string) {
 }
 
 // table is the members', as far as it fits.
-func (t *Top) table(width, sorted int) []string {
-	for most := 6; ; most-- {
+func (t *Top) table(width, sortColumn int) []string {
+	for maxRank := 6; ; maxRank-- {
 		rows := [][]string{{"MEMBER", "ROLE"}}
 		for _, m := range t.Members {
 			if m.Error != "" {
@@ -299,14 +299,14 @@ func (t *Top) table(width, sorted int) []string {
 			rows = append(rows, []string{Plain(cmp.Or(m.Name, hexID(m.ID))), role})
 		}
 		for i, c := range t.columns() {
-			if c.rank > most && sorted != i+1 {
+			if c.rank > maxRank && sortColumn != i+1 {
 				continue
 			}
-			head := c.head
-			if sorted == i+1 {
-				head += "▼"
+			header := c.header
+			if sortColumn == i+1 {
+				header += "▼"
 			}
-			rows[0] = append(rows[0], head)
+			rows[0] = append(rows[0], header)
 			row := 1
 			for _, m := range t.Members {
 				if m.Error != "" {
@@ -314,19 +314,19 @@ func (t *Top) table(width, sorted int) []string {
 				}
 				text := "-"
 				if n := c.value(&m); !math.IsNaN(n) {
-					text = c.text(n)
+					text = c.format(n)
 				}
 				rows[row], row = append(rows[row], text), row+1
 			}
 		}
-		if drawn := aligned(rows); width == 0 || most == 0 || runewidth.StringWidth(drawn[0]) <= width {
-			return drawn
+		if rendered := alignColumns(rows); width == 0 || maxRank == 0 || runewidth.StringWidth(rendered[0]) <= width {
+			return rendered
 		}
 	}
 }
 
-// aligned writes a table without borders: two columns of words, and then numbers.
-func aligned(rows rows) (lines []string) {
+// alignColumns writes a table without borders: two columns of words, and then numbers.
+func alignColumns(rows rows) (lines []string) {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
 		for i, text := range row {
@@ -359,14 +359,14 @@ func TopOnce(t Top) Answer {
 		table: func() (header []string, rows rows) {
 			header = []string{"endpoint", "member", "leader", "error"}
 			for _, c := range t.columns() {
-				header = append(header, c.head)
+				header = append(header, c.header)
 			}
 			for _, m := range t.Members {
 				row := []string{m.Endpoint, Plain(m.Name), strconv.FormatBool(m.Leader), Plain(m.Error)}
 				for _, c := range t.columns() {
 					text := ""
 					if n := c.value(&m); !math.IsNaN(n) {
-						text = c.text(n)
+						text = c.format(n)
 					}
 					row = append(row, text)
 				}

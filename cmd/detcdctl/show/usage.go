@@ -30,7 +30,7 @@ func Usage(r *inspectpb.UsageResponse, largest bool) Answer {
 			if largest {
 				w.printf("\nThe largest keys:\n")
 				for _, k := range r.GetLargest() {
-					w.printf("%10s  %s\n", size(k.GetBytes()), w.plain(k.GetKey()))
+					w.printf("%10s  %s\n", formatSize(k.GetBytes()), w.plain(k.GetKey()))
 				}
 			}
 		},
@@ -63,7 +63,7 @@ func Usage(r *inspectpb.UsageResponse, largest bool) Answer {
 
 // usageCells are bytes, history, keys and recent writes.
 func usageCells(a *inspectpb.Amount) []any {
-	return []any{size(a.GetLiveBytes() + a.GetHistoryBytes()), size(a.GetHistoryBytes()),
+	return []any{formatSize(a.GetLiveBytes() + a.GetHistoryBytes()), formatSize(a.GetHistoryBytes()),
 		strconv.FormatInt(a.GetKeys(), 10), strconv.FormatInt(a.GetRecentWrites(), 10)}
 }
 
@@ -102,7 +102,7 @@ func Find(r *inspectpb.FindResponse) Answer {
 		table: func() (header []string, rows rows) {
 			for _, k := range r.GetKeys() {
 				rows = append(rows, []string{Plain(string(k.GetKey())), strconv.FormatInt(k.GetModRevision(), 10),
-					strconv.FormatInt(k.GetVersion(), 10), size(k.GetBytes()), strconv.FormatBool(k.GetDeleted())})
+					strconv.FormatInt(k.GetVersion(), 10), formatSize(k.GetBytes()), strconv.FormatBool(k.GetDeleted())})
 			}
 			return []string{"Key", "Revision", "Version", "Bytes", "Deleted"}, rows
 		},

@@ -25,151 +25,151 @@ type View struct {
 }
 
 const (
-	contextLines = 2   // are shown around a line that differs
-	linesMax     = 60  // are shown of one change of a key
-	lineBytesMax = 200 // are shown of a line
-	contextBytes = 40  // are shown of a long line before the place at which it differs
+	contextLines   = 2   // are shown around a line that differs
+	maxChangeLines = 60  // are shown of one change of a key
+	maxLineBytes   = 200 // are shown of a line
+	contextBytes   = 40  // are shown of a long line before the place at which it differs
 )
 
-// hidden stands in the place of a secret.
-const hidden = "(hidden)"
+// hiddenText stands in the place of a secret.
+const hiddenText = "(hidden)"
 
 // valueWriter writes the values of one answer, and what differs between them.
 type valueWriter struct {
 	*simpleWriter
 	View
-	written  int  // lines of the change at hand
-	hid, cut bool // something was left out of the answer
+	linesWritten        int  // lines of the change at hand
+	redacted, truncated bool // something was left out of the answer
 }
 
-// end says how to see what was left out.
-func (w *valueWriter) end() {
-	if w.hid {
+// writeFooter says how to see what was left out.
+func (w *valueWriter) writeFooter() {
+	if w.redacted {
 		w.line("Secrets are hidden: --show-secrets shows them.")
 	}
-	if w.cut {
+	if w.truncated {
 		w.line("Not all is shown: --full shows the rest.")
 	}
 }
 
-// version is a value, and what it holds. Without a KeyValue there is no such key.
-type version struct {
+// decodedValue is a value, and what it holds. Without a KeyValue there is no such key.
+type decodedValue struct {
 	*mvccpb.KeyValue
 	decoded decode.Value
 }
 
-func (v View) read(key []byte, kv *mvccpb.KeyValue) version {
+func (v View) decodeValue(key []byte, kv *mvccpb.KeyValue) decodedValue {
 	if !v.Decode || kv == nil {
-		return version{KeyValue: kv}
+		return decodedValue{KeyValue: kv}
 	}
-	return version{kv, decode.Read(key, kv.Value)}
+	return decodedValue{kv, decode.Read(key, kv.Value)}
 }
 
 // tree is what is compared by field; nil: the value has no fields.
-func (v version) tree() any {
+func (v decodedValue) tree() any {
 	if v.KeyValue == nil {
 		return decode.Absent{}
 	}
 	return v.decoded.Tree
 }
 
-// ofKubernetes says that Kubernetes has stored the value. Its bytes tell a person little.
-func (v version) ofKubernetes() bool { return v.decoded.Kubernetes || v.decoded.Note != "" }
+// isKubernetes says that Kubernetes has stored the value. Its bytes tell a person little.
+func (v decodedValue) isKubernetes() bool { return v.decoded.Kubernetes || v.decoded.Note != "" }
 
-// change writes what differs between two values. What only the second has gets the mark added.
-func (w *valueWriter) change(before, after version, added string) {
-	w.written = 0
+// writeChange writes what differs between two values. What only the second has gets the mark added.
+func (w *valueWriter) writeChange(before, after decodedValue, addedMark string) {
+	w.linesWritten = 0
 	both := before.KeyValue != nil && after.KeyValue != nil
 	if both && bytes.Equal(before.Value, after.Value) {
 		return
 	}
-	w.compare(before, after, added, !w.Secrets && (before.decoded.Secret || after.decoded.Secret))
+	w.writeDiff(before, after, addedMark, !w.Secrets && (before.decoded.Secret || after.decoded.Secret))
 }
 
-func (w *valueWriter) compare(before, after version, added string, hide bool) {
-	byField := func(v version) bool { // of other secrets even the names of fields are hidden
+func (w *valueWriter) writeDiff(before, after decodedValue, addedMark string, hide bool) {
+	byField := func(v decodedValue) bool { // of other secrets even the names of fields are hidden
 		return v.tree() != nil && !w.Hex && (!hide || v.KeyValue == nil || v.decoded.Kubernetes)
 	}
-	one, mark := after, added
+	present, mark := after, addedMark
 	if after.KeyValue == nil {
-		one, mark = before, "-"
+		present, mark = before, "-"
 	}
 	switch {
 	case byField(before) && byField(after):
-		w.fields(before.tree(), after.tree(), added, hide, one.decoded.Kubernetes)
-	case !hide && (w.Hex || !before.ofKubernetes() && !after.ofKubernetes()):
-		w.text("", w.linesOf(before), w.linesOf(after), added)
+		w.writeFieldDiffs(before.tree(), after.tree(), addedMark, hide, present.decoded.Kubernetes)
+	case !hide && (w.Hex || !before.isKubernetes() && !after.isKubernetes()):
+		w.writeTextDiff("", w.linesOf(before), w.linesOf(after), addedMark)
 	case before.KeyValue != nil && after.KeyValue != nil:
-		w.compare(before, version{}, added, hide)
-		w.written = 0
-		w.compare(version{}, after, added, hide)
-	case one.decoded.Note != "":
-		w.marked(mark, fmt.Sprintf("(%d bytes, %s)", len(one.Value), one.decoded.Note))
-		if one.decoded.Secret && !hide { // asked for, and there is nothing better than its bytes
-			w.text("", w.linesOf(before), w.linesOf(after), added)
+		w.writeDiff(before, decodedValue{}, addedMark, hide)
+		w.linesWritten = 0
+		w.writeDiff(decodedValue{}, after, addedMark, hide)
+	case present.decoded.Note != "":
+		w.writeLine(mark, fmt.Sprintf("(%d bytes, %s)", len(present.Value), present.decoded.Note))
+		if present.decoded.Secret && !hide { // asked for, and there is nothing better than its bytes
+			w.writeTextDiff("", w.linesOf(before), w.linesOf(after), addedMark)
 		}
-		w.hid = w.hid || hide
+		w.redacted = w.redacted || hide
 	default:
-		w.hid = true
-		w.marked(mark, hidden)
+		w.redacted = true
+		w.writeLine(mark, hiddenText)
 	}
 }
 
-// fields writes the fields that differ, a line for each side.
-func (w *valueWriter) fields(before, after any, added string, hide, kubernetes bool) {
+// writeFieldDiffs writes the fields that differ, a line for each side.
+func (w *valueWriter) writeFieldDiffs(before, after any, addedMark string, hide, kubernetes bool) {
 	for c := range decode.Changes(before, after) {
 		managed := len(c.Path) > 1 && c.Path[0] == ".metadata" && c.Path[1] == ".managedFields"
 		if kubernetes && managed && !w.Full { // longer than all the rest, and hardly ever of use
-			w.cut = true
+			w.truncated = true
 			continue
 		}
-		if w.field(c, added, hide && !decode.Public(c.Path)); w.filled() {
+		if w.writeFieldDiff(c, addedMark, hide && !decode.Public(c.Path)); w.limitReached() {
 			return
 		}
 	}
-	if w.written == 0 {
-		w.marked(" ", "(none of the fields that are shown differs)")
+	if w.linesWritten == 0 {
+		w.writeLine(" ", "(none of the fields that are shown differs)")
 	}
 }
 
-func (w *valueWriter) field(c decode.Change, added string, hide bool) {
+func (w *valueWriter) writeFieldDiff(c decode.Change, addedMark string, hide bool) {
 	name := w.excerpt(c.Path.String(), "")
 	if name != "" {
 		name += ": "
 	}
-	was, is := c.Before != decode.Absent{}, c.After != decode.Absent{}
+	existed, exists := c.Before != decode.Absent{}, c.After != decode.Absent{}
 	textBefore, okBefore := c.Before.(string)
 	textAfter, okAfter := c.After.(string)
-	several := len(textLines(textBefore)) > 1 || len(textLines(textAfter)) > 1
-	if several && !hide && okBefore == was && okAfter == is { // such as a file in a ConfigMap
+	multiline := len(splitLines(textBefore)) > 1 || len(splitLines(textAfter)) > 1
+	if multiline && !hide && okBefore == existed && okAfter == exists { // such as a file in a ConfigMap
 		var before, after []string
 		mark := "~"
-		if before, after = textLines(textBefore), textLines(textAfter); !was {
-			before, mark = nil, added
-		} else if !is {
+		if before, after = splitLines(textBefore), splitLines(textAfter); !existed {
+			before, mark = nil, addedMark
+		} else if !exists {
 			after, mark = nil, "-"
 		}
 		if !slices.Equal(before, after) {
-			w.marked(mark, strings.TrimSpace(name))
-			w.text("  ", before, after, added)
+			w.writeLine(mark, strings.TrimSpace(name))
+			w.writeTextDiff("  ", before, after, addedMark)
 			return
 		}
 	}
-	before, after := literal(c.Before), literal(c.After)
+	before, after := formatLiteral(c.Before), formatLiteral(c.After)
 	if hide {
-		w.hid, before, after = true, hidden, hidden
+		w.redacted, before, after = true, hiddenText, hiddenText
 	}
-	if was {
-		w.marked("-", name+w.excerpt(before, after))
+	if existed {
+		w.writeLine("-", name+w.excerpt(before, after))
 	}
-	if is {
-		w.marked(added, name+w.excerpt(after, before))
+	if exists {
+		w.writeLine(addedMark, name+w.excerpt(after, before))
 	}
 }
 
-// literal is a field's value as in JSON, but strings are quoted as in Go: that escapes all that
+// formatLiteral is a field's value as in JSON, but strings are quoted as in Go: that escapes all that
 // would not show.
-func literal(value any) string {
+func formatLiteral(value any) string {
 	switch value := value.(type) {
 	case decode.Absent:
 		return ""
@@ -180,38 +180,38 @@ func literal(value any) string {
 	return string(text)
 }
 
-// text writes what differs between two texts, line by line.
-func (w *valueWriter) text(indent string, before, after []string, added string) {
-	side := func(mark string, lines, others []string) {
+// writeTextDiff writes what differs between two texts, line by line.
+func (w *valueWriter) writeTextDiff(indent string, before, after []string, addedMark string) {
+	writeSide := func(mark string, lines, others []string) {
 		for i, line := range lines {
 			other := ""
 			if i < len(others) {
 				other = others[i]
 			}
-			w.marked(mark, indent+w.excerpt(line, other))
+			w.writeLine(mark, indent+w.excerpt(line, other))
 		}
 	}
 	first := true
-	for len(before)+len(after) > 0 && !w.filled() {
+	for len(before)+len(after) > 0 && !w.limitReached() {
 		from, toBefore, toAfter := 0, len(before), len(after)
-		if w.cuts() && max(toBefore, toAfter) > windowLines {
+		if w.truncates() && max(toBefore, toAfter) > windowLines {
 			from, toBefore, toAfter = nextWindow(before, after)
 		}
 		a := before[from:toBefore]
 		b := after[from:toAfter]
 		for _, group := range difflib.NewMatcher(a, b).GetGroupedOpCodes(contextLines) {
 			if !first {
-				w.marked(" ", indent+"...")
+				w.writeLine(" ", indent+"...")
 			}
 			first = false
 			for _, op := range group {
-				gone, come := a[op.I1:op.I2], b[op.J1:op.J2]
+				removed, inserted := a[op.I1:op.I2], b[op.J1:op.J2]
 				if op.Tag == 'e' {
-					side(" ", gone, nil)
+					writeSide(" ", removed, nil)
 					continue
 				}
-				side("-", gone, come)
-				side(added, come, gone)
+				writeSide("-", removed, inserted)
+				writeSide(addedMark, inserted, removed)
 			}
 		}
 		before = before[toBefore:]
@@ -220,49 +220,49 @@ func (w *valueWriter) text(indent string, before, after []string, added string) 
 }
 
 // linesOf are the lines of a value.
-func (w *valueWriter) linesOf(v version) []string {
+func (w *valueWriter) linesOf(v decodedValue) []string {
 	switch {
 	case v.KeyValue == nil:
 		return nil
 	case w.Hex:
 		return []string{w.bytes(v.Value)}
 	}
-	return textLines(string(v.Value))
+	return splitLines(string(v.Value))
 }
 
-// textLines splits a text. What would not show as it is becomes one line, quoted as in Go.
-func textLines(text string) []string {
-	if !showsIn(text, "\n\t") {
+// splitLines splits a text. What would not show as it is becomes one line, quoted as in Go.
+func splitLines(text string) []string {
+	if !isPrintable(text, "\n\t") {
 		return []string{strconv.Quote(text)}
 	}
 	return strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 }
 
-// marked writes a line of a change, unless that has had too many.
-func (w *valueWriter) marked(mark, line string) {
-	if w.filled() {
+// writeLine writes a line of a change, unless that has had too many.
+func (w *valueWriter) writeLine(mark, line string) {
+	if w.limitReached() {
 		return
 	}
-	if w.written++; w.filled() {
-		w.cut, mark, line = true, " ", "... (more lines)"
+	if w.linesWritten++; w.limitReached() {
+		w.truncated, mark, line = true, " ", "... (more lines)"
 	}
 	w.line("   ", mark, line)
 }
 
-func (w *valueWriter) filled() bool { return w.cuts() && w.written > linesMax }
+func (w *valueWriter) limitReached() bool { return w.truncates() && w.linesWritten > maxChangeLines }
 
-func (v View) cuts() bool { return v.Decode && !v.Full }
+func (v View) truncates() bool { return v.Decode && !v.Full }
 
 // excerpt is View.shorten, and notes if it has cut.
 func (w *valueWriter) excerpt(line, other string) string {
-	short := w.shorten(line, other)
-	w.cut = w.cut || short != line
+	short := w.truncateLine(line, other)
+	w.truncated = w.truncated || short != line
 	return short
 }
 
-// shorten cuts a long line down to the place at which it begins to differ from another one.
-func (v View) shorten(line, other string) string {
-	if !v.cuts() || len(line) <= lineBytesMax {
+// truncateLine cuts a long line down to the place at which it begins to differ from another one.
+func (v View) truncateLine(line, other string) string {
+	if !v.truncates() || len(line) <= maxLineBytes {
 		return line
 	}
 	same := 0
@@ -270,7 +270,7 @@ func (v View) shorten(line, other string) string {
 		same++
 	}
 	from := runeStart(line, max(0, same-contextBytes))
-	to := runeStart(line, min(len(line), from+lineBytesMax))
+	to := runeStart(line, min(len(line), from+maxLineBytes))
 	short := line[from:to]
 	if from > 0 {
 		short = "..." + short
@@ -291,14 +291,14 @@ func runeStart(text string, i int) int {
 
 // cell is a value in a table.
 func (v View) cell(key []byte, kv *mvccpb.KeyValue) string {
-	text, decoded := kv.GetValue(), v.read(key, kv).decoded
+	text, decoded := kv.GetValue(), v.decodeValue(key, kv).decoded
 	switch {
 	case decoded.Secret && !v.Secrets:
-		return cmp.Or(decoded.Note, hidden)
+		return cmp.Or(decoded.Note, hiddenText)
 	case !decoded.Secret && decoded.Note != "":
 		return decoded.Note
 	case decoded.Kubernetes:
 		text, _ = json.Marshal(decoded.Tree) // it has come from JSON
 	}
-	return v.shorten(Plain(string(text)), "")
+	return v.truncateLine(Plain(string(text)), "")
 }

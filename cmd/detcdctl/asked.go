@@ -20,39 +20,39 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// prober are the members that top and report ask, each for itself. People start these in an
-// outage. So no question needs a majority, but for a login; nothing is tried again; and a member
-// that hangs is not waited for as long as other commands do.
+// A prober queries each member separately, for top, report and follow. Operators run these during
+// outages, so only a login needs quorum, no call is retried, and the timeout is shorter than that
+// of other commands.
 type prober struct {
 	app     *app
 	config  *clientv3.Config // for all endpoints
 	members []*probedMember
-	// needsDiscovery says that all members are to be asked, and that none has told yet who they are.
-	// Until then the members are those of --endpoints.
+	// needsDiscovery is set if all members are to be queried, but no member list has arrived yet.
+	// Until then, members holds --endpoints.
 	needsDiscovery bool
-	// timeout is how long a member may take to show that it is there.
+	// timeout bounds each probe of a member.
 	timeout time.Duration
 	ctx     context.Context
 	cancel  context.CancelFunc
 }
 
-// probedMember is one endpoint. One goroutine at a time uses it.
+// A probedMember is one endpoint. It is not safe for concurrent use.
 type probedMember struct {
 	endpoint string
-	client   *clientv3.Client // nil: there is none yet
-	token    string           // of the last login: it works on when the majority is gone
-	info     *pb.Member       // nil: nobody has told yet who is there
+	client   *clientv3.Client // nil until connect
+	token    string           // from the last login; still works after quorum loss
+	info     *pb.Member       // nil until a member list identifies the endpoint
 
-	// The rest is what the last greeting has found.
+	// The results of the last probe.
 	status     *pb.StatusResponse
-	memberList []*pb.Member // the cluster, as this member knows it
+	memberList []*pb.Member // this member's view of the cluster
 	err        *probeError
 }
 
-// defaultProbeTimeout leaves top and report time to end within two seconds.
+// defaultProbeTimeout lets top and report finish within two seconds.
 const defaultProbeTimeout = 1500 * time.Millisecond
 
-// newProber are those at the endpoints that the flags name or, with cluster, all members.
+// newProber returns a prober for the configured endpoints or, with cluster, for all members.
 func (a *app) newProber(cmd *cobra.Command, cluster bool) (*prober, error) {
 	config, err := a.config()
 	if err != nil {
@@ -85,8 +85,8 @@ func (m *prober) disconnect() {
 	}
 }
 
-// queryAll greets all members at once, and returns what ask makes of each. ask is also called for one
-// that has failed; its context has the time of a command.
+// queryAll probes all members concurrently, and returns the result of query for each, also for
+// those whose probe failed. query's context has the command timeout.
 func queryAll[T any](m *prober, query func(context.Context, *probedMember) T) []T {
 	probed := m.needsDiscovery && !m.discover()
 	results := make([]T, len(m.members))
@@ -106,8 +106,8 @@ func queryAll[T any](m *prober, query func(context.Context, *probedMember) T) []
 	return results
 }
 
-// discover replaces the endpoints by the members that the first one to answer knows of. If none
-// answers, it reports false, and each has been greeted.
+// discover replaces the endpoints with the first member list to arrive. If none arrives, it returns
+// false, and every endpoint has been probed.
 func (m *prober) discover() bool {
 	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
@@ -134,7 +134,7 @@ func (m *prober) discover() bool {
 	return true
 }
 
-// newestMemberList are the cluster's members, as the one knows them that has applied most of the log.
+// newestMemberList returns the member list of the member with the highest applied index.
 func (m *prober) newestMemberList() (list []*pb.Member) {
 	var newest uint64
 	for _, member := range m.members {
@@ -145,7 +145,7 @@ func (m *prober) newestMemberList() (list []*pb.Member) {
 	return list
 }
 
-// identify notes who is at each endpoint, so that one that does not answer has its name.
+// identify matches endpoints to members, so that an unresponsive one has a name too.
 func (m *prober) identify() {
 	for _, info := range m.newestMemberList() {
 		for _, member := range m.members {
@@ -158,7 +158,7 @@ func (m *prober) identify() {
 	}
 }
 
-// hostOf is an endpoint without its scheme, if it has one.
+// hostOf returns endpoint without its scheme.
 func hostOf(endpoint string) string {
 	if _, host, found := strings.Cut(endpoint, "://"); found {
 		return host
@@ -166,19 +166,19 @@ func hostOf(endpoint string) string {
 	return endpoint
 }
 
-// probe finds out whether a member is there, and whether it answers this user.
+// probe checks that a member is reachable and accepts this user.
 func (m *prober) probe(ctx context.Context, member *probedMember) {
 	member.status, member.memberList, member.err = nil, nil, nil
 	err := m.connect(member)
 	if err == nil {
 		err = m.fetchStatus(ctx, member)
 	}
-	// The login comes second, so that a member that hangs is told from one without a majority.
+	// Logging in second distinguishes a hung member from one without quorum.
 	if m.needsLogin(member, err) {
 		if loginErr := m.login(ctx, member); loginErr == nil {
 			err = m.fetchStatus(ctx, member)
 		} else if !errors.Is(loginErr, rpctypes.ErrAuthNotEnabled) {
-			// Without a majority, what has worked without a login will do.
+			// Without quorum, a status obtained without a login is enough.
 			if reason := m.explainLogin(loginErr); err != nil || !reason.loginUnavailable || m.certHasNoUser(ctx, member) {
 				member.status, member.memberList, member.err = nil, nil, reason
 				return
@@ -193,19 +193,19 @@ func (m *prober) probe(ctx context.Context, member *probedMember) {
 	}
 }
 
-// needsLogin says whether to log in at a member whose status has ended with err.
+// needsLogin reports whether to log in after the Status call returned err.
 func (m *prober) needsLogin(member *probedMember, err error) bool {
 	switch {
 	case m.config.Username == "" || m.config.Password == "":
 		return false
-	case err == nil: // by a certificate, perhaps; but --user goes before that
+	case err == nil: // a certificate may have sufficed, but --user takes precedence
 		return member.token == "" && !(m.needsDiscovery && len(member.memberList) > 0)
 	}
 	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrInvalidAuthToken) ||
 		errors.Is(err, rpctypes.ErrAuthOldRevision) || errors.Is(err, rpctypes.ErrPermissionDenied)
 }
 
-// connect makes a client that does not wait for its connection, and does not log in by itself.
+// connect creates a client that neither waits for its connection nor logs in.
 func (m *prober) connect(member *probedMember) (err error) {
 	if member.client != nil {
 		return nil
@@ -213,10 +213,10 @@ func (m *prober) connect(member *probedMember) (err error) {
 	c := diagnosticConfig(m.config, member.endpoint)
 	c.MaxUnaryRetries = 1
 	c.Username, c.Password = "", ""
-	if !m.app.global.debug { // the command tells what fails
+	if !m.app.global.debug { // the command reports failures
 		c.Logger = zap.NewNop()
 	}
-	// A member that is back shows soon, however long it was away.
+	// A constant backoff detects a member's return quickly, even after a long outage.
 	c.DialOptions = append(slices.Clip(c.DialOptions), grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1, MaxDelay: time.Second},
 		MinConnectTimeout: max(m.timeout, m.app.global.commandTimeout),
@@ -233,13 +233,13 @@ func (m *prober) fetchStatus(ctx context.Context, member *probedMember) (err err
 	if err != nil {
 		return rpctypes.Error(err)
 	}
-	// Not linearizable. A learner refuses it, and then has only its status.
+	// This call is serializable. A learner rejects it, and reports only its status.
 	list, _ := pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{})
 	member.memberList = list.GetMembers()
 	return nil
 }
 
-// certHasNoUser reports whether the certificate names no user. It gets a member's status, but no more.
+// certHasNoUser reports whether the client certificate names no user, and so permits only Status.
 func (m *prober) certHasNoUser(ctx context.Context, member *probedMember) bool {
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
@@ -248,7 +248,7 @@ func (m *prober) certHasNoUser(ctx context.Context, member *probedMember) bool {
 	return errors.Is(err, rpctypes.ErrGRPCPermissionDenied)
 }
 
-// login gets a token. A member that knows no leader refuses it at once.
+// login obtains a token. It fails at once if the member has no leader.
 func (m *prober) login(ctx context.Context, member *probedMember) error {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), m.timeout)
 	defer cancel()
@@ -258,7 +258,7 @@ func (m *prober) login(ctx context.Context, member *probedMember) error {
 	return rpctypes.Error(err)
 }
 
-// withToken adds the token to the calls that are made with a context.
+// withToken adds the auth token to ctx.
 func (member *probedMember) withToken(ctx context.Context) context.Context {
 	if member.token == "" {
 		return ctx

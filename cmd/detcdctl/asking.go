@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// requestCommand is a command that makes one short request and shows the answer. parse makes the request of
-// the command's arguments.
+// requestCommand returns a command that parses its arguments into one request, sends it and prints
+// the response.
 func requestCommand[Q any](a *app, use, short string, parse func(args []string) (Q, error),
 	send func(context.Context, *clientv3.Client, Q) (show.Answer, error)) *cobra.Command {
 	return &cobra.Command{
@@ -28,8 +28,8 @@ func requestCommand[Q any](a *app, use, short string, parse func(args []string) 
 	}
 }
 
-// actionCommand is a command that has one short request carried out. do returns the line that is printed
-// then, whatever the output format is.
+// actionCommand is like requestCommand, but prints the line that do returns, regardless of the
+// output format.
 func actionCommand[Q any](a *app, use, short string, parse func(args []string) (Q, error),
 	do func(context.Context, *clientv3.Client, Q) (message string, err error)) *cobra.Command {
 	return &cobra.Command{

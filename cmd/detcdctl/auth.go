@@ -31,7 +31,7 @@ func (a *app) authCommand() *cobra.Command {
 			}))
 }
 
-// enableAuth makes the role root and gives it to the user root if that is all that is missing.
+// enableAuth enables authentication. If necessary, it creates the root role and grants it to root.
 func enableAuth(ctx context.Context, c *clientv3.Client) error {
 	_, err := c.AuthEnable(ctx)
 	if !errors.Is(err, rpctypes.ErrRootRoleNotExist) {

@@ -15,8 +15,8 @@ import (
 // authorLookups is the number of concurrent History requests. Each covers only one key.
 const authorLookups = 16
 
-// fetchAuthors looks up who wrote the revisions of events. It skips revisions that an earlier
-// response covered, so it makes about one request per key.
+// fetchAuthors looks up the authors of events. It skips revisions that an earlier response covered,
+// so it makes about one request per key.
 func (a *app) fetchAuthors(keys keyScan, events []*mvccpb.Event) (show.Authors, error) {
 	defer a.startProgress(func() string { return "reading the authors" }).stop()
 	authors := show.Authors{}

@@ -94,8 +94,8 @@ func (a *app) blamePrefix(cmd *cobra.Command, args []string, limit int, view vie
 	return a.print(show.BlameRange(history, first, authors, a.view(view)))
 }
 
-// fetchVersions returns the versions of a key. Where there is a limit there may be one more: what the last
-// one within it has changed.
+// fetchVersions returns the versions of a key. It may exceed limit, as the last version's diff
+// needs its predecessor.
 func fetchVersions(ctx context.Context, c *clientv3.Client, key string, limit int) (*inspectpb.HistoryResponse, error) {
 	inspect := inspectpb.NewInspectClient(c.ActiveConnection())
 	req := &inspectpb.HistoryRequest{Key: []byte(key)}

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-const rootRole = "root" // may do everything
+const rootRole = "root" // has all permissions
 
 const canHelp = `Check whether a user may read or write a key or range, and show which roles grant the
 permission or what is missing. The exit code is 0 if access is allowed, and 1 otherwise.
@@ -49,7 +49,8 @@ func (a *app) roleCan(cmd *cobra.Command, q accessQuery) error {
 	err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
 		var err error
 		answer, err = q.evaluate(ctx, c)
-		if err == nil && !answer.Allowed && a.userName() != q.user { // users don't see roles that they don't have
+		// users can see only their own roles
+		if err == nil && !answer.Allowed && a.userName() != q.user {
 			answer.OtherRoles = q.otherRoles(ctx, c, answer.Missing)
 		}
 		return show.RoleCan(answer), err
@@ -64,17 +65,17 @@ func (a *app) roleCan(cmd *cobra.Command, q accessQuery) error {
 				"grant-permission ROLE %s KEY`.\n",
 			a.name, show.Plain(q.user), show.Plain(role), a.name, answer.Permission)
 	}
-	return failure{code: exitError} // all is said
+	return failure{code: exitError} // already reported
 }
 
-// accessQuery is whether a user may read or write all of a range.
+// An accessQuery is a check whether a user may read or write an entire range.
 type accessQuery struct {
 	user     string
 	permType authpb.Permission_Type
 	keys     keyRange
 }
 
-// evaluate finds the answer in the user's roles. It is what the server would say with authentication on.
+// evaluate checks the user's roles as the server would with authentication enabled.
 func (q accessQuery) evaluate(ctx context.Context, c *clientv3.Client) (show.Can, error) {
 	answer := show.Can{User: q.user, Permission: strings.ToLower(q.permType.String()), Keys: q.keys.permission()}
 	user, err := c.UserGet(ctx, q.user)
@@ -102,7 +103,7 @@ func (q accessQuery) evaluate(ctx context.Context, c *clientv3.Client) (show.Can
 	return answer, nil
 }
 
-// permissions are those of a role that have to do with the question.
+// permissions returns the role's ranges that overlap the query and have its permission type.
 func (q accessQuery) permissions(ctx context.Context, c *clientv3.Client, role string) (found []keyRange, err error) {
 	if role == rootRole {
 		return []keyRange{{}}, nil
@@ -120,7 +121,8 @@ func (q accessQuery) permissions(ctx context.Context, c *clientv3.Client, role s
 	return found, nil
 }
 
-// otherRoles are the roles that have all that a user misses. Only root may see them; for anybody else there are none.
+// otherRoles returns the roles that grant all of missing. Only root may list roles; other users get
+// none.
 func (q accessQuery) otherRoles(ctx context.Context, c *clientv3.Client, missing []show.Keys) (names []string) {
 	all, err := c.RoleList(ctx)
 	if err != nil {

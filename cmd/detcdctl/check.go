@@ -36,7 +36,7 @@ func (f *checkFlags) register(fs *pflag.FlagSet, prefix string) {
 // loadSizes are the names of the four loads, small to large.
 var loadSizes = [][]string{{"s", "small"}, {"m", "medium"}, {"l", "large"}, {"xl", "xLarge"}}
 
-// sizeIndex is 0 for small to 3.
+// sizeIndex returns the index of --load in loadSizes.
 func (f *checkFlags) sizeIndex() (int, error) {
 	i := slices.IndexFunc(loadSizes, func(names []string) bool { return slices.Contains(names, f.load) })
 	if i < 0 {
@@ -46,14 +46,13 @@ func (f *checkFlags) sizeIndex() (int, error) {
 }
 
 const (
-	// perfDuration is how long check perf puts.
 	perfDuration = time.Minute
-	// maxPutLatency and maxPutStddev are what check perf lets pass, for one put and for the standard deviation.
+	// check perf fails above these limits on put latency and its standard deviation.
 	maxPutLatency = 500 * time.Millisecond
 	maxPutStddev  = 100 * time.Millisecond
-	// minRateFraction is the part of the asked rate that must be reached.
+	// minRateFraction is the required fraction of the target rate.
 	minRateFraction = 0.9
-	// cleanupTimeout is how long deleting the keys, compacting and defragmenting may take, each.
+	// cleanupTimeout applies separately to deletion, compaction and defragmentation.
 	cleanupTimeout = 30 * time.Second
 )
 
@@ -94,8 +93,8 @@ func (a *app) checkCommand() *cobra.Command {
 	return parentCommand("check <subcommand>", "Check the cluster's performance", perfCommand, scaleCommand)
 }
 
-// dialLoadClients connects, and sees that there are no keys yet where the load's go. The clients, which are as many as it got, are the caller's to
-// close.
+// dialLoadClients connects, and checks that the load's prefix is unused. The caller must close the
+// returned clients, even after an error.
 func (a *app) dialLoadClients(cmd *cobra.Command, l load) (clients []*clientv3.Client, err error) {
 	if err := a.setup(cmd, false); err != nil {
 		return nil, err
@@ -151,7 +150,7 @@ func (a *app) checkPerf(cmd *cobra.Command, l load, duration time.Duration, f *c
 	return nil
 }
 
-// checkPerfResult prints a line for each thing that is measured.
+// checkPerfResult prints a line per measurement, and reports whether all passed.
 func (a *app) checkPerfResult(r loadResult, l load) bool {
 	ok := a.checkFailures(r)
 	rate := int(r.rate()) + 1
@@ -194,7 +193,7 @@ func (a *app) runLoad(ctx context.Context, l load, clients []*clientv3.Client) l
 	return l.run(ctx, clients, func() { puts.Add(1) })
 }
 
-// cleanUp deletes the keys. Its error is of that; the rest is said.
+// cleanUp deletes the test keys, and then compacts and defragments if requested.
 func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
 	withTimeout := func(do func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
@@ -275,7 +274,7 @@ func (a *app) failMemoryCheck(stage string, err error) error {
 	return failure{code: exitError}
 }
 
-// residentMemory asks an endpoint's metrics for the memory of its process, in bytes.
+// residentMemory returns the resident memory of an endpoint's process in bytes, from its metrics.
 func (a *app) residentMemory(endpoint string) (float64, error) {
 	config, err := a.config()
 	if err != nil {

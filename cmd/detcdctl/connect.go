@@ -16,7 +16,8 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// logger writes JSON lines to standard error, as the stock tool does; a person is not shown them.
+// logger returns the client's logger. It writes JSON to stderr, as etcdctl's does, but on a
+// terminal only with --debug.
 func (a *app) logger() *zap.Logger {
 	if !a.clientLogs && !a.global.debug {
 		return zap.NewNop()
@@ -28,8 +29,8 @@ func (a *app) logger() *zap.Logger {
 	return log
 }
 
-// setGRPCLog keeps gRPC's own log quiet unless something is wrong or --debug is set: connections come and go. The log is the process's, so only
-// main may set it, and once.
+// setGRPCLog limits gRPC's log to errors unless debug is set, as reconnects are normal. The log is
+// process-wide, so only main may set it, once.
 func setGRPCLog(w io.Writer, debug bool) {
 	if debug {
 		grpclog.SetLoggerV2(grpclog.NewLoggerV2WithVerbosity(w, w, w, 4))
@@ -38,7 +39,7 @@ func setGRPCLog(w io.Writer, debug bool) {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, w))
 }
 
-// config is how to reach the endpoints that the flags name. It asks for a password if one is missing.
+// config returns the client configuration from the global flags. It prompts for a missing password.
 func (a *app) config() (*clientv3.Config, error) {
 	g := &a.global
 	endpoints, err := a.endpoints()
@@ -56,14 +57,14 @@ func (a *app) config() (*clientv3.Config, error) {
 			Cert: g.cert, Key: g.key, Cacert: g.cacert, InsecureTransport: g.insecureTransport, InsecureSkipVerify: g.insecureSkipVerify,
 		},
 	}
-	if !g.insecureDiscovery { // then the certificates must be the domain's
+	if !g.insecureDiscovery { // certificates must then be valid for the domain
 		spec.Secure.ServerName = g.discoverySRV
 	}
 	if spec.Auth, err = a.credentials(g.user, g.password, g.token, "Password: "); err != nil {
 		return nil, err
 	}
 	if spec.Auth != nil && spec.Auth.Username == g.user {
-		g.password = spec.Auth.Password // a command that connects again does not ask again
+		g.password = spec.Auth.Password // prompt only once per command
 	}
 	return a.configFromSpec(spec)
 }
@@ -80,7 +81,8 @@ func (a *app) configFromSpec(spec *clientv3.ConfigSpec) (*clientv3.Config, error
 	return config, nil
 }
 
-// credentials takes user as name or name:password, and asks for the password if there is none. Nil means no authentication.
+// credentials parses user as name or name:password, and prompts for a missing password. It returns
+// nil for no authentication.
 func (a *app) credentials(user, password, token, prompt string) (*clientv3.AuthConfig, error) {
 	switch {
 	case token != "":
@@ -101,7 +103,7 @@ func (a *app) credentials(user, password, token, prompt string) (*clientv3.AuthC
 	return &clientv3.AuthConfig{Username: name, Password: password}, nil
 }
 
-// endpoints are those of --discovery-srv or, if that names none, --endpoints.
+// endpoints returns the endpoints from --discovery-srv or, if there are none, --endpoints.
 func (a *app) endpoints() ([]string, error) {
 	if a.global.discoverySRV != "" {
 		found, err := srv.GetClient("etcd-client", a.global.discoverySRV, a.global.discoverySRVName)
@@ -119,7 +121,7 @@ func (a *app) endpoints() ([]string, error) {
 	return endpoints, nil
 }
 
-// filterInsecure leaves endpoints without TLS out if --insecure-discovery=false.
+// filterInsecure drops endpoints without TLS if --insecure-discovery=false.
 func (a *app) filterInsecure(discovered []string) (endpoints []string) {
 	for _, e := range discovered {
 		if !a.global.insecureDiscovery && strings.HasPrefix(e, "http://") {
@@ -131,7 +133,7 @@ func (a *app) filterInsecure(discovered []string) (endpoints []string) {
 	return endpoints
 }
 
-// client connects to the endpoints that the flags name.
+// client connects to the configured endpoints.
 func (a *app) client() (*clientv3.Client, error) {
 	config, err := a.config()
 	if err != nil {
@@ -148,12 +150,13 @@ func dial(config *clientv3.Config) (*clientv3.Client, error) {
 	return c, nil
 }
 
-// commandContext is the time that a short command has.
+// commandContext returns a context with the command timeout.
 func (a *app) commandContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), a.global.commandTimeout)
 }
 
-// call makes one short request and prints its answer. An error that is no failure ends with exitError.
+// call makes one short request and prints the response. The default exit code of its errors is
+// exitError.
 func (a *app) call(cmd *cobra.Command, request func(context.Context, *clientv3.Client) (show.Answer, error)) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err
@@ -161,7 +164,7 @@ func (a *app) call(cmd *cobra.Command, request func(context.Context, *clientv3.C
 	return a.callAfterSetup(request)
 }
 
-// callAfterSetup is call for a command that has called begin.
+// callAfterSetup is call for a command that has already called setup.
 func (a *app) callAfterSetup(request func(context.Context, *clientv3.Client) (show.Answer, error)) error {
 	c, err := a.client()
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 // connection error. With TLS 1.3, a server can reject the client certificate at that point.
 var socketWriteError = regexp.MustCompile(`^write (tcp|unix) `)
 
-// connectionError says whether an error is one of the connection, and what went wrong. gRPC puts
-// its own words around that; they are left out.
+// connectionError reports whether err is a connection error, and returns its reason without gRPC's
+// prefixes.
 func connectionError(err error) (reason string, broken bool) {
 	reason = status.Convert(err).Message()
 	if _, after, found := strings.Cut(reason, "latest balancer error: "); found {
@@ -30,7 +30,7 @@ func connectionError(err error) (reason string, broken bool) {
 	return strings.ReplaceAll(reason, `\"`, `"`), true
 }
 
-// isConnectionLost says whether a connection has ended during a call.
+// isConnectionLost reports whether the connection closed during a call.
 func isConnectionLost(err error) bool {
 	return strings.Contains(status.Convert(err).Message(), "error reading from server")
 }

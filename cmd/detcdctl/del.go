@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// rangeDeleteDelay is how long a delete of a range waits for its user to interrupt it.
+// rangeDeleteDelay gives the user time to interrupt a range deletion.
 const rangeDeleteDelay = 2 * time.Second
 
 func (a *app) delCommand() *cobra.Command {

@@ -70,7 +70,7 @@ func (a *app) diagnoseEndpoint(endpoint string) (state, advice string) {
 	return err.Error(), a.adviceFor(err)
 }
 
-// connectionAdvice says how to fix a connection that failed with the error text why.
+// connectionAdvice returns advice for a connection that failed for the given reason.
 func (a *app) connectionAdvice(ctx context.Context, endpoint, reason string) string {
 	if advice := tlsAdvice(reason); advice != "" {
 		return advice
@@ -111,7 +111,7 @@ func (a *app) tlsMismatch(ctx context.Context, endpoint string) string {
 // probeTimeout bounds each step of a protocol probe.
 const probeTimeout = 500 * time.Millisecond
 
-// probeProtocol runs a protocol probe on a new connection to endpoint.
+// probeProtocol runs probe on a new connection to endpoint.
 func probeProtocol(ctx context.Context, endpoint string, probe func(net.Conn) bool) bool {
 	network := "tcp"
 	address, _, _ := strings.Cut(hostOf(endpoint), "/")

@@ -62,14 +62,14 @@ func (a *app) duCommand() *cobra.Command {
 	return c
 }
 
-// descendUsage replaces the only part of usage that ends with the separator by what is in it, again and
-// again. Single keys beside it stay: Kubernetes has one beside /registry/.
+// descendUsage repeatedly replaces the only prefix that ends with the separator by its children.
+// Sibling keys stay: Kubernetes has one beside /registry/.
 func descendUsage(ctx context.Context, inspect inspectpb.InspectClient, req *inspectpb.UsageRequest,
 	usage *inspectpb.UsageResponse,
 ) error {
 	separator := []byte(cmp.Or(string(req.GetSeparator()), "/"))
 	prefix := req.GetPrefix()
-	// A key may end with the separator, too. It is the one part of itself, and no longer than that.
+	// A key may end with the separator too. It is then its own only child, of the same length.
 	isFolder := func(p *inspectpb.Part) bool {
 		return bytes.HasSuffix(p.GetPrefix(), separator) && len(p.GetPrefix()) > len(prefix)
 	}
@@ -99,8 +99,8 @@ func descendUsage(ctx context.Context, inspect inspectpb.InspectClient, req *ins
 }
 
 const (
-	// defaultUsageParts is how many parts a server tells if nobody says it.
+	// defaultUsageParts is the server's default for UsageRequest.Parts.
 	defaultUsageParts = 100
-	// maxDescendDepth bounds how often du goes down: each time is a question.
+	// maxDescendDepth bounds the descent, which costs one request per level.
 	maxDescendDepth = 8
 )

@@ -42,7 +42,8 @@ func (a *app) endpointCommand() *cobra.Command {
 	return c
 }
 
-// endpointConfigs is the configurations for the endpoints one by one: those of the flags or, with cluster, what the cluster says of itself.
+// endpointConfigs returns one configuration per endpoint. With cluster, the endpoints come from the
+// member list.
 func (a *app) endpointConfigs(cluster bool) ([]*clientv3.Config, error) {
 	config, err := a.config()
 	if err != nil {
@@ -108,7 +109,7 @@ func (a *app) endpointHealth(cmd *cobra.Command, cluster bool) error {
 	return nil
 }
 
-// checkAllHealth asks all at once; the results are in the order in which they came, as in etcdctl.
+// checkAllHealth checks the endpoints concurrently. Results are in order of arrival, as in etcdctl.
 func (a *app) checkAllHealth(configs []*clientv3.Config) (all []show.Health) {
 	results := make(chan show.Health, len(configs))
 	var wg sync.WaitGroup
@@ -123,7 +124,7 @@ func (a *app) checkAllHealth(configs []*clientv3.Config) (all []show.Health) {
 	return all
 }
 
-// checkHealth reads a key, which needs a quorum, and asks for alarms.
+// checkHealth reads a key, which needs quorum, and lists the alarms.
 func (a *app) checkHealth(config *clientv3.Config) show.Health {
 	h := show.Health{Endpoint: config.Endpoints[0]}
 	c, err := clientv3.New(*config)
@@ -137,7 +138,7 @@ func (a *app) checkHealth(config *clientv3.Config) show.Health {
 	defer cancel()
 	_, err = c.Get(ctx, "health")
 	h.Took = time.Since(start).String()
-	if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) { // a denial, too, comes from a quorum
+	if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) { // a denial also proves quorum
 		h.Error = err.Error()
 		return h
 	}
@@ -188,7 +189,7 @@ func (a *app) endpointStatus(cmd *cobra.Command, cluster bool) error {
 	}
 	if err != nil {
 		a.showStarting(timedOut)
-		return failure{code: exitError} // all is said
+		return failure{code: exitError} // already reported
 	}
 	return nil
 }
@@ -212,12 +213,12 @@ func (a *app) endpointHashKV(cmd *cobra.Command, cluster bool, revision int64) e
 	return orFailure(err, exitError)
 }
 
-// endpointError is the error of the last endpoint that did not answer; others may have.
+// endpointError is the error of the last endpoint that failed. Others may have succeeded.
 type endpointError struct{ error }
 
 func (f endpointError) Unwrap() error { return f.error }
 
-// forEachEndpoint asks one endpoint after the other and says on standard error which did not answer.
+// forEachEndpoint queries the endpoints in sequence, and reports failures on stderr.
 func (a *app) forEachEndpoint(cmd *cobra.Command, cluster bool, resultName string, query func(context.Context, *clientv3.Client, string) error) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// examples are what the help of each command shows, without the program's name.
+// examples holds each command's help examples, without the program name.
 var examples = map[string]string{
 	"get": `get greeting                        # the key and its value
 get greeting --print-value-only     # for scripts
@@ -87,7 +87,7 @@ elect database --listen             # prints each leader`,
 	"ui":              `ui                                  # open the address that it prints`,
 }
 
-// addExamples gives each command below c its examples.
+// addExamples sets the examples of c and its subcommands.
 func (a *app) addExamples(c *cobra.Command) {
 	for _, child := range c.Commands() {
 		a.addExamples(child)
@@ -97,7 +97,7 @@ func (a *app) addExamples(c *cobra.Command) {
 	}
 }
 
-// completions are the values that a flag can have, for shells.
+// completions holds flag values for shell completion.
 var completions = map[string][]string{
 	"write-out":   {"simple", "json", "fields", "table", "protobuf"},
 	"order":       {"ASCEND", "DESCEND"},
@@ -106,11 +106,13 @@ var completions = map[string][]string{
 	"load":        {"s\tsmall", "m\tmedium", "l\tlarge", "xl\tvery large"},
 }
 
-// addCompletions has shells offer the values of flags and arguments, where there are only a few. Files are offered where a file is meant.
+// addCompletions registers shell completions for enumerated flags and arguments. Only commands that
+// take a file complete file names.
 func (a *app) addCompletions(c *cobra.Command) {
 	for name, values := range completions {
 		if c.Flags().Lookup(name) != nil || c.PersistentFlags().Lookup(name) != nil {
-			_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // fails where there is one already
+			// fails if already registered
+			_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 		}
 	}
 	switch c.Name() {

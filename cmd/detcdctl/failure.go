@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// Exit codes, as etcdctl has them.
+// Exit codes, the same as etcdctl's.
 const (
 	exitSuccess       = 0
 	exitError         = request.Failed
@@ -26,7 +26,7 @@ const (
 	exitBadArgs       = request.BadArgs
 )
 
-// failure ends the command with a code and a message, which may be missing if all is said.
+// A failure is an error with an exit code. err is nil if it is already reported.
 type failure struct {
 	code int
 	err  error
@@ -41,7 +41,7 @@ func (f failure) Error() string {
 
 func (f failure) Unwrap() error { return f.err }
 
-// asFailure finds the failure that an error is, or that package request has found in the arguments.
+// asFailure extracts a failure from err. It also converts a request.Error.
 func asFailure(err error) (f failure, ok bool) {
 	if errors.As(err, &f) {
 		return f, true
@@ -58,7 +58,7 @@ func fail(code int, format string, args ...any) error {
 
 func badArgs(format string, args ...any) error { return fail(exitBadArgs, format, args...) }
 
-// orFailure gives an error a code, unless it has one.
+// orFailure gives err an exit code, unless it has one.
 func orFailure(err error, code int) error {
 	if _, ok := asFailure(err); ok || err == nil {
 		return err
@@ -66,7 +66,7 @@ func orFailure(err error, code int) error {
 	return failure{code, err}
 }
 
-// printHint says what to try, to a person.
+// printHint prints advice about err, on a terminal only.
 func (a *app) printHint(err error) {
 	if !a.terminal {
 		return
@@ -76,7 +76,7 @@ func (a *app) printHint(err error) {
 	}
 }
 
-// advice is what to try about an error, and what the error leaves out: why no connection came about.
+// advice returns advice about err. For connection errors and timeouts it probes the endpoints.
 func (a *app) advice(err error) string {
 	_, broken := connectionError(err)
 	if a.lastConfig != nil && (broken || isTimeout(err) || errors.Is(err, rpctypes.ErrTimeout)) {
@@ -85,15 +85,15 @@ func (a *app) advice(err error) string {
 	return a.adviceFor(err)
 }
 
-// unhealthyCluster is how endpoint health ends where an endpoint does not answer.
+// unhealthyCluster is the error of endpoint health if any endpoint is unhealthy.
 const unhealthyCluster = "unhealthy cluster"
 
-// isTimeout says whether an error means that an endpoint did not answer in time.
+// isTimeout reports whether err means that an endpoint did not respond in time.
 func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded || strings.Contains(err.Error(), unhealthyCluster)
 }
 
-// tlsAdvice is what to try when a connection fails with these words.
+// tlsAdvice returns advice for the text of a TLS or HTTP handshake error, or "".
 func tlsAdvice(text string) string {
 	for _, c := range []struct{ words, advice string }{
 		{"first record does not look like a TLS handshake",
@@ -163,7 +163,7 @@ func (a *app) adviceFor(err error) string {
 	return ""
 }
 
-// userName is the name in --user, or NAME.
+// userName returns the name in --user, or "NAME".
 func (a *app) userName() string {
 	if name, _, _ := strings.Cut(a.global.user, ":"); name != "" {
 		return name
@@ -171,16 +171,17 @@ func (a *app) userName() string {
 	return "NAME"
 }
 
-// isUnknownMethod says whether gRPC itself found no such call. A call that is there may also answer Unimplemented, and then says what it lacks.
+// isUnknownMethod reports whether gRPC itself found no such service or method. Existing methods may
+// also return Unimplemented, with their own message.
 func isUnknownMethod(err error) bool {
 	text := err.Error()
 	return status.Code(err) == codes.Unimplemented && (strings.Contains(text, "unknown service") || strings.Contains(text, "unknown method"))
 }
 
-// needsDetcdMessage is said of a server without the services of detcd.v1.
+// needsDetcdMessage is the error text for a server without the detcd.v1 services.
 const needsDetcdMessage = "this command needs detcd, but the server is etcd or an etcd proxy"
 
-// errorText is what a command says of its error.
+// errorText returns the message to print for err.
 func errorText(err error) string {
 	if isUnknownMethod(err) && strings.Contains(err.Error(), "unknown service "+detcdProtoPackage) {
 		return needsDetcdMessage

@@ -65,7 +65,7 @@ func (a *app) find(cmd *cobra.Command, req *inspectpb.FindRequest, limit int) er
 	return a.print(show.Find(found))
 }
 
-// notFoundHint says that a search has found nothing, and what to try.
+// notFoundHint returns advice for a search without results.
 func notFoundHint(req *inspectpb.FindRequest) string {
 	pattern := req.GetPattern()
 	suggestion := "*" + strings.Trim(pattern, "*") + "*"
@@ -80,10 +80,10 @@ func notFoundHint(req *inspectpb.FindRequest) string {
 	return "No key matches. Keys that were deleted before the last compaction are not kept."
 }
 
-// maxFindLimit is how many keys are asked for at a time: more than a server sends in one answer.
+// maxFindLimit is the limit of one request. It exceeds the server's page size.
 const maxFindLimit = 1 << 20
 
-// findAll asks until all keys were searched, or enough are found. Each answer has its own time.
+// findAll pages until all keys are searched or limit is reached. Each request has its own timeout.
 func (a *app) findAll(c *clientv3.Client, req *inspectpb.FindRequest, limit int) (*inspectpb.FindResponse, error) {
 	inspect := inspectpb.NewInspectClient(c.ActiveConnection())
 	all := &inspectpb.FindResponse{}

@@ -39,7 +39,7 @@ const followAbortHelp = `Abort a promotion, and wait until the source accepts wr
 
 The source must be running: start its members if you have stopped them.`
 
-// defaultRevisionBump is more revisions than a source makes while its shadow lags.
+// defaultRevisionBump exceeds the revisions that a source creates while its shadow lags.
 const defaultRevisionBump = 1_000_000_000
 
 func (a *app) followCommand() *cobra.Command {
@@ -90,7 +90,7 @@ func (a *app) promoteCommand() *cobra.Command {
 	return c
 }
 
-// withShadow runs a command, once a member has told how its cluster stands.
+// withShadow fetches the shadow's status, and then calls run.
 func (a *app) withShadow(cmd *cobra.Command, run func(*shadow) error) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (a *app) followStatus(s *shadow) error {
 		return err
 	}
 	if s.status.GetStopped() != "" || stale != nil {
-		return failure{code: exitError} // all is said
+		return failure{code: exitError} // already reported
 	}
 	return nil
 }

@@ -68,11 +68,11 @@ func envName(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// watchVariables are read by the command watch itself.
+// watchVariables are read by the watch command itself.
 var watchVariables = []string{"ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"}
 
-// applyEnv sets global flags that were not given from ETCDCTL_* variables. A variable beside its flag is an error, as it is in etcdctl: one
-// of the two is not what the caller thinks it is.
+// applyEnv sets global flags from ETCDCTL_* variables. As in etcdctl, setting both a flag and its
+// variable is an error: one would be silently ignored.
 func (a *app) applyEnv(cmd *cobra.Command) error {
 	flags := cmd.Root().PersistentFlags()
 	byName := map[string]*pflag.Flag{}
@@ -97,19 +97,20 @@ func (a *app) applyEnv(cmd *cobra.Command) error {
 			if err := flags.Set(flag.Name, value); err != nil {
 				log.Warn("ignoring environment variable with an invalid value", zap.String("environment-variable", name), zap.Error(err))
 			}
-			flag.Changed = false // it says what the arguments held
+			flag.Changed = false // Changed refers only to the arguments
 		}
 	}
 	return nil
 }
 
-// isFlagSet says whether a global flag was set, by the arguments or a variable.
+// isFlagSet reports whether an argument or environment variable sets a global flag.
 func (a *app) isFlagSet(cmd *cobra.Command, name string) bool {
 	variable := envName(name) + "="
 	return cmd.Flags().Changed(name) || slices.ContainsFunc(a.environ, func(v string) bool { return strings.HasPrefix(v, variable) && v != variable })
 }
 
-// setup makes the global flags count: a command calls it once its own arguments are right.
+// setup applies the global flags and creates the printer. Commands call it after validating their
+// arguments.
 func (a *app) setup(cmd *cobra.Command, valueOnly bool) error {
 	if err := a.applyEnv(cmd); err != nil {
 		return err
@@ -136,7 +137,7 @@ func (a *app) setup(cmd *cobra.Command, valueOnly bool) error {
 	return nil
 }
 
-// redactedValue is what a log may say of a flag's value.
+// redactedValue returns a flag's value without secrets.
 func redactedValue(f *pflag.Flag) string {
 	value := f.Value.String()
 	name, _, found := strings.Cut(value, ":")
@@ -149,7 +150,7 @@ func redactedValue(f *pflag.Flag) string {
 	return value
 }
 
-// print writes an answer in the format that was asked for.
+// print writes a response in the requested format.
 func (a *app) print(answer show.Answer) error {
 	err := a.printer.Print(answer)
 	if errors.As(err, new(show.ErrFormat)) {

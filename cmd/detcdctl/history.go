@@ -25,7 +25,6 @@ author, if the server is detcd. Compaction discards earlier changes, but keeps e
 
 See also: blame, restore.`
 
-// historyFlags are the flags of history.
 type historyFlags struct {
 	rangeFlags      request.RangeFlags
 	values, deleted bool
@@ -94,8 +93,8 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 	return nil
 }
 
-// emptyHistoryHint is the line that tells a person that the server has no version of these keys, and
-// the likely reason. Scripts get none. compacted is the revision of the last compaction.
+// emptyHistoryHint explains why keys have no history, on a terminal only. compacted is the revision
+// of the last compaction.
 func (a *app) emptyHistoryHint(keys keyScan, compacted int64) string {
 	if !a.terminal {
 		return ""
@@ -103,7 +102,8 @@ func (a *app) emptyHistoryHint(keys keyScan, compacted int64) string {
 	if keys.end == "" {
 		prefixed := keys
 		prefixed.end = clientv3.GetPrefixRangeEnd(keys.key)
-		if r, err := prefixed.countKeys(); err == nil && r.Count > 0 { // the user may lack the right
+		// the user may lack permission
+		if r, err := prefixed.countKeys(); err == nil && r.Count > 0 {
 			return fmt.Sprintf("Nothing found: there is no key %q, but other keys have this prefix. "+
 				"Try `%s history --prefix`.\n", keys.key, a.name)
 		}
@@ -116,7 +116,7 @@ func (a *app) emptyHistoryHint(keys keyScan, compacted int64) string {
 		reason, a.name)
 }
 
-// filterDeleted leaves out the events of keys that are there in the end.
+// filterDeleted keeps only the events of keys whose last event is a deletion.
 func filterDeleted(events []*mvccpb.Event) []*mvccpb.Event {
 	last := map[string]mvccpb.Event_EventType{}
 	for _, e := range events {
@@ -125,13 +125,13 @@ func filterDeleted(events []*mvccpb.Event) []*mvccpb.Event {
 	return slices.DeleteFunc(events, func(e *mvccpb.Event) bool { return last[string(e.GetKv().GetKey())] != mvccpb.Event_DELETE })
 }
 
-// compactedError says that a compaction has taken what was asked for.
+// compactedError reports that the requested revision is compacted.
 type compactedError struct{ revision int64 }
 
 func (compactedError) Error() string { return rpctypes.ErrCompacted.Error() }
 
-// history returns what happened to the keys, as far as the server still knows it, up to the present. A watch from the past tells all after the compacted revision. What there
-// was at that revision, a range request tells.
+// history returns all retained events of the keys, up to the current revision. A watch supplies
+// those after the compacted revision, and a range request the state at it.
 func (s *keyScan) history(values bool) (*pb.WatchResponse, error) {
 	newest, err := s.countKeys()
 	if err != nil {
@@ -155,7 +155,7 @@ func (s *keyScan) history(values bool) (*pb.WatchResponse, error) {
 		}
 		history.CompactRevision, history.Events, from = compacted.revision, nil, compacted.revision+1
 		for kv, err := range s.keysAt(compacted.revision, options...) {
-			if errors.Is(err, rpctypes.ErrCompacted) { // once more, meanwhile
+			if errors.Is(err, rpctypes.ErrCompacted) { // compacted again meanwhile
 				from = 1
 				break
 			}
@@ -170,10 +170,10 @@ func (s *keyScan) history(values bool) (*pb.WatchResponse, error) {
 	}
 }
 
-// progressRequestInterval is how often a watch is asked how far it is.
 const progressRequestInterval = 100 * time.Millisecond
 
-// watchEvents tells the events of the keys from one revision on up to another. It fails with a compactedError if the server has not all of them any more.
+// watchEvents calls handle for each event in the revisions [from, to]. It returns a compactedError
+// if some are compacted.
 func (s *keyScan) watchEvents(from, to int64, handle func(*mvccpb.Event)) error {
 	if from > to {
 		return nil

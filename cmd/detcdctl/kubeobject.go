@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/decode"
 )
 
-// isKubeObject says whether an API server of Kubernetes has stored a value. JSON must have a uid: a
-// manifest that somebody keeps in the store has none.
+// isKubeObject reports whether a Kubernetes API server stored value. JSON must have a uid, which a
+// manifest stored by a user lacks.
 func isKubeObject(value []byte) bool {
 	if _, binary := decode.Kubernetes(value); binary {
 		return true
@@ -17,8 +17,7 @@ func isKubeObject(value []byte) bool {
 	return bytes.Contains(value, []byte(`"apiVersion"`)) && kubeField(value, "metadata", "uid") != nil
 }
 
-// isBeingDeleted says whether the deletion of an object has begun. Of an encrypted one nobody
-// knows.
+// isBeingDeleted reports whether an object is terminating. It is false for encrypted objects.
 func isBeingDeleted(object []byte) bool {
 	return kubeField(object, "metadata", "deletionTimestamp") != nil
 }
@@ -26,7 +25,7 @@ func isBeingDeleted(object []byte) bool {
 // defaultLeaseDuration is the default of --leader-elect-lease-duration.
 const defaultLeaseDuration = 15 * time.Second
 
-// leaseDuration is the time within which the holder of a Lease renews it.
+// leaseDuration returns the time within which a Lease's holder must renew it.
 func leaseDuration(lease []byte) time.Duration {
 	number, _ := kubeField(lease, "spec", "leaseDurationSeconds").(json.Number)
 	if seconds, err := number.Int64(); err == nil && seconds > 0 {
@@ -35,7 +34,7 @@ func leaseDuration(lease []byte) time.Duration {
 	return defaultLeaseDuration
 }
 
-// kubeField returns a field of a part of an object, or nil.
+// kubeField returns the field part.name of an object, or nil.
 func kubeField(value []byte, part, name string) any {
 	decoded := decode.Read(nil, value)
 	if !decoded.Kubernetes {

@@ -13,23 +13,22 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// load is a lot of puts by many clients at once: the work of the command check.
+// A load is the workload of the check commands: puts from concurrent clients.
 type load struct {
 	prefix             string
-	keySize, valueSize int // bytes, the prefix aside
+	keySize, valueSize int // bytes, excluding the prefix
 	clients            int
-	perSecond          int // puts begun a second; 0: as many as the clients can
-	puts               int // in all; 0: until the context ends
+	perSecond          int // target rate; 0: unlimited
+	puts               int // total; 0: until the context is done
 }
 
-// loadResult says how the puts went.
 type loadResult struct {
-	latencies []time.Duration // of each put that was answered
+	latencies []time.Duration // of successful puts
 	elapsed   time.Duration
-	failures  map[string]int // by error
+	failures  map[string]int // count by error text
 }
 
-// run puts until all is done or the context ends; puts that are under way then are still waited for.
+// run sends puts until all are sent or ctx is done, and waits for those in flight.
 func (l load) run(ctx context.Context, clients []*clientv3.Client, onPut func()) loadResult {
 	keys := make(chan string, len(clients))
 	result := loadResult{failures: map[string]int{}}
@@ -60,7 +59,7 @@ func (l load) run(ctx context.Context, clients []*clientv3.Client, onPut func())
 	return result
 }
 
-// generateKeys hands out keys at the pace that is asked for.
+// generateKeys sends keys at the target rate.
 func (l load) generateKeys(ctx context.Context, keys chan<- string) {
 	defer close(keys)
 	start := time.Now()
@@ -84,14 +83,14 @@ func (l load) generateKeys(ctx context.Context, keys chan<- string) {
 	}
 }
 
-// closedTimeChan is always due.
+// closedTimeChan is always ready to receive.
 var closedTimeChan = func() chan time.Time {
 	c := make(chan time.Time)
 	close(c)
 	return c
 }()
 
-// rate is how many puts were answered a second.
+// rate returns the successful puts per second.
 func (r loadResult) rate() float64 { return float64(len(r.latencies)) / r.elapsed.Seconds() }
 
 func (r loadResult) slowest() time.Duration {
@@ -101,7 +100,6 @@ func (r loadResult) slowest() time.Duration {
 	return slices.Max(r.latencies)
 }
 
-// stddev is the standard deviation of the times.
 func (r loadResult) stddev() time.Duration {
 	if len(r.latencies) == 0 {
 		return 0

@@ -35,7 +35,8 @@ func (a *app) lockCommand() *cobra.Command {
 	return c
 }
 
-// withSession runs what with a lease that is kept alive and a context that ends on SIGINT or SIGTERM. A ttl of 0 is the client's default.
+// withSession calls fn with a session, and a context that SIGINT or SIGTERM cancels. A ttl of 0
+// selects the client's default.
 func (a *app) withSession(cmd *cobra.Command, ttl int, fn func(context.Context, *clientv3.Client, *concurrency.Session) error) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err
@@ -87,7 +88,7 @@ func (a *app) lock(ctx context.Context, c *clientv3.Client, s *concurrency.Sessi
 	}
 }
 
-// runLocked runs the command and gives the lock back, also when the command has failed.
+// runLocked runs the command and releases the lock, even if the command fails.
 func (a *app) runLocked(mutex *concurrency.Mutex, command []string) error {
 	c := exec.Command(command[0], command[1:]...)
 	c.Env = append([]string{"ETCD_LOCK_KEY=" + mutex.Key(), fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().GetRevision())}, a.environ...)

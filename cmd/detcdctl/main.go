@@ -1,10 +1,11 @@
-// Command detcdctl is the command line of detcd: it says to a server what the arguments say, and prints what the server answers. Commands,
-// flags, ETCDCTL_* variables, output formats, texts and exit codes are etcdctl's, so that a link named etcdctl serves scripts; its own name
-// shows only in what scripts do not read. On a terminal, and only there, it adds hints to errors and shows that something takes long.
+// Command detcdctl is detcd's command-line client. Its commands, flags, ETCDCTL_* variables, output
+// formats, messages and exit codes are etcdctl's, so scripts can run it through a link named
+// etcdctl. Its own name appears only in output that scripts do not parse. On a terminal it adds
+// hints to errors, and shows progress.
 //
-// It decides nothing about the meaning of a request, but for `role can`, which explains what the server would allow. The stock Go client talks
-// to the server and package show writes the answers. Each command is made by a function of its own and keeps no state beyond the process;
-// watchers and sessions run in goroutines that end with the process.
+// Package request parses the arguments, etcd's Go client sends the requests, and package show
+// prints the responses. Only `role can` reimplements server semantics. Commands keep no state
+// across runs, and the goroutines of watchers and sessions end with the process.
 package main
 
 import (
@@ -33,23 +34,24 @@ func main() {
 	os.Exit(a.run(os.Args[1:]))
 }
 
-// app is one run of the command.
+// app holds the state of one invocation.
 type app struct {
-	name           string // of the link or file that was started: etcdctl or detcdctl
+	name           string // program name: etcdctl or detcdctl
 	stdin          io.Reader
 	stdout, stderr io.Writer
-	environ        []string                      // NAME=value
-	terminal       bool                          // a person looks at stdout and stderr
-	width          int                           // of the terminal that stdout is, in columns; 0: it is none
-	clientLogs     bool                          // the client logs to the process's standard error, as etcdctl's does; with --debug it always does
-	setGRPCLog     func(w io.Writer, debug bool) // nil: gRPC's log stays as it is
+	environ        []string // NAME=value
+	terminal       bool     // stdout and stderr are terminals
+	width          int      // columns of stdout; 0 if it is not a terminal
+	// log to stderr as etcdctl does, even without --debug
+	clientLogs bool
+	setGRPCLog func(w io.Writer, debug bool) // nil leaves gRPC's log unchanged
 
 	global     globalFlags
 	lastConfig *clientv3.Config // of the latest connection, for diagnosing a failure
-	printer    *show.Printer    // set when a command has read its flags and is about to connect
+	printer    *show.Printer    // set by setup
 }
 
-// run does what args say and returns the exit code.
+// run executes the command in args, and returns the exit code.
 func (a *app) run(args []string) int {
 	root := a.rootCommand()
 	root.SetArgs(args)
@@ -61,7 +63,7 @@ func (a *app) run(args []string) int {
 		return exitSuccess
 	}
 	f, ok := asFailure(err)
-	if !ok { // of the arguments: cobra has said so
+	if !ok { // a usage error, which cobra has printed
 		return exitError
 	}
 	if f.err != nil {

@@ -72,7 +72,7 @@ func (a *app) defrag(cmd *cobra.Command, cluster bool) error {
 		_ = a.printer.Printf("Finished defragmenting etcd member[%s]. took %s\n", endpoint, took)
 	}
 	if failed {
-		return failure{code: exitError} // all is said
+		return failure{code: exitError} // already reported
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (a *app) moveLeaderCommand() *cobra.Command {
 	}
 }
 
-// moveLeader asks the endpoint that leads: the others refuse.
+// moveLeader sends the request to the leader, as other members reject it.
 func (a *app) moveLeader(cmd *cobra.Command, to uint64) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err

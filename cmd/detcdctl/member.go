@@ -77,7 +77,7 @@ func (a *app) memberAdd(cmd *cobra.Command, name string, r *pb.MemberAddRequest,
 	return a.memberWait(ctx, response.Member.ID, name, promote)
 }
 
-// printMemberEnv prints the variables with which a new member is to be started.
+// printMemberEnv prints the environment variables for starting a new member.
 func (a *app) printMemberEnv(name, peerURLs string, response *clientv3.MemberAddResponse) error {
 	var cluster []string
 	for _, m := range response.Members {

@@ -21,16 +21,16 @@ import (
 )
 
 const (
-	// memberPollInterval is the time between two looks at a new member, memberPollTimeout that of a question to it.
 	memberPollInterval = 500 * time.Millisecond
 	memberPollTimeout  = 2 * time.Second
-	// progressLogInterval is how often a wait is told of where no person looks, if nothing but numbers changes.
+	// progressLogInterval is how often an unchanged summary is repeated without a terminal.
 	progressLogInterval = 10 * time.Second
-	// readyPercent is how much of the log a member must have to be called ready: servers ask for as much of a learner that is to be promoted.
+	// readyPercent is how much of the Raft log a ready member has applied. Servers require the same
+	// before promoting a learner.
 	readyPercent = 90
 )
 
-// memberWaiter is a member that was added a moment ago, and is waited for.
+// A memberWaiter polls a newly added member.
 type memberWaiter struct {
 	app     *app
 	client  *clientv3.Client
@@ -40,17 +40,18 @@ type memberWaiter struct {
 	promote bool
 }
 
-// waitState is how far a newcomer has come.
+// waitState is the progress of a new member.
 type waitState struct {
-	summary string // in words
-	detail  string // and in numbers; they change often
+	summary string
+	detail  string // numbers, which change often
 	ready   bool
 }
 
 func (s waitState) String() string { return s.summary + s.detail }
 
-// memberWait waits until a new member serves and has caught up. With promote it lets the member vote then. The cluster may do that by itself, too (detcd's --learner-auto-promote). What it
-// waits for stands on a line of the terminal that is renewed, or else in lines of its own, on standard error. It ends when ctx does.
+// memberWait waits until a new member serves clients and has caught up, or ctx is done. With
+// promote, it then promotes the member, unless --learner-auto-promote already has. Progress goes to
+// stderr: one updating line on a terminal, and separate lines otherwise.
 func (a *app) memberWait(ctx context.Context, id uint64, name string, promote bool) error {
 	config, err := a.config()
 	if err != nil {
@@ -91,7 +92,7 @@ func (a *app) memberWait(ctx context.Context, id uint64, name string, promote bo
 	}
 }
 
-// printFinalState prints how the wait ended. Where a program reads standard output, it has had its answer.
+// printFinalState prints the outcome. It uses stderr if stdout has a machine-readable format.
 func (a *app) printFinalState(s waitState) error {
 	if a.printer.Simple() {
 		return orFailure(a.printer.Printf("%s\n", s), exitError)
@@ -100,7 +101,7 @@ func (a *app) printFinalState(s waitState) error {
 	return nil
 }
 
-// poll finds out how far the member is. An error ends the wait.
+// poll returns the member's progress. An error ends the wait.
 func (n *memberWaiter) poll(ctx context.Context) (waitState, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.app.global.commandTimeout)
 	defer cancel()
@@ -136,10 +137,10 @@ func (n *memberWaiter) poll(ctx context.Context) (waitState, error) {
 	return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready: `%s member promote %x` lets it vote", n.id, n.app.name, n.id)}, nil
 }
 
-// handleError is a stage where the cluster can't say anything just now. Where it refuses to, the wait is over.
+// handleError converts a transient error into a waitState. Other errors end the wait.
 func (n *memberWaiter) handleError(err error) (waitState, error) {
 	code := status.Code(err)
-	var etcdErr rpctypes.EtcdError // has its code elsewhere
+	var etcdErr rpctypes.EtcdError // status.Code does not see its code
 	if errors.As(err, &etcdErr) {
 		code = etcdErr.Code()
 	}
@@ -149,7 +150,7 @@ func (n *memberWaiter) handleError(err error) (waitState, error) {
 	return waitState{}, err
 }
 
-// status asks one of these URLs how the member there is; nil: none answers.
+// status returns the status from the first URL that responds, or nil.
 func (n *memberWaiter) status(ctx context.Context, urls []string) *clientv3.StatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, memberPollTimeout)
 	defer cancel()
@@ -161,7 +162,7 @@ func (n *memberWaiter) status(ctx context.Context, urls []string) *clientv3.Stat
 	return nil
 }
 
-// tryPromote lets the member vote. Where the cluster does not want that yet, it is asked again later.
+// tryPromote promotes the member. If the cluster is not ready, the next poll retries.
 func (n *memberWaiter) tryPromote(ctx context.Context) (waitState, error) {
 	r, err := n.client.MemberPromote(ctx, n.id)
 	switch {
@@ -173,8 +174,8 @@ func (n *memberWaiter) tryPromote(ctx context.Context) (waitState, error) {
 	return n.handleError(err)
 }
 
-// sentBytesText says how much the leader has sent to the member, as its metrics have it. While a member receives a snapshot there is no other sign of how far it is. Nothing where the metrics
-// can't be had.
+// sentBytesText describes how much the leader has sent to the member, or is empty if the leader's
+// metrics are unavailable. During a snapshot transfer, this is the only sign of progress.
 func (n *memberWaiter) sentBytesText(ctx context.Context, members []*pb.Member, cluster *clientv3.StatusResponse) string {
 	i := slices.IndexFunc(members, func(m *pb.Member) bool { return m.ID == cluster.Leader })
 	if i < 0 || len(members[i].ClientURLs) == 0 {

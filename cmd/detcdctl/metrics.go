@@ -19,15 +19,14 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// memberMetrics is what a member shows at /metrics, by name. That needs no user, so top and report
-// fall back on it where no login can be had.
+// memberMetrics holds a member's /metrics by name. They need no authentication, so top and report
+// fall back on them if login is unavailable.
 type memberMetrics map[string]*dto.MetricFamily
 
-// maxMetricsBytes bounds what is read of /metrics.
 const maxMetricsBytes = 16 << 20
 
-// fetchMetrics returns the metrics of a member that has no majority for a login. It returns nil for
-// any other, and where there are none at the member's endpoint.
+// fetchMetrics returns the metrics of a member that lacks quorum for a login. It returns nil for
+// other members, and if the endpoint serves no metrics.
 func (m *prober) fetchMetrics(ctx context.Context, member *probedMember) memberMetrics {
 	if !member.err.loginUnavailable || strings.HasPrefix(member.endpoint, "unix") {
 		return nil
@@ -58,7 +57,7 @@ func (m *prober) fetchMetrics(ctx context.Context, member *probedMember) memberM
 	return families
 }
 
-// value is that of a gauge; of several lines, the least.
+// value returns a gauge's value, or the lowest if it has several series.
 func (o memberMetrics) value(name string) (lowest float64, known bool) {
 	for _, metric := range o[name].GetMetric() {
 		if value := metric.GetGauge().GetValue(); !known || value < lowest {
@@ -73,7 +72,7 @@ func (o memberMetrics) isSet(name string) bool {
 	return value == 1
 }
 
-// memberID is the member's; 0: it is not there.
+// memberID returns the member's ID, or 0 if the metric is missing.
 func (o memberMetrics) memberID() (id uint64) {
 	for _, metric := range o["etcd_server_id"].GetMetric() {
 		id, _ = strconv.ParseUint(labelValue(metric, "server_id"), 16, 64)
@@ -90,7 +89,7 @@ func labelValue(metric *dto.Metric, name string) string {
 	return ""
 }
 
-// seriesMetrics are the series of an activity that one look at the metrics tells.
+// seriesMetrics pairs series of an ActivityResponse with the gauges that can replace them.
 var seriesMetrics = [][2]string{
 	{"data_bytes", "etcd_mvcc_db_total_size_in_bytes"},
 	{"quota_bytes", "etcd_server_quota_backend_bytes"},
@@ -100,7 +99,7 @@ var seriesMetrics = [][2]string{
 	{"unshipped_seconds", "detcd_backup_unshipped_age_seconds"},
 }
 
-// toResponses are as much of a member's answers as its metrics tell.
+// toResponses reconstructs partial Status and Activity responses from the metrics.
 func (o memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityResponse) {
 	s := &pb.StatusResponse{
 		Header: &pb.ResponseHeader{MemberId: o.memberID()}, IsLearner: o.isSet("etcd_server_is_learner"),
@@ -142,7 +141,7 @@ func (o memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityRes
 	return s, a
 }
 
-// redacted is what a report may have of them.
+// redacted returns the metrics that are safe to include in a report.
 func (o memberMetrics) redacted() string {
 	var all []*dto.MetricFamily
 	for _, name := range slices.Sorted(maps.Keys(o)) {

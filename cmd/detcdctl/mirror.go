@@ -13,10 +13,9 @@ import (
 	"go.etcd.io/etcd/client/v3/mirror"
 )
 
-// mirrorReportInterval is how often the number of mirrored keys is shown.
+// mirrorReportInterval is how often the number of mirrored keys is printed.
 const mirrorReportInterval = 30 * time.Second
 
-// mirrorFlags are the flags of make-mirror.
 type mirrorFlags struct {
 	prefix, destPrefix string
 	noDestPrefix       bool
@@ -100,7 +99,7 @@ func (a *app) dialDestination(f *mirrorFlags, endpoint string) (*clientv3.Client
 	return dial(config)
 }
 
-// mirrorer copies keys from one cluster to another.
+// A mirrorer copies keys from one cluster to another.
 type mirrorer struct {
 	flags *mirrorFlags
 	from  *clientv3.Client
@@ -108,7 +107,7 @@ type mirrorer struct {
 	total atomic.Int64 // keys put and deleted
 }
 
-// run returns only when it cannot go on.
+// run returns only on an error.
 func (m *mirrorer) run(ctx context.Context) error {
 	// The syncer's revision is the last one that the copy has.
 	syncer := mirror.NewSyncer(m.from, m.flags.prefix, max(m.flags.rev-1, 0))
@@ -141,7 +140,7 @@ func (m *mirrorer) syncBase(ctx context.Context, syncer mirror.Syncer) error {
 	return <-errc
 }
 
-// applyEvents carries out what happened, a transaction for each revision, or several if it changed too many keys for one.
+// applyEvents writes one transaction per revision, or several if it exceeds --max-txn-ops.
 func (m *mirrorer) applyEvents(ctx context.Context, events []*clientv3.Event) error {
 	var ops []clientv3.Op
 	for i, e := range events {
@@ -164,7 +163,7 @@ func (m *mirrorer) applyEvents(ctx context.Context, events []*clientv3.Event) er
 	return nil
 }
 
-// destKey is a key's name in the copy.
+// destKey returns a key's name at the destination.
 func (m *mirrorer) destKey(key string) string {
 	switch {
 	case m.flags.noDestPrefix:

@@ -7,8 +7,8 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// Package request makes requests of arguments, and package show writes answers, both as the API has
-// them. The Go client takes and gives other forms of them.
+// Packages request and show use the API's protobuf types. This file converts between those and
+// clientv3's types.
 
 func rangeOptions(end []byte, options ...clientv3.OpOption) []clientv3.OpOption {
 	if len(end) > 0 {
@@ -70,7 +70,7 @@ func watchOptions(r *pb.WatchCreateRequest) []clientv3.OpOption {
 	return options
 }
 
-// toOp is one request of a transaction.
+// toOp converts one request of a transaction.
 func toOp(op *pb.RequestOp) clientv3.Op {
 	if r := op.GetRequestPut(); r != nil {
 		return clientv3.OpPut(string(r.GetKey()), string(r.GetValue()), putOptions(r)...)

@@ -12,27 +12,27 @@ import (
 	"golang.org/x/term"
 )
 
-// exitAtPrompt is the exit code of a command that was interrupted while it asked for a password.
+// exitAtPrompt is the exit code after a signal at a password prompt.
 const exitAtPrompt = 255
 
-// promptPassword asks for a password. On a terminal nothing that is typed shows; from anything else it takes a line. Spaces around a password don't count:
-// etcdctl leaves them out, too, when it makes a user and when it logs in.
+// promptPassword prompts for a password, and reads a line without echo. It trims surrounding
+// spaces, as etcdctl does when it creates a user or logs in.
 func (a *app) promptPassword(prompt string) (string, error) {
 	tty := a.stdinTerminal()
 	out := a.stdout
 	if tty != nil && !isTerminal(a.stdout) {
-		out = a.stderr // standard output goes to a program or a file, and the person sees only this
+		out = a.stderr // stdout is redirected, so the user sees only stderr
 	}
 	fmt.Fprint(out, prompt)
 	line, err := a.readPassword(tty)
 	if errors.As(err, new(failure)) {
-		out = a.stderr // the command has ended, as etcdctl does in the middle of a line; the person's next one is not to begin there
+		out = a.stderr // etcdctl exits in mid-line; end the line for the user only
 	}
 	fmt.Fprintln(out)
 	return strings.TrimSpace(line), err
 }
 
-// stdinTerminal is standard input if that is a terminal.
+// stdinTerminal returns stdin if it is a terminal, or nil.
 func (a *app) stdinTerminal() *os.File {
 	if isTerminal(a.stdin) {
 		return a.stdin.(*os.File)
@@ -45,8 +45,8 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// readPassword reads a line from keyboard, or from standard input if that is nil. A signal ends the command, and the terminal shows again what is
-// typed.
+// readPassword reads a line from tty without echo, or from stdin if tty is nil. A signal restores
+// the terminal and ends the command.
 func (a *app) readPassword(tty *os.File) (string, error) {
 	if tty == nil {
 		return readLine(a.stdin)
@@ -70,7 +70,7 @@ func (a *app) readPassword(tty *os.File) (string, error) {
 	}()
 	select {
 	case got := <-results:
-		if errors.Is(got.err, io.EOF) { // Ctrl-D: no password
+		if errors.Is(got.err, io.EOF) { // Ctrl-D: empty password
 			got.err = nil
 		}
 		return string(got.line), got.err
@@ -80,7 +80,7 @@ func (a *app) readPassword(tty *os.File) (string, error) {
 	}
 }
 
-// readLine reads up to the end of a line, and nothing beyond: a command may take its value from the lines that follow.
+// readLine reads one line without buffering: a command may read its value from the following lines.
 func readLine(r io.Reader) (string, error) {
 	var line []byte
 	for b := make([]byte, 1); ; {
@@ -97,11 +97,12 @@ func readLine(r io.Reader) (string, error) {
 	}
 }
 
-// newPassword asks for the password that a user is to have, twice. Without interactive it takes a word from standard input, and does not ask.
+// newPassword prompts twice for a user's new password. Without interactive, it reads one word from
+// stdin instead.
 func (a *app) newPassword(user string, interactive bool) (string, error) {
 	if !interactive {
 		var password string
-		_, _ = fmt.Fscanf(a.stdin, "%s", &password) // no word there is an empty password, as with etcdctl
+		_, _ = fmt.Fscanf(a.stdin, "%s", &password) // no input is an empty password, as in etcdctl
 		return password, nil
 	}
 	first, err := a.promptPassword(fmt.Sprintf("Password of %s: ", user))
@@ -121,7 +122,7 @@ func (a *app) newPassword(user string, interactive bool) (string, error) {
 	return first, nil
 }
 
-// passwordPromptError says that a password could not be read, unless the user has ended the command.
+// passwordPromptError wraps a read error, but passes an interruption through.
 func passwordPromptError(err error) error {
 	if errors.As(err, new(failure)) {
 		return err

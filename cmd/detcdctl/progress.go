@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// progressInterval is how long something may take before a person is told what it is.
+// progressInterval is the delay before the progress line appears, and between its updates.
 const progressInterval = time.Second
 
-// progress is a line on the terminal that says what is going on, renewed each second and wiped away when it ends. Where no person looks there is
-// none.
+// progress is an updating status line. It is shown only on a terminal.
 type progress struct{ quit, done chan struct{} }
 
 func (a *app) startProgress(text func() string) *progress {
@@ -39,7 +38,7 @@ func (a *app) startProgress(text func() string) *progress {
 	return p
 }
 
-// stop wipes the line away; what is printed next begins where it began.
+// stop erases the line, and returns the cursor to its start.
 func (p *progress) stop() {
 	close(p.quit)
 	<-p.done

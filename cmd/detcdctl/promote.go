@@ -14,8 +14,8 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// promotion is a run of follow promote or follow abort. All that counts is in the cluster's state,
-// so a run goes by the phase that it finds.
+// A promotion is one run of follow promote or follow abort. The state is in the cluster, so a run
+// resumes from the current phase.
 type promotion struct {
 	*shadow
 	app  *app
@@ -25,21 +25,22 @@ type promotion struct {
 	stopped []string
 	renewal
 
-	// sourceMayBeFrozen says that the source may be frozen, be it by an earlier run.
+	// sourceMayBeFrozen also covers a freeze by an earlier run.
 	sourceMayBeFrozen bool
-	// confirmedStep is the step for which the operator has given the word; 0: none.
+	// confirmedStep is the step that the operator has confirmed, or 0.
 	confirmedStep uint64
-	// input gets the next line of standard input; nil: no read is pending.
+	// input receives the next line of stdin. It is nil if no read is pending.
 	input chan string
-	// The step and the trouble that were said last.
+	// The step and the wait reason that were printed last.
 	printedStep       uint64
 	printedWaitReason string
 }
 
-// promotePollInterval is the time between two looks. Clients can't write meanwhile, so it is short.
+// promotePollInterval is short because clients cannot write during a promotion.
 const promotePollInterval = 100 * time.Millisecond
 
-// runner makes a command of one of the ways below. A signal ends it with a word on what is left.
+// runner adapts promote, force or abort for withShadow. A signal cancels the action, with advice on
+// resuming.
 func (p *promotion) runner(action func(*promotion) error) func(*shadow) error {
 	return func(s *shadow) error {
 		if s.status.GetPhase() == "none" {
@@ -72,7 +73,7 @@ func isPromoting(s *inspectpb.ShadowStatus) bool {
 	return phase == "freezing" || phase == "frozen" || phase == "silent" || phase == "confirmed"
 }
 
-// resumeAdvice says how things stand after a run that has not come to its end.
+// resumeAdvice describes the state after an incomplete run.
 func (p *promotion) resumeAdvice() string {
 	if !p.sourceMayBeFrozen {
 		return "Nothing was changed."
@@ -82,10 +83,10 @@ func (p *promotion) resumeAdvice() string {
 		"follow abort` calls it off. Otherwise it expires at its deadline.", p.app.name)
 }
 
-// promote begins a promotion, unless one is under way, and goes with it to its end.
+// promote starts a promotion, unless one is in progress, and drives it to completion.
 func (p *promotion) promote() error {
 	if p.status.GetPhase() != "promoted" {
-		if err := p.checkCanPrompt(); err != nil { // found out before the source is frozen
+		if err := p.checkCanPrompt(); err != nil { // fail before freezing the source
 			return err
 		}
 	}
@@ -128,7 +129,7 @@ func (p *promotion) promote() error {
 	})
 }
 
-// cancelledError explains a promotion that the shadow has ended.
+// cancelledError explains why the shadow cancelled the promotion.
 func (p *promotion) cancelledError() error {
 	next := "The source is not frozen."
 	if p.status.GetPhase() == "thawing" {
@@ -138,7 +139,8 @@ func (p *promotion) cancelledError() error {
 	return fmt.Errorf("the promotion was cancelled: %s.\n%s", p.status.GetCancelled(), next)
 }
 
-// confirm passes the operator's word on. It is for one step: a source that was back may be again.
+// confirm sends the operator's confirmation. It is valid for one step only: a source that has
+// restarted may restart again.
 func (p *promotion) confirm(step uint64) (done bool, _ error) {
 	if p.confirmedStep != step {
 		if err := p.prompt("Have all processes of the source ended, and will nothing start them " +
@@ -149,12 +151,12 @@ func (p *promotion) confirm(step uint64) (done bool, _ error) {
 		}
 		p.confirmedStep = step
 	}
-	// If it is refused, the phase is another by now, and the next look shows which.
+	// A rejection means that the phase has changed, which the next poll shows.
 	return false, p.sendCommand(&inspectpb.ShadowCommand{
 		Action: inspectpb.ShadowCommand_CONFIRM, Step: step})
 }
 
-// force promotes without the source, once the operator knows what that may cost.
+// force promotes without the source, after warning the operator of data loss.
 func (p *promotion) force() error {
 	switch p.status.GetPhase() {
 	case "promoted":
@@ -177,10 +179,10 @@ func (p *promotion) force() error {
 	})
 }
 
-// abort calls a promotion off, and waits until the source's alarm is lifted.
+// abort aborts a promotion, and waits until the source's alarm is cleared.
 func (p *promotion) abort() error {
 	started := false
-	p.sourceMayBeFrozen = true // by an alarm that an earlier shadow has left, perhaps
+	p.sourceMayBeFrozen = true // an earlier shadow may have left its alarm
 	return p.pollUntilDone(func() (done bool, _ error) {
 		if !started {
 			err := p.sendCommand(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_ABORT})
@@ -200,8 +202,8 @@ func (p *promotion) abort() error {
 	})
 }
 
-// pollUntilDone does a round after each look, until one says that it is over. The errors of the others
-// may pass: they are said, as is the leader's trouble.
+// pollUntilDone calls step after each status refresh, until step returns done. Other errors may be
+// transient, so it prints them, and the leader's errors too.
 func (p *promotion) pollUntilDone(step func() (done bool, _ error)) error {
 	for err := error(nil); ; err = p.refresh() {
 		done := errors.Is(err, errMultipleClusters)
@@ -236,7 +238,7 @@ func (p *promotion) printWaitReason(err error) {
 	p.printedWaitReason = trouble
 }
 
-// printStep says what the present phase means, once for each step.
+// printStep describes the current phase, once per step.
 func (p *promotion) printStep() {
 	if step := p.status.GetStep(); step != p.printedStep {
 		p.printedStep = step
@@ -244,7 +246,8 @@ func (p *promotion) printStep() {
 	}
 }
 
-// print writes for people. Where a program reads standard output, that has the last status only.
+// print writes a message for the operator. With JSON output it uses stderr, as stdout has only the
+// final status.
 func (p *promotion) print(text string) {
 	out := p.app.stdout
 	if !p.app.printer.Simple() {
@@ -267,7 +270,7 @@ func (p *promotion) checkCanPrompt() error {
 // once: there may be only seconds left to attest a stop.
 var errPromptOutdated = errors.New("the promotion changed during the prompt")
 
-// prompt fails unless the operator says yes.
+// prompt fails unless the operator types yes.
 func (p *promotion) prompt(question string) error {
 	if err := p.checkCanPrompt(); err != nil || p.yes {
 		return err
@@ -276,7 +279,7 @@ func (p *promotion) prompt(question string) error {
 		input := make(chan string, 1)
 		p.input = input
 		go func() {
-			line, _ := readLine(p.app.stdin) // what can't be read is no yes
+			line, _ := readLine(p.app.stdin) // unreadable input means no
 			input <- strings.TrimSpace(line)
 		}()
 	}

@@ -53,7 +53,7 @@ func (s *shadow) checkFormerSource() error {
 		"(docs/migration.md#migrate-with-a-shadow). If it was started by mistake, stop it")
 }
 
-// isAnotherCluster reports whether an endpoint has answered for another cluster than this one.
+// isAnotherCluster reports whether an endpoint responded for a different cluster.
 func (s *shadow) isAnotherCluster(ctx context.Context, member *probedMember) bool {
 	if member.err != nil {
 		return false

@@ -12,13 +12,14 @@ const renewInterval = time.Second
 // renewal keeps a promotion from expiring while the command runs.
 type renewal struct {
 	deadline time.Duration
-	// renewedAt is when the cluster last answered a renewal; zero: none was tried.
+	// renewedAt is when the cluster last responded to a renewal; zero before the first attempt.
 	renewedAt time.Time
 }
 
 func (r *renewal) renewing() bool { return !r.renewedAt.IsZero() }
 
-// lostContact ends the command, which would otherwise have a returning shadow freeze the source.
+// lostContact reports whether renewals have failed for the whole deadline. The command must then
+// exit, or a recovered shadow would freeze the source.
 func (r *renewal) lostContact() bool { return r.renewing() && time.Since(r.renewedAt) > r.deadline }
 
 // renew sends a renewal if one is due. A refusal needs no action: either the promotion is over,

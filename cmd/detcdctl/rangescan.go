@@ -11,21 +11,22 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 )
 
-// A range is read in pages. The first page has firstPageKeys. The next ones have as many keys as make about pageBytes, and at most maxPageKeys.
+// A range is read in pages. The first has firstPageKeys keys. Later ones aim at pageBytes, with at
+// most maxPageKeys keys.
 const (
 	firstPageKeys = 256
 	maxPageKeys   = 10_000
 	pageBytes     = 4 << 20
 )
 
-// keyScan is a range of keys that is read as of given revisions, however large it is.
+// A keyScan reads a key range of any size at given revisions.
 type keyScan struct {
 	client   *clientv3.Client
-	key, end string        // as in a request: no end is the key alone
-	timeout  time.Duration // of each request
+	key, end string        // an empty end selects the single key
+	timeout  time.Duration // per request
 }
 
-// newKeyScan is the range that the arguments and flags of a command name.
+// newKeyScan returns the range that a command's arguments and flags select.
 func newKeyScan(args []string, f *request.RangeFlags) (keyScan, error) {
 	if len(args) == 0 || len(args) > 2 {
 		return keyScan{}, badArgs("expected a key and an optional range_end")
@@ -43,12 +44,12 @@ func (s *keyScan) get(key string, options ...clientv3.OpOption) (*clientv3.GetRe
 	return s.client.Get(ctx, key, options...)
 }
 
-// countKeys returns the header of an answer about the present.
+// countKeys makes a count-only request at the current revision.
 func (s *keyScan) countKeys() (*clientv3.GetResponse, error) {
 	return s.get(s.key, clientv3.WithCountOnly())
 }
 
-// keysAt yields the keys there were at a revision, in their order. After an error it ends.
+// keysAt yields the keys at a revision, in key order. It stops after an error.
 func (s *keyScan) keysAt(revision int64, options ...clientv3.OpOption) iter.Seq2[*mvccpb.KeyValue, error] {
 	return func(yield func(*mvccpb.KeyValue, error) bool) {
 		key, limit := s.key, int64(firstPageKeys)

@@ -86,13 +86,14 @@ func (a *app) report(cmd *cobra.Command, cluster bool, args []string) error {
 	return a.printer.Printf("Report saved at %s\n", args[0])
 }
 
-// writeReport writes a whole file, over an older one.
+// writeReport creates or overwrites the file at path.
 func (a *app) writeReport(path string, r show.Report) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	printer, _ := show.New(io.Writer(f), show.Options{Format: a.printer.Format()}) // the format was good for the other printer
+	// setup has validated the format
+	printer, _ := show.New(io.Writer(f), show.Options{Format: a.printer.Format()})
 	if err := printer.Print(show.BugReport(r)); err != nil {
 		_ = f.Close()
 		return err
@@ -100,7 +101,7 @@ func (a *app) writeReport(path string, r show.Report) error {
 	return f.Close()
 }
 
-// report asks for a report. wrong is for who has asked: it names members and addresses.
+// report collects a report. summary names members and addresses, so it is only for the operator.
 func (m *prober) report() (r show.Report, summary show.Top) {
 	r.Time = time.Now().UTC().Format(time.RFC3339)
 	r.About = []show.Setting{
@@ -129,7 +130,7 @@ func (m *prober) report() (r show.Report, summary show.Top) {
 	return r, summary
 }
 
-// memberReport is a member's part of a report. It notes in one why there is no more.
+// memberReport returns a member's section of the report. It records a failure in member.err.
 func (m *prober) memberReport(ctx context.Context, member *probedMember) (report show.ReportMember) {
 	if member.err != nil {
 		if metrics := m.fetchMetrics(ctx, member); metrics != nil {
@@ -144,8 +145,8 @@ func (m *prober) memberReport(ctx context.Context, member *probedMember) (report
 	return report
 }
 
-// fetchMemberReport asks one member, whose status is s. What it names of the answers is all that gets into
-// the report: the errors of a status name users, and an activity has keys.
+// fetchMemberReport queries one member, whose status is s. It copies only selected fields, as
+// status errors name users, and an activity contains keys.
 func fetchMemberReport(
 	ctx context.Context, c *clientv3.Client, s *pb.StatusResponse,
 ) (m show.ReportMember, err error) {
@@ -181,10 +182,10 @@ func toSettings(all []*inspectpb.Setting) (settings []show.Setting) {
 	return settings
 }
 
-// samplesPerMinute is how many points of an hour there are in a minute.
+// samplesPerMinute is the resolution of an activity series.
 const samplesPerMinute = 6
 
-// formatPerMinute is each sixth value, with the newest one, in a few digits.
+// formatPerMinute formats one value per minute, ending with the newest.
 func formatPerMinute(values []float64) string {
 	var texts []string
 	for i := (len(values) - 1) % samplesPerMinute; i >= 0 && i < len(values); i += samplesPerMinute {

@@ -39,7 +39,6 @@ written in its own transaction. See docs/undo.md for restoring a namespace.
 
 See also: find, history, blame.`
 
-// restoreFlags are the flags of restore.
 type restoreFlags struct {
 	rangeFlags           request.RangeFlags
 	match, toTime        string
@@ -59,7 +58,8 @@ func (a *app) restoreCommand() *cobra.Command {
 		Long:       restoreHelp,
 		SuggestFor: []string{"undo", "undelete", "revert", "rollback"},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("match") && f.match == "" { // such as a variable that is not set
+			// an unset shell variable, for example
+			if cmd.Flags().Changed("match") && f.match == "" {
 				return badArgs("--match needs a pattern")
 			}
 			r, err := a.newRestorer(f, args)
@@ -91,28 +91,28 @@ func (a *app) restoreCommand() *cobra.Command {
 	return c
 }
 
-// restorer is one run of restore.
+// restorer holds the state of one restore command.
 type restorer struct {
 	restoreFlags
 	keys       keyScan
-	pattern    statemachine.Pattern // the zero value fits all keys
-	targetTime time.Time            // what --to says; zero: a revision was given
+	pattern    statemachine.Pattern // the zero value matches all keys
+	targetTime time.Time            // from --to-time; zero with --to-revision
 	plan       show.Restoration
-	// compared is how many keys there are now or were then; kept, how many --keep-new leaves alone.
+	// compared counts the keys that exist now or at the target; kept, those that --keep-new keeps.
 	compared, kept int
-	// liveLeases has what is known of leases: whether they have not ended. listed: it has all that there are.
+	// liveLeases caches whether a lease exists. leasesListed is set if it has all leases.
 	liveLeases   map[int64]bool
 	leasesListed bool
 }
 
-// newRestorer checks the arguments and flags.
+// newRestorer validates the arguments and flags.
 func (a *app) newRestorer(f restoreFlags, args []string) (r *restorer, err error) {
 	r = &restorer{restoreFlags: f, pattern: statemachine.NewPattern(f.match, false)}
 	if f.match != "" && len(args) == 0 {
 		if f.rangeFlags.FromKey {
 			return nil, badArgs("--from-key needs a key")
 		}
-		// Only the keys that can fit are read: those that begin as a pattern for whole names does.
+		// Read only the keys with the pattern's literal prefix.
 		args = []string{f.match[:max(0, strings.IndexAny(f.match, "*?"))]}
 		f.rangeFlags = request.RangeFlags{Prefix: true}
 	}
@@ -202,8 +202,8 @@ func (a *app) restore(cmd *cobra.Command, r *restorer) error {
 	return err
 }
 
-// confirmDeletions asks before keys are deleted: a second restore brings them back, but watchers
-// have acted by then. Scripts are not asked.
+// confirmDeletions prompts before keys are deleted, on a terminal only. A second restore would
+// recreate them, but watchers have acted by then.
 func (a *app) confirmDeletions(r *restorer) error {
 	deleted := 0
 	for _, c := range r.plan.Changes {
@@ -224,7 +224,7 @@ func (a *app) confirmDeletions(r *restorer) error {
 	return fail(exitError, "canceled, nothing was changed; --keep-new restores without deleting")
 }
 
-// planRestore finds the revision, what has to change, and what that means for Kubernetes.
+// planRestore resolves the target revision, computes the changes, and runs the Kubernetes checks.
 func (a *app) planRestore(r *restorer) (kube *kubeCheck, err error) {
 	if !r.targetTime.IsZero() {
 		progress := a.startProgress(func() string { return "reading the history" })
@@ -242,13 +242,13 @@ func (a *app) planRestore(r *restorer) (kube *kubeCheck, err error) {
 	return r.checkKubernetes()
 }
 
-// applyPlan makes the changes of the plan, and returns the revision of the last one. It goes on
-// past keys of Kubernetes that others have changed, and returns their errors: kubelets and API
-// servers write all the time, so no second run would get further.
+// applyPlan writes the changes, and returns the revision of the last. It skips Kubernetes keys that
+// changed concurrently, and returns their errors: kubelets and API servers write constantly, so a
+// retry would get no further.
 func (a *app) applyPlan(r *restorer) (revision int64, skipped []error, err error) {
 	done, total := 0, len(r.plan.Changes)
 	defer a.startProgress(func() string { return fmt.Sprintf("restoring %d keys", total) }).stop()
-	inUse := map[string]bool{} // the namespaces of those keys
+	inUse := map[string]bool{} // namespaces of the skipped keys
 	for batch := range r.batches() {
 		key := string(batch[0].Key())
 		if deletesNamespace(batch[0], inUse) {
@@ -261,7 +261,7 @@ func (a *app) applyPlan(r *restorer) (revision int64, skipped []error, err error
 			continue
 		}
 		if err != nil {
-			// Not "the same command": --to=10m is another time by then.
+			// Name the revision: --to-time=10m would mean a later time on a retry.
 			return 0, nil, fail(exitError,
 				"%w (%d of %d keys are done; resume with --to-revision=%d, or revert with "+
 					"--to-revision=%d)",
@@ -272,7 +272,7 @@ func (a *app) applyPlan(r *restorer) (revision int64, skipped []error, err error
 	return revision, skipped, nil
 }
 
-// compare finds what has to change.
+// compare fills the plan by merging the current keys with those at the target revision.
 func (r *restorer) compare() error {
 	newest, err := r.keys.countKeys()
 	if err != nil {
@@ -309,7 +309,7 @@ func (r *restorer) compare() error {
 	return nil
 }
 
-// planChange puts one key into the plan, unless nothing about it is to change.
+// planChange adds one key to the plan, unless it stays unchanged.
 func (r *restorer) planChange(c show.Change) error {
 	if !r.pattern.Fits(c.Key()) {
 		return nil
@@ -342,7 +342,7 @@ func (r *restorer) planChange(c show.Change) error {
 	return nil
 }
 
-// isLeaseLive says whether a lease has not ended. No lease is one that never does.
+// isLeaseLive reports whether a lease still exists. Lease 0 always does.
 func (r *restorer) isLeaseLive(lease int64) (bool, error) {
 	if live, known := r.liveLeases[lease]; known || lease == 0 {
 		return live || lease == 0, nil
@@ -351,7 +351,8 @@ func (r *restorer) isLeaseLive(lease int64) (bool, error) {
 	defer cancel()
 	if r.liveLeases == nil {
 		r.liveLeases = map[int64]bool{}
-		if all, err := r.keys.client.Leases(ctx); err == nil { // a user who may not list them may still ask for each
+		// if listing is denied, query each lease
+		if all, err := r.keys.client.Leases(ctx); err == nil {
 			r.leasesListed = true
 			for _, l := range all.Leases {
 				r.liveLeases[int64(l.ID)] = true
@@ -368,16 +369,16 @@ func (r *restorer) isLeaseLive(lease int64) (bool, error) {
 	return r.liveLeases[lease], nil
 }
 
-// maxTxnBytes is how large a transaction may become: a server takes requests of 1.5 MiB unless it is told otherwise. opOverheadBytes is what an operation takes beside its
-// keys and values, at most.
+// maxTxnBytes keeps a transaction below the server's default request limit of 1.5 MiB.
+// opOverheadBytes bounds an operation's size without keys and values.
 const (
 	maxTxnBytes     = 1 << 20
 	opOverheadBytes = 100
 )
 
-// batches are the changes that go into one transaction each. One that is too large by itself has its
-// own. So has each key of Kubernetes, which takes a revision for one event: a watch that broke off
-// within a revision would resume behind it, and never see the rest.
+// batches yields the changes of each transaction. An oversized change gets its own. So does each
+// Kubernetes key: Kubernetes assumes one event per revision, so a watch interrupted within a
+// revision would resume after it and miss the rest.
 func (r *restorer) batches() iter.Seq[[]show.Change] {
 	return func(yield func([]show.Change) bool) {
 		var batch, objects []show.Change
@@ -404,16 +405,18 @@ func (r *restorer) batches() iter.Seq[[]show.Change] {
 	}
 }
 
-// errConcurrentChange begins the error about a key that is not what the plan has found.
+// errConcurrentChange begins the error for a key that changed after planning.
 var errConcurrentChange = errors.New("another client changed")
 
-// applyBatch makes changes in one transaction, if none of the keys has changed since they were compared. It returns the revision of that.
+// applyBatch writes changes in one transaction, unless a key changed after planning. It returns the
+// new revision.
 func (r *restorer) applyBatch(changes []show.Change) (revision int64, err error) {
 	var compares []clientv3.Cmp
 	var writes, reads []clientv3.Op
 	for _, c := range changes {
 		key := string(c.Key())
-		compares = append(compares, clientv3.Compare(clientv3.ModRevision(key), "=", c.Now.GetModRevision())) // 0: it is not there
+		// 0 if the key does not exist
+		compares = append(compares, clientv3.Compare(clientv3.ModRevision(key), "=", c.Now.GetModRevision()))
 		reads = append(reads, clientv3.OpGet(key, clientv3.WithKeysOnly()))
 		if c.Then == nil {
 			writes = append(writes, clientv3.OpDelete(key))

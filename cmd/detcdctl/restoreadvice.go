@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 )
 
-// emptyPlanHint tells a person the likely reason for a plan without changes.
+// emptyPlanHint returns the likely reason for a plan without changes.
 func (r *restorer) emptyPlanHint(program string) string {
 	const nothing = "Nothing to restore. "
 	switch {
@@ -37,8 +37,8 @@ func (r *restorer) emptyPlanHint(program string) string {
 		"a revision before it: `%s history` lists them.", nothing, r.revision, program)
 }
 
-// hadKeysWithPrefix says whether longer keys began with the single key that was named, at the revision.
-// An error counts as no: this is only for a hint.
+// hadKeysWithPrefix reports whether the single key was a prefix of other keys at the target
+// revision. It only serves a hint, so errors count as false.
 func (r *restorer) hadKeysWithPrefix() bool {
 	prefixed := r.keys
 	prefixed.key, prefixed.end = r.keys.key+"\x00", request.PrefixEnd(r.keys.key)
@@ -48,8 +48,8 @@ func (r *restorer) hadKeysWithPrefix() bool {
 	return false
 }
 
-// tooOldError is the error for a revision or a time that a compaction has removed. It does not wrap
-// ErrCompacted, whose hint is for those who read.
+// tooOldError returns the error for a compacted revision or time. It does not wrap ErrCompacted,
+// whose hint is about reads.
 func (r *restorer) tooOldError(target string) error {
 	oldest := ""
 	var compacted compactedError

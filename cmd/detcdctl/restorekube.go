@@ -17,18 +17,18 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// Keys of Kubernetes, below the --etcd-prefix of its API server.
+// Kubernetes keys, below the API server's --etcd-prefix.
 const (
 	kubeDefaultPrefix = "/registry/"
 	kubeNamespaces    = "namespaces/"
-	// kubeSystemNamespace is in every cluster. So it shows where the prefix ends.
+	// kubeSystemNamespace exists in every cluster, so it reveals the prefix.
 	kubeSystemNamespace = kubeNamespaces + "kube-system"
-	// kubeControllerLease is the Lease that kube-controller-manager renews while it leads.
+	// kubeControllerLease is the Lease that the leading kube-controller-manager renews.
 	kubeControllerLease = "leases/kube-system/kube-controller-manager"
 )
 
-// isKubeChange says whether a change is to a key of Kubernetes: by its name, or, as the API server
-// may have another prefix, by its value.
+// isKubeChange reports whether c changes a Kubernetes key. It checks the value too, as the API
+// server may use another prefix.
 func isKubeChange(c show.Change) bool {
 	return bytes.HasPrefix(c.Key(), []byte(kubeDefaultPrefix)) || hasKubeObject(c)
 }
@@ -37,9 +37,9 @@ func hasKubeObject(c show.Change) bool {
 	return isKubeObject(c.Then.GetValue()) || isKubeObject(c.Now.GetValue())
 }
 
-// compareOwnersFirst orders changes so that whoever watches sees no object without what it needs. New
-// objects go first, the newest one first. Then the old ones come in the order in which they were
-// made: a namespace before its objects, an owner before what it owns.
+// compareOwnersFirst orders changes so that watchers never see an object without its dependencies.
+// Deletions come first, newest object first. Writes follow in order of creation: a namespace before
+// its objects, and an owner before its dependents.
 func compareOwnersFirst(a, b show.Change) int {
 	rank := func(c show.Change) int64 {
 		if c.Then == nil {
@@ -50,20 +50,20 @@ func compareOwnersFirst(a, b show.Change) int {
 	return cmp.Compare(rank(a), rank(b))
 }
 
-// deletesNamespace says whether a change deletes one of the namespaces with these names.
+// deletesNamespace reports whether c deletes one of the named namespaces.
 func deletesNamespace(c show.Change, names map[string]bool) bool {
 	dir, name := path.Split(string(c.Key()))
 	return c.Then == nil && names[name] && strings.HasSuffix(dir, "/"+kubeNamespaces)
 }
 
-// kubeCheck is what a restore knows of the Kubernetes clusters whose objects it changes. Several
-// may share a store, each with its prefix. The zero value is for a restore that touches none.
+// kubeCheck holds the safety checks of the Kubernetes clusters that a restore changes. Several
+// clusters may share a store under different prefixes. The zero value means that none is affected.
 type kubeCheck struct {
-	// needsStop says that controllers would work against the restore.
+	// needsStop is set if running controllers would interfere with the restore.
 	needsStop bool
-	// violations say why the restore would leave a cluster wrong, and what to do.
+	// violations describe the failed checks, with advice.
 	violations []string
-	// forced says that the restore goes on against objections.
+	// forced is set if the restore proceeds despite violations.
 	forced bool
 
 	keys   keyScan // for single keys
@@ -73,13 +73,12 @@ type kubeCheck struct {
 // controllerLease is the Lease of one cluster's kube-controller-manager.
 type controllerLease struct {
 	key string
-	// initial is its value when the plan was made; restored is the value that the plan gives it, if
-	// any.
+	// initial is the value at planning time. restored is the value that the plan writes, if any.
 	initial, restored []byte
 }
 
-// checkKubernetes looks at the clusters that the plan changes. It does not wait: see
-// guardKubernetes.
+// checkKubernetes checks the clusters that the plan changes. Unlike guardKubernetes, it does not
+// wait.
 func (r *restorer) checkKubernetes() (*kubeCheck, error) {
 	k := &kubeCheck{keys: r.keys}
 	k.keys.end = ""
@@ -127,11 +126,11 @@ type kubeCluster struct {
 	changes []show.Change // in the order of their keys
 }
 
-// groupByCluster finds the cluster of each object. Objects that belong to none, such as copies, are left
-// out: no controller acts on them.
+// groupByCluster groups the changes by Kubernetes cluster. It omits objects outside any cluster,
+// such as copies, as no controller acts on them.
 func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*kubeCluster, error) {
 	var clusters []*kubeCluster
-	byPrefix := map[string]*kubeCluster{} // by prefix; nil: no cluster has that one
+	byPrefix := map[string]*kubeCluster{} // nil for a prefix without a cluster
 	denied := false
 	for _, c := range changes {
 		if !hasKubeObject(c) {
@@ -144,11 +143,12 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 			}
 			if _, known := byPrefix[prefix]; !known {
 				kubeSystem, err := k.get(prefix+kubeSystemNamespace, 0)
-				if kubeSystem == nil && err == nil { // somebody has deleted it from the store
+				if kubeSystem == nil && err == nil { // it may have been deleted
 					kubeSystem, err = k.get(prefix+kubeSystemNamespace, revision)
 				}
 				if errors.Is(err, rpctypes.ErrPermissionDenied) {
-					// That is usual above a user's own prefix, where a value only looks like an object.
+					// A denial is normal above a user's own prefix, where values only resemble
+					// objects.
 					denied = denied || prefix == kubeDefaultPrefix
 				} else if err != nil {
 					return nil, err
@@ -170,15 +170,16 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 	return clusters, nil
 }
 
-// needsStop is false for what any client of the API could do: to create, update or delete one
-// object. Between several changes, controllers make objects of their own. And if an object takes
-// the place of another one of its name, they see no deletion, and leave what that one owned.
+// needsStop reports whether controllers must be stopped. Creating, updating or deleting one object
+// is safe, as any API client could do it. Between several changes, controllers create their own
+// objects. If an object replaces another of the same name, they see no deletion, and leave its
+// dependents.
 func (c *kubeCluster) needsStop() bool {
 	current, old := c.changes[0].Now, c.changes[0].Then
 	return len(c.changes) > 1 || current != nil && old != nil && current.CreateRevision != old.CreateRevision
 }
 
-// change returns what the plan does to a key.
+// change returns the planned change of a key.
 func (c *kubeCluster) change(key string) (_ show.Change, planned bool) {
 	i, planned := slices.BinarySearchFunc(c.changes, []byte(key), func(c show.Change, key []byte) int {
 		return bytes.Compare(c.Key(), key)
@@ -189,12 +190,12 @@ func (c *kubeCluster) change(key string) (_ show.Change, planned bool) {
 	return c.changes[i], true
 }
 
-// checkNamespaces objects to objects that would land in a namespace that is gone or on its way out.
+// checkNamespaces rejects restoring objects into a deleted or terminating namespace.
 func (k *kubeCheck) checkNamespaces(c *kubeCluster, revision int64) error {
 	seen := map[string]bool{}
 	for _, change := range c.changes {
-		// The key of an object in a namespace ends in NAMESPACE/NAME. For other objects this finds
-		// the name of their resource, which is no namespace.
+		// The key of a namespaced object ends in NAMESPACE/NAME. For other objects this yields the
+		// resource name, which is not a namespace.
 		key := string(change.Key())
 		if !strings.HasPrefix(key, c.prefix+kubeNamespaces) {
 			key = c.prefix + kubeNamespaces + path.Base(path.Dir(key))
@@ -228,8 +229,8 @@ func (k *kubeCheck) checkNamespace(c *kubeCluster, key string, revision int64) e
 	return err
 }
 
-// rejectTerminating is for a namespace whose deletion had begun at the revision: some of its objects
-// were gone then, and Kubernetes would delete the rest again. It finds the last revision before
+// rejectTerminating records that a namespace was terminating at the revision: some objects were
+// already gone, and Kubernetes would delete the rest again. It suggests the last revision before
 // that.
 func (k *kubeCheck) rejectTerminating(key string, namespace *mvccpb.KeyValue, revision int64) error {
 	message := fmt.Sprintf("At revision %d the namespace %q was already terminating.",
@@ -248,8 +249,8 @@ func (k *kubeCheck) rejectTerminating(key string, namespace *mvccpb.KeyValue, re
 	return nil
 }
 
-// checkOrphans objects to deleting a namespace whose objects stay: Kubernetes would never remove
-// them. now is the revision at which the plan was made.
+// checkOrphans rejects deleting a namespace whose objects stay, as Kubernetes would never remove
+// them. now is the revision at planning time.
 func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
 	deleted := map[string]bool{}
 	for _, change := range c.changes {
@@ -269,7 +270,7 @@ func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
 		}
 		key := string(kv.Key)
 		resource, name := path.Split(path.Dir(key[len(c.prefix):]))
-		// An object in no namespace has the key RESOURCE/NAME, or GROUP/RESOURCE/NAME.
+		// A cluster-scoped object has the key RESOURCE/NAME or GROUP/RESOURCE/NAME.
 		if resource == "" || strings.Count(resource, "/") == 1 && strings.Contains(resource, ".") {
 			continue
 		}
@@ -282,7 +283,7 @@ func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
 	return nil
 }
 
-// findControllerLease notes the Lease of a cluster's kube-controller-manager.
+// findControllerLease records the Lease of a cluster's kube-controller-manager.
 func (k *kubeCheck) findControllerLease(c *kubeCluster) error {
 	key := c.prefix + kubeControllerLease
 	lease, err := k.get(key, 0)
@@ -299,7 +300,7 @@ func (k *kubeCheck) findControllerLease(c *kubeCluster) error {
 	return nil
 }
 
-// leaseRenewed says whether a kube-controller-manager has written its Lease since the plan was made.
+// leaseRenewed reports whether a kube-controller-manager has written its Lease since planning.
 func (k *kubeCheck) leaseRenewed() (bool, error) {
 	for _, l := range k.leases {
 		current, err := k.get(l.key, 0)
@@ -313,11 +314,10 @@ func (k *kubeCheck) leaseRenewed() (bool, error) {
 	return false, nil
 }
 
-// leasePollInterval is how often the Leases are read while a restore waits for them.
 const leasePollInterval = 200 * time.Millisecond
 
-// controllersRunning waits until a Lease is renewed, or all have run out. It measures that time itself,
-// as the times in a Lease are by another machine's clock.
+// controllersRunning waits until a Lease is renewed or all have expired, and reports whether one
+// was renewed. It uses the local clock, as a Lease's timestamps come from another machine.
 func (k *kubeCheck) controllersRunning() (bool, error) {
 	var longest time.Duration
 	for _, l := range k.leases {
@@ -331,8 +331,8 @@ func (k *kubeCheck) controllersRunning() (bool, error) {
 	}
 }
 
-// checkStillStopped is asked after the last write: a kube-controller-manager that stood by on another
-// node may have taken over.
+// checkStillStopped runs after the last write: a standby kube-controller-manager on another node
+// may have taken over.
 func (k *kubeCheck) checkStillStopped() error {
 	if k.forced {
 		return nil
@@ -350,8 +350,8 @@ func (k *kubeCheck) checkStillStopped() error {
 const adviceStopControllers = "Stop kube-controller-manager on all nodes first, and the operators that manage " +
 	"these objects."
 
-// guardKubernetes refuses a restore that would leave Kubernetes wrong. A dry run, or one by force,
-// only gets the warnings.
+// guardKubernetes rejects a restore that would leave Kubernetes inconsistent. With --dry-run or
+// --force, it only warns.
 func (a *app) guardKubernetes(k *kubeCheck, r *restorer) error {
 	if k.needsStop && r.dryRun {
 		fmt.Fprintln(a.stderr, "Warning: These keys are Kubernetes objects.", adviceStopControllers)

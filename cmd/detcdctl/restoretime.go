@@ -16,7 +16,8 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// parseTargetTime reads --to-time. The result is a whole second, as versions record no more of their time.
+// parseTargetTime parses --to-time. It truncates to seconds, the resolution of recorded write
+// times.
 func parseTargetTime(text string, now time.Time) (time.Time, error) {
 	target, err := parse.Time(text, now)
 	switch {
@@ -30,12 +31,12 @@ func parseTargetTime(text string, now time.Time) (time.Time, error) {
 	return target.Truncate(time.Second), nil
 }
 
-// formatTime writes a time as blame does.
+// formatTime formats a time as blame does.
 func formatTime(t time.Time) string { return t.Local().Format(time.RFC3339) }
 
-// revisionAt returns the first revision at which the keys had all writes from before a moment, and
-// no other. Where the recorded times do not prove that, it fails. A later revision would do for
-// these keys, but may lie after the moment: their namespace may be on its way out by then.
+// revisionAt returns the first revision at which the keys had exactly the writes from before
+// target. It fails if the recorded times do not prove that. A later revision might suit these keys,
+// but lie after target, when their namespace may be terminating.
 func (r *restorer) revisionAt(target time.Time) (int64, error) {
 	history, err := r.keys.history(false)
 	if err != nil {
@@ -57,8 +58,8 @@ func (r *restorer) revisionAt(target time.Time) (int64, error) {
 	if last >= compacted {
 		return last, nil
 	}
-	// A key that was deleted between the moment and the compacted revision has left no trace. So
-	// that revision itself must be older than the moment.
+	// A key deleted between target and the compacted revision has left no trace, so that revision
+	// must itself be older than target.
 	if before == len(events) || events[before].Kv.ModRevision > compacted {
 		written, err := times.lookupCompacted(compacted, history.Header.Revision)
 		if err != nil {
@@ -72,12 +73,12 @@ func (r *restorer) revisionAt(target time.Time) (int64, error) {
 	return 0, r.tooOldError(formatTime(target))
 }
 
-// maxClockSkew is how far the clocks of two members are taken to differ at most.
+// maxClockSkew is the assumed limit on the difference between members' clocks.
 const maxClockSkew = time.Minute
 
-// countWritesBefore returns how many events, from the oldest on, were written before a moment. timeOf
-// returns the zero time for a write that has none. Each time is by the clock of the member that
-// took the write, so it may be out of order with the revisions: that is an error where it matters.
+// countWritesBefore returns how many leading events were written before target. timeOf returns the
+// zero time for a write without a timestamp. Timestamps come from the member that received the
+// write, so they may be out of revision order. That is an error if it affects the result.
 func countWritesBefore(target time.Time, events []*mvccpb.Event,
 	timeOf func(*mvccpb.KeyValue) (time.Time, error)) (before int, err error) {
 	for i, e := range slices.Backward(events) {
@@ -101,16 +102,16 @@ func countWritesBefore(target time.Time, events []*mvccpb.Event,
 	return before, nil
 }
 
-// writeTimes asks the server when revisions were written.
+// writeTimes fetches and caches the timestamps of revisions.
 type writeTimes struct {
 	keys  *keyScan
 	cache map[int64]time.Time // by revision
 }
 
-// historyPageSize is how many versions of a key are asked for in one request.
+// historyPageSize is the number of versions per History request.
 const historyPageSize = 1000
 
-// lookup returns when a version or a deletion was written, or the zero time if that was not recorded.
+// lookup returns when a version or deletion was written, or the zero time if that was not recorded.
 func (w *writeTimes) lookup(kv *mvccpb.KeyValue) (time.Time, error) {
 	if written, known := w.cache[kv.ModRevision]; known {
 		return written, nil
@@ -139,8 +140,8 @@ func (w *writeTimes) lookup(kv *mvccpb.KeyValue) (time.Time, error) {
 	return time.Time{}, errors.New("the history was compacted during the read: retry the command")
 }
 
-// lookupCompacted returns when the compacted revision was written, whichever key that was. A deletion
-// there has left no trace: then it is the time of the next revision, which is no earlier.
+// lookupCompacted returns when the compacted revision was written, to any key. A deletion there has
+// left no trace, so the next revision's time serves as an upper bound.
 func (w *writeTimes) lookupCompacted(compacted, newest int64) (time.Time, error) {
 	all := *w.keys
 	all.key, all.end = "\x00", "\x00"

@@ -9,10 +9,11 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// keyRange is the keys from one on, up to another that is not in it. An empty end is none: there are no keys after it.
+// keyRange is the range [from, to). An empty to means no upper bound.
 type keyRange struct{ from, to string }
 
-// newKeyRange reads a range as permissions have it: no end is the key alone, a single zero byte no end at all.
+// newKeyRange converts a permission's range. An empty end selects the single key, and "\x00" means
+// no upper bound.
 func newKeyRange(key, end string) keyRange {
 	switch end {
 	case "":
@@ -23,7 +24,7 @@ func newKeyRange(key, end string) keyRange {
 	return keyRange{key, end}
 }
 
-// permission writes a range as permissions have it.
+// permission is the inverse of newKeyRange.
 func (r keyRange) permission() show.Keys {
 	switch r.to {
 	case "":
@@ -40,7 +41,7 @@ func (r keyRange) overlaps(other keyRange) bool {
 	return (r.to == "" || other.from < r.to) && (other.to == "" || r.from < other.to)
 }
 
-// subtract is what is left of r where none of the others is. Ranges that touch count as one, as they do for the server.
+// subtract returns the parts of r outside all others. Adjacent ranges merge, as on the server.
 func (r keyRange) subtract(others []keyRange) (rest []keyRange) {
 	others = slices.SortedFunc(slices.Values(others), func(a, b keyRange) int { return cmp.Compare(a.from, b.from) })
 	for _, o := range others {
@@ -61,7 +62,7 @@ func (r keyRange) subtract(others []keyRange) (rest []keyRange) {
 	return rest
 }
 
-// permits says whether a permission is one to read, or to write.
+// permits reports whether p includes permType.
 func permits(p *authpb.Permission, permType authpb.Permission_Type) bool {
 	return p.GetPermType() == permType || p.GetPermType() == authpb.Permission_READWRITE
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/netio/build"
 )
 
-// groups of the commands in the help.
+// Command groups in the help.
 const (
 	groupKV          = "kv"
 	groupMaintenance = "maintenance"
@@ -20,7 +20,7 @@ const (
 	groupUtility     = "utility"
 )
 
-// enablePrefixMatching has cobra understand `etcdctl mem li`.
+// enablePrefixMatching allows abbreviations such as `etcdctl mem li`.
 var enablePrefixMatching = sync.OnceFunc(func() { cobra.EnablePrefixMatching = true })
 
 func (a *app) rootCommand() *cobra.Command {
@@ -29,12 +29,14 @@ func (a *app) rootCommand() *cobra.Command {
 		Use: a.name,
 		Short: "Command-line client for detcd. All commands except top, du, find, blame, report " +
 			"and follow also work with etcd.",
-		PersistentPreRun: func(cmd *cobra.Command, _ []string) { // the arguments are in order: from here on errors are our own to print
+		// the arguments are valid; app.run prints later errors
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
 			cmd.SilenceUsage, cmd.Root().SilenceErrors = true, true
 		},
 	}
 	a.global.register(root.PersistentFlags())
-	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true }) // the command options lists them
+	// the options command lists them
+	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 	root.Flags().BoolP("help", "h", false, "show this help")
 	root.Flags().Lookup("help").Hidden = true
 	root.AddGroup(
@@ -57,7 +59,7 @@ func (a *app) rootCommand() *cobra.Command {
 	a.addCompletions(root)
 	help := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		cmd.SetOut(a.stdout) // not before: what cobra says of wrong arguments is to go to standard error
+		cmd.SetOut(a.stdout) // set only here, so that usage errors go to stderr
 		help(cmd, args)
 		fmt.Fprintf(cmd.OutOrStdout(), "Use \"%s options\" for the global options.\n", a.name)
 	})
@@ -71,7 +73,7 @@ func (a *app) addCommands(root *cobra.Command, group string, commands ...*cobra.
 	}
 }
 
-// parentCommand is a command that only holds others.
+// parentCommand returns a command that only groups subcommands.
 func parentCommand(use, short string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short}
 	c.AddCommand(children...)

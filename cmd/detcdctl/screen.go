@@ -13,12 +13,12 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// screen is a terminal that is drawn anew again and again, and whose keys are read as they come.
+// screen is a full-screen terminal with unbuffered input.
 type screen struct {
 	in, out *os.File
 }
 
-// screen returns the terminal that a person sits at; nil: there is none.
+// screen returns the user's terminal, or nil.
 func (a *app) screen() *screen {
 	out, ok := a.stdout.(*os.File)
 	if tty := a.stdinTerminal(); tty != nil && ok && isTerminal(out) {
@@ -27,9 +27,9 @@ func (a *app) screen() *screen {
 	return nil
 }
 
-// Words that terminals obey.
+// ANSI escape sequences.
 const (
-	enterScreen = "\x1b[?1049h\x1b[?25l" // the other screen, so that the lines before come back; no cursor
+	enterScreen = "\x1b[?1049h\x1b[?25l" // switch to the alternate screen and hide the cursor
 	leaveScreen = "\x1b[?25h\x1b[?1049l"
 	cursorHome  = "\x1b[H"
 	eraseLine   = "\x1b[K"
@@ -37,10 +37,10 @@ const (
 	resetStyle  = "\x1b[0m"
 )
 
-// styles are how kinds of lines look.
+// styles maps line kinds to escape sequences.
 var styles = map[show.TopKind]string{show.TopHead: "\x1b[7m", show.TopUrgent: "\x1b[1;31m"}
 
-// runTopScreen shows the members until somebody presses q or Ctrl-C.
+// runTopScreen refreshes the display until the user presses q or Ctrl-C.
 func (m *prober) runTopScreen(s *screen, interval time.Duration) error {
 	fd := int(s.in.Fd())
 	oldState, err := term.MakeRaw(fd)
@@ -56,7 +56,7 @@ func (m *prober) runTopScreen(s *screen, interval time.Duration) error {
 		_ = term.Restore(fd, oldState)
 	}()
 	keys := make(chan byte)
-	go func() { // it ends after the next key: a read can't be given up
+	go func() { // exits after the next key, as a read cannot be cancelled
 		defer close(keys)
 		for buf := make([]byte, 1); ; {
 			if _, err := s.in.Read(buf); err != nil {
@@ -85,7 +85,7 @@ func (m *prober) runTopScreen(s *screen, interval time.Duration) error {
 	}()
 	defer func() {
 		m.cancel()
-		for range updates { // until nobody is asked any more
+		for range updates { // wait for the polling goroutine
 		}
 	}()
 	var latest show.Top
@@ -97,7 +97,7 @@ func (m *prober) runTopScreen(s *screen, interval time.Duration) error {
 			switch {
 			case !open, key == 'q', key == 'Q', key == 3: // Ctrl-C
 				return nil
-			case key == '>', key == 'C': // an arrow ends with this letter
+			case key == '>', key == 'C': // last byte of an arrow key
 				sortColumn = (sortColumn + 1) % (latest.Columns() + 1)
 			case key == '<', key == 'D':
 				sortColumn = (sortColumn + latest.Columns()) % (latest.Columns() + 1)
@@ -112,7 +112,7 @@ func (m *prober) runTopScreen(s *screen, interval time.Duration) error {
 	}
 }
 
-// draw writes as many lines as there is room for, in one piece, so that nothing flickers.
+// draw writes the lines that fit, in a single write to avoid flicker.
 func (s *screen) draw(t *show.Top, sortColumn int) error {
 	width, height, err := term.GetSize(int(s.out.Fd()))
 	if err != nil || width <= 0 || height <= 0 {

@@ -15,25 +15,25 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// shadow is a cluster that follows another one, as the members at the endpoints tell of it. Each is
-// asked for itself, as one that is cut off goes on telling of a phase that is over.
+// shadow is the state of a shadow cluster, as its endpoints report it. Each is queried separately,
+// as a partitioned member keeps reporting a stale phase.
 type shadow struct {
 	prober    *prober
-	clusterID uint64 // of the first member that has answered
-	// status is the newest that was told, with the obstacles of all members. Its step never falls.
+	clusterID uint64 // from the first member that responded
+	// status is the newest status, with the obstacles of all members. Its step never decreases.
 	status *inspectpb.ShadowStatus
 
-	// The rest is what the last look has found.
+	// The results of the last refresh.
 	statuses     []*inspectpb.ShadowStatus
 	responders   []*probedMember
 	memberErrors []string
 }
 
-// errMultipleClusters keeps a command from going to another cluster than the one that was looked at.
+// errMultipleClusters prevents sending a command to a cluster other than the inspected one.
 var errMultipleClusters = errors.New("--endpoints lead to more than one cluster: " +
 	"name the shadow's members only, and none of its source")
 
-// refresh asks all members. It fails if none answers.
+// refresh queries all members. It fails if none responds.
 func (s *shadow) refresh() error {
 	m := s.prober
 	all := queryAll(m, func(ctx context.Context, member *probedMember) *inspectpb.ShadowStatus {
@@ -72,7 +72,7 @@ func shadowClient(member *probedMember) inspectpb.ShadowClient {
 	return inspectpb.NewShadowClient(member.client.ActiveConnection())
 }
 
-// mergeStatuses is the newest of the answers. It gets the obstacles of all that are as new.
+// mergeStatuses returns the newest status, after adding the obstacles of all at the same step.
 func mergeStatuses(statuses []*inspectpb.ShadowStatus) *inspectpb.ShadowStatus {
 	hasSource := func(s *inspectpb.ShadowStatus) int { return min(len(s.GetSourceEndpoints()), 1) }
 	newest := slices.MaxFunc(statuses, func(a, b *inspectpb.ShadowStatus) int {
@@ -96,11 +96,12 @@ func (s *shadow) updateStatus(st *inspectpb.ShadowStatus) {
 	}
 }
 
-// rejectedError is a command's refusal by the cluster: to ask another member would not help.
+// rejectedError means that the cluster rejected a command. Retrying on another member would not
+// help.
 type rejectedError struct{ error }
 
-// sendCommand gives a command to the members that have answered last, until one says what came of it.
-// Each command may take effect twice. After any error but an rejectedError it may have had one.
+// sendCommand tries the members that responded last, until one reports a result. Commands are
+// idempotent. After any error except a rejectedError, the command may have taken effect.
 func (s *shadow) sendCommand(c *inspectpb.ShadowCommand) error {
 	m := s.prober
 	lastErr, timeout := errors.New("no member answers"), m.app.global.commandTimeout

@@ -62,7 +62,7 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
 	return a.printer.Printf("Server version %s\n", version)
 }
 
-// savedSizeText says how much of a snapshot has come; it is written beside its place until it is whole.
+// savedSizeText describes the size of the temporary file that receives a snapshot.
 func savedSizeText(part string) string {
 	info, err := os.Stat(part)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// diagnosticConfig returns config for a single endpoint, marked so that a member that started without
-// quorum accepts the connection.
+// diagnosticConfig returns config for a single endpoint, marked so that a member that started
+// without quorum accepts the connection.
 func diagnosticConfig(config *clientv3.Config, endpoint string) clientv3.Config {
 	c := *config
 	c.Endpoints = []string{endpoint}

@@ -48,7 +48,6 @@ func (a *app) topCommand() *cobra.Command {
 	return c
 }
 
-// minTopInterval is the least time between two questions to a member.
 const minTopInterval = 500 * time.Millisecond
 
 func (a *app) top(cmd *cobra.Command, cluster bool, interval time.Duration) error {
@@ -73,25 +72,25 @@ func (a *app) top(cmd *cobra.Command, cluster bool, interval time.Duration) erro
 		return err
 	}
 	if !slices.ContainsFunc(all.Members, func(m show.TopMember) bool { return m.Error == "" }) {
-		return failure{code: exitError} // all is said
+		return failure{code: exitError} // already reported
 	}
 	return nil
 }
 
-// memberResponse is what one endpoint has answered.
+// memberResponse holds the responses of one endpoint.
 type memberResponse struct {
 	endpoint string
-	err      *probeError // then there is nothing else, but for what its metrics tell
+	err      *probeError // if set, any other data comes from /metrics
 	status   *pb.StatusResponse
 	activity *inspectpb.ActivityResponse
-	// clockOffset is how far the member's clock is ahead of this machine's.
+	// clockOffset is how far the member's clock is ahead of the local one.
 	clockOffset time.Duration
 }
 
-// topSeconds is how much of the last hour top asks for: the present.
+// topSeconds selects only the newest samples of the activity series.
 const topSeconds = 1
 
-// top asks how the members do, and joins their answers.
+// top queries the members and merges their responses.
 func (m *prober) top() (t show.Top) {
 	all := queryAll(m, m.fetchActivity)
 	var newest *inspectpb.ActivityResponse
@@ -120,7 +119,7 @@ func (m *prober) top() (t show.Top) {
 			}
 		}
 	}
-	// All members know of all writes, so one tells.
+	// Every member applies all writes, so one response suffices.
 	for _, b := range newest.GetPrefixes() {
 		t.Written = append(t.Written, show.TopWritten{Name: b.GetName(), Writes: b.GetWrites()})
 	}
@@ -143,7 +142,7 @@ func (m *prober) fetchActivity(ctx context.Context, member *probedMember) member
 		}
 		return resp
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.timeout) // the screen waits for all
+	ctx, cancel := context.WithTimeout(ctx, m.timeout) // the display waits for all members
 	defer cancel()
 	inspect := inspectpb.NewInspectClient(member.client.ActiveConnection())
 	activity, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{Seconds: topSeconds})
@@ -158,7 +157,7 @@ func (m *prober) fetchActivity(ctx context.Context, member *probedMember) member
 	return resp
 }
 
-// topMember is the row of an answer. who is known to be at its endpoint, or nil.
+// topMember converts a response into a row. info is the member at the endpoint, or nil.
 func topMember(m memberResponse, info *pb.Member) show.TopMember {
 	if m.activity == nil {
 		return show.TopMember{
@@ -179,7 +178,7 @@ func topMember(m memberResponse, info *pb.Member) show.TopMember {
 	return row
 }
 
-// name is the member's or, if it has none, its id.
+// name returns the member's name, or else its ID.
 func (m *memberResponse) name() string {
 	id := m.status.Header.GetMemberId()
 	for _, p := range m.activity.GetMembers() {
@@ -190,10 +189,10 @@ func (m *memberResponse) name() string {
 	return fmt.Sprintf("%x", id)
 }
 
-// clockSkewThreshold is how far clocks may be apart. A member's answer may itself be a second old.
+// clockSkewThreshold is the skew that top tolerates. A response may itself be a second old.
 const clockSkewThreshold = 5 * time.Second
 
-// collectProblems says each problem once, whoever has told it.
+// collectProblems returns the members' problems without duplicates, and any clock skew.
 func collectProblems(all []memberResponse) (problems []show.TopProblem) {
 	var earliest, latest *memberResponse
 	for i := range all {
@@ -219,8 +218,8 @@ func collectProblems(all []memberResponse) (problems []show.TopProblem) {
 	return problems
 }
 
-// addProblem adds what a member has told, unless another one has. If it is about that member
-// itself, its name is noted.
+// addProblem adds p unless it is a duplicate. If p concerns the reporting member, it records the
+// name.
 func addProblem(problems []show.TopProblem, p show.TopProblem, member string) []show.TopProblem {
 	i := slices.IndexFunc(problems, func(f show.TopProblem) bool { return f.Text == p.Text })
 	if i < 0 {

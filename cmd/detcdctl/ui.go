@@ -81,8 +81,8 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 	return failure{exitError, server.Serve(l)}
 }
 
-// newUIHandler serves the page and what it asks for below /token/. A browser has other pages open, too:
-// they do not know the token, and their requests name another host or origin.
+// newUIHandler serves the web UI and its API below /token/. Other pages in the browser do not know
+// the token, and their requests name another host or origin.
 func newUIHandler(host, token string, servers grpc.ClientConnInterface) (http.Handler, error) {
 	gateway := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.JSONPb{
@@ -90,7 +90,7 @@ func newUIHandler(host, token string, servers grpc.ClientConnInterface) (http.Ha
 		}),
 		runtime.WithIncomingHeaderMatcher(func(string) (string, bool) { return "", false }),
 		runtime.WithMetadata(func(_ context.Context, r *http.Request) metadata.MD {
-			if t := r.Header.Get("Authorization"); t != "" { // somebody has logged in on the page
+			if t := r.Header.Get("Authorization"); t != "" { // the user has logged in to the web UI
 				return metadata.Pairs(rpctypes.TokenFieldNameGRPC, t)
 			}
 			return nil
@@ -127,8 +127,8 @@ func newUIHandler(host, token string, servers grpc.ClientConnInterface) (http.Ha
 	}), nil
 }
 
-// failoverConn has a connection to each endpoint. The page is to see one member, and not a little of
-// each, so it asks the same one until that does not answer.
+// failoverConn has a connection to each endpoint. It uses one until that fails, so that the web UI
+// shows a single member's view.
 type failoverConn struct {
 	clients []*clientv3.Client
 	current atomic.Uint32
@@ -143,10 +143,10 @@ func (a *app) newFailoverConn() (*failoverConn, error) {
 	var lastErr error
 	for _, endpoint := range config.Endpoints {
 		single := diagnosticConfig(config, endpoint)
-		if !a.global.debug { // the page tells what fails
+		if !a.global.debug { // the web UI reports failures
 			single.Logger = zap.NewNop()
 		}
-		c, err := dial(&single) // with a user it logs in, so the server must be there
+		c, err := dial(&single) // with a user, this logs in and needs a running server
 		if err != nil {
 			lastErr = err
 			continue
@@ -170,8 +170,8 @@ func (s *failoverConn) currentConn() (*grpc.ClientConn, uint32) {
 	return s.clients[int(index)%len(s.clients)].ActiveConnection(), index
 }
 
-// handleError goes on to the next endpoint, for the next request, where the one of this turn is gone, or
-// hangs without a connection. It puts what gRPC says of a connection into words for the page.
+// handleError fails over to the next endpoint if the one at index is unavailable or not connected.
+// It rewords gRPC's connection errors for the web UI.
 func (s *failoverConn) handleError(index uint32, err error) error {
 	c := s.clients[int(index)%len(s.clients)]
 	notReady := err != nil && c.ActiveConnection().GetState() != connectivity.Ready
@@ -182,18 +182,18 @@ func (s *failoverConn) handleError(index uint32, err error) error {
 	if !broken && !isConnectionLost(err) {
 		return err
 	}
-	// A member that ends while it is dialled fails the handshake in any way.
+	// A member that exits during the dial can fail the handshake with any error.
 	if !strings.Contains(reason, "x509:") && !strings.Contains(reason, "tls:") {
 		reason = "it is down or unreachable"
 	}
 	return status.Errorf(codes.Unavailable, "%s does not answer: %s", c.Endpoints()[0], reason)
 }
 
-// currentEndpointHeadStart is how much sooner than the others the endpoint of this turn is asked whether it is there.
+// currentEndpointHeadStart is how long selectEndpoint delays probing the other endpoints.
 const currentEndpointHeadStart = 300 * time.Millisecond
 
-// selectEndpoint goes on to the first endpoint that answers, unless that of this turn does. A member that
-// hangs keeps its connection, and several may hang: one after the other would take too long.
+// selectEndpoint switches to the first endpoint that responds, preferring the current one. Hung
+// members keep their connections, and probing several in sequence would take too long.
 func (s *failoverConn) selectEndpoint(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -209,7 +209,8 @@ func (s *failoverConn) selectEndpoint(ctx context.Context) {
 			}
 			conn := s.clients[int(index+i)%len(s.clients)].ActiveConnection()
 			_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
-			if ctx.Err() == nil && status.Code(err) != codes.Unavailable { // a refusal is an answer
+			// a rejection is a response too
+			if ctx.Err() == nil && status.Code(err) != codes.Unavailable {
 				first.Do(func() { s.current.Store(index + i) })
 				cancel()
 			}
@@ -221,7 +222,7 @@ func (s *failoverConn) selectEndpoint(ctx context.Context) {
 // Invoke implements grpc.ClientConnInterface.
 func (s *failoverConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if method == pb.Maintenance_Status_FullMethodName && len(s.clients) > 1 {
-		s.selectEndpoint(ctx) // the page asks this all the time
+		s.selectEndpoint(ctx) // the web UI polls Status
 	}
 	conn, index := s.currentConn()
 	return s.handleError(index, conn.Invoke(ctx, method, args, reply, opts...))

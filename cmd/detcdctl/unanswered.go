@@ -15,13 +15,13 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// probeError is why a member has not answered top or report, and what to do.
+// A probeError explains why a query to a member failed, with advice.
 type probeError struct {
 	code codes.Code
-	// reason has only this program's own words, so a report may have it. detail may name addresses and
-	// users.
+	// reason has only this program's own text, so it is safe in a report. detail may name addresses
+	// and users.
 	reason, detail, advice string
-	// down: nothing came from it. loginUnavailable: it is there, but has no majority for a login.
+	// down means no response. loginUnavailable means that the member is up, but lacks quorum.
 	down, loginUnavailable bool
 	// denied is set if the server has rejected the user, or requires one.
 	denied bool
@@ -29,7 +29,6 @@ type probeError struct {
 
 const connectionRefused = "connection refused"
 
-// Error has all that is known.
 func (e *probeError) Error() string {
 	if e.reason == "" || e.detail == "" {
 		return e.reason + e.detail
@@ -37,7 +36,7 @@ func (e *probeError) Error() string {
 	return e.reason + ": " + e.detail
 }
 
-// explain says what an error means that has come of waiting so long at most.
+// explain classifies the error of a call that had the given timeout.
 func (m *prober) explain(err error, timeout time.Duration) *probeError {
 	err = rpctypes.Error(err)
 	e := &probeError{code: codeOf(err)}
@@ -72,7 +71,7 @@ func (m *prober) explain(err error, timeout time.Duration) *probeError {
 	return e
 }
 
-// explainLogin is explain for a login at a member that has just answered.
+// explainLogin is explain for a login at a member that has just responded.
 func (m *prober) explainLogin(err error) *probeError {
 	e := &probeError{code: codeOf(err), loginUnavailable: true}
 	switch {
@@ -98,8 +97,8 @@ func codeOf(err error) codes.Code {
 	return status.FromContextError(err).Code()
 }
 
-// problems says what follows from who has not answered the last greeting. A member itself takes
-// seconds to find out that the others hang. pending are the voters that are known not to count yet.
+// problems derives problems from the last probe. The members themselves need seconds to detect hung
+// peers. pending lists the voters that do not count toward quorum yet.
 func (m *prober) problems(pending []uint64) (problems []show.TopProblem) {
 	voters, down := 0, 0
 	for _, info := range m.newestMemberList() {
@@ -137,7 +136,7 @@ func (m *prober) problems(pending []uint64) (problems []show.TopProblem) {
 	return problems
 }
 
-// isDown says whether a member was asked, and nothing came from any of its endpoints.
+// isDown reports whether a member was probed and none of its endpoints responded.
 func (m *prober) isDown(id uint64) (down bool) {
 	for _, member := range m.members {
 		if member.info.GetID() == id {

@@ -24,7 +24,7 @@ const (
 	unhealthyPrefix = "This member is unhealthy ("
 )
 
-// memberSummary is what the responses to top show about the membership.
+// memberSummary summarizes the membership from the responses to top.
 type memberSummary struct {
 	responding []string
 	leader     string // empty if no responding member has one
@@ -91,7 +91,7 @@ func (c *memberSummary) quorumLost() bool {
 	return c.missingVoters > 0 && c.voters-c.missingVoters <= c.voters/2
 }
 
-// missingText is a clause such as "m2 and m3 are down".
+// missingText returns a clause such as "m2 and m3 are down".
 func (c *memberSummary) missingText() string {
 	subject := english.WordSeries(c.missing, "and") + english.PluralWord(len(c.missing), " is", " are")
 	if c.unqueried {

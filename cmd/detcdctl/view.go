@@ -6,7 +6,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
-// viewFlags say how blame, history and restore show values.
+// viewFlags control how blame, history and restore show values.
 type viewFlags struct {
 	show.View
 	decode *pflag.Flag
@@ -22,11 +22,11 @@ func (f *viewFlags) register(fs *pflag.FlagSet) {
 	f.decode = fs.Lookup("decode")
 }
 
-// decodeRequested says whether a flag asks for decoded values.
+// decodeRequested reports whether any flag requests decoded values.
 func (f viewFlags) decodeRequested() bool { return f.Decode || f.Secrets || f.Full }
 
-// view is how values are shown. Standard output alone decides: a secret stays hidden on a
-// terminal, wherever the errors go.
+// view returns the options for showing values. A terminal on stdout suffices to hide secrets, even
+// if stderr is redirected.
 func (a *app) view(f viewFlags) show.View {
 	if !f.decode.Changed {
 		f.Decode = f.decodeRequested() || a.terminal || isTerminal(a.stdout)

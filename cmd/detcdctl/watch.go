@@ -42,7 +42,6 @@ func (a *app) watchCommand() *cobra.Command {
 	return c
 }
 
-// getenv is the value of an environment variable.
 func (a *app) getenv(name string) string {
 	for _, v := range a.environ {
 		if value, found := strings.CutPrefix(v, name+"="); found {
@@ -74,7 +73,8 @@ func (a *app) watchOne(cmd *cobra.Command, r *request.Watch) error {
 	return fail(exitInterrupted, "watch is canceled by the server")
 }
 
-// printWatchEvents shows what comes until the watch ends; its error is that of a command that could not be run or failed, which ends the process.
+// printWatchEvents prints responses until the watch ends, and runs command for each event. A failed
+// command is a fatal error.
 func (a *app) printWatchEvents(responses clientv3.WatchChan, command []string) error {
 	for r := range responses {
 		if r.Canceled {
@@ -111,7 +111,8 @@ func (a *app) runEventCommand(revision int64, e *clientv3.Event, command []strin
 	return c.Run()
 }
 
-// watchInteractive reads lines until standard input or a command ends. A line that is not understood is passed over, with a word about it.
+// watchInteractive reads watch commands until stdin ends or a command fails. It reports and skips
+// invalid lines.
 func (a *app) watchInteractive(cmd *cobra.Command, env request.WatchKeys) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err

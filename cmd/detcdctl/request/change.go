@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Put is the flags of put, on the command line and in a transaction.
+// Put holds the flags of put, on the command line or in a transaction.
 type Put struct {
 	lease                            string
 	prevKV, ignoreValue, ignoreLease bool
@@ -22,7 +22,7 @@ func (f *Put) Register(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.ignoreLease, "ignore-lease", false, "keep the key's current lease")
 }
 
-// Request says what to put; a value that is no argument is all that stdin holds.
+// Request returns the put request. Without a value argument, it reads all of stdin.
 func (f *Put) Request(args []string, stdin io.Reader) (*pb.PutRequest, error) {
 	const usage = "put command needs 1 argument and input from stdin or 2 arguments"
 	var value []byte
@@ -51,9 +51,9 @@ func (f *Put) Request(args []string, stdin io.Reader) (*pb.PutRequest, error) {
 	}, nil
 }
 
-// Del is the flags of del, on the command line and in a transaction.
+// Del holds the flags of del, on the command line or in a transaction.
 type Del struct {
-	// MeansRange says that the second argument is meant, and nobody has to be asked.
+	// MeansRange is --range, which skips the warning before a range deletion.
 	MeansRange bool
 
 	keys   RangeFlags
@@ -67,7 +67,7 @@ func (f *Del) Register(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.MeansRange, "range", false, "delete the range without the warning and delay")
 }
 
-// Request says what to delete.
+// Request returns the delete request.
 func (f *Del) Request(args []string) (*pb.DeleteRangeRequest, error) {
 	if len(args) == 0 || len(args) > 2 {
 		return nil, badArgs("del command needs one argument as key and an optional argument as range_end")

@@ -7,11 +7,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Get is the flags of get, on the command line and in a transaction.
+// Get holds the flags of get, on the command line or in a transaction.
 type Get struct {
-	// ValueOnly shows values without their keys. Stream reads by a stream of parts.
+	// ValueOnly prints values without keys. Stream reads the range in chunks.
 	ValueOnly, Stream bool
-	// CountOnly asks for the number of keys.
+	// CountOnly requests only the number of keys.
 	CountOnly bool
 
 	consistency, order, sortBy                       string
@@ -51,7 +51,7 @@ var (
 	}
 )
 
-// Request says which range is asked for.
+// Request returns the range request.
 func (f *Get) Request(args []string) (*pb.RangeRequest, error) {
 	if len(args) == 0 {
 		return nil, badArgs("get command needs one argument as key and an optional argument as range_end")
@@ -89,12 +89,12 @@ func (f *Get) setSort(r *pb.RangeRequest) error {
 		return fail(BadFeature, "bad sort target %v", f.sortBy)
 	}
 	if r.SortTarget == pb.RangeRequest_KEY && r.SortOrder == pb.RangeRequest_ASCEND {
-		r.SortOrder = pb.RangeRequest_NONE // which means the same, and lets the server stop at the limit
+		r.SortOrder = pb.RangeRequest_NONE // equivalent, and lets the server stop at the limit
 	}
 	return nil
 }
 
-// setRevisionFilters leaves out keys by their revisions.
+// setRevisionFilters validates and sets the minimum and maximum revisions.
 func (f *Get) setRevisionFilters(r *pb.RangeRequest) error {
 	for _, b := range []struct {
 		name              string
@@ -112,8 +112,8 @@ func (f *Get) setRevisionFilters(r *pb.RangeRequest) error {
 	return nil
 }
 
-// ShownAs refuses a format that does not go with the flags. etcdctl asks that once it has the
-// answer.
+// ShownAs checks that the output format suits the flags. etcdctl checks this after the response
+// arrives.
 func (f *Get) ShownAs(format string) error {
 	switch {
 	case f.CountOnly && format != "fields":

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// LeaseGrant says for how many seconds lease grant makes a lease.
+// LeaseGrant parses the arguments of lease grant.
 func LeaseGrant(args []string) (*pb.LeaseGrantRequest, error) {
 	if err := checkArgCount(args, 1, "lease grant command needs TTL argument"); err != nil {
 		return nil, err
@@ -19,7 +19,7 @@ func LeaseGrant(args []string) (*pb.LeaseGrantRequest, error) {
 	return &pb.LeaseGrantRequest{TTL: ttl}, nil
 }
 
-// LeaseRevoke says which lease to end.
+// LeaseRevoke parses the arguments of lease revoke.
 func LeaseRevoke(args []string) (*pb.LeaseRevokeRequest, error) {
 	id, err := leaseID(args, "lease revoke command needs 1 argument")
 	if err != nil {
@@ -28,7 +28,7 @@ func LeaseRevoke(args []string) (*pb.LeaseRevokeRequest, error) {
 	return &pb.LeaseRevokeRequest{ID: id}, nil
 }
 
-// LeaseTimeToLive is the flags of lease timetolive.
+// LeaseTimeToLive holds the flags of lease timetolive.
 type LeaseTimeToLive struct{ keys bool }
 
 // Register adds the flags to a set.
@@ -36,7 +36,7 @@ func (f *LeaseTimeToLive) Register(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.keys, "keys", false, "also show the lease's keys")
 }
 
-// Request says which lease is asked about.
+// Request parses the lease ID.
 func (f *LeaseTimeToLive) Request(args []string) (*pb.LeaseTimeToLiveRequest, error) {
 	id, err := leaseID(args, "lease timetolive command needs lease ID as argument")
 	if err != nil {
@@ -45,7 +45,7 @@ func (f *LeaseTimeToLive) Request(args []string) (*pb.LeaseTimeToLiveRequest, er
 	return &pb.LeaseTimeToLiveRequest{ID: id, Keys: f.keys}, nil
 }
 
-// LeaseKeepAlive is the flags of lease keep-alive.
+// LeaseKeepAlive holds the flags of lease keep-alive.
 type LeaseKeepAlive struct {
 	// Once renews the lease a single time.
 	Once bool
@@ -56,7 +56,7 @@ func (f *LeaseKeepAlive) Register(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.Once, "once", false, "renew the lease once and exit")
 }
 
-// Request says which lease to renew.
+// Request parses the lease ID.
 func (f *LeaseKeepAlive) Request(args []string) (*pb.LeaseKeepAliveRequest, error) {
 	id, err := leaseID(args, "lease keep-alive command needs lease ID as argument")
 	if err != nil {
@@ -65,7 +65,7 @@ func (f *LeaseKeepAlive) Request(args []string) (*pb.LeaseKeepAliveRequest, erro
 	return &pb.LeaseKeepAliveRequest{ID: id}, nil
 }
 
-// leaseID reads the one argument of a command: the id of a lease, in base 16.
+// leaseID parses a command's only argument as a hexadecimal lease ID.
 func leaseID(args []string, usage string) (int64, error) {
 	if err := checkArgCount(args, 1, usage); err != nil {
 		return 0, err

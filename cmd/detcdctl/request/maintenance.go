@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Compaction is the flags of compaction.
+// Compaction holds the flags of compaction.
 type Compaction struct{ physical bool }
 
 // Register adds the flags to a set.
@@ -15,7 +15,7 @@ func (f *Compaction) Register(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.physical, "physical", false, "wait until old revisions are physically removed")
 }
 
-// Request says up to which revision history is forgotten.
+// Request parses the revision to compact to.
 func (f *Compaction) Request(args []string) (*pb.CompactionRequest, error) {
 	if err := checkArgCount(args, 1, "compaction command needs 1 argument"); err != nil {
 		return nil, err
@@ -27,18 +27,18 @@ func (f *Compaction) Request(args []string) (*pb.CompactionRequest, error) {
 	return &pb.CompactionRequest{Revision: revision, Physical: f.physical}, nil
 }
 
-// AlarmList asks for all alarms.
+// AlarmList returns a request for all alarms.
 func AlarmList(args []string) (*pb.AlarmRequest, error) {
 	return &pb.AlarmRequest{Action: pb.AlarmRequest_GET}, checkArgCount(args, 0, "alarm list command accepts no arguments")
 }
 
-// AlarmDisarm ends all alarms. The API has a request for one alarm only, so whoever sends this one
-// sends it for each alarm that AlarmList finds.
+// AlarmDisarm returns a request to clear alarms. The API clears one at a time, so the caller must
+// send it for each alarm that AlarmList finds.
 func AlarmDisarm(args []string) (*pb.AlarmRequest, error) {
 	return &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE}, checkArgCount(args, 0, "alarm disarm command accepts no arguments")
 }
 
-// MoveLeader says which member is to lead.
+// MoveLeader parses the arguments of move-leader.
 func MoveLeader(args []string) (*pb.MoveLeaderRequest, error) {
 	if err := checkArgCount(args, 1, "move-leader command needs 1 argument"); err != nil {
 		return nil, err
@@ -50,17 +50,17 @@ func MoveLeader(args []string) (*pb.MoveLeaderRequest, error) {
 	return &pb.MoveLeaderRequest{TargetID: id}, nil
 }
 
-// DowngradeValidate asks whether the cluster can go back to a version.
+// DowngradeValidate parses the arguments of downgrade validate.
 func DowngradeValidate(args []string) (*pb.DowngradeRequest, error) {
 	return downgrade(pb.DowngradeRequest_VALIDATE, args)
 }
 
-// DowngradeEnable prepares the cluster for servers of an earlier version.
+// DowngradeEnable parses the arguments of downgrade enable.
 func DowngradeEnable(args []string) (*pb.DowngradeRequest, error) {
 	return downgrade(pb.DowngradeRequest_ENABLE, args)
 }
 
-// DowngradeCancel ends what DowngradeEnable began. Arguments are passed over, as by etcdctl.
+// DowngradeCancel returns a request to cancel a downgrade. It ignores arguments, as etcdctl does.
 func DowngradeCancel([]string) (*pb.DowngradeRequest, error) {
 	return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}, nil
 }

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// MemberList is the flags of member list.
+// MemberList holds the flags of member list.
 type MemberList struct{ consistency string }
 
 // Register adds the flags to a set.
@@ -17,7 +17,7 @@ func (f *MemberList) Register(fs *pflag.FlagSet) {
 		"l: linearizable; s: serializable (may be stale)")
 }
 
-// Request asks for all members. Arguments are passed over, as by etcdctl.
+// Request returns the list request. It ignores arguments, as etcdctl does.
 func (f *MemberList) Request([]string) (*pb.MemberListRequest, error) {
 	serializable, err := Serializable(f.consistency)
 	if err != nil {
@@ -26,9 +26,9 @@ func (f *MemberList) Request([]string) (*pb.MemberListRequest, error) {
 	return &pb.MemberListRequest{Linearizable: !serializable}, nil
 }
 
-// MemberAdd is the flags of member add.
+// MemberAdd holds the flags of member add.
 type MemberAdd struct {
-	// Wait follows the new member until it has caught up. Promote lets it vote then.
+	// Wait blocks until the new member has caught up. Promote then promotes it.
 	Wait, Promote bool
 
 	peerURLs string
@@ -44,7 +44,7 @@ func (f *MemberAdd) Register(fs *pflag.FlagSet) {
 		"add a learner, wait until it has caught up, and promote it")
 }
 
-// Request says which member to add. Its name is args[0], which the cluster learns only when the
+// Request returns the add request. It omits the name in args[0], which the cluster learns when the
 // member starts.
 func (f *MemberAdd) Request(args []string) (*pb.MemberAddRequest, error) {
 	switch {
@@ -58,7 +58,7 @@ func (f *MemberAdd) Request(args []string) (*pb.MemberAddRequest, error) {
 	return &pb.MemberAddRequest{PeerURLs: strings.Split(f.peerURLs, ","), IsLearner: f.learner || f.Promote}, nil
 }
 
-// peerURLsHint helps those who forgot the flag.
+// peerURLsHint suggests --peer-urls for arguments that look like URLs.
 func peerURLsHint(args []string) (hint string) {
 	for _, arg := range args {
 		if strings.HasPrefix(strings.ToLower(arg), "http") {
@@ -68,7 +68,7 @@ func peerURLsHint(args []string) (hint string) {
 	return hint
 }
 
-// MemberUpdate is the flags of member update.
+// MemberUpdate holds the flags of member update.
 type MemberUpdate struct{ peerURLs string }
 
 // Register adds the flags to a set.
@@ -76,7 +76,7 @@ func (f *MemberUpdate) Register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.peerURLs, "peer-urls", "", "the member's new peer `URLs`, separated by commas")
 }
 
-// Request says which member has which peer URLs from now on.
+// Request parses the member ID and peer URLs.
 func (f *MemberUpdate) Request(args []string) (*pb.MemberUpdateRequest, error) {
 	id, err := memberID(args)
 	switch {
@@ -88,7 +88,7 @@ func (f *MemberUpdate) Request(args []string) (*pb.MemberUpdateRequest, error) {
 	return &pb.MemberUpdateRequest{ID: id, PeerURLs: strings.Split(f.peerURLs, ",")}, nil
 }
 
-// MemberRemove says which member to remove.
+// MemberRemove parses the arguments of member remove.
 func MemberRemove(args []string) (*pb.MemberRemoveRequest, error) {
 	id, err := memberID(args)
 	if err != nil {
@@ -97,7 +97,7 @@ func MemberRemove(args []string) (*pb.MemberRemoveRequest, error) {
 	return &pb.MemberRemoveRequest{ID: id}, nil
 }
 
-// MemberPromote says which learner is to vote.
+// MemberPromote parses the arguments of member promote.
 func MemberPromote(args []string) (*pb.MemberPromoteRequest, error) {
 	id, err := memberID(args)
 	if err != nil {
@@ -108,7 +108,7 @@ func MemberPromote(args []string) (*pb.MemberPromoteRequest, error) {
 
 var errNoPeerURLs = badArgs("member peer urls not provided")
 
-// memberID reads the one argument of a command: the id of a member, in base 16.
+// memberID parses a command's only argument as a hexadecimal member ID.
 func memberID(args []string) (uint64, error) {
 	if err := checkArgCount(args, 1, "member ID is not provided"); err != nil {
 		return 0, err

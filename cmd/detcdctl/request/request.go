@@ -1,10 +1,10 @@
-// Package request turns the arguments of etcdctl's commands into requests of the API, also those in
-// the lines of txn and watch. Flags, their defaults, and the texts and exit codes of what is wrong
-// are etcdctl's. A command without flags is a function, such as LeaseGrant. One with flags is a
-// type: Register its flags, have them parsed, and then ask for its Request.
+// Package request parses etcdctl's command lines, and the input lines of txn and watch, into API
+// requests. Flags, defaults, error messages and exit codes are etcdctl's. A command without flags
+// is a function, such as LeaseGrant. One with flags is a type: call Register, parse the flags, and
+// call Request.
 //
-// It talks to nobody and reads nothing but what it is given, so that it also runs where there is no
-// network, as in a browser.
+// The package reads only the input that it is given, so it also runs without a network, as in a
+// browser.
 package request
 
 import (
@@ -14,15 +14,15 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Exit codes of etcdctl for arguments that are wrong.
+// Exit codes of etcdctl for invalid arguments.
 const (
-	Failed       = 1 // a revision that is no number; also the code of whatever fails later
-	InvalidInput = 3 // standard input of txn and watch
-	BadFeature   = 4 // a flag has a value that it cannot have
+	Failed       = 1 // a non-numeric revision, or any later failure
+	InvalidInput = 3 // bad stdin of txn or watch
+	BadFeature   = 4 // an invalid flag value
 	BadArgs      = 128
 )
 
-// Error says what is wrong with the arguments. Code is the exit code for it.
+// Error is an argument error with its exit code.
 type Error struct {
 	Code int
 	Err  error
@@ -38,7 +38,7 @@ func fail(code int, format string, args ...any) error {
 
 func badArgs(format string, args ...any) error { return fail(BadArgs, format, args...) }
 
-// checkArgCount refuses another number of arguments, with a line that says what the command needs.
+// checkArgCount returns usage as an error unless there are n arguments.
 func checkArgCount(args []string, n int, usage string) error {
 	if len(args) != n {
 		return badArgs("%s", usage)
@@ -46,7 +46,7 @@ func checkArgCount(args []string, n int, usage string) error {
 	return nil
 }
 
-// Exclusive refuses two flags that are given together.
+// Exclusive returns an error if both flags are set.
 func Exclusive(a bool, nameA string, b bool, nameB string) error {
 	if a && b {
 		return badArgs("`--%s` and `--%s` cannot be set at the same time, choose one", nameA, nameB)
@@ -54,7 +54,7 @@ func Exclusive(a bool, nameA string, b bool, nameB string) error {
 	return nil
 }
 
-// Serializable reads --consistency.
+// Serializable parses --consistency.
 func Serializable(consistency string) (bool, error) {
 	switch consistency {
 	case "s":
@@ -67,7 +67,7 @@ func Serializable(consistency string) (bool, error) {
 
 const (
 	firstKey = "\x00" // there is no empty key
-	openEnd  = "\x00" // the end of a range without one
+	openEnd  = "\x00" // range end for no upper bound
 )
 
 // RangeFlags are the flags of commands that take a key or a range of keys.
@@ -80,8 +80,8 @@ func (f *RangeFlags) Register(fs *pflag.FlagSet) {
 		"select all keys greater than or equal to the given key")
 }
 
-// Range turns a key, and perhaps the end of a range, into a range of the API: without an end it is
-// the key alone.
+// Range converts a key and an optional range end into an API range. An empty end selects the single
+// key.
 func (f *RangeFlags) Range(args []string) (key, end string, err error) {
 	if err := f.checkExclusive(); err != nil {
 		return "", "", err
@@ -93,7 +93,7 @@ func (f *RangeFlags) checkExclusive() error {
 	return Exclusive(f.Prefix, "prefix", f.FromKey, "from-key")
 }
 
-// parseRange is Range for flags that are not exclusive, or were looked at before.
+// parseRange is Range without the check for conflicting flags.
 func (f *RangeFlags) parseRange(args []string) (key, end string, err error) {
 	key = args[0]
 	switch {
@@ -111,7 +111,7 @@ func (f *RangeFlags) parseRange(args []string) (key, end string, err error) {
 	return key, "", nil
 }
 
-// PrefixEnd is the end of the range of all keys that begin with prefix.
+// PrefixEnd returns the range end for all keys with the prefix.
 func PrefixEnd(prefix string) string {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		if prefix[i] < 0xff {

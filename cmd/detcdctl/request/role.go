@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// RoleAdd says which role to make.
+// RoleAdd parses the arguments of role add.
 func RoleAdd(args []string) (*pb.AuthRoleAddRequest, error) {
 	if err := checkArgCount(args, 1, "role add command requires role name as its argument"); err != nil {
 		return nil, err
@@ -15,7 +15,7 @@ func RoleAdd(args []string) (*pb.AuthRoleAddRequest, error) {
 	return &pb.AuthRoleAddRequest{Name: args[0]}, nil
 }
 
-// RoleDelete says which role to delete.
+// RoleDelete parses the arguments of role delete.
 func RoleDelete(args []string) (*pb.AuthRoleDeleteRequest, error) {
 	if err := checkArgCount(args, 1, "role delete command requires role name as its argument"); err != nil {
 		return nil, err
@@ -23,7 +23,7 @@ func RoleDelete(args []string) (*pb.AuthRoleDeleteRequest, error) {
 	return &pb.AuthRoleDeleteRequest{Role: args[0]}, nil
 }
 
-// RoleGet says which role is asked about.
+// RoleGet parses the arguments of role get.
 func RoleGet(args []string) (*pb.AuthRoleGetRequest, error) {
 	if err := checkArgCount(args, 1, "role get command requires role name as its argument"); err != nil {
 		return nil, err
@@ -31,15 +31,15 @@ func RoleGet(args []string) (*pb.AuthRoleGetRequest, error) {
 	return &pb.AuthRoleGetRequest{Role: args[0]}, nil
 }
 
-// RoleList asks for all roles.
+// RoleList parses the arguments of role list.
 func RoleList(args []string) (*pb.AuthRoleListRequest, error) {
 	return &pb.AuthRoleListRequest{}, checkArgCount(args, 0, "role list command requires no arguments")
 }
 
-// RoleGrant is the flags of role grant-permission.
+// RoleGrant holds the flags of role grant-permission.
 type RoleGrant struct{ RangeFlags }
 
-// Request says which role may do what.
+// Request parses the role, permission type and range.
 func (f *RoleGrant) Request(args []string) (*pb.AuthRoleGrantPermissionRequest, error) {
 	if len(args) < 3 {
 		return nil, badArgs("role grant command requires role name, permission type, and key [endkey] as its argument")
@@ -57,10 +57,10 @@ func (f *RoleGrant) Request(args []string) (*pb.AuthRoleGrantPermissionRequest, 
 	}}, nil
 }
 
-// RoleRevoke is the flags of role revoke-permission.
+// RoleRevoke holds the flags of role revoke-permission.
 type RoleRevoke struct{ RangeFlags }
 
-// Request says which role loses which range.
+// Request parses the role and range.
 func (f *RoleRevoke) Request(args []string) (*pb.AuthRoleRevokePermissionRequest, error) {
 	if len(args) < 2 {
 		return nil, badArgs("role revoke-permission command requires role name and key [endkey] as its argument")
@@ -72,10 +72,10 @@ func (f *RoleRevoke) Request(args []string) (*pb.AuthRoleRevokePermissionRequest
 	return &pb.AuthRoleRevokePermissionRequest{Role: args[0], Key: []byte(key), RangeEnd: []byte(end)}, nil
 }
 
-// RoleCan is the flags of role can, which only detcdctl has.
+// RoleCan holds the flags of role can, which etcdctl lacks.
 type RoleCan struct{ RangeFlags }
 
-// Permission says which user is asked about, and the permission that it may have.
+// Permission parses the user and the permission to check.
 func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, err error) {
 	if len(args) < 3 || len(args) > 4 {
 		return "", nil, badArgs("role can command requires user name, read or write, and key [endkey] as its argument")
@@ -97,8 +97,8 @@ func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 	return args[0], p, nil
 }
 
-// permissionRange turns the arguments of a permission into its range. It is Range, but for the texts of
-// errors and for the empty key, which stands for the first one and has no end among the arguments.
+// permissionRange is Range for permissions. Its error messages differ, and an empty key means the
+// first key and ignores any end argument.
 func (f *RangeFlags) permissionRange(args []string) (key, end string, err error) {
 	if args[0] == "" {
 		args = args[:1]

@@ -2,11 +2,11 @@ package request
 
 import "github.com/spf13/pflag"
 
-// Lock is what lock is asked for. It is no single request: a client keeps a lease alive for it.
+// Lock holds the flags and arguments of lock, which needs a session, not a single request.
 type Lock struct {
 	TTL     int // seconds
 	Name    string
-	Command []string // runs while the lock is held; none: it is held until interrupted
+	Command []string // runs under the lock; if empty, hold it until interrupted
 }
 
 // Register adds the flags to a set.
@@ -14,7 +14,7 @@ func (f *Lock) Register(fs *pflag.FlagSet) {
 	fs.IntVar(&f.TTL, "ttl", 10, "session TTL in `seconds`")
 }
 
-// Arguments fills in the arguments.
+// Arguments parses the positional arguments.
 func (f *Lock) Arguments(args []string) error {
 	if len(args) == 0 {
 		return badArgs("lock takes a lock name argument and an optional command to execute")
@@ -23,8 +23,8 @@ func (f *Lock) Arguments(args []string) error {
 	return nil
 }
 
-// Elect is what elect is asked for: to lead the election Name with a proposal, or, with Listen, to
-// show who leads it.
+// Elect holds the flags and arguments of elect: campaign in the election Name with Proposal, or
+// observe it with Listen.
 type Elect struct {
 	Listen         bool
 	Name, Proposal string
@@ -35,7 +35,7 @@ func (f *Elect) Register(fs *pflag.FlagSet) {
 	fs.BoolVarP(&f.Listen, "listen", "l", false, "observe the election without campaigning")
 }
 
-// Arguments fills in the arguments.
+// Arguments parses the positional arguments.
 func (f *Elect) Arguments(args []string) error {
 	switch {
 	case len(args) != 1 && len(args) != 2:

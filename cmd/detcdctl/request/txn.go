@@ -12,8 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// ReadTxn reads a transaction: comparisons, requests for when they hold, and requests for when they
-// do not. Each part ends with an empty line, and ask is told of each before it is read.
+// ReadTxn reads a transaction's comparisons, success requests and failure requests. Each section
+// ends with an empty line. prompt is called before each.
 func ReadTxn(input io.Reader, prompt func(section string)) (r *pb.TxnRequest, err error) {
 	in, r := bufio.NewReader(input), &pb.TxnRequest{}
 	prompt("compares")
@@ -37,8 +37,8 @@ func ReadTxn(input io.Reader, prompt func(section string)) (r *pb.TxnRequest, er
 const txnFormatHelp = "Compares, success requests and failure requests each end with an empty line, " +
 	"even if the section is empty."
 
-// readSection reads lines up to an empty one. An input that ends before is an error: half a transaction
-// must not be carried out.
+// readSection parses lines up to an empty one. An earlier EOF is an error, as a partial transaction
+// must not run.
 func readSection[T any](in *bufio.Reader, name string, parse func(string) (T, error)) (all []T, err error) {
 	for {
 		line, err := in.ReadString('\n')
@@ -56,12 +56,11 @@ func readSection[T any](in *bufio.Reader, name string, parse func(string) (T, er
 	}
 }
 
-// compareOperators are the operators that there are.
 var compareOperators = map[string]pb.Compare_CompareResult{
 	"=": pb.Compare_EQUAL, "!=": pb.Compare_NOT_EQUAL, "<": pb.Compare_LESS, ">": pb.Compare_GREATER,
 }
 
-// ParseCompare reads a comparison: TARGET("KEY") OPERATOR "VALUE".
+// ParseCompare parses a comparison: TARGET("KEY") OPERATOR "VALUE".
 func ParseCompare(line string) (*pb.Compare, error) {
 	target, rest, found := strings.Cut(line, "(")
 	if !found {
@@ -107,8 +106,8 @@ func ParseCompare(line string) (*pb.Compare, error) {
 	return c, nil
 }
 
-// ParseOp reads a request of a transaction: get, put or del, which may be shortened, with flags and
-// arguments as on the command line.
+// ParseOp parses a transaction's get, put or del, which may be abbreviated. Flags and arguments are
+// as on the command line.
 func ParseOp(line string) (*pb.RequestOp, error) {
 	args, err := Words(line)
 	if err != nil {
@@ -137,7 +136,8 @@ func ParseOp(line string) (*pb.RequestOp, error) {
 	case abbreviates("put"):
 		put.Register(flags)
 		build = func(args []string) (*pb.RequestOp, error) {
-			r, err := put.Request(args, strings.NewReader("")) // standard input holds the transaction, and no value
+			// stdin holds the transaction, not a value
+			r, err := put.Request(args, strings.NewReader(""))
 			return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}, err
 		}
 	case abbreviates("del"):

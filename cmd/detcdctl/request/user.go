@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// AskPassword gets a new password for a user, who is asked for it if interactive is set.
+// AskPassword reads a user's new password, with a prompt if interactive is set.
 type AskPassword func(user string, interactive bool) (string, error)
 
 func registerInteractive(fs *pflag.FlagSet, interactive *bool) {
@@ -16,7 +16,7 @@ func registerInteractive(fs *pflag.FlagSet, interactive *bool) {
 		"prompt for the password instead of reading it from stdin")
 }
 
-// UserAdd is the flags of user add.
+// UserAdd holds the flags of user add.
 type UserAdd struct {
 	interactive, noPassword bool
 	password                string
@@ -30,7 +30,7 @@ func (f *UserAdd) Register(fs *pflag.FlagSet) {
 		"create a user without a password, for authentication by certificate CN")
 }
 
-// Request says which user to make. A password that no argument has is asked for.
+// Request returns the add request. It calls prompt if a password is needed but not given.
 func (f *UserAdd) Request(args []string, prompt AskPassword) (*pb.AuthUserAddRequest, error) {
 	if err := checkArgCount(args, 1, "user add command requires user name as its argument"); err != nil {
 		return nil, err
@@ -54,13 +54,13 @@ func (f *UserAdd) Request(args []string, prompt AskPassword) (*pb.AuthUserAddReq
 	return r, nil
 }
 
-// UserPassword is the flags of user passwd.
+// UserPassword holds the flags of user passwd.
 type UserPassword struct{ interactive bool }
 
 // Register adds the flags to a set.
 func (f *UserPassword) Register(fs *pflag.FlagSet) { registerInteractive(fs, &f.interactive) }
 
-// Request says which user gets which password. It is always asked for.
+// Request parses the user name, and calls prompt for the password.
 func (f *UserPassword) Request(args []string, prompt AskPassword) (*pb.AuthUserChangePasswordRequest, error) {
 	if err := checkArgCount(args, 1, "user passwd command requires user name as its argument"); err != nil {
 		return nil, err
@@ -72,9 +72,9 @@ func (f *UserPassword) Request(args []string, prompt AskPassword) (*pb.AuthUserC
 	return &pb.AuthUserChangePasswordRequest{Name: args[0], Password: password}, nil
 }
 
-// UserGet is the flags of user get.
+// UserGet holds the flags of user get.
 type UserGet struct {
-	// Detail also shows what the user's roles allow.
+	// Detail also shows the roles' permissions.
 	Detail bool
 }
 
@@ -83,7 +83,7 @@ func (f *UserGet) Register(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.Detail, "detail", false, "also show the roles' permissions")
 }
 
-// Request says which user is asked about.
+// Request parses the user name.
 func (f *UserGet) Request(args []string) (*pb.AuthUserGetRequest, error) {
 	if err := checkArgCount(args, 1, "user get command requires user name as its argument"); err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (f *UserGet) Request(args []string) (*pb.AuthUserGetRequest, error) {
 	return &pb.AuthUserGetRequest{Name: args[0]}, nil
 }
 
-// UserDelete says which user to delete.
+// UserDelete parses the arguments of user delete.
 func UserDelete(args []string) (*pb.AuthUserDeleteRequest, error) {
 	if err := checkArgCount(args, 1, "user delete command requires user name as its argument"); err != nil {
 		return nil, err
@@ -99,12 +99,12 @@ func UserDelete(args []string) (*pb.AuthUserDeleteRequest, error) {
 	return &pb.AuthUserDeleteRequest{Name: args[0]}, nil
 }
 
-// UserList asks for all users.
+// UserList parses the arguments of user list.
 func UserList(args []string) (*pb.AuthUserListRequest, error) {
 	return &pb.AuthUserListRequest{}, checkArgCount(args, 0, "user list command requires no arguments")
 }
 
-// UserGrantRole says which user gets which role.
+// UserGrantRole parses the arguments of user grant-role.
 func UserGrantRole(args []string) (*pb.AuthUserGrantRoleRequest, error) {
 	if err := checkArgCount(args, 2, "user grant command requires user name and role name as its argument"); err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func UserGrantRole(args []string) (*pb.AuthUserGrantRoleRequest, error) {
 	return &pb.AuthUserGrantRoleRequest{User: args[0], Role: args[1]}, nil
 }
 
-// UserRevokeRole says which user loses which role.
+// UserRevokeRole parses the arguments of user revoke-role.
 func UserRevokeRole(args []string) (*pb.AuthUserRevokeRoleRequest, error) {
 	if err := checkArgCount(args, 2, "user revoke-role requires user name and role name as its argument"); err != nil {
 		return nil, err
@@ -120,17 +120,17 @@ func UserRevokeRole(args []string) (*pb.AuthUserRevokeRoleRequest, error) {
 	return &pb.AuthUserRevokeRoleRequest{Name: args[0], Role: args[1]}, nil
 }
 
-// AuthEnable switches authentication on.
+// AuthEnable parses the arguments of auth enable.
 func AuthEnable(args []string) (*pb.AuthEnableRequest, error) {
 	return &pb.AuthEnableRequest{}, checkArgCount(args, 0, "auth enable command does not accept any arguments")
 }
 
-// AuthDisable switches authentication off.
+// AuthDisable parses the arguments of auth disable.
 func AuthDisable(args []string) (*pb.AuthDisableRequest, error) {
 	return &pb.AuthDisableRequest{}, checkArgCount(args, 0, "auth disable command does not accept any arguments")
 }
 
-// AuthStatus asks whether authentication is on.
+// AuthStatus parses the arguments of auth status.
 func AuthStatus(args []string) (*pb.AuthStatusRequest, error) {
 	return &pb.AuthStatusRequest{}, checkArgCount(args, 0, "auth status command does not accept any arguments")
 }

@@ -28,14 +28,14 @@ type Watch struct {
 	Flags   WatchFlags
 	Command []string
 
-	rangeArgs []string // key and end of the range; etcdctl passes over what follows
+	rangeArgs []string // key and range end; etcdctl ignores further arguments
 }
 
-// WatchKeys are the key and the end of the range that variables name; empty: the arguments do.
+// WatchKeys holds the key and range end from environment variables. If empty, the arguments supply
+// them.
 type WatchKeys struct{ Key, End string }
 
-// Arguments fills in the arguments that are left once flags are taken out. dash is how many of them
-// stood before --, or -1.
+// Arguments parses the positional arguments. dash is the number of them before --, or -1.
 func (r *Watch) Arguments(args []string, dash int, env WatchKeys) error {
 	r.rangeArgs = args
 	if dash >= 0 {
@@ -60,7 +60,7 @@ func (r *Watch) Arguments(args []string, dash int, env WatchKeys) error {
 	return nil
 }
 
-// ParseWatch reads the arguments of a line of the interactive mode, those after the word watch.
+// ParseWatch parses the arguments after "watch" in a line of the interactive mode.
 func ParseWatch(args []string, env WatchKeys) (*Watch, error) {
 	r := &Watch{}
 	fs := pflag.NewFlagSet("watch", pflag.ContinueOnError)
@@ -73,7 +73,7 @@ func ParseWatch(args []string, env WatchKeys) (*Watch, error) {
 	return r, r.Arguments(fs.Args(), fs.ArgsLenAtDash(), env)
 }
 
-// Request says which range is watched, and how.
+// Request returns the request that creates the watch.
 func (r *Watch) Request() (*pb.WatchCreateRequest, error) {
 	key, end := r.rangeArgs[0], ""
 	switch f := &r.Flags; {

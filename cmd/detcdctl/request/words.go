@@ -5,8 +5,8 @@ import (
 	"regexp"
 )
 
-// wordPattern is one argument of a line: "double quoted" with Go's escapes, 'single quoted' to the letter,
-// or anything up to a space. A quote inside a word does not begin a new one.
+// wordPattern matches one argument: "double quoted" with Go's escapes, 'single quoted' verbatim, or
+// anything up to a space. A quote inside a word does not start a new one.
 var wordPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?`)
 
 // Words splits a line of txn or watch, read from standard input, into arguments.

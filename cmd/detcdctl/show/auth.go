@@ -11,18 +11,18 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 )
 
-// messageWithHeader is any answer of the server.
+// messageWithHeader is any API response.
 type messageWithHeader interface {
 	proto.Message
 	GetHeader() *pb.ResponseHeader
 }
 
-// confirmation shows that something was done: a line that says so, or the header.
+// confirmation shows a success: as one line, or as the header in the fields format.
 func confirmation(message messageWithHeader, format string, args ...any) Answer {
 	return Answer{message: message, simple: simpleLine(format, args...), fields: headerOnly(message.GetHeader())}
 }
 
-// AuthStatus shows whether authentication is on.
+// AuthStatus shows whether authentication is enabled.
 func AuthStatus(r *pb.AuthStatusResponse) Answer {
 	return Answer{
 		message: r,
@@ -30,7 +30,7 @@ func AuthStatus(r *pb.AuthStatusResponse) Answer {
 	}
 }
 
-// UserAdd shows that a user was made.
+// UserAdd shows that a user was created.
 func UserAdd(user string, r *pb.AuthUserAddResponse) Answer {
 	return confirmation(r, "User %s created", user)
 }
@@ -40,17 +40,17 @@ func UserDelete(user string, r *pb.AuthUserDeleteResponse) Answer {
 	return confirmation(r, "User %s deleted", user)
 }
 
-// UserChangePassword shows that a user has another password.
+// UserChangePassword shows that a password was changed.
 func UserChangePassword(r *pb.AuthUserChangePasswordResponse) Answer {
 	return confirmation(r, "Password updated")
 }
 
-// UserGrantRole shows that a user was given a role.
+// UserGrantRole shows that a role was granted.
 func UserGrantRole(user, role string, r *pb.AuthUserGrantRoleResponse) Answer {
 	return confirmation(r, "Role %s is granted to user %s", role, user)
 }
 
-// UserRevokeRole shows that a role was taken from a user.
+// UserRevokeRole shows that a role was revoked.
 func UserRevokeRole(user, role string, r *pb.AuthUserRevokeRoleResponse) Answer {
 	return confirmation(r, "Role %s is revoked from user %s", role, user)
 }
@@ -74,7 +74,7 @@ func UserList(r *pb.AuthUserListResponse) Answer {
 	return Answer{message: r, simple: simpleLines(r.GetUsers())}
 }
 
-// RoleAdd shows that a role was made.
+// RoleAdd shows that a role was created.
 func RoleAdd(role string, r *pb.AuthRoleAddResponse) Answer {
 	return confirmation(r, "Role %s created", role)
 }
@@ -84,12 +84,12 @@ func RoleDelete(role string, r *pb.AuthRoleDeleteResponse) Answer {
 	return confirmation(r, "Role %s deleted", role)
 }
 
-// RoleGrantPermission shows that a role may do more.
+// RoleGrantPermission shows that a permission was granted.
 func RoleGrantPermission(role string, r *pb.AuthRoleGrantPermissionResponse) Answer {
 	return confirmation(r, "Role %s updated", role)
 }
 
-// RoleRevokePermission shows that a role may do less.
+// RoleRevokePermission shows that a permission was revoked.
 func RoleRevokePermission(role, key, end string, r *pb.AuthRoleRevokePermissionResponse) Answer {
 	target := "range " + formatRange(key, end)
 	if end == "" {
@@ -114,14 +114,14 @@ func RoleList(r *pb.AuthRoleListResponse) Answer {
 	}
 }
 
-// RoleGet shows what a role may do.
+// RoleGet shows a role's permissions.
 func RoleGet(role string, r *pb.AuthRoleGetResponse) Answer {
 	return Answer{
 		message: r,
 		simple: func(w *simpleWriter) {
 			w.printf("Role %s\n", role)
 			permissions := r.GetPerm()
-			if role == "root" && permissions == nil { // root may do everything, and nothing of it is written down
+			if role == "root" && permissions == nil { // root's permissions are implicit
 				permissions = []*authpb.Permission{{PermType: authpb.Permission_READWRITE, RangeEnd: []byte{0}}}
 			}
 			w.line("KV Read:")
@@ -140,7 +140,7 @@ func RoleGet(role string, r *pb.AuthRoleGetResponse) Answer {
 	}
 }
 
-// permissions writes those that allow what kind says, alone or among others.
+// permissions writes the permissions that include permType.
 func (w *simpleWriter) permissions(all []*authpb.Permission, permType authpb.Permission_Type) {
 	for _, p := range all {
 		if !slices.Contains([]authpb.Permission_Type{permType, authpb.Permission_READWRITE}, p.GetPermType()) {
@@ -158,7 +158,7 @@ func (w *simpleWriter) permissions(all []*authpb.Permission, permType authpb.Per
 	}
 }
 
-// formatRange writes a range; one up to the last key has a single zero byte for its end.
+// formatRange formats a key range. An end of "\x00" means no upper bound.
 func formatRange(key, end string) string {
 	if end == "\x00" {
 		return fmt.Sprintf("[%s, <open ended>", key)

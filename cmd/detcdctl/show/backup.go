@@ -6,7 +6,7 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// Backup is what there is to say of a snapshot file.
+// Backup is the status of a snapshot file.
 type Backup struct {
 	Hash      uint32 `json:"hash"`
 	Revision  int64  `json:"revision"`
@@ -15,7 +15,7 @@ type Backup struct {
 	Version   string `json:"version"`
 }
 
-// BackupStatus shows it as etcd's offline tool does.
+// BackupStatus shows a snapshot's status as etcdutl does.
 func BackupStatus(b Backup) Answer {
 	table := func() ([]string, rows) {
 		return []string{"hash", "revision", "total keys", "total size", "version"},

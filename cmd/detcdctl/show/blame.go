@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// Blame shows who made the versions of a key, and what each changed. Where there is a limit, further
-// versions only serve to tell what the last one changed.
+// Blame shows the author and diff of each version of a key. Versions beyond limit serve only as the
+// base of the last diff.
 func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answer {
 	versions := r.GetVersions()
 	if limit > 0 && len(versions) > limit {
@@ -54,7 +54,7 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 func (w *valueWriter) writeBlame(key []byte, label string, v *inspectpb.KeyVersion, c Change) {
 	before, after := w.decodeValue(key, c.Now), w.decodeValue(key, c.Then)
 	addedMark, by := "+", byline(v.GetAuthor())
-	if c.Now == nil && v.GetVersion() > 1 { // the one before is compacted
+	if c.Now == nil && v.GetVersion() > 1 { // the previous version is compacted
 		addedMark = " "
 	} else if names := decode.Managers(before.decoded, after.decoded); names != nil {
 		by += " (manager: " + w.excerpt(Plain(strings.Join(names, ", ")), "") + ")"
@@ -75,7 +75,7 @@ func (w *fieldsWriter) version(v *inspectpb.KeyVersion) {
 	w.value("UnixMs", v.GetAuthor().GetUnixMs())
 }
 
-// eventType is the type of the event that has made a version.
+// eventType returns the type of the event that created a version.
 func eventType(v *inspectpb.KeyVersion) mvccpb.Event_EventType {
 	if v.GetDeleted() {
 		return mvccpb.Event_DELETE
@@ -83,7 +83,7 @@ func eventType(v *inspectpb.KeyVersion) mvccpb.Event_EventType {
 	return mvccpb.Event_PUT
 }
 
-// valueOf is what a diff looks at; nil after a deletion.
+// valueOf returns a version's value and lease, or nil for a deletion.
 func valueOf(v *inspectpb.KeyVersion) *mvccpb.KeyValue {
 	if v.GetDeleted() {
 		return nil
@@ -91,7 +91,7 @@ func valueOf(v *inspectpb.KeyVersion) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{Value: v.GetValue(), Lease: v.GetLease()}
 }
 
-// authorCells is when a version was written, by whom and from where.
+// authorCells returns the time, user and client address of a write.
 func authorCells(a *inspectpb.Author) []string {
 	if a == nil {
 		return []string{"unknown", "unknown", "unknown"}
@@ -99,7 +99,7 @@ func authorCells(a *inspectpb.Author) []string {
 	return []string{time.UnixMilli(a.GetUnixMs()).Format(time.RFC3339), Plain(a.GetUser()), Plain(a.GetAddress())}
 }
 
-// byline is signature as a part of a line.
+// byline formats authorCells as part of a line.
 func byline(a *inspectpb.Author) string {
 	if a == nil {
 		return "by unknown"

@@ -2,31 +2,33 @@ package show
 
 import "github.com/detcd/detcd/cmd/detcdctl/request"
 
-// Keys is a key or a range, as permissions have it: no end is the key alone, a single zero byte no end at all.
+// Keys is a permission's key range. An empty RangeEnd selects the single key, and "\x00" means no
+// upper bound.
 type Keys struct {
 	Key      []byte `json:"key"`
 	RangeEnd []byte `json:"range_end,omitempty"`
 }
 
-// Grant is what a role lets its users do.
+// Grant is a range that a role permits.
 type Grant struct {
 	Role string `json:"role"`
 	Keys
 }
 
-// Can says whether a user may read or write all of Keys, and why.
+// Can is the result of a permission check: whether User may read or write all of Keys.
 type Can struct {
 	User       string `json:"user"`
 	Permission string `json:"permission"` // read or write
 	Keys
 	Allowed    bool     `json:"allowed"`
-	Grants     []Grant  `json:"grants,omitempty"`      // of the user's roles, as far as they have to do with Keys
-	Missing    []Keys   `json:"missing,omitempty"`     // of Keys
-	OtherRoles []string `json:"other_roles,omitempty"` // that have all that is missing
-	AuthOff    bool     `json:"auth_off,omitempty"`    // until that changes, everybody may do everything
+	Grants     []Grant  `json:"grants,omitempty"`      // the user's permissions that overlap Keys
+	Missing    []Keys   `json:"missing,omitempty"`     // parts of Keys that no role grants
+	OtherRoles []string `json:"other_roles,omitempty"` // roles that grant all of Missing
+	// authentication is disabled, so nothing is enforced
+	AuthOff bool `json:"auth_off,omitempty"`
 }
 
-// RoleCan explains what a user may do. etcdctl has no such answer.
+// RoleCan shows a permission check. etcdctl has no such command.
 func RoleCan(c Can) Answer {
 	return Answer{
 		value:  c,
@@ -73,7 +75,7 @@ func (c Can) simple(w *simpleWriter) {
 	}
 }
 
-// formatKeys writes a range for a person.
+// formatKeys formats a range for display.
 func (w *simpleWriter) formatKeys(k Keys) string {
 	key, end := w.plain(k.Key), w.plain(k.RangeEnd)
 	switch {

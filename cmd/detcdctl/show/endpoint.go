@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Health is what was found out about one endpoint. The tags are the keys of the JSON form.
+// Health is the result of one endpoint's health check.
 type Health struct {
 	Endpoint string `json:"endpoint"`
 	Healthy  bool   `json:"health"`
@@ -17,19 +17,20 @@ type Health struct {
 	Error    string `json:"error,omitempty"`
 }
 
-// Status is the status that one endpoint gave.
+// Status is the status of one endpoint.
 type Status struct {
 	Endpoint string             `json:"Endpoint"`
 	Status   *pb.StatusResponse `json:"Status"`
 }
 
-// HashKV is the hash that one endpoint gave.
+// HashKV is the hash of one endpoint.
 type HashKV struct {
 	Endpoint string             `json:"Endpoint"`
 	HashKV   *pb.HashKVResponse `json:"HashKV"`
 }
 
-// EndpointHealth shows which endpoints are healthy. In the simple form those that are not are left out: the caller says so on standard error.
+// EndpointHealth shows health checks. The simple format omits unhealthy endpoints, which the caller
+// reports on stderr.
 func EndpointHealth(all []Health) Answer {
 	return Answer{
 		value: all,
@@ -123,7 +124,7 @@ func statusTable(all []Status) (header []string, rows rows) {
 
 func formatSize(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
 
-// percentUnused is the part of the database that is free, in whole percent, rounded up.
+// percentUnused returns the free share of the database in percent, rounded up.
 func percentUnused(size, inUse int64) string {
 	if size == 0 {
 		return "0%"

@@ -10,7 +10,6 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// phaseDescriptions say what the names of a shadow's phases mean.
 var phaseDescriptions = map[string]string{
 	"none":      "this cluster is no shadow",
 	"copying":   "the source's data is being copied, and no keys are served yet",
@@ -23,7 +22,7 @@ var phaseDescriptions = map[string]string{
 	"promoted":  "it accepts writes, and no longer replicates the source",
 }
 
-// Shadow shows how a shadow stands.
+// Shadow shows a shadow's status.
 func Shadow(s *inspectpb.ShadowStatus, now time.Time) Answer {
 	return Answer{message: s, simple: func(w *simpleWriter) {
 		for _, row := range shadowRows(s, now) {
@@ -34,7 +33,7 @@ func Shadow(s *inspectpb.ShadowStatus, now time.Time) Answer {
 	}}
 }
 
-// shadowRows are names with their texts, which are empty where there is nothing to say.
+// shadowRows returns labels and their texts. Rows with an empty text are not printed.
 func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 	add := func(name, text string) { rows = append(rows, [2]string{name, text}) }
 	phase := s.GetPhase()
@@ -61,14 +60,14 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 		hashes = fmt.Sprintf("equal at revision %d, %s ago (%s)", s.GetEqualRevision(),
 			formatAge(max(now.Sub(at).Seconds(), 0)), at.UTC().Format(time.RFC3339))
 	}
-	if phase != "promoted" { // an old comparison says nothing about the present data
+	if phase != "promoted" { // an old comparison does not cover the current data
 		add("Hashes:", hashes)
 	}
 	add("Differs:", s.GetDissent())
 	add("Cancelled:", s.GetCancelled())
 	add("Trouble:", cmp.Or(s.GetTrouble(), s.GetSourceProblem()))
 	if s.GetStopped() != "" {
-		return rows // that is the obstacle
+		return rows // that is the only obstacle
 	}
 	for _, obstacle := range s.GetObstacles() {
 		add("Obstacle:", obstacle)
@@ -91,7 +90,7 @@ func revisionText(s *inspectpb.ShadowStatus) string {
 	case s.GetFinalRevision() > 0:
 		return fmt.Sprintf("%d; the source's last is %d", revision, s.GetFinalRevision())
 	case s.GetSourceRevision() > 0:
-		// The source is asked now and then, and its events come at once.
+		// The source's revision is polled, so events may be newer.
 		return fmt.Sprintf("%d; the source's is %d", revision, max(revision, s.GetSourceRevision()))
 	}
 	return fmt.Sprint(s.GetRevision())
@@ -112,7 +111,7 @@ func formatLag(ms int64) string {
 	return formatAge(float64(ms) / 1000)
 }
 
-// PromotionStep says what happens in a phase of a promotion, and what the operator is to do.
+// PromotionStep describes a promotion's current phase, and the operator's next action.
 func PromotionStep(s *inspectpb.ShadowStatus) string {
 	switch s.GetPhase() {
 	case "freezing":
@@ -145,7 +144,7 @@ func EarlierPromotion(s *inspectpb.ShadowStatus) string {
 		".\nIf the source has accepted writes since, as after a rollback, this cluster lacks them."
 }
 
-// ForcedPromotion says what a promotion by force may cost. all are the answers of the members.
+// ForcedPromotion describes the risks of a forced promotion. statuses are the members' responses.
 func ForcedPromotion(s *inspectpb.ShadowStatus, statuses []*inspectpb.ShadowStatus, bump int64) string {
 	lines := []string{fmt.Sprintf("The shadow has the source's revision %d. All later writes are "+
 		"lost, and so are the last changes of leases and users.", s.GetRevision())}
@@ -173,7 +172,7 @@ func ForcedPromotion(s *inspectpb.ShadowStatus, statuses []*inspectpb.ShadowStat
 	for _, obstacle := range s.GetObstacles() {
 		add("Warning: %s.", obstacle)
 	}
-	if reachable && s.GetStopped() == "" { // else nobody asks it any more
+	if reachable && s.GetStopped() == "" { // a stopped shadow no longer polls the source
 		add("Warning: the source still answers, or did a moment ago. If it goes on, two clusters " +
 			"take writes. A promotion without --force loses nothing.")
 	}

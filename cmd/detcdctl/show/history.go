@@ -10,12 +10,12 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// History shows what happened to keys, in the order of revisions: the events that a watch from the past would tell.
+// History shows the events of keys in revision order.
 func History(r *pb.WatchResponse, values bool, view View) Answer {
 	return HistoryWithAuthors(r, nil, values, view)
 }
 
-// Authors records who wrote each revision, and when.
+// Authors maps revisions to their authors and times.
 type Authors map[int64]*inspectpb.Author
 
 // HistoryWithAuthors is History with times and authors in the simple and table formats, unless
@@ -70,7 +70,7 @@ func HistoryWithAuthors(r *pb.WatchResponse, authors Authors, values bool, view 
 	}
 }
 
-// eventValue is what a key is after an event; nil: it is deleted.
+// eventValue returns the key-value pair after an event, or nil for a deletion.
 func eventValue(e *mvccpb.Event) *mvccpb.KeyValue {
 	if e.GetType() == mvccpb.Event_DELETE {
 		return nil
@@ -78,13 +78,13 @@ func eventValue(e *mvccpb.Event) *mvccpb.KeyValue {
 	return e.GetKv()
 }
 
-// historyWriter writes the values of events, the oldest first.
+// historyWriter writes the values of events, oldest first.
 type historyWriter struct {
 	valueWriter
-	last map[string]*mvccpb.KeyValue // of the keys whose last value was an object
+	last map[string]*mvccpb.KeyValue // by key, if the last value was an object
 }
 
-// writeValue writes a value as one line. Of an object it writes what differs from the key's last one.
+// writeValue writes a value as one line, or an object as a diff from the key's previous value.
 func (w *historyWriter) writeValue(e *mvccpb.Event) {
 	key := e.GetKv().GetKey()
 	before, after := w.decodeValue(key, w.last[string(key)]), w.decodeValue(key, eventValue(e))
@@ -96,13 +96,13 @@ func (w *historyWriter) writeValue(e *mvccpb.Event) {
 		return
 	}
 	addedMark := "+"
-	if before.KeyValue == nil && after.GetVersion() > 1 { // it is not known what has changed
+	if before.KeyValue == nil && after.GetVersion() > 1 { // the previous version is unknown
 		addedMark = " "
 	}
 	w.writeChange(before, after, addedMark)
 }
 
-// formatLeaseID is a lease's id as people are shown it; empty: no lease.
+// formatLeaseID returns a lease ID in hexadecimal, or "" for no lease.
 func formatLeaseID(id int64) string {
 	if id == 0 {
 		return ""

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// Get shows the answer to a range request.
+// Get shows a range response.
 func Get(r *pb.RangeResponse) Answer {
 	return Answer{
 		message: r,
@@ -23,7 +23,7 @@ func Get(r *pb.RangeResponse) Answer {
 	}
 }
 
-// Put shows the answer to a put.
+// Put shows a put response.
 func Put(r *pb.PutResponse) Answer {
 	return Answer{
 		message: r,
@@ -42,7 +42,7 @@ func Put(r *pb.PutResponse) Answer {
 	}
 }
 
-// Delete shows the answer to a delete.
+// Delete shows a delete response.
 func Delete(r *pb.DeleteRangeResponse) Answer {
 	return Answer{
 		message: r,
@@ -60,7 +60,7 @@ func Delete(r *pb.DeleteRangeResponse) Answer {
 	}
 }
 
-// Txn shows the answer to a transaction.
+// Txn shows a transaction's response.
 func Txn(r *pb.TxnResponse) Answer {
 	return Answer{
 		message: r,
@@ -97,13 +97,14 @@ func responseOpAnswer(op *pb.ResponseOp) Answer {
 	case *pb.ResponseOp_ResponseTxn:
 		return Txn(r.ResponseTxn)
 	}
-	return Answer{ // of a later version of the API
+	return Answer{ // from a newer API version
 		simple: func(w *simpleWriter) { w.line("unexpected response", op) },
 		fields: func(w *fieldsWriter) { w.quoted("Unknown", []byte(fmt.Sprint(op))) },
 	}
 }
 
-// The JSON form of a transaction's answer names the oneof "Response", as encoding/json did with the Go types of older versions of the API.
+// A transaction's JSON names the oneof "Response", as encoding/json did with older versions of the
+// API's Go types.
 type (
 	txnJSON struct {
 		Header    *pb.ResponseHeader `json:"header,omitempty"`
@@ -133,7 +134,7 @@ func newTxnJSON(r *pb.TxnResponse) *txnJSON {
 	return out
 }
 
-// watchJSON is the JSON form of a message of a watch, which has the names of the Go client's type.
+// watchJSON is the JSON form of a watch response, with the field names of clientv3.
 type watchJSON struct {
 	Header            *pb.ResponseHeader
 	Events            []*mvccpb.Event
@@ -142,11 +143,11 @@ type watchJSON struct {
 	CancelReason      string
 }
 
-// Watch shows one message of a watch.
+// Watch shows one watch response.
 func Watch(r *pb.WatchResponse) Answer {
 	return Answer{
 		value: watchJSON{r.GetHeader(), r.GetEvents(), r.GetCompactRevision(), r.GetCanceled(), r.GetCreated(), r.GetCancelReason()},
-		message: &pb.WatchResponse{ // etcdctl's has no reason
+		message: &pb.WatchResponse{ // etcdctl omits CancelReason
 			Header: r.GetHeader(), Events: r.GetEvents(), CompactRevision: r.GetCompactRevision(), Canceled: r.GetCanceled(), Created: r.GetCreated(),
 		},
 		simple: func(w *simpleWriter) {

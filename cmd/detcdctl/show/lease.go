@@ -2,7 +2,7 @@ package show
 
 import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-// The JSON forms have the names of the Go client's types.
+// The JSON forms use the field names of clientv3.
 type (
 	leaseGrantJSON struct {
 		*pb.ResponseHeader
@@ -35,7 +35,8 @@ func LeaseGrant(r *pb.LeaseGrantResponse) Answer {
 		value:   leaseGrantJSON{r.GetHeader(), r.GetID(), r.GetTTL(), r.GetError()},
 		message: r,
 		simple: func(w *simpleWriter) {
-			// Scripts read the second word, and "granted with TTL(60s)". Introductions to etcd look for "ID X", which stock etcdctl lacks.
+			// Scripts parse the second word and "granted with TTL(60s)". Some etcd tutorials look
+			// for "ID X", which etcdctl lacks.
 			w.printf("lease %016x granted with TTL(%ds), ID %016x\n", r.GetID(), r.GetTTL(), r.GetID())
 		},
 		fields: func(w *fieldsWriter) {
@@ -70,7 +71,7 @@ func LeaseKeepAlive(r *pb.LeaseKeepAliveResponse) Answer {
 	}
 }
 
-// LeaseTimeToLive shows what is left of a lease, and its keys if they were asked for.
+// LeaseTimeToLive shows a lease's remaining TTL, and its keys if requested.
 func LeaseTimeToLive(r *pb.LeaseTimeToLiveResponse, keys bool) Answer {
 	return Answer{
 		value:   leaseTimeToLiveJSON{r.GetHeader(), r.GetID(), r.GetTTL(), r.GetGrantedTTL(), r.GetKeys()},

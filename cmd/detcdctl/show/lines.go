@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// simpleWriter writes lines for people and scripts.
+// simpleWriter writes the simple format.
 type simpleWriter struct {
 	*bufio.Writer
 	Options
@@ -23,7 +23,7 @@ func (w *simpleWriter) keyValues(kvs []*mvccpb.KeyValue) {
 	}
 }
 
-// keyValue writes the key's line and the value's.
+// keyValue writes the key and the value on separate lines.
 func (w *simpleWriter) keyValue(kv *mvccpb.KeyValue) {
 	if !w.ValueOnly {
 		w.line(w.bytes(kv.GetKey()))
@@ -42,14 +42,14 @@ func (w *simpleWriter) bytes(b []byte) string {
 	return s.String()
 }
 
-// joinRows writes a row of a table as one line.
+// joinRows writes each row as one comma-separated line.
 func (w *simpleWriter) joinRows(rows rows) {
 	for _, row := range rows {
 		w.line(strings.Join(row, ", "))
 	}
 }
 
-// fieldsWriter writes `"Name" : value`, a line each.
+// fieldsWriter writes the fields format: one `"Name" : value` per line.
 type fieldsWriter struct {
 	*bufio.Writer
 	hex bool
@@ -81,7 +81,8 @@ func (w *fieldsWriter) lease(name string, id int64) {
 	w.value(name, id)
 }
 
-// header leaves the revision out where the server does: it means nothing for answers that are not about keys.
+// header writes a response header. It omits a zero revision, as in responses that are not about
+// keys.
 func (w *fieldsWriter) header(h *pb.ResponseHeader) {
 	w.id("ClusterID", h.GetClusterId())
 	w.id("MemberID", h.GetMemberId())
@@ -100,12 +101,12 @@ func (w *fieldsWriter) keyValue(prefix string, kv *mvccpb.KeyValue) {
 	w.lease(prefix+"Lease", kv.GetLease())
 }
 
-// headerOnly is the fields form of an answer that says no more.
+// headerOnly returns a fields format that has only the header.
 func headerOnly(h *pb.ResponseHeader) func(*fieldsWriter) {
 	return func(w *fieldsWriter) { w.header(h) }
 }
 
-// simpleLine is the simple form of an answer that is one line.
+// simpleLine returns a simple format of one line.
 func simpleLine(format string, args ...any) func(*simpleWriter) {
 	return func(w *simpleWriter) { w.printf(format+"\n", args...) }
 }

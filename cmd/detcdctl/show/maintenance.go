@@ -7,7 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Alarm lists alarms. The simple form is the text form of protobuf with its spaces set: protobuf's own varies from one build to the next.
+// Alarm lists alarms. The simple format is protobuf's text format with fixed spacing, as the
+// library's varies between builds.
 func Alarm(r *pb.AlarmResponse) Answer {
 	return Answer{
 		message: r,
@@ -34,7 +35,7 @@ func Alarm(r *pb.AlarmResponse) Answer {
 	}
 }
 
-// MoveLeader shows that another member leads.
+// MoveLeader shows that leadership was transferred.
 func MoveLeader(from, to uint64, r *pb.MoveLeaderResponse) Answer {
 	return Answer{
 		message: r,
@@ -42,7 +43,7 @@ func MoveLeader(from, to uint64, r *pb.MoveLeaderResponse) Answer {
 	}
 }
 
-// Downgrade shows that an action on a downgrade (validate, enable, cancel) went well.
+// Downgrade shows that a downgrade action (validate, enable or cancel) succeeded.
 func Downgrade(action string, r *pb.DowngradeResponse) Answer {
 	return Answer{
 		message: r,

@@ -31,12 +31,12 @@ func MemberRemove(id uint64, r *pb.MemberRemoveResponse) Answer {
 	return memberChange(r, "removed from", id)
 }
 
-// MemberUpdate shows that a member has other peer URLs.
+// MemberUpdate shows that a member's peer URLs were updated.
 func MemberUpdate(id uint64, r *pb.MemberUpdateResponse) Answer {
 	return memberChange(r, "updated in", id)
 }
 
-// MemberPromote shows that a learner is a voter now.
+// MemberPromote shows that a learner was promoted.
 func MemberPromote(id uint64, r *pb.MemberPromoteResponse) Answer {
 	return memberChange(r, "promoted in", id)
 }
@@ -72,7 +72,7 @@ func MemberList(r *pb.MemberListResponse) Answer {
 func memberTable(r *pb.MemberListResponse) (header []string, rows rows) {
 	for _, m := range r.GetMembers() {
 		status := "started"
-		if m.GetName() == "" { // a member tells its name when it starts
+		if m.GetName() == "" { // a member publishes its name when it starts
 			status = "unstarted"
 		}
 		rows = append(rows, []string{
@@ -85,7 +85,7 @@ func memberTable(r *pb.MemberListResponse) (header []string, rows rows) {
 
 func hexID(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// membershipResponse is what the answers to changes of the membership have in common.
+// membershipResponse is any response that lists the members.
 type membershipResponse interface {
 	messageWithHeader
 	GetMembers() []*pb.Member
@@ -99,7 +99,7 @@ func memberChange(message membershipResponse, action string, id uint64) Answer {
 	}
 }
 
-// The JSON form with --hex has ids as strings in base 16, and only for members.
+// With --hex, JSON has IDs as hexadecimal strings, in member responses only.
 type (
 	hexMembership struct {
 		Header  *hexHeader   `json:"header"`

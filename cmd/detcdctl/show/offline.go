@@ -2,14 +2,14 @@ package show
 
 import "fmt"
 
-// FileHash is the hash of the keys that lie in a data directory or a snapshot file.
+// FileHash is the hash of the keys in a data directory or snapshot file.
 type FileHash struct {
 	Hash            uint32 `json:"hash"`
 	HashRevision    int64  `json:"hashRevision"`
 	CompactRevision int64  `json:"compactRevision"`
 }
 
-// FileHashKV shows it as etcd's offline tool does.
+// FileHashKV shows a FileHash as etcdutl does.
 func FileHashKV(h FileHash) Answer {
 	table := func() ([]string, rows) {
 		return []string{"hash", "hash revision", "compact revision"}, rows{{fmt.Sprint(h.Hash), fmt.Sprint(h.HashRevision), fmt.Sprint(h.CompactRevision)}}
@@ -29,7 +29,7 @@ func FileHashKV(h FileHash) Answer {
 	}
 }
 
-// Told is an answer of detcd's own: a text for people, and a value for programs.
+// Told returns a custom Answer: text for the simple format, and value for JSON.
 func Told(text string, value any) Answer {
 	return Answer{value: value, simple: func(w *simpleWriter) { w.WriteString(text) }}
 }

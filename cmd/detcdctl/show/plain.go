@@ -7,12 +7,12 @@ import (
 	"unicode/utf8"
 )
 
-// Whoever may write a key, or give a user its name, decides what stands on the terminal of somebody
-// else. So the answers that etcd's tool does not have show such texts by Plain. What etcd's tool
-// prints as it is stays so: scripts read it.
+// Keys, values and user names are untrusted input to an operator's terminal, so detcd's own
+// commands escape them with Plain. Output that etcdctl prints verbatim stays so, as scripts parse
+// it.
 
-// Plain is a text for a person: as it is, or quoted as in Go where some of it would not show. Then
-// it can't end a line, write over one, or begin another.
+// Plain escapes one line for display. It quotes text as in Go if it has unprintable characters, so
+// text cannot end, overwrite or start a line.
 func Plain(text string) string {
 	if isPrintable(text, "") {
 		return text
@@ -20,8 +20,8 @@ func Plain(text string) string {
 	return strconv.Quote(text)
 }
 
-// Harmless is a text of several lines, such as an error, in which nothing can move the cursor or
-// change the terminal.
+// Harmless escapes multi-line text, such as an error, so that it cannot move the cursor or control
+// the terminal.
 func Harmless(text string) string {
 	if isPrintable(text, "\n\t") {
 		return text
@@ -40,12 +40,12 @@ func Harmless(text string) string {
 	return b.String()
 }
 
-// isPrintable says whether a text has only what can be seen, spaces, and these others.
+// isPrintable reports whether text has only printable characters, spaces and those in allowed.
 func isPrintable(text, allowed string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsPrint(c) && !strings.ContainsRune(allowed, c) })
 }
 
-// plain is Plain, or with --hex what that shows.
+// plain is Plain, or hexadecimal with --hex.
 func (w *simpleWriter) plain(b []byte) string {
 	if w.Hex {
 		return w.bytes(b)

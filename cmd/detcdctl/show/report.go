@@ -5,29 +5,29 @@ import (
 	"strings"
 )
 
-// Report is what a bug report needs. Whoever makes one takes care that it has no keys, values, names of
-// users or secrets.
+// Report holds the diagnostics for a bug report. The caller must keep keys, values, user names and
+// secrets out of it.
 type Report struct {
 	Time    string         `json:"time"`
 	About   []Setting      `json:"about"`
 	Members []ReportMember `json:"members"`
-	// Problems are those that follow from who has not answered.
+	// Problems are derived from probing the members.
 	Problems []TopProblem `json:"problems,omitempty"`
 }
 
-// ReportMember is what one member says.
+// ReportMember is one member's section of a Report.
 type ReportMember struct {
 	ID    string `json:"member_id,omitempty"`
-	Error string `json:"error,omitempty"` // it has said no more: a code of gRPC
-	Why   string `json:"why,omitempty"`   // the same in words, if there are harmless ones
-	// Status is its place in the cluster, and About its build and machine.
+	Error string `json:"error,omitempty"` // gRPC code of the failed query
+	Why   string `json:"why,omitempty"`   // its reason, if that is safe to include
+	// Status describes the member's state in the cluster, and About its build and machine.
 	Status   []Setting    `json:"status,omitempty"`
 	About    []Setting    `json:"about,omitempty"`
 	Problems []TopProblem `json:"problems,omitempty"`
 	Settings []Setting    `json:"settings,omitempty"`
 	Log      []string     `json:"log,omitempty"`
 	Turns    []string     `json:"turns,omitempty"` // the lines of a table
-	// Hour has the series of the last hour, as text: a value may be missing.
+	// Hour has the series of the last hour, as text because values may be missing.
 	Hour    []Setting `json:"hour,omitempty"`
 	Metrics string    `json:"metrics,omitempty"`
 }

@@ -7,22 +7,22 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// Restoration is what changes when keys are made what they were at an earlier revision.
+// Restoration is a restore plan: the changes that return keys to an earlier revision.
 type Restoration struct {
 	Header        *pb.ResponseHeader `json:"header"`
 	Revision, Now int64              `json:"-"` // from Now back to Revision
 	Changes       []Change           `json:"changes"`
-	// LeaseEnded are keys that stay as they are, as the lease that they had has ended.
+	// LeaseEnded are the keys that are skipped because their lease expired or was revoked.
 	LeaseEnded []*mvccpb.KeyValue `json:"lease_ended,omitempty"`
 }
 
-// Change is a key that changes. Now or Then is nil where there is, or was, no such key.
+// Change is one key's change from Now to Then. Either is nil if the key is absent.
 type Change struct {
 	Now  *mvccpb.KeyValue `json:"now,omitempty"`
 	Then *mvccpb.KeyValue `json:"then,omitempty"`
 }
 
-// Key is the key that changes.
+// Key returns the changed key.
 func (c Change) Key() []byte {
 	if c.Now != nil {
 		return c.Now.Key
@@ -30,7 +30,7 @@ func (c Change) Key() []byte {
 	return c.Then.GetKey()
 }
 
-// sign is how a diff marks the key: it comes back, it goes, or it has another value.
+// sign returns the diff marker: + for created, - for deleted and ~ for updated.
 func (c Change) sign() string {
 	switch {
 	case c.Now == nil:
@@ -41,7 +41,7 @@ func (c Change) sign() string {
 	return "~"
 }
 
-// lease says to which lease the key will belong, if that is another one than now.
+// lease describes the key's new lease, if it differs from the current one.
 func (c Change) lease() string {
 	switch lease := c.Then.GetLease(); {
 	case c.Then == nil || lease == c.Now.GetLease():
@@ -53,7 +53,7 @@ func (c Change) lease() string {
 	}
 }
 
-// Restore shows what a restoration changes, as a diff from the present to what was.
+// Restore shows a restore plan, as a diff from the current state to the target.
 func Restore(r *Restoration, keysOnly bool, view View) Answer {
 	return Answer{
 		value: restorationJSON(r, keysOnly),
@@ -122,7 +122,7 @@ func restorationJSON(r *Restoration, keysOnly bool) any {
 	return out
 }
 
-// withValue is a key-value, or the same without its value.
+// withValue returns kv, or a copy without its value unless keep is set.
 func withValue(kv *mvccpb.KeyValue, keep bool) *mvccpb.KeyValue {
 	if keep || kv == nil {
 		return kv

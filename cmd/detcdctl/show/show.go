@@ -1,8 +1,9 @@
-// Package show renders what a server answered in the output formats of etcd's command-line tool: simple, json, fields, table and protobuf, to
-// the byte. An Answer says how one response looks in each format; a Printer picks the format and writes it.
+// Package show renders responses in etcdctl's output formats, byte for byte: simple, json, fields,
+// table and protobuf. An Answer defines how one response looks in each format. A Printer selects
+// the format and writes it.
 //
-// It leaves to others to make requests and to decide on exit codes: a format that an answer does not have is ErrFormat. A Printer may be used
-// by several goroutines; an answer is written in one piece.
+// The package makes no requests and chooses no exit codes; an unsupported format is an ErrFormat. A
+// Printer is safe for concurrent use, and never interleaves responses.
 package show
 
 import (
@@ -21,40 +22,40 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Formats are the names that New knows, as --write-out takes them.
+// Formats are the values of --write-out that New accepts.
 var Formats = []string{"fields", "json", "protobuf", "simple", "table"}
 
-// ErrFormat is returned by Print for an answer that has no such form.
+// ErrFormat is returned by Print if an Answer lacks the format.
 type ErrFormat struct{ Format string }
 
 func (e ErrFormat) Error() string { return e.Format + " not supported as output format" }
 
-// Answer is one response, ready to be shown in several formats. A form that is nil does not exist for the response; etcd's tool has the same
-// gaps, except that protobuf is also there for leases.
+// Answer is a printable response, with a renderer per format. A nil field is an unsupported format.
+// etcdctl has the same gaps, but also lacks protobuf for leases.
 type Answer struct {
-	message proto.Message           // protobuf, and json unless value is set
-	value   any                     // json
-	hexJSON func() any              // json with --hex, where numbers then become strings
-	simple  func(w *simpleWriter)   // lines for people
-	fields  func(w *fieldsWriter)   // "Name" : value, a line each
+	message proto.Message // protobuf, and json unless value is set
+	value   any           // json
+	hexJSON func() any    // json with --hex
+	simple  func(w *simpleWriter)
+	fields  func(w *fieldsWriter)
 	table   func() ([]string, rows) // header and rows
 }
 
 type rows = [][]string
 
-// Options choose how answers look.
+// Options configure a Printer.
 type Options struct {
 	Format    string // one of Formats
 	Hex       bool   // keys and values as \x00, ids in base 16
 	ValueOnly bool   // simple format: values without their keys
 	Width     int    // of the terminal, in columns; 0: there is none
-	Terminal  bool   // a person reads the output, so its wording may differ from what scripts parse
+	Terminal  bool   // output goes to a terminal, so its wording may differ from piped output
 }
 
 // Printer writes answers to one writer.
 type Printer struct {
 	options Options
-	mu      sync.Mutex // held while an answer is written
+	mu      sync.Mutex // held while writing
 	out     io.Writer
 }
 
@@ -63,24 +64,24 @@ func New(out io.Writer, o Options) (*Printer, bool) {
 	return &Printer{out: out, options: o}, slices.Contains(Formats, o.Format)
 }
 
-// Format is the name of the format.
+// Format returns the name of the format.
 func (p *Printer) Format() string { return p.options.Format }
 
-// Simple says whether the format is the one for people, to which some commands add lines.
+// Simple reports whether the format is simple, to which some commands add lines.
 func (p *Printer) Simple() bool { return p.options.Format == "simple" }
 
-// Print writes an answer. Its error is an ErrFormat, and then nothing is written, or that of the writer.
+// Print writes a response. It returns the writer's error, or an ErrFormat without writing anything.
 func (p *Printer) Print(a Answer) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b := bufio.NewWriterSize(p.out, 64<<10) // an answer may be larger than memory has room for twice
+	b := bufio.NewWriterSize(p.out, 64<<10) // stream, as a second copy may not fit in memory
 	if err := p.render(b, a); err != nil {
 		return err
 	}
 	return b.Flush()
 }
 
-// Printf writes text between answers.
+// Printf writes text between responses.
 func (p *Printer) Printf(format string, args ...any) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -112,7 +113,8 @@ func (p *Printer) render(b *bufio.Writer, a Answer) error {
 	return nil
 }
 
-// json is what encoding/json turns into etcd's JSON: its Go types rather than the canonical JSON form of protobuf, so numbers are numbers.
+// json returns the value for encoding/json. Like etcdctl, it uses Go's encoding instead of
+// canonical protobuf JSON, so 64-bit integers are numbers.
 func (a Answer) json(hex bool) any {
 	switch {
 	case hex && a.hexJSON != nil:
@@ -123,7 +125,8 @@ func (a Answer) json(hex bool) any {
 	return a.message
 }
 
-// fitTable draws a table. Where it is too wide for a terminal, a line of it becomes a column: as many of them side by side as fit.
+// fitTable draws a table. If that exceeds width, it transposes it, with as many rows side by side
+// as fit.
 func fitTable(b io.Writer, header []string, rows rows, width int) error {
 	var rendered bytes.Buffer
 	if err := renderTable(&rendered, header, rows); err != nil {
@@ -153,7 +156,7 @@ func fitTable(b io.Writer, header []string, rows rows, width int) error {
 	return nil
 }
 
-// displayWidth is how many columns of a terminal a text takes.
+// displayWidth returns the width of text's widest line in terminal columns.
 func displayWidth(text string) (columns int) {
 	for line := range strings.Lines(text) {
 		columns = max(columns, runewidth.StringWidth(strings.TrimRight(line, "\n")))
@@ -161,7 +164,7 @@ func displayWidth(text string) (columns int) {
 	return columns
 }
 
-// transpose makes a line for each column.
+// transpose turns each column into a row.
 func transpose(header []string, lines rows) (all rows) {
 	for i, name := range header {
 		row := []string{strings.ToUpper(name)}
@@ -173,7 +176,7 @@ func transpose(header []string, lines rows) (all rows) {
 	return all
 }
 
-// renderTable draws the table with the library that etcd's tool uses, at the version that it pins: the borders are its.
+// renderTable uses etcdctl's table library, at the same version, so that the borders match.
 func renderTable(b io.Writer, header []string, rows rows) error {
 	config := tablewriter.NewConfigBuilder().WithRowAlignment(tw.AlignRight).Build()
 	table := tablewriter.NewTable(b, tablewriter.WithConfig(config))

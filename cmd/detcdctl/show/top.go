@@ -12,15 +12,15 @@ import (
 	"github.com/mattn/go-runewidth"
 )
 
-// Top says how the members of a cluster do.
+// Top is the cluster state that the top command shows.
 type Top struct {
 	Members  []TopMember  `json:"members"`
 	Problems []TopProblem `json:"problems,omitempty"`
-	// Written has what was written most in the last minutes, and Writers who wrote most.
+	// Written and Writers are the keys and clients with the most recent writes.
 	Written []TopWritten `json:"written,omitempty"`
 	Writers []TopWritten `json:"writers,omitempty"`
-	// Shadow says that the cluster follows another one, and ShadowBehindMs how far its last member
-	// may be behind that.
+	// Shadow is set for a shadow cluster. ShadowBehindMs bounds its slowest member's replication
+	// lag.
 	Shadow         bool  `json:"shadow,omitempty"`
 	ShadowBehindMs int64 `json:"shadow_behind_ms,omitempty"`
 	// Verdict sums up the cluster's health. Terminal selects the layout that opens with it.
@@ -28,22 +28,23 @@ type Top struct {
 	Terminal bool       `json:"-"`
 }
 
-// TopMember is what one endpoint says.
+// TopMember is the row of one endpoint.
 type TopMember struct {
 	Endpoint string `json:"endpoint"`
-	Error    string `json:"error,omitempty"`  // it did not answer; then it has no numbers
-	Advice   string `json:"advice,omitempty"` // what to do about the error
+	Error    string `json:"error,omitempty"`  // if set, there are no Numbers
+	Advice   string `json:"advice,omitempty"` // advice about Error
 	ID       uint64 `json:"member_id,omitempty"`
 	Name     string `json:"name,omitempty"`
 	Version  string `json:"version,omitempty"`
 	Leader   bool   `json:"leader,omitempty"`
 	Learner  bool   `json:"learner,omitempty"`
 	Revision int64  `json:"revision,omitempty"`
-	// Numbers are the newest ones of the member's series, by their names.
+	// Numbers maps series names to their newest values.
 	Numbers map[string]float64 `json:"numbers,omitempty"`
 }
 
-// TopProblem is something that is wrong, and what to do. Members have said so; none: it is about all.
+// TopProblem is a problem with advice. Members are those affected; if empty, it concerns the
+// cluster.
 type TopProblem struct {
 	Text    string   `json:"text"`
 	Advice  string   `json:"advice"`
@@ -51,19 +52,19 @@ type TopProblem struct {
 	Members []string `json:"members,omitempty"`
 }
 
-// TopWritten is a name with the number of its writes.
+// TopWritten is the write count of a key, prefix or client.
 type TopWritten struct {
 	Name   []byte `json:"name"`
 	Writes int64  `json:"writes"`
 }
 
-// TopLine is a line for people.
+// TopLine is a line of top's display.
 type TopLine struct {
 	Text string
 	Kind TopKind
 }
 
-// TopKind is what a line is.
+// TopKind is the style of a TopLine.
 type TopKind uint8
 
 // Kinds of lines.
@@ -73,12 +74,11 @@ const (
 	TopUrgent
 )
 
-// topColumn is a column of the members' table. Where a terminal is narrow, those with the highest
-// rank are left out.
+// topColumn is a column of the member table. A narrow terminal drops the highest ranks first.
 type topColumn struct {
 	header string
 	rank   int
-	value  func(*TopMember) float64 // what it is sorted by
+	value  func(*TopMember) float64 // also the sort key
 	format func(float64) string
 }
 
@@ -108,7 +108,7 @@ var topColumns = []topColumn{
 	{"BEHIND", 4, seriesValue("behind_entries"), formatCount},
 }
 
-// backupColumn is there only where members make backups.
+// backupColumn is shown only with continuous backup.
 var backupColumn = topColumn{"UNSHIPPED", 2, seriesValue("unshipped_seconds"), formatAge}
 
 func (t *Top) columns() []topColumn {
@@ -145,24 +145,23 @@ func formatMillis(n float64) string {
 
 func formatBytes(n float64) string { return humanize.Bytes(uint64(max(n, 0))) }
 
-// Columns is how many columns the members can be sorted by, the names aside.
+// Columns returns the number of sortable columns, excluding the name.
 func (t *Top) Columns() int { return len(t.columns()) }
 
-// Sort puts the members into the order of a column, the largest first; 0: of their names.
+// Sort sorts the members by a column in descending order, or by name if column is 0.
 func (t *Top) Sort(column int) {
-	columns := t.columns() // the last one may have gone since it was chosen
+	columns := t.columns() // the selected column may have disappeared
 	slices.SortStableFunc(t.Members, func(a, b TopMember) int {
 		byName := cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Endpoint, b.Endpoint))
 		if column == 0 || column > len(columns) {
 			return byName
 		}
 		value := columns[column-1].value
-		return cmp.Or(cmp.Compare(value(&b), value(&a)), byName) // what is not known is the least
+		return cmp.Or(cmp.Compare(value(&b), value(&a)), byName) // NaN sorts last
 	})
 }
 
-// Lines shows all of it, no line wider than width; 0: they may be of any width. A mark shows the
-// column that the members are sorted by.
+// Lines renders the display within width columns; 0 means no limit. It marks the sort column.
 func (t *Top) Lines(width, sortColumn int) (lines []TopLine) {
 	add := func(kind TopKind, format string, args ...any) {
 		text := fmt.Sprintf(format, args...)
@@ -224,8 +223,8 @@ func (t *Top) headline(width int) (lines []TopLine) {
 	return append(lines, TopLine{})
 }
 
-// Troubles shows who does not answer, what is wrong, and what to do. Nothing of that is cut off:
-// where a line is wider than width, it goes on in the next one.
+// Troubles renders the errors of members, the problems and their advice. It wraps long lines
+// instead of truncating them.
 func (t *Top) Troubles(width int) (lines []TopLine) {
 	add := func(kind TopKind, indent, text string) {
 		for _, line := range wrapText(text, width-len(indent)) {
@@ -265,8 +264,8 @@ func (t *Top) Troubles(width int) (lines []TopLine) {
 	return lines
 }
 
-// wrapText breaks a text into lines of that width at most, between words if it can. Without a
-// positive width it is one line.
+// wrapText wraps text to width, between words if possible. Without a positive width, it returns one
+// line.
 func wrapText(text string, width int) (lines []string) {
 	for width > 0 && runewidth.StringWidth(text) > width {
 		line := runewidth.Truncate(text, width, "")
@@ -281,7 +280,7 @@ func wrapText(text string, width int) (lines []string) {
 	return append(lines, text)
 }
 
-// table is the members', as far as it fits.
+// table renders the member table with the columns that fit.
 func (t *Top) table(width, sortColumn int) []string {
 	for maxRank := 6; ; maxRank-- {
 		rows := [][]string{{"MEMBER", "ROLE"}}
@@ -325,7 +324,7 @@ func (t *Top) table(width, sortColumn int) []string {
 	}
 }
 
-// alignColumns writes a table without borders: two columns of words, and then numbers.
+// alignColumns renders a borderless table: two left-aligned columns, then right-aligned ones.
 func alignColumns(rows rows) (lines []string) {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
@@ -347,7 +346,7 @@ func alignColumns(rows rows) (lines []string) {
 	return lines
 }
 
-// TopOnce shows it once.
+// TopOnce shows t without refreshing.
 func TopOnce(t Top) Answer {
 	return Answer{
 		value: t,

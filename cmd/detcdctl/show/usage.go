@@ -7,7 +7,7 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// Usage shows what takes space, and if asked for the largest keys.
+// Usage shows quota usage by prefix, and optionally the largest keys.
 func Usage(r *inspectpb.UsageResponse, largest bool) Answer {
 	return Answer{
 		message: r,

@@ -16,33 +16,33 @@ import (
 	"github.com/detcd/detcd/decode"
 )
 
-// View says how Blame, History and Restore show values in the formats simple and table. The zero
-// View shows all their bytes, for scripts.
+// View controls how Blame, History and Restore show values in the simple and table formats. The
+// zero View shows all bytes, for scripts.
 type View struct {
-	Decode  bool // show objects by field, hide secrets, and cut what is large
-	Secrets bool // with Decode: don't hide secrets
-	Full    bool // with Decode: cut nothing, and leave no field out
+	Decode  bool // show objects by field, hide secrets, and truncate large values
+	Secrets bool // with Decode: reveal secrets
+	Full    bool // with Decode: do not truncate or omit fields
 }
 
 const (
-	contextLines   = 2   // are shown around a line that differs
-	maxChangeLines = 60  // are shown of one change of a key
-	maxLineBytes   = 200 // are shown of a line
-	contextBytes   = 40  // are shown of a long line before the place at which it differs
+	contextLines   = 2  // around a changed line
+	maxChangeLines = 60 // per change of a key
+	maxLineBytes   = 200
+	contextBytes   = 40 // before the first difference in a long line
 )
 
-// hiddenText stands in the place of a secret.
+// hiddenText replaces a secret.
 const hiddenText = "(hidden)"
 
-// valueWriter writes the values of one answer, and what differs between them.
+// valueWriter writes the values and diffs of one response.
 type valueWriter struct {
 	*simpleWriter
 	View
-	linesWritten        int  // lines of the change at hand
-	redacted, truncated bool // something was left out of the answer
+	linesWritten        int  // in the current change
+	redacted, truncated bool // anywhere in the response
 }
 
-// writeFooter says how to see what was left out.
+// writeFooter names the flags that reveal omitted output.
 func (w *valueWriter) writeFooter() {
 	if w.redacted {
 		w.line("Secrets are hidden: --show-secrets shows them.")
@@ -52,7 +52,7 @@ func (w *valueWriter) writeFooter() {
 	}
 }
 
-// decodedValue is a value, and what it holds. Without a KeyValue there is no such key.
+// decodedValue is a value with its decoded form. KeyValue is nil if the key is absent.
 type decodedValue struct {
 	*mvccpb.KeyValue
 	decoded decode.Value
@@ -65,7 +65,7 @@ func (v View) decodeValue(key []byte, kv *mvccpb.KeyValue) decodedValue {
 	return decodedValue{kv, decode.Read(key, kv.Value)}
 }
 
-// tree is what is compared by field; nil: the value has no fields.
+// tree returns the fields to compare, or nil if the value has none.
 func (v decodedValue) tree() any {
 	if v.KeyValue == nil {
 		return decode.Absent{}
@@ -73,10 +73,10 @@ func (v decodedValue) tree() any {
 	return v.decoded.Tree
 }
 
-// isKubernetes says that Kubernetes has stored the value. Its bytes tell a person little.
+// isKubernetes reports whether Kubernetes stored the value, whose raw bytes are then unreadable.
 func (v decodedValue) isKubernetes() bool { return v.decoded.Kubernetes || v.decoded.Note != "" }
 
-// writeChange writes what differs between two values. What only the second has gets the mark added.
+// writeChange writes the diff of two values. addedMark marks the added lines.
 func (w *valueWriter) writeChange(before, after decodedValue, addedMark string) {
 	w.linesWritten = 0
 	both := before.KeyValue != nil && after.KeyValue != nil
@@ -87,7 +87,7 @@ func (w *valueWriter) writeChange(before, after decodedValue, addedMark string) 
 }
 
 func (w *valueWriter) writeDiff(before, after decodedValue, addedMark string, hide bool) {
-	byField := func(v decodedValue) bool { // of other secrets even the names of fields are hidden
+	byField := func(v decodedValue) bool { // non-Kubernetes secrets hide their field names too
 		return v.tree() != nil && !w.Hex && (!hide || v.KeyValue == nil || v.decoded.Kubernetes)
 	}
 	present, mark := after, addedMark
@@ -105,7 +105,8 @@ func (w *valueWriter) writeDiff(before, after decodedValue, addedMark string, hi
 		w.writeDiff(decodedValue{}, after, addedMark, hide)
 	case present.decoded.Note != "":
 		w.writeLine(mark, fmt.Sprintf("(%d bytes, %s)", len(present.Value), present.decoded.Note))
-		if present.decoded.Secret && !hide { // asked for, and there is nothing better than its bytes
+		// the secret is requested, but only its bytes can be shown
+		if present.decoded.Secret && !hide {
 			w.writeTextDiff("", w.linesOf(before), w.linesOf(after), addedMark)
 		}
 		w.redacted = w.redacted || hide
@@ -115,11 +116,11 @@ func (w *valueWriter) writeDiff(before, after decodedValue, addedMark string, hi
 	}
 }
 
-// writeFieldDiffs writes the fields that differ, a line for each side.
+// writeFieldDiffs writes the changed fields, with one line for each side.
 func (w *valueWriter) writeFieldDiffs(before, after any, addedMark string, hide, kubernetes bool) {
 	for c := range decode.Changes(before, after) {
 		managed := len(c.Path) > 1 && c.Path[0] == ".metadata" && c.Path[1] == ".managedFields"
-		if kubernetes && managed && !w.Full { // longer than all the rest, and hardly ever of use
+		if kubernetes && managed && !w.Full { // long, and rarely useful
 			w.truncated = true
 			continue
 		}
@@ -167,8 +168,8 @@ func (w *valueWriter) writeFieldDiff(c decode.Change, addedMark string, hide boo
 	}
 }
 
-// formatLiteral is a field's value as in JSON, but strings are quoted as in Go: that escapes all that
-// would not show.
+// formatLiteral formats a value as JSON, but quotes strings as in Go, which escapes all unprintable
+// characters.
 func formatLiteral(value any) string {
 	switch value := value.(type) {
 	case decode.Absent:
@@ -176,11 +177,11 @@ func formatLiteral(value any) string {
 	case string:
 		return strconv.Quote(value)
 	}
-	text, _ := json.Marshal(value) // it has come from JSON
+	text, _ := json.Marshal(value) // it was decoded from JSON
 	return string(text)
 }
 
-// writeTextDiff writes what differs between two texts, line by line.
+// writeTextDiff writes a line diff of two texts.
 func (w *valueWriter) writeTextDiff(indent string, before, after []string, addedMark string) {
 	writeSide := func(mark string, lines, others []string) {
 		for i, line := range lines {
@@ -219,7 +220,7 @@ func (w *valueWriter) writeTextDiff(indent string, before, after []string, added
 	}
 }
 
-// linesOf are the lines of a value.
+// linesOf returns the lines of a value.
 func (w *valueWriter) linesOf(v decodedValue) []string {
 	switch {
 	case v.KeyValue == nil:
@@ -230,7 +231,7 @@ func (w *valueWriter) linesOf(v decodedValue) []string {
 	return splitLines(string(v.Value))
 }
 
-// splitLines splits a text. What would not show as it is becomes one line, quoted as in Go.
+// splitLines splits text. Unprintable text becomes one line, quoted as in Go.
 func splitLines(text string) []string {
 	if !isPrintable(text, "\n\t") {
 		return []string{strconv.Quote(text)}
@@ -238,7 +239,7 @@ func splitLines(text string) []string {
 	return strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 }
 
-// writeLine writes a line of a change, unless that has had too many.
+// writeLine writes a diff line, unless the change has reached maxChangeLines.
 func (w *valueWriter) writeLine(mark, line string) {
 	if w.limitReached() {
 		return
@@ -253,14 +254,14 @@ func (w *valueWriter) limitReached() bool { return w.truncates() && w.linesWritt
 
 func (v View) truncates() bool { return v.Decode && !v.Full }
 
-// excerpt is View.shorten, and notes if it has cut.
+// excerpt calls truncateLine, and records any truncation.
 func (w *valueWriter) excerpt(line, other string) string {
 	short := w.truncateLine(line, other)
 	w.truncated = w.truncated || short != line
 	return short
 }
 
-// truncateLine cuts a long line down to the place at which it begins to differ from another one.
+// truncateLine shortens a long line to the part around its first difference from other.
 func (v View) truncateLine(line, other string) string {
 	if !v.truncates() || len(line) <= maxLineBytes {
 		return line
@@ -281,7 +282,7 @@ func (v View) truncateLine(line, other string) string {
 	return short
 }
 
-// runeStart is where the character begins that the byte at i belongs to.
+// runeStart returns the start of the rune that contains byte i.
 func runeStart(text string, i int) int {
 	for i > 0 && i < len(text) && !utf8.RuneStart(text[i]) {
 		i--
@@ -289,7 +290,7 @@ func runeStart(text string, i int) int {
 	return i
 }
 
-// cell is a value in a table.
+// cell formats a value for a table.
 func (v View) cell(key []byte, kv *mvccpb.KeyValue) string {
 	text, decoded := kv.GetValue(), v.decodeValue(key, kv).decoded
 	switch {
@@ -298,7 +299,7 @@ func (v View) cell(key []byte, kv *mvccpb.KeyValue) string {
 	case !decoded.Secret && decoded.Note != "":
 		return decoded.Note
 	case decoded.Kubernetes:
-		text, _ = json.Marshal(decoded.Tree) // it has come from JSON
+		text, _ = json.Marshal(decoded.Tree) // it was decoded from JSON
 	}
 	return v.truncateLine(Plain(string(text)), "")
 }

@@ -60,18 +60,18 @@ func (a *app) followCommand() *cobra.Command {
 func (a *app) promoteCommand() *cobra.Command {
 	p, force := &promotion{app: a}, false
 	c := &cobra.Command{
-		Use: "promote [options]", Short: "Make a shadow take writes in its source's place",
+		Use: "promote [options]", Short: "Promote a shadow to replace its source",
 		Long: followPromoteHelp, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case !force && cmd.Flags().Changed("bump-revision"):
-				return badArgs("--bump-revision goes with --force: else the revisions just go on")
+				return badArgs("--bump-revision requires --force")
 			case p.bump < 1:
-				return badArgs("--bump-revision must be 1 at least")
+				return badArgs("--bump-revision must be at least 1")
 			case p.deadline < 3*time.Second || p.deadline > time.Hour:
 				return badArgs("--deadline must be from 3s to 1h")
 			case force && len(p.stopped) > 0:
-				return badArgs("--stopped and --force exclude each other")
+				return badArgs("--stopped and --force are mutually exclusive")
 			case force:
 				return a.withShadow(cmd, p.runner((*promotion).force))
 			}
@@ -86,7 +86,7 @@ func (a *app) promoteCommand() *cobra.Command {
 		"attest that these members of the frozen source are stopped: names, IDs, or all")
 	c.Flags().BoolVar(&force, "force", false, "promote at once, without the source")
 	c.Flags().Int64Var(&p.bump, "bump-revision", defaultRevisionBump,
-		"with --force: how many revisions to skip, so that none of the source's is used again")
+		"with --force: number of revisions to skip, so that no source revision is reused")
 	return c
 }
 

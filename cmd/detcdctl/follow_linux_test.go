@@ -44,7 +44,7 @@ func promoteOnTerminal(t *testing.T, shadow *processCluster, flags ...string) (
 func TestFollow_PromoteAsksAndGoesOnAfterAnyEnd(t *testing.T) {
 	t.Parallel()
 	const asks, ctrlC = "Type yes: ", "\x03"
-	left := []string{"may still be frozen", "follow promote` goes on", "follow abort` calls it off"}
+	left := []string{"may still be frozen", "follow promote` resumes", "follow abort` aborts it"}
 	source, shadow := following(t)
 
 	r, typing := promoteOnTerminal(t, shadow)

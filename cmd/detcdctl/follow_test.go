@@ -32,7 +32,7 @@ func following(t *testing.T, flags ...string) (source, shadow *processCluster) {
 	source = newCluster(t, serverBinary(t), 1).start()
 	source.begin("put k v").ends(exitSuccess)
 	shadow = newCluster(t, serverBinary(t), 1, append(flags, "--follow="+source.endpoints())...)
-	shadow.start().comesTo("follow status", exitSuccess, "following", "2; the source's is 2")
+	shadow.start().comesTo("follow status", exitSuccess, "following", "2 (source: 2)")
 	return source, shadow
 }
 
@@ -44,13 +44,13 @@ func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
 	shadow.comesTo("top", exitSuccess, "still copying", namesStatus)
 	shadow.comesTo("get k", exitError, namesStatus)
 	shadow.begin("follow promote --yes").ends(exitError, "still being copied")
-	shadow.begin("follow promote --yes --force").ends(exitError, "has not copied all")
+	shadow.begin("follow promote --yes --force").ends(exitError, "initial copy is complete")
 
 	source.start().begin("put k v").ends(exitSuccess)
-	shadow.comesTo("follow status", exitSuccess, ready, "2; the source's is 2", "at most")
+	shadow.comesTo("follow status", exitSuccess, ready, "2 (source: 2)", "at most")
 	shadow.comesTo("top", exitSuccess, "This is a shadow, at most")
-	source.begin("follow status").ends(exitSuccess, "no shadow")
-	source.begin("follow promote --yes").ends(exitError, "no shadow")
+	source.begin("follow status").ends(exitSuccess, "not a shadow")
+	source.begin("follow promote --yes").ends(exitError, "not a shadow")
 	both := *shadow
 	both.clients = slices.Concat(shadow.clients, source.clients)
 	both.begin("follow promote --yes").ends(exitError, "more than one cluster")
@@ -62,13 +62,13 @@ func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
 	promote.says("m0 (", 1)
 	source.begin("put k frozen").ends(exitError, "corrupt")
 	shadow.comesTo("top", exitSuccess, "being promoted", namesStatus)
-	shadow.comesTo("follow status", exitSuccess, "frozen", "the source's last is 3")
+	shadow.comesTo("follow status", exitSuccess, "frozen", "final source revision: 3")
 
 	// The loss of the leader does not end the command.
 	shadow.running[shadow.leader()].End()
 	promote.says("is running", 1)
 	source.kill()
-	promote.ends(exitSuccess, "Promoted", "the source's last is 3")
+	promote.ends(exitSuccess, "Promoted", "final source revision: 3")
 
 	shadow.begin("put other x").ends(exitSuccess)
 	shadow.begin("get k").ends(exitSuccess, "k\nw\n")
@@ -79,14 +79,14 @@ func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
 	}
 }
 
-// The source is stopped when the promotion is called off, so abort has to wait for it.
+// The source is stopped when the promotion is aborted, so abort has to wait for it.
 func TestFollow_AbortThawsTheSource(t *testing.T) {
 	t.Parallel()
 	source, shadow := following(t)
 	promote := shadow.begin("follow promote --yes")
 	promote.says(stopThem, 1)
 	abort := shadow.begin("follow abort")
-	promote.ends(exitError, "somebody has called the promotion off")
+	promote.ends(exitError, "aborted by another client")
 	source.kill()
 	abort.says("Waiting: ", 1)
 	source.start()
@@ -283,22 +283,22 @@ func TestFollow_ByForceAndForRootOnly(t *testing.T) {
 	}
 	shadow := newCluster(t, serverBinary(t), 1, "--follow="+source.endpoints(),
 		"--follow-user=root", "--follow-password-file="+password).start()
-	shadow.comesTo("follow status --user=root:r", exitSuccess, ready, "the source's is 2")
+	shadow.comesTo("follow status --user=root:r", exitSuccess, ready, "(source: 2)")
 	shadow.begin("follow status").ends(exitError, "authentication required")
 	shadow.begin("follow promote --force --yes --user=app:a").ends(exitError, "root role is required")
 
 	const force = "follow promote --user=root:r --force"
-	shadow.begin(force).ends(exitBadArgs, "the source still answers", "--yes")
-	shadow.begin(force+" --yes --bump-revision=0").ends(exitBadArgs, "1 at least")
+	shadow.begin(force).ends(exitBadArgs, "the source still responds", "--yes")
+	shadow.begin(force+" --yes --bump-revision=0").ends(exitBadArgs, "at least 1")
 	shadow.begin(force+" --yes --bump-revision=9223372036854775807").ends(exitError, "skips from 1")
-	shadow.begin("follow promote --bump-revision=5").ends(exitBadArgs, "goes with --force")
+	shadow.begin("follow promote --bump-revision=5").ends(exitBadArgs, "requires --force")
 	source.kill()
 	shadow.until("it does not say that the source answers", func() (bool, string) {
 		out := shadow.begin(force).ends(exitBadArgs)
-		return !strings.Contains(out, "still answers"), out
+		return !strings.Contains(out, "still responds"), out
 	})
 	shadow.begin(force+" --yes").ends(exitSuccess,
-		"the source's revision 2", "last heard", "two holders for one TTL", "1000000002")
+		"up to revision 2", "up to date", "two holders for one TTL", "1000000002")
 	shadow.begin(force+" --yes").ends(exitSuccess, "1000000002") // once only
 	shadow.begin("put k w --user=root:r -w json").ends(exitSuccess, `"revision":1000000003`)
 	shadow.begin("get k --rev=2 --user=root:r").ends(exitError, "compacted")

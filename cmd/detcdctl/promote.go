@@ -44,7 +44,7 @@ const promotePollInterval = 100 * time.Millisecond
 func (p *promotion) runner(action func(*promotion) error) func(*shadow) error {
 	return func(s *shadow) error {
 		if s.status.GetPhase() == "none" {
-			return errors.New("this cluster is no shadow: its members were not started with --follow")
+			return errors.New("this cluster is not a shadow: its members were not started with --follow")
 		}
 		if f := p.app.printer.Format(); f != "simple" && f != "json" {
 			return failure{exitBadFeature, show.ErrFormat{Format: f}}
@@ -78,9 +78,9 @@ func (p *promotion) resumeAdvice() string {
 	if !p.sourceMayBeFrozen {
 		return "Nothing was changed."
 	}
-	return fmt.Sprintf("The source may still be frozen, and then takes no writes. `%[1]s follow "+
-		"status` shows the phase. `%[1]s follow promote` goes on with the promotion, and `%[1]s "+
-		"follow abort` calls it off. Otherwise it expires at its deadline.", p.app.name)
+	return fmt.Sprintf("The source may still be frozen and reject writes. `%[1]s follow "+
+		"status` shows the phase. `%[1]s follow promote` resumes the promotion, and `%[1]s "+
+		"follow abort` aborts it. Otherwise it expires at its deadline.", p.app.name)
 }
 
 // promote starts a promotion, unless one is in progress, and drives it to completion.
@@ -109,7 +109,7 @@ func (p *promotion) promote() error {
 		case len(p.stopped) > 0:
 			return p.attest()
 		case !started && len(s.GetObstacles()) > 0:
-			return true, fmt.Errorf("the shadow can't be promoted now:\n- %s",
+			return true, fmt.Errorf("the shadow cannot be promoted now:\n- %s",
 				strings.Join(s.GetObstacles(), "\n- "))
 		case !started:
 			p.sourceMayBeFrozen = true
@@ -117,11 +117,11 @@ func (p *promotion) promote() error {
 			started = err == nil
 			return errors.As(err, new(rejectedError)), err
 		case s.GetStopped() != "":
-			return true, fmt.Errorf("the promotion is off, as the shadow has stopped following: %s. "+
-				"The source takes writes again once `%s follow status` shows the phase following",
+			return true, fmt.Errorf("the promotion failed, as the shadow has stopped following: %s. "+
+				"The source accepts writes again once `%s follow status` shows the phase following",
 				s.GetStopped(), p.app.name)
 		case !isPromoting(s):
-			return true, errors.New("somebody has called the promotion off")
+			return true, errors.New("the promotion was aborted by another client")
 		case s.GetPhase() == "silent":
 			return p.confirm(s.GetStep())
 		}
@@ -143,8 +143,8 @@ func (p *promotion) cancelledError() error {
 // restarted may restart again.
 func (p *promotion) confirm(step uint64) (done bool, _ error) {
 	if p.confirmedStep != step {
-		if err := p.prompt("Have all processes of the source ended, and will nothing start them " +
-			"again (systemd, a kubelet)?"); errors.Is(err, errPromptOutdated) {
+		if err := p.prompt("Have all source processes exited, with automatic restarts " +
+			"(systemd, kubelet) disabled?"); errors.Is(err, errPromptOutdated) {
 			return false, nil
 		} else if err != nil {
 			return true, err
@@ -162,10 +162,10 @@ func (p *promotion) force() error {
 	case "promoted":
 		return p.reportEarlierPromotion()
 	case "copying":
-		return errors.New("the shadow has not copied all of its source, and can't take its place")
+		return errors.New("the shadow cannot be promoted before its initial copy is complete")
 	}
 	p.print(show.ForcedPromotion(p.status, p.statuses, p.bump))
-	if err := p.prompt("Is the source gone, and does it stay so?"); err != nil {
+	if err := p.prompt("Is the source permanently stopped?"); err != nil {
 		return err
 	}
 	p.sourceMayBeFrozen = true
@@ -195,10 +195,10 @@ func (p *promotion) abort() error {
 			p.printStep()
 			return false, nil
 		case "following":
-			p.print("The promotion is called off, and the source is not frozen.")
+			p.print("The promotion is aborted, and the source is not frozen.")
 			return true, nil
 		}
-		return true, errors.New("somebody has begun another promotion meanwhile")
+		return true, errors.New("another client has started a new promotion")
 	})
 }
 
@@ -260,8 +260,7 @@ func (p *promotion) print(text string) {
 
 func (p *promotion) checkCanPrompt() error {
 	if !p.yes && p.app.stdinTerminal() == nil {
-		return badArgs("there is no terminal to ask whether the source stays stopped: " +
-			"--yes confirms it")
+		return badArgs("stdin is not a terminal: pass --yes to confirm that the source stays stopped")
 	}
 	return nil
 }
@@ -298,7 +297,7 @@ func (p *promotion) prompt(question string) error {
 		case line := <-p.input:
 			p.input = nil
 			if !strings.EqualFold(line, "yes") {
-				return fmt.Errorf("the answer was not yes, so the shadow takes no writes. %s", p.resumeAdvice())
+				return fmt.Errorf("not confirmed, so the shadow stays read-only. %s", p.resumeAdvice())
 			}
 			return nil
 		case <-p.prober.ctx.Done():

@@ -82,7 +82,7 @@ func TestFollow_PromoteDoesNotWaitForeverForAQuorum(t *testing.T) {
 	source.begin("put k v").ends(exitSuccess)
 	survivor := *shadow
 	survivor.clients = shadow.clients[:1]
-	survivor.comesTo("follow status", exitSuccess, ready, "2; the source's is 2")
+	survivor.comesTo("follow status", exitSuccess, ready, "2 (source: 2)")
 	shadow.running[1].End()
 	survivor.begin("follow promote --yes --deadline=3s").ends(exitError, "could not be renewed")
 	source.begin("put k w").ends(exitSuccess)

@@ -30,8 +30,8 @@ type shadow struct {
 }
 
 // errMultipleClusters prevents sending a command to a cluster other than the inspected one.
-var errMultipleClusters = errors.New("--endpoints lead to more than one cluster: " +
-	"name the shadow's members only, and none of its source")
+var errMultipleClusters = errors.New("--endpoints belong to more than one cluster: " +
+	"list only the shadow's members, not the source's")
 
 // refresh queries all members. It fails if none responds.
 func (s *shadow) refresh() error {
@@ -51,6 +51,7 @@ func (s *shadow) refresh() error {
 	s.statuses, s.responders, s.memberErrors = nil, nil, nil
 	for i, member := range m.members {
 		if member.err != nil {
+			// deploy/systemd/cutover.sh matches "does not answer".
 			s.memberErrors = append(s.memberErrors, strings.TrimSpace(
 				fmt.Sprintf("%s does not answer: %v. %s", member.endpoint, member.err, member.err.advice)))
 			continue
@@ -104,7 +105,7 @@ type rejectedError struct{ error }
 // idempotent. After any error except a rejectedError, the command may have taken effect.
 func (s *shadow) sendCommand(c *inspectpb.ShadowCommand) error {
 	m := s.prober
-	lastErr, timeout := errors.New("no member answers"), m.app.global.commandTimeout
+	lastErr, timeout := errors.New("no member responded"), m.app.global.commandTimeout
 	for _, member := range s.responders {
 		ctx, cancel := context.WithTimeout(member.withToken(m.ctx), timeout)
 		resp, err := shadowClient(member).Command(ctx, c)
@@ -115,7 +116,7 @@ func (s *shadow) sendCommand(c *inspectpb.ShadowCommand) error {
 			return nil
 		case errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner):
 			if len(m.members) == 1 {
-				return rejectedError{errors.New("this member is a learner: name others in --endpoints")}
+				return rejectedError{errors.New("this member is a learner: add a voter to --endpoints")}
 			}
 		case code == codes.FailedPrecondition, code == codes.InvalidArgument,
 			code == codes.PermissionDenied:

@@ -11,14 +11,14 @@ import (
 )
 
 var phaseDescriptions = map[string]string{
-	"none":      "this cluster is no shadow",
-	"copying":   "the source's data is being copied, and no keys are served yet",
-	"following": "it serves reads and watches, and takes no writes",
-	"thawing":   "a promotion is called off, and the source may still be frozen",
-	"freezing":  "a promotion has begun, and the source may be frozen",
-	"frozen":    "the source takes no writes, and its members are to be stopped",
+	"none":      "this cluster is not a shadow",
+	"copying":   "the initial copy is in progress, and reads are not served yet",
+	"following": "read-only, and serving reads and watches",
+	"thawing":   "a promotion was aborted, and the source may still be frozen",
+	"freezing":  "a promotion has started, and the source may be frozen",
+	"frozen":    "the source rejects writes; stop its members",
 	"silent":    "the source is stopped; the promotion waits for your confirmation",
-	"confirmed": "the promotion is about to end",
+	"confirmed": "the promotion is about to complete",
 	"promoted":  "it accepts writes, and no longer replicates the source",
 }
 
@@ -39,7 +39,7 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 	phase := s.GetPhase()
 	if s.GetStopped() != "" {
 		add("Stopped:", s.GetStopped())
-		add("", "To follow again, start all members with empty data directories.")
+		add("", "To restart replication, start all members with empty data directories.")
 	}
 	if s.GetStopped() == "" || phase == "thawing" {
 		add("Phase:", phase+": "+phaseDescriptions[phase])
@@ -86,22 +86,23 @@ func formatSourceMember(m *inspectpb.SourceMember) string {
 func revisionText(s *inspectpb.ShadowStatus) string {
 	switch revision := s.GetRevision(); {
 	case s.GetForced():
-		return fmt.Sprintf("%d; promoted by force after the source's %d", revision, s.GetFinalRevision())
+		return fmt.Sprintf("%d (forced promotion after source revision %d)", revision,
+			s.GetFinalRevision())
 	case s.GetFinalRevision() > 0:
-		return fmt.Sprintf("%d; the source's last is %d", revision, s.GetFinalRevision())
+		return fmt.Sprintf("%d (final source revision: %d)", revision, s.GetFinalRevision())
 	case s.GetSourceRevision() > 0:
 		// The source's revision is polled, so events may be newer.
-		return fmt.Sprintf("%d; the source's is %d", revision, max(revision, s.GetSourceRevision()))
+		return fmt.Sprintf("%d (source: %d)", revision, max(revision, s.GetSourceRevision()))
 	}
 	return fmt.Sprint(s.GetRevision())
 }
 
 func lagText(s *inspectpb.ShadowStatus) string {
 	if s.GetSourceRevision() == 0 {
-		return "unknown: the source has not answered since this member started, " +
+		return "unknown: the source has not responded since this member started, " +
 			formatLag(s.GetBehindMs()) + " ago"
 	}
-	return formatLag(s.GetBehindMs()) + " at most"
+	return "at most " + formatLag(s.GetBehindMs())
 }
 
 func formatLag(ms int64) string {
@@ -115,9 +116,9 @@ func formatLag(ms int64) string {
 func PromotionStep(s *inspectpb.ShadowStatus) string {
 	switch s.GetPhase() {
 	case "freezing":
-		return "Comparing the hashes. Then the source is frozen, and takes no writes."
+		return "Comparing hashes, then freezing the source. Writes will fail."
 	case "frozen":
-		text := fmt.Sprintf("The source is frozen at revision %d, and the shadow has all of it.\n"+
+		text := fmt.Sprintf("The source is frozen at revision %d, and fully replicated.\n"+
 			"Stop all members of the source now. Disable their restart, then kill them (SIGKILL):",
 			s.GetFinalRevision())
 		for _, m := range s.GetSourceMembers() {
@@ -128,12 +129,12 @@ func PromotionStep(s *inspectpb.ShadowStatus) string {
 	case "silent":
 		return "All members of the source refuse connections, or are attested as stopped."
 	case "confirmed":
-		return "Looking at the source once more."
+		return "Verifying that the source is still stopped."
 	case "thawing":
-		return "Lifting the source's alarm. If its members are stopped, start them."
+		return "Clearing the source's alarm. If its members are stopped, start them."
 	case "promoted":
-		return "Promoted: this cluster takes writes. Its revision is " + revisionText(s) + ".\n" +
-			"Send the clients here, and never start the source again."
+		return "Promoted: this cluster accepts writes. Its revision is " + revisionText(s) + ".\n" +
+			"Point the clients at this cluster, and never start the source again."
 	}
 	return ""
 }
@@ -146,8 +147,8 @@ func EarlierPromotion(s *inspectpb.ShadowStatus) string {
 
 // ForcedPromotion describes the risks of a forced promotion. statuses are the members' responses.
 func ForcedPromotion(s *inspectpb.ShadowStatus, statuses []*inspectpb.ShadowStatus, bump int64) string {
-	lines := []string{fmt.Sprintf("The shadow has the source's revision %d. All later writes are "+
-		"lost, and so are the last changes of leases and users.", s.GetRevision())}
+	lines := []string{fmt.Sprintf("The shadow has replicated up to revision %d. All later "+
+		"writes will be lost, as will recent changes to leases and users.", s.GetRevision())}
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	contacted := slices.DeleteFunc(slices.Clone(statuses), func(m *inspectpb.ShadowStatus) bool {
 		return m.GetSourceRevision() == 0
@@ -160,21 +161,21 @@ func ForcedPromotion(s *inspectpb.ShadowStatus, statuses []*inspectpb.ShadowStat
 		}
 	}
 	if len(contacted) == 0 {
-		add("The source has not been heard since the members that were asked have started.")
+		add("None of the queried members has reached the source since it started.")
 	} else {
-		add("The source was last heard to have nothing more %s ago.", formatLag(minLagMs))
+		add("The shadow was last known to be up to date %s ago.", formatLag(minLagMs))
 	}
 	if highest > s.GetRevision() {
-		add("Since then it has had revision %d.", highest)
+		add("The source has since reached revision %d.", highest)
 	}
-	add("A lock may have two holders for one TTL: its holder at the source is told nothing.")
-	add("%d revisions are skipped, and all before them count as compacted: watchers start over.", bump)
+	add("A lock may have two holders for one TTL: its holder at the source is not notified.")
+	add("The revision jumps by %d, and history is compacted: watchers must start over.", bump)
 	for _, obstacle := range s.GetObstacles() {
 		add("Warning: %s.", obstacle)
 	}
 	if reachable && s.GetStopped() == "" { // a stopped shadow no longer polls the source
-		add("Warning: the source still answers, or did a moment ago. If it goes on, two clusters " +
-			"take writes. A promotion without --force loses nothing.")
+		add("Warning: the source still responds, or did a moment ago. If it keeps running, two " +
+			"clusters will accept writes. A promotion without --force loses no data.")
 	}
 	return strings.Join(lines, "\n")
 }

@@ -87,7 +87,7 @@ func (s *migration) interruptCutOver(step *runbook.Step, pattern string) {
 func (s *migration) abortCutOver() {
 	r := s.Open("migration.md#abort-a-cut-over")
 	abort := r.Step(1).Start(s.machines[0])
-	abort.Await("Lifting the source's alarm")
+	abort.Await("Clearing the source's alarm")
 	r.Step(2).On(s.machines...)
 	abort.Wait()
 	s.Writer.Await(10)

@@ -137,6 +137,6 @@ func (a *app) downgradeCommand() *cobra.Command {
 	return parentCommand("downgrade <TARGET_VERSION>",
 		"Prepare the cluster for a rollback to an earlier version",
 		command("validate <TARGET_VERSION>", "Check whether a downgrade is possible", "validate", request.DowngradeValidate),
-		command("enable <TARGET_VERSION>", "Begin", "enable", request.DowngradeEnable),
+		command("enable <TARGET_VERSION>", "Start a downgrade", "enable", request.DowngradeEnable),
 		command("cancel", "Cancel the downgrade", "cancel", request.DowngradeCancel))
 }

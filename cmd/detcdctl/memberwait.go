@@ -129,12 +129,12 @@ func (n *memberWaiter) poll(ctx context.Context) (waitState, error) {
 		return waitState{summary: n.name + " is catching up", detail: fmt.Sprintf(": it has applied %s of %s log entries", humanize.Comma(int64(memberStatus.RaftAppliedIndex)), humanize.Comma(int64(cluster.RaftIndex)))}, nil
 	}
 	if !member.IsLearner {
-		return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready, and votes", n.id)}, nil
+		return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready, and is a voting member", n.id)}, nil
 	}
 	if n.promote {
 		return n.tryPromote(ctx)
 	}
-	return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready: `%s member promote %x` lets it vote", n.id, n.app.name, n.id)}, nil
+	return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready: promote it with `%s member promote %x`", n.id, n.app.name, n.id)}, nil
 }
 
 // handleError converts a transient error into a waitState. Other errors end the wait.
@@ -197,7 +197,7 @@ func (n *memberWaiter) sentBytesText(ctx context.Context, members []*pb.Member, 
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
 		if text, ok := strings.CutPrefix(lines.Text(), fmt.Sprintf(`etcd_network_peer_sent_bytes_total{To="%x"} `, n.id)); ok {
 			if bytes, err := strconv.ParseFloat(text, 64); err == nil {
-				return fmt.Sprintf(": it was sent %s, and the cluster stores %s", humanize.Bytes(uint64(bytes)), humanize.Bytes(uint64(cluster.DbSizeInUse)))
+				return fmt.Sprintf(": the leader has sent %s, and the database size is %s", humanize.Bytes(uint64(bytes)), humanize.Bytes(uint64(cluster.DbSizeInUse)))
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) userCommand() *cobra.Command {
-	return parentCommand("user <subcommand>", "Users",
+	return parentCommand("user <subcommand>", "Manage users",
 		a.userAddCommand(), a.userGetCommand(), a.userPasswordCommand(),
 		requestCommand(a, "delete <user name>", "Delete a user", request.UserDelete,
 			func(ctx context.Context, c *clientv3.Client, q *pb.AuthUserDeleteRequest) (show.Answer, error) {

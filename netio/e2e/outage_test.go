@@ -44,7 +44,7 @@ func TestOutage_TopAndReport(t *testing.T) {
 	}
 	toolSays(t, all, "top --cluster", append(wrong, "\n"+left.name+" ")...)
 	said := toolSays(t, all, "report --cluster",
-		append(wrong, "No leader: writes", "## The last turns", " 4711 ", "# Member 3 of 3")...)
+		append(wrong, "No leader: writes", "## Recent event loop turns", " 4711 ", "# Member 3 of 3")...)
 	report, _, _ := strings.Cut(said, " at http://") // the rest is standard error
 	if strings.Contains(report, "private") || strings.Contains(report, "127.0.0.") {
 		t.Errorf("the report has a key or an address:\n%s", report)
@@ -81,7 +81,7 @@ func TestOutage_WithAuthentication(t *testing.T) {
 	toolSays(t, left, "top --cluster --user=root:pw", why, "follower", "Quorum lost: ")
 	toolSays(t, left, "report --cluster --user=root:pw", why, "etcd_server_has_leader 0")
 	toolSays(t, left, "report --cluster --auth-jwt-token="+login.Token,
-		"# Member 3 of 3", "No leader: writes", "## The last turns")
+		"# Member 3 of 3", "No leader: writes", "## Recent event loop turns")
 }
 
 // A restart is what operators try first. The member can be inspected, but does not pass for ready.
@@ -97,7 +97,7 @@ func TestOutage_RestartedMember(t *testing.T) {
 	c.members[0].start()
 	toolSays(t, left, "top --cluster", "\n"+c.members[0].name+" ", "serves only diagnostics",
 		"Quorum lost: "+c.members[1].name+" and "+c.members[2].name+" are down")
-	toolSays(t, left, "report", "etcd_server_has_leader 0", "## The last turns")
+	toolSays(t, left, "report", "etcd_server_has_leader 0", "## Recent event loop turns")
 	eventually(t, "endpoint status", func() error {
 		var stderr strings.Builder
 		status := exec.Command(ourEtcdctl(t), "endpoint", "status", "--command-timeout=500ms",

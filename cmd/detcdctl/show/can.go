@@ -68,10 +68,10 @@ func (c Can) simple(w *simpleWriter) {
 		w.printf("\tmissing: %s\n", w.formatKeys(m))
 	}
 	for _, role := range c.OtherRoles {
-		w.printf("\trole %s has what is missing, but %s does not have that role\n", Plain(role), user)
+		w.printf("\trole %s grants the missing permissions, but %s does not have that role\n", Plain(role), user)
 	}
 	if c.AuthOff {
-		w.line("Authentication is off: until it is enabled, everybody may do everything.")
+		w.line("Authentication is disabled, so permissions are not enforced.")
 	}
 }
 

@@ -17,8 +17,8 @@ func TestRoleCan(t *testing.T) {
 	role writer: [app/, app0) (prefix app/)
 	missing: [a, app/)
 	missing: [app0, <open ended>
-	role admin has what is missing, but alice does not have that role
-Authentication is off: until it is enabled, everybody may do everything.
+	role admin grants the missing permissions, but alice does not have that role
+Authentication is disabled, so permissions are not enforced.
 `},
 		{partly, Options{Format: "json"}, `{"user":"alice","permission":"write","key":"YQ==","range_end":"AA==","allowed":false,` +
 			`"grants":[{"role":"writer","key":"YXBwLw==","range_end":"YXBwMA=="}],` +

@@ -57,22 +57,22 @@ func (r Report) simple(w *simpleWriter) {
 	}
 	w.printf("# Report of %s\n", r.Time)
 	settings("detcdctl", r.About)
-	settings("What is wrong", numberProblems(r.Problems))
+	settings("Problems", numberProblems(r.Problems))
 	for i, m := range r.Members {
 		w.printf("\n# Member %d of %d: %s\n", i+1, len(r.Members), m.ID)
 		if m.Error != "" {
-			w.printf("\nIt has said no more: %s\n", Plain(m.Error))
+			w.printf("\nQuery failed: %s\n", Plain(m.Error))
 		}
 		if m.Why != "" {
-			w.printf("Why: %s\n", Plain(m.Why))
+			w.printf("Reason: %s\n", Plain(m.Why))
 		}
 		settings("Status", m.Status)
 		settings("Build", m.About)
-		settings("What is wrong", numberProblems(m.Problems))
+		settings("Problems", numberProblems(m.Problems))
 		settings("Settings", m.Settings)
-		lines("The last lines of its log", m.Log)
-		lines("The last turns of its event loop", m.Turns)
-		settings("The last hour, with a value a minute", m.Hour)
+		lines("Recent server log", m.Log)
+		lines("Recent event loop turns", m.Turns)
+		settings("Last hour, one value per minute", m.Hour)
 		if m.Metrics != "" {
 			w.printf("\n## Metrics\n\n%s", Harmless(m.Metrics))
 		}

@@ -48,7 +48,7 @@ func (w *valueWriter) writeFooter() {
 		w.line("Secrets are hidden: --show-secrets shows them.")
 	}
 	if w.truncated {
-		w.line("Not all is shown: --full shows the rest.")
+		w.line("Output is truncated: --full shows the rest.")
 	}
 }
 
@@ -129,7 +129,7 @@ func (w *valueWriter) writeFieldDiffs(before, after any, addedMark string, hide,
 		}
 	}
 	if w.linesWritten == 0 {
-		w.writeLine(" ", "(none of the fields that are shown differs)")
+		w.writeLine(" ", "(no displayed field differs)")
 	}
 }
 

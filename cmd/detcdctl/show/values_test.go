@@ -35,7 +35,7 @@ func TestView_ShowsWhatChanged(t *testing.T) {
 	for name, c := range map[string]struct{ first, second, want string }{
 		"protobuf": {deployment(3, "a"), deployment(5, "b"), "    - spec.replicas: 3\n    + spec.replicas: 5\n"},
 		"JSON":     {`{"a": {"b": "x"}, "c": 1}`, `{"a": {"b": "y"}, "c": 1}`, "    - a.b: \"x\"\n    + a.b: \"y\"\n"},
-		"spaces":   {`{"a": 1}`, `{"a":1}`, "      (none of the fields that are shown differs)\n"},
+		"spaces":   {`{"a": 1}`, `{"a":1}`, "      (no displayed field differs)\n"},
 		"a file": {`{"f": "one\ntwo\n"}`, `{"f": "one\n2\n"}`,
 			"    ~ f:\n        one\n    -   two\n    +   2\n"},
 		"its line end": {`{"f": "1\n2\n"}`, `{"f": "1\n2"}`, `    + f: "1\n2"` + "\n"},
@@ -57,7 +57,7 @@ func TestView_ShowsWhatChanged(t *testing.T) {
     + kind: "Deployment"
     + metadata.name: "web"
     + spec.replicas: 3
-Not all is shown: --full shows the rest.
+Output is truncated: --full shows the rest.
 `
 	blame := threeWays("k", deployment(3, "helm"), deployment(5, "kubectl"), View{Decode: true})["blame"]
 	if got := shown(t, blame, Options{Format: "simple"}); got != want {

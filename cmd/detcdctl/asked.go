@@ -88,7 +88,10 @@ func (m *prober) disconnect() {
 // queryAll probes all members concurrently, and returns the result of query for each, also for
 // those whose probe failed. query's context has the command timeout.
 func queryAll[T any](m *prober, query func(context.Context, *probedMember) T) []T {
-	probed := m.needsDiscovery && !m.discover()
+	probed := false
+	if m.needsDiscovery {
+		probed = !m.discover()
+	}
 	results := make([]T, len(m.members))
 	var wg sync.WaitGroup
 	for i, member := range m.members {
@@ -114,7 +117,8 @@ func (m *prober) discover() bool {
 	var wg sync.WaitGroup
 	for _, member := range m.members {
 		wg.Go(func() {
-			if m.probe(ctx, member); len(member.memberList) > 0 {
+			m.probe(ctx, member)
+			if len(member.memberList) > 0 {
 				cancel()
 			}
 		})

@@ -18,7 +18,8 @@ const authorLookups = 16
 // fetchAuthors looks up the authors of events. It skips revisions that an earlier response covered,
 // so it makes about one request per key.
 func (a *app) fetchAuthors(keys keyScan, events []*mvccpb.Event) (show.Authors, error) {
-	defer a.startProgress(func() string { return "reading the authors" }).stop()
+	progress := a.startProgress(func() string { return "reading the authors" })
+	defer progress.stop()
 	authors := show.Authors{}
 	batch := map[string]int64{}
 	for i, e := range slices.Backward(events) {

@@ -142,7 +142,8 @@ func (a *app) checkPerf(cmd *cobra.Command, l load, duration time.Duration, f *c
 	if err := a.cleanUp(clients[0], l.prefix, f); err != nil {
 		fmt.Fprintf(a.stdout, "FAIL: Cleanup failed during key deletion: ERROR(%v)\n", err)
 	}
-	if !a.checkPerfResult(r, l) {
+	passed := a.checkPerfResult(r, l)
+	if !passed {
 		fmt.Fprintln(a.stdout, "FAIL")
 		return failure{code: exitError}
 	}

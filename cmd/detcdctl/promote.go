@@ -51,7 +51,8 @@ func (p *promotion) runner(action func(*promotion) error) func(*shadow) error {
 		}
 		signalled, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		defer context.AfterFunc(signalled, s.prober.cancel)()
+		stopCancel := context.AfterFunc(signalled, s.prober.cancel)
+		defer stopCancel()
 		p.shadow, p.sourceMayBeFrozen = s, mayBeFrozen(s.status)
 		err := action(p)
 		switch {
@@ -143,10 +144,12 @@ func (p *promotion) cancelledError() error {
 // restarted may restart again.
 func (p *promotion) confirm(step uint64) (done bool, _ error) {
 	if p.confirmedStep != step {
-		if err := p.prompt("Have all source processes exited, with automatic restarts " +
-			"(systemd, kubelet) disabled?"); errors.Is(err, errPromptOutdated) {
+		err := p.prompt("Have all source processes exited, with automatic restarts " +
+			"(systemd, kubelet) disabled?")
+		if errors.Is(err, errPromptOutdated) {
 			return false, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return true, err
 		}
 		p.confirmedStep = step
@@ -186,9 +189,10 @@ func (p *promotion) abort() error {
 	return p.pollUntilDone(func() (done bool, _ error) {
 		if !started {
 			err := p.sendCommand(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_ABORT})
-			if started = err == nil; !started {
+			if err != nil {
 				return errors.As(err, new(rejectedError)), err
 			}
+			started = true
 		}
 		switch p.status.GetPhase() {
 		case "thawing":
@@ -287,8 +291,10 @@ func (p *promotion) prompt(question string) error {
 	for {
 		select {
 		case <-time.After(renewInterval):
-			if p.renewing() && p.refresh() == nil {
-				p.renew()
+			if p.renewing() {
+				if err := p.refresh(); err == nil {
+					p.renew()
+				}
 			}
 			if p.status.GetStep() != step || p.lostContact() {
 				fmt.Fprintln(p.app.stderr)

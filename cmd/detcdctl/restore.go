@@ -235,7 +235,8 @@ func (a *app) planRestore(r *restorer) (kube *kubeCheck, err error) {
 		}
 		fmt.Fprintf(a.stderr, "For these keys, %s is revision %d.\n", formatTime(r.targetTime), r.revision)
 	}
-	defer a.startProgress(func() string { return "comparing" }).stop()
+	progress := a.startProgress(func() string { return "comparing" })
+	defer progress.stop()
 	if err := r.compare(); err != nil {
 		return nil, err
 	}
@@ -247,7 +248,8 @@ func (a *app) planRestore(r *restorer) (kube *kubeCheck, err error) {
 // retry would get no further.
 func (a *app) applyPlan(r *restorer) (revision int64, skipped []error, err error) {
 	done, total := 0, len(r.plan.Changes)
-	defer a.startProgress(func() string { return fmt.Sprintf("restoring %d keys", total) }).stop()
+	progress := a.startProgress(func() string { return fmt.Sprintf("restoring %d keys", total) })
+	defer progress.stop()
 	inUse := map[string]bool{} // namespaces of the skipped keys
 	for batch := range r.batches() {
 		key := string(batch[0].Key())

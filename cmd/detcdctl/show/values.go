@@ -124,7 +124,8 @@ func (w *valueWriter) writeFieldDiffs(before, after any, addedMark string, hide,
 			w.truncated = true
 			continue
 		}
-		if w.writeFieldDiff(c, addedMark, hide && !decode.Public(c.Path)); w.limitReached() {
+		w.writeFieldDiff(c, addedMark, hide && !decode.Public(c.Path))
+		if w.limitReached() {
 			return
 		}
 	}
@@ -244,7 +245,8 @@ func (w *valueWriter) writeLine(mark, line string) {
 	if w.limitReached() {
 		return
 	}
-	if w.linesWritten++; w.limitReached() {
+	w.linesWritten++
+	if w.limitReached() {
 		w.truncated, mark, line = true, " ", "... (more lines)"
 	}
 	w.line("   ", mark, line)

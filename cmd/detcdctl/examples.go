@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// examples are what the help of each command shows, without the program's name.
+// examples holds each command's help examples, without the program name.
 var examples = map[string]string{
 	"get": `get greeting                        # the key and its value
 get greeting --print-value-only     # for scripts
@@ -52,7 +52,7 @@ blame --prefix users/ --limit=20`,
 	"top":                "top --cluster                       # < and > sort, q quits\ntop --cluster -w json               # once, for scripts",
 	"report":             `report --cluster report.txt         # to attach to a bug`,
 	"follow status":      "follow status\nfollow status -w json               # for scripts",
-	"follow promote":     "follow promote                      # says each step, and asks before the last\nfollow promote --force              # the source is gone",
+	"follow promote":     "follow promote                      # prints each step, and prompts before the last\nfollow promote --force              # the source is gone",
 	"follow abort":       `follow abort`,
 	"downgrade validate": `downgrade validate 3.6`,
 	"downgrade enable":   `downgrade enable 3.6`,
@@ -87,7 +87,7 @@ elect database --listen             # prints each leader`,
 	"ui":              `ui                                  # open the address that it prints`,
 }
 
-// addExamples gives each command below c its examples.
+// addExamples sets the examples of c and its subcommands.
 func (a *app) addExamples(c *cobra.Command) {
 	for _, child := range c.Commands() {
 		a.addExamples(child)
@@ -97,7 +97,7 @@ func (a *app) addExamples(c *cobra.Command) {
 	}
 }
 
-// completions are the values that a flag can have, for shells.
+// completions holds flag values for shell completion.
 var completions = map[string][]string{
 	"write-out":   {"simple", "json", "fields", "table", "protobuf"},
 	"order":       {"ASCEND", "DESCEND"},
@@ -106,18 +106,20 @@ var completions = map[string][]string{
 	"load":        {"s\tsmall", "m\tmedium", "l\tlarge", "xl\tvery large"},
 }
 
-// addCompletions has shells offer the values of flags and arguments, where there are only a few. Files are offered where a file is meant.
+// addCompletions registers shell completions for enumerated flags and arguments. Only commands that
+// take a file complete file names.
 func (a *app) addCompletions(c *cobra.Command) {
 	for name, values := range completions {
 		if c.Flags().Lookup(name) != nil || c.PersistentFlags().Lookup(name) != nil {
-			_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // fails where there is one already
+			// fails if already registered
+			_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 		}
 	}
 	switch c.Name() {
 	case "grant-permission":
-		c.ValidArgsFunction = second("read", "write", "readwrite")
+		c.ValidArgsFunction = completeSecondArg("read", "write", "readwrite")
 	case "can":
-		c.ValidArgsFunction = second("read", "write")
+		c.ValidArgsFunction = completeSecondArg("read", "write")
 	case "save", "lock", "watch", "report": // a file, or a command
 	default:
 		if c.ValidArgs == nil && c.Runnable() {
@@ -129,8 +131,8 @@ func (a *app) addCompletions(c *cobra.Command) {
 	}
 }
 
-// second completes the second argument of a command.
-func second(values ...string) cobra.CompletionFunc {
+// completeSecondArg completes the second argument of a command.
+func completeSecondArg(values ...string) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) != 1 {
 			return nil, cobra.ShellCompDirectiveNoFileComp

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// Exit codes, as etcdctl has them.
+// Exit codes, the same as etcdctl's.
 const (
 	exitSuccess       = 0
 	exitError         = request.Failed
@@ -26,7 +26,7 @@ const (
 	exitBadArgs       = request.BadArgs
 )
 
-// failure ends the command with a code and a message, which may be missing if all is said.
+// A failure is an error with an exit code. err is nil if it is already reported.
 type failure struct {
 	code int
 	err  error
@@ -41,13 +41,13 @@ func (f failure) Error() string {
 
 func (f failure) Unwrap() error { return f.err }
 
-// failureIn finds the failure that an error is, or that package request has found in the arguments.
-func failureIn(err error) (f failure, ok bool) {
+// asFailure extracts a failure from err. It also converts a request.Error.
+func asFailure(err error) (f failure, ok bool) {
 	if errors.As(err, &f) {
 		return f, true
 	}
-	if wrong := (*request.Error)(nil); errors.As(err, &wrong) {
-		return failure{wrong.Code, err}, true
+	if argErr := (*request.Error)(nil); errors.As(err, &argErr) {
+		return failure{argErr.Code, err}, true
 	}
 	return f, false
 }
@@ -58,16 +58,16 @@ func fail(code int, format string, args ...any) error {
 
 func badArgs(format string, args ...any) error { return fail(exitBadArgs, format, args...) }
 
-// orFailure gives an error a code, unless it has one.
+// orFailure gives err an exit code, unless it has one.
 func orFailure(err error, code int) error {
-	if _, ok := failureIn(err); ok || err == nil {
+	if _, ok := asFailure(err); ok || err == nil {
 		return err
 	}
 	return failure{code, err}
 }
 
-// hint says what to try, to a person.
-func (a *app) hint(err error) {
+// printHint prints advice about err, on a terminal only.
+func (a *app) printHint(err error) {
 	if !a.terminal {
 		return
 	}
@@ -76,28 +76,28 @@ func (a *app) hint(err error) {
 	}
 }
 
-// advice is what to try about an error, and what the error leaves out: why no connection came about.
+// advice returns advice about err. For connection errors and timeouts it probes the endpoints.
 func (a *app) advice(err error) string {
-	_, broken := brokenConnection(err)
-	if a.dialed != nil && (broken || tookTooLong(err) || errors.Is(err, rpctypes.ErrTimeout)) {
+	_, broken := connectionError(err)
+	if a.lastConfig != nil && (broken || isTimeout(err) || errors.Is(err, rpctypes.ErrTimeout)) {
 		return a.diagnose()
 	}
 	return a.adviceFor(err)
 }
 
-// unhealthyCluster is how endpoint health ends where an endpoint does not answer.
+// unhealthyCluster is the error of endpoint health if any endpoint is unhealthy.
 const unhealthyCluster = "unhealthy cluster"
 
-// tookTooLong says whether an error means that an endpoint did not answer in time.
-func tookTooLong(err error) bool {
+// isTimeout reports whether err means that an endpoint did not respond in time.
+func isTimeout(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded || strings.Contains(err.Error(), unhealthyCluster)
 }
 
-// connectAdvice is what to try when a connection fails with these words.
-func connectAdvice(text string) string {
+// tlsAdvice returns advice for the text of a TLS or HTTP handshake error, or "".
+func tlsAdvice(text string) string {
 	for _, c := range []struct{ words, advice string }{
 		{"first record does not look like a TLS handshake",
-			dropTLS},
+			adviceDropTLS},
 		{"certificate signed by unknown authority",
 			"The server certificate is signed by an unknown CA: pass the CA certificate with " +
 				"--cacert."},
@@ -122,7 +122,7 @@ func connectAdvice(text string) string {
 }
 
 func (a *app) adviceFor(err error) string {
-	if advice := connectAdvice(err.Error()); advice != "" {
+	if advice := tlsAdvice(err.Error()); advice != "" {
 		return advice
 	}
 	switch {
@@ -157,13 +157,13 @@ func (a *app) adviceFor(err error) string {
 	case errors.Is(err, rpctypes.ErrNoLeader):
 		return "The member has no leader: quorum is lost, or it is partitioned from the others. `" + a.name +
 			" top --cluster` shows which members are down."
-	case unknownCall(err):
+	case isUnknownMethod(err):
 		return "The server does not support this request."
 	}
 	return ""
 }
 
-// userName is the name in --user, or NAME.
+// userName returns the name in --user, or "NAME".
 func (a *app) userName() string {
 	if name, _, _ := strings.Cut(a.global.user, ":"); name != "" {
 		return name
@@ -171,21 +171,22 @@ func (a *app) userName() string {
 	return "NAME"
 }
 
-// unknownCall says whether gRPC itself found no such call. A call that is there may also answer Unimplemented, and then says what it lacks.
-func unknownCall(err error) bool {
+// isUnknownMethod reports whether gRPC itself found no such service or method. Existing methods may
+// also return Unimplemented, with their own message.
+func isUnknownMethod(err error) bool {
 	text := err.Error()
 	return status.Code(err) == codes.Unimplemented && (strings.Contains(text, "unknown service") || strings.Contains(text, "unknown method"))
 }
 
-// lacksOwnCalls is said of a server without the services of detcd.v1.
-const lacksOwnCalls = "this command needs detcd, but the server is etcd or an etcd proxy"
+// needsDetcdMessage is the error text for a server without the detcd.v1 services.
+const needsDetcdMessage = "this command needs detcd, but the server is etcd or an etcd proxy"
 
-// errorText is what a command says of its error.
+// errorText returns the message to print for err.
 func errorText(err error) string {
-	if unknownCall(err) && strings.Contains(err.Error(), "unknown service "+ownService) {
-		return lacksOwnCalls
+	if isUnknownMethod(err) && strings.Contains(err.Error(), "unknown service "+detcdProtoPackage) {
+		return needsDetcdMessage
 	}
 	return err.Error()
 }
 
-var ownService = string(inspectpb.File_inspect_proto.Package())
+var detcdProtoPackage = string(inspectpb.File_inspect_proto.Package())

@@ -68,12 +68,12 @@ func envName(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// watchVariables are read by the command watch itself.
+// watchVariables are read by the watch command itself.
 var watchVariables = []string{"ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"}
 
-// fromEnvironment sets global flags that were not given from ETCDCTL_* variables. A variable beside its flag is an error, as it is in etcdctl: one
-// of the two is not what the caller thinks it is.
-func (a *app) fromEnvironment(cmd *cobra.Command) error {
+// applyEnv sets global flags from ETCDCTL_* variables. As in etcdctl, setting both a flag and its
+// variable is an error: one would be silently ignored.
+func (a *app) applyEnv(cmd *cobra.Command) error {
 	flags := cmd.Root().PersistentFlags()
 	byName := map[string]*pflag.Flag{}
 	flags.VisitAll(func(f *pflag.Flag) { byName[envName(f.Name)] = f })
@@ -97,28 +97,29 @@ func (a *app) fromEnvironment(cmd *cobra.Command) error {
 			if err := flags.Set(flag.Name, value); err != nil {
 				log.Warn("ignoring environment variable with an invalid value", zap.String("environment-variable", name), zap.Error(err))
 			}
-			flag.Changed = false // it says what the arguments held
+			flag.Changed = false // Changed refers only to the arguments
 		}
 	}
 	return nil
 }
 
-// given says whether a global flag was set, by the arguments or a variable.
-func (a *app) given(cmd *cobra.Command, name string) bool {
+// isFlagSet reports whether an argument or environment variable sets a global flag.
+func (a *app) isFlagSet(cmd *cobra.Command, name string) bool {
 	variable := envName(name) + "="
 	return cmd.Flags().Changed(name) || slices.ContainsFunc(a.environ, func(v string) bool { return strings.HasPrefix(v, variable) && v != variable })
 }
 
-// begin makes the global flags count: a command calls it once its own arguments are right.
-func (a *app) begin(cmd *cobra.Command, valueOnly bool) error {
-	if err := a.fromEnvironment(cmd); err != nil {
+// setup applies the global flags and creates the printer. Commands call it after validating their
+// arguments.
+func (a *app) setup(cmd *cobra.Command, valueOnly bool) error {
+	if err := a.applyEnv(cmd); err != nil {
 		return err
 	}
 	if a.setGRPCLog != nil {
 		a.setGRPCLog(a.stderr, a.global.debug)
 	}
 	if a.global.debug {
-		cmd.Root().PersistentFlags().VisitAll(func(f *pflag.Flag) { fmt.Fprintf(a.stderr, "%s=%s\n", envName(f.Name), withoutSecret(f)) })
+		cmd.Root().PersistentFlags().VisitAll(func(f *pflag.Flag) { fmt.Fprintf(a.stderr, "%s=%s\n", envName(f.Name), redactedValue(f)) })
 	}
 	for _, f := range []string{"cert", "key", "cacert"} {
 		if flag := cmd.Flag(f); flag.Changed && flag.Value.String() == "" {
@@ -136,8 +137,8 @@ func (a *app) begin(cmd *cobra.Command, valueOnly bool) error {
 	return nil
 }
 
-// withoutSecret is what a log may say of a flag's value.
-func withoutSecret(f *pflag.Flag) string {
+// redactedValue returns a flag's value without secrets.
+func redactedValue(f *pflag.Flag) string {
 	value := f.Value.String()
 	name, _, found := strings.Cut(value, ":")
 	switch {
@@ -149,7 +150,7 @@ func withoutSecret(f *pflag.Flag) string {
 	return value
 }
 
-// print writes an answer in the format that was asked for.
+// print writes a response in the requested format.
 func (a *app) print(answer show.Answer) error {
 	err := a.printer.Print(answer)
 	if errors.As(err, new(show.ErrFormat)) {

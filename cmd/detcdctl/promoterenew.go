@@ -12,19 +12,20 @@ const renewInterval = time.Second
 // renewal keeps a promotion from expiring while the command runs.
 type renewal struct {
 	deadline time.Duration
-	// renewedAt is when the cluster last answered a renewal; zero: none was tried.
+	// renewedAt is when the cluster last responded to a renewal; zero before the first attempt.
 	renewedAt time.Time
 }
 
 func (r *renewal) renewing() bool { return !r.renewedAt.IsZero() }
 
-// lostContact ends the command, which would otherwise have a returning shadow freeze the source.
+// lostContact reports whether renewals have failed for the whole deadline. The command must then
+// exit, or a recovered shadow would freeze the source.
 func (r *renewal) lostContact() bool { return r.renewing() && time.Since(r.renewedAt) > r.deadline }
 
 // renew sends a renewal if one is due. A refusal needs no action: either the promotion is over,
 // which the status shows, or the cluster is too old for renewals.
 func (p *promotion) renew() {
-	if !promoting(p.status) || time.Since(p.renewedAt) < renewInterval || p.lostContact() {
+	if !isPromoting(p.status) || time.Since(p.renewedAt) < renewInterval || p.lostContact() {
 		return
 	}
 	_ = p.sendDeadline(inspectpb.ShadowCommand_RENEW) // lostContact reports a lasting failure
@@ -35,8 +36,8 @@ func (p *promotion) sendDeadline(action inspectpb.ShadowCommand_Action) error {
 	if !p.renewing() {
 		p.renewedAt = time.Now()
 	}
-	err := p.command(&inspectpb.ShadowCommand{Action: action, DeadlineMs: p.deadline.Milliseconds()})
-	if err == nil || errors.As(err, new(errRefused)) {
+	err := p.sendCommand(&inspectpb.ShadowCommand{Action: action, DeadlineMs: p.deadline.Milliseconds()})
+	if err == nil || errors.As(err, new(rejectedError)) {
 		p.renewedAt = time.Now()
 	}
 	return err

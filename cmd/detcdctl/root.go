@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/netio/build"
 )
 
-// groups of the commands in the help.
+// Command groups in the help.
 const (
 	groupKV          = "kv"
 	groupMaintenance = "maintenance"
@@ -20,21 +20,23 @@ const (
 	groupUtility     = "utility"
 )
 
-// matchPrefixes has cobra understand `etcdctl mem li`.
-var matchPrefixes = sync.OnceFunc(func() { cobra.EnablePrefixMatching = true })
+// enablePrefixMatching allows abbreviations such as `etcdctl mem li`.
+var enablePrefixMatching = sync.OnceFunc(func() { cobra.EnablePrefixMatching = true })
 
 func (a *app) rootCommand() *cobra.Command {
-	matchPrefixes()
+	enablePrefixMatching()
 	root := &cobra.Command{
 		Use: a.name,
 		Short: "Command-line client for detcd. All commands except top, du, find, blame, report " +
 			"and follow also work with etcd.",
-		PersistentPreRun: func(cmd *cobra.Command, _ []string) { // the arguments are in order: from here on errors are our own to print
+		// the arguments are valid; app.run prints later errors
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
 			cmd.SilenceUsage, cmd.Root().SilenceErrors = true, true
 		},
 	}
 	a.global.register(root.PersistentFlags())
-	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true }) // the command options lists them
+	// the options command lists them
+	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 	root.Flags().BoolP("help", "h", false, "show this help")
 	root.Flags().Lookup("help").Hidden = true
 	root.AddGroup(
@@ -45,34 +47,34 @@ func (a *app) rootCommand() *cobra.Command {
 		&cobra.Group{ID: groupUtility, Title: "Other"},
 	)
 	root.SetHelpCommandGroupID(groupUtility)
-	a.add(root, groupKV, a.getCommand(), a.putCommand(), a.delCommand(), a.txnCommand(), a.watchCommand(), a.compactionCommand(), a.leaseCommand(),
+	a.addCommands(root, groupKV, a.getCommand(), a.putCommand(), a.delCommand(), a.txnCommand(), a.watchCommand(), a.compactionCommand(), a.leaseCommand(),
 		a.findCommand(), a.historyCommand(), a.blameCommand(), a.restoreCommand())
-	a.add(root, groupMaintenance, a.endpointCommand(), a.memberCommand(), a.alarmCommand(), a.defragCommand(), a.moveLeaderCommand(),
+	a.addCommands(root, groupMaintenance, a.endpointCommand(), a.memberCommand(), a.alarmCommand(), a.defragCommand(), a.moveLeaderCommand(),
 		a.snapshotCommand(), a.downgradeCommand(), a.topCommand(), a.duCommand(), a.reportCommand(),
 		a.followCommand())
-	a.add(root, groupConcurrency, a.lockCommand(), a.electCommand())
-	a.add(root, groupAuth, a.authCommand(), a.userCommand(), a.roleCommand())
-	a.add(root, groupUtility, a.checkCommand(), a.makeMirrorCommand(), a.uiCommand(), a.versionCommand(), a.completionCommand(), a.optionsCommand())
+	a.addCommands(root, groupConcurrency, a.lockCommand(), a.electCommand())
+	a.addCommands(root, groupAuth, a.authCommand(), a.userCommand(), a.roleCommand())
+	a.addCommands(root, groupUtility, a.checkCommand(), a.makeMirrorCommand(), a.uiCommand(), a.versionCommand(), a.completionCommand(), a.optionsCommand())
 	a.addExamples(root)
 	a.addCompletions(root)
 	help := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		cmd.SetOut(a.stdout) // not before: what cobra says of wrong arguments is to go to standard error
+		cmd.SetOut(a.stdout) // set only here, so that usage errors go to stderr
 		help(cmd, args)
 		fmt.Fprintf(cmd.OutOrStdout(), "Use \"%s options\" for the global options.\n", a.name)
 	})
 	return root
 }
 
-func (a *app) add(root *cobra.Command, group string, commands ...*cobra.Command) {
+func (a *app) addCommands(root *cobra.Command, group string, commands ...*cobra.Command) {
 	for _, c := range commands {
 		c.GroupID = group
 		root.AddCommand(c)
 	}
 }
 
-// parent is a command that only holds others.
-func parent(use, short string, children ...*cobra.Command) *cobra.Command {
+// parentCommand returns a command that only groups subcommands.
+func parentCommand(use, short string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short}
 	c.AddCommand(children...)
 	return c

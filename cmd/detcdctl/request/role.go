@@ -7,75 +7,75 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// RoleAdd says which role to make.
+// RoleAdd parses the arguments of role add.
 func RoleAdd(args []string) (*pb.AuthRoleAddRequest, error) {
-	if err := exactly(args, 1, "role add command requires role name as its argument"); err != nil {
+	if err := checkArgCount(args, 1, "role add command requires role name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleAddRequest{Name: args[0]}, nil
 }
 
-// RoleDelete says which role to delete.
+// RoleDelete parses the arguments of role delete.
 func RoleDelete(args []string) (*pb.AuthRoleDeleteRequest, error) {
-	if err := exactly(args, 1, "role delete command requires role name as its argument"); err != nil {
+	if err := checkArgCount(args, 1, "role delete command requires role name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleDeleteRequest{Role: args[0]}, nil
 }
 
-// RoleGet says which role is asked about.
+// RoleGet parses the arguments of role get.
 func RoleGet(args []string) (*pb.AuthRoleGetRequest, error) {
-	if err := exactly(args, 1, "role get command requires role name as its argument"); err != nil {
+	if err := checkArgCount(args, 1, "role get command requires role name as its argument"); err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleGetRequest{Role: args[0]}, nil
 }
 
-// RoleList asks for all roles.
+// RoleList parses the arguments of role list.
 func RoleList(args []string) (*pb.AuthRoleListRequest, error) {
-	return &pb.AuthRoleListRequest{}, exactly(args, 0, "role list command requires no arguments")
+	return &pb.AuthRoleListRequest{}, checkArgCount(args, 0, "role list command requires no arguments")
 }
 
-// RoleGrant is the flags of role grant-permission.
+// RoleGrant holds the flags of role grant-permission.
 type RoleGrant struct{ RangeFlags }
 
-// Request says which role may do what.
+// Request parses the role, permission type and range.
 func (f *RoleGrant) Request(args []string) (*pb.AuthRoleGrantPermissionRequest, error) {
 	if len(args) < 3 {
 		return nil, badArgs("role grant command requires role name, permission type, and key [endkey] as its argument")
 	}
-	kind, known := authpb.Permission_Type_value[strings.ToUpper(args[1])]
+	permType, known := authpb.Permission_Type_value[strings.ToUpper(args[1])]
 	if !known {
 		return nil, badArgs("invalid permission type: %s", args[1])
 	}
-	key, end, err := f.permitted(args[2:])
+	key, end, err := f.permissionRange(args[2:])
 	if err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleGrantPermissionRequest{Name: args[0], Perm: &authpb.Permission{
-		PermType: authpb.Permission_Type(kind), Key: []byte(key), RangeEnd: []byte(end),
+		PermType: authpb.Permission_Type(permType), Key: []byte(key), RangeEnd: []byte(end),
 	}}, nil
 }
 
-// RoleRevoke is the flags of role revoke-permission.
+// RoleRevoke holds the flags of role revoke-permission.
 type RoleRevoke struct{ RangeFlags }
 
-// Request says which role loses which range.
+// Request parses the role and range.
 func (f *RoleRevoke) Request(args []string) (*pb.AuthRoleRevokePermissionRequest, error) {
 	if len(args) < 2 {
 		return nil, badArgs("role revoke-permission command requires role name and key [endkey] as its argument")
 	}
-	key, end, err := f.permitted(args[1:])
+	key, end, err := f.permissionRange(args[1:])
 	if err != nil {
 		return nil, err
 	}
 	return &pb.AuthRoleRevokePermissionRequest{Role: args[0], Key: []byte(key), RangeEnd: []byte(end)}, nil
 }
 
-// RoleCan is the flags of role can, which only detcdctl has.
+// RoleCan holds the flags of role can, which etcdctl lacks.
 type RoleCan struct{ RangeFlags }
 
-// Permission says which user is asked about, and the permission that it may have.
+// Permission parses the user and the permission to check.
 func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, err error) {
 	if len(args) < 3 || len(args) > 4 {
 		return "", nil, badArgs("role can command requires user name, read or write, and key [endkey] as its argument")
@@ -89,7 +89,7 @@ func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 	default:
 		return "", nil, badArgs("expected read or write, got %q", args[1])
 	}
-	key, end, err := f.permitted(args[2:])
+	key, end, err := f.permissionRange(args[2:])
 	if err != nil {
 		return "", nil, err
 	}
@@ -97,9 +97,9 @@ func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 	return args[0], p, nil
 }
 
-// permitted turns the arguments of a permission into its range. It is Range, but for the texts of
-// errors and for the empty key, which stands for the first one and has no end among the arguments.
-func (f *RangeFlags) permitted(args []string) (key, end string, err error) {
+// permissionRange is Range for permissions. Its error messages differ, and an empty key means the
+// first key and ignores any end argument.
+func (f *RangeFlags) permissionRange(args []string) (key, end string, err error) {
 	if args[0] == "" {
 		args = args[:1]
 	}
@@ -113,5 +113,5 @@ func (f *RangeFlags) permitted(args []string) (key, end string, err error) {
 	case args[0] == "" && !f.Prefix && !f.FromKey:
 		return firstKey, "", nil
 	}
-	return f.span(args)
+	return f.parseRange(args)
 }

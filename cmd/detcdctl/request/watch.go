@@ -28,39 +28,39 @@ type Watch struct {
 	Flags   WatchFlags
 	Command []string
 
-	where []string // key and end of the range; etcdctl passes over what follows
+	rangeArgs []string // key and range end; etcdctl ignores further arguments
 }
 
-// WatchKeys are the key and the end of the range that variables name; empty: the arguments do.
+// WatchKeys holds the key and range end from environment variables. If empty, the arguments supply
+// them.
 type WatchKeys struct{ Key, End string }
 
-// Arguments fills in the arguments that are left once flags are taken out. dash is how many of them
-// stood before --, or -1.
+// Arguments parses the positional arguments. dash is the number of them before --, or -1.
 func (r *Watch) Arguments(args []string, dash int, env WatchKeys) error {
-	r.where = args
+	r.rangeArgs = args
 	if dash >= 0 {
-		r.where, r.Command = args[:dash], args[dash:]
+		r.rangeArgs, r.Command = args[:dash], args[dash:]
 		if len(r.Command) == 0 {
 			return errNoCommand
 		}
 	}
 	if env.Key == "" {
-		if len(r.where) == 0 {
+		if len(r.rangeArgs) == 0 {
 			return errArgs
 		}
 		return nil
 	}
-	if len(r.where) > 0 {
+	if len(r.rangeArgs) > 0 {
 		return errArgsConflict
 	}
-	r.where = []string{env.Key}
+	r.rangeArgs = []string{env.Key}
 	if env.End != "" {
-		r.where = append(r.where, env.End)
+		r.rangeArgs = append(r.rangeArgs, env.End)
 	}
 	return nil
 }
 
-// ParseWatch reads the arguments of a line of the interactive mode, those after the word watch.
+// ParseWatch parses the arguments after "watch" in a line of the interactive mode.
 func ParseWatch(args []string, env WatchKeys) (*Watch, error) {
 	r := &Watch{}
 	fs := pflag.NewFlagSet("watch", pflag.ContinueOnError)
@@ -73,14 +73,14 @@ func ParseWatch(args []string, env WatchKeys) (*Watch, error) {
 	return r, r.Arguments(fs.Args(), fs.ArgsLenAtDash(), env)
 }
 
-// Request says which range is watched, and how.
+// Request returns the request that creates the watch.
 func (r *Watch) Request() (*pb.WatchCreateRequest, error) {
-	key, end := r.where[0], ""
+	key, end := r.rangeArgs[0], ""
 	switch f := &r.Flags; {
-	case len(r.where) == 2 && f.prefix:
+	case len(r.rangeArgs) == 2 && f.prefix:
 		return nil, errors.New("`range_end` and `--prefix` are mutually exclusive")
-	case len(r.where) == 2:
-		end = r.where[1]
+	case len(r.rangeArgs) == 2:
+		end = r.rangeArgs[1]
 	case f.prefix && key == "":
 		key, end = firstKey, openEnd
 	case f.prefix:

@@ -11,48 +11,48 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 )
 
-// messageWithHeader is any answer of the server.
+// messageWithHeader is any API response.
 type messageWithHeader interface {
 	proto.Message
 	GetHeader() *pb.ResponseHeader
 }
 
-// done shows that something was done: a line that says so, or the header.
-func done(message messageWithHeader, format string, args ...any) Answer {
-	return Answer{message: message, simple: text(format, args...), fields: headerOnly(message.GetHeader())}
+// confirmation shows a success: as one line, or as the header in the fields format.
+func confirmation(message messageWithHeader, format string, args ...any) Answer {
+	return Answer{message: message, simple: simpleLine(format, args...), fields: headerOnly(message.GetHeader())}
 }
 
-// AuthStatus shows whether authentication is on.
+// AuthStatus shows whether authentication is enabled.
 func AuthStatus(r *pb.AuthStatusResponse) Answer {
 	return Answer{
 		message: r,
-		simple:  text("Authentication Status: %t\nAuthRevision: %d", r.GetEnabled(), r.GetAuthRevision()),
+		simple:  simpleLine("Authentication Status: %t\nAuthRevision: %d", r.GetEnabled(), r.GetAuthRevision()),
 	}
 }
 
-// UserAdd shows that a user was made.
+// UserAdd shows that a user was created.
 func UserAdd(user string, r *pb.AuthUserAddResponse) Answer {
-	return done(r, "User %s created", user)
+	return confirmation(r, "User %s created", user)
 }
 
 // UserDelete shows that a user was deleted.
 func UserDelete(user string, r *pb.AuthUserDeleteResponse) Answer {
-	return done(r, "User %s deleted", user)
+	return confirmation(r, "User %s deleted", user)
 }
 
-// UserChangePassword shows that a user has another password.
+// UserChangePassword shows that a password was changed.
 func UserChangePassword(r *pb.AuthUserChangePasswordResponse) Answer {
-	return done(r, "Password updated")
+	return confirmation(r, "Password updated")
 }
 
-// UserGrantRole shows that a user was given a role.
+// UserGrantRole shows that a role was granted.
 func UserGrantRole(user, role string, r *pb.AuthUserGrantRoleResponse) Answer {
-	return done(r, "Role %s is granted to user %s", role, user)
+	return confirmation(r, "Role %s is granted to user %s", role, user)
 }
 
-// UserRevokeRole shows that a role was taken from a user.
+// UserRevokeRole shows that a role was revoked.
 func UserRevokeRole(user, role string, r *pb.AuthUserRevokeRoleResponse) Answer {
-	return done(r, "Role %s is revoked from user %s", role, user)
+	return confirmation(r, "Role %s is revoked from user %s", role, user)
 }
 
 // UserGet shows a user's roles.
@@ -71,38 +71,38 @@ func UserGet(user string, r *pb.AuthUserGetResponse) Answer {
 
 // UserList lists the users.
 func UserList(r *pb.AuthUserListResponse) Answer {
-	return Answer{message: r, simple: lines(r.GetUsers())}
+	return Answer{message: r, simple: simpleLines(r.GetUsers())}
 }
 
-// RoleAdd shows that a role was made.
+// RoleAdd shows that a role was created.
 func RoleAdd(role string, r *pb.AuthRoleAddResponse) Answer {
-	return done(r, "Role %s created", role)
+	return confirmation(r, "Role %s created", role)
 }
 
 // RoleDelete shows that a role was deleted.
 func RoleDelete(role string, r *pb.AuthRoleDeleteResponse) Answer {
-	return done(r, "Role %s deleted", role)
+	return confirmation(r, "Role %s deleted", role)
 }
 
-// RoleGrantPermission shows that a role may do more.
+// RoleGrantPermission shows that a permission was granted.
 func RoleGrantPermission(role string, r *pb.AuthRoleGrantPermissionResponse) Answer {
-	return done(r, "Role %s updated", role)
+	return confirmation(r, "Role %s updated", role)
 }
 
-// RoleRevokePermission shows that a role may do less.
+// RoleRevokePermission shows that a permission was revoked.
 func RoleRevokePermission(role, key, end string, r *pb.AuthRoleRevokePermissionResponse) Answer {
-	what := "range " + interval(key, end)
+	target := "range " + formatRange(key, end)
 	if end == "" {
-		what = "key " + key
+		target = "key " + key
 	}
-	return done(r, "Permission of %s is revoked from role %s", what, role)
+	return confirmation(r, "Permission of %s is revoked from role %s", target, role)
 }
 
 // RoleList lists the roles.
 func RoleList(r *pb.AuthRoleListResponse) Answer {
 	return Answer{
 		message: r,
-		simple:  lines(r.GetRoles()),
+		simple:  simpleLines(r.GetRoles()),
 		fields: func(w *fieldsWriter) {
 			w.header(r.GetHeader())
 			w.WriteString(`"Roles" :`)
@@ -114,14 +114,14 @@ func RoleList(r *pb.AuthRoleListResponse) Answer {
 	}
 }
 
-// RoleGet shows what a role may do.
+// RoleGet shows a role's permissions.
 func RoleGet(role string, r *pb.AuthRoleGetResponse) Answer {
 	return Answer{
 		message: r,
 		simple: func(w *simpleWriter) {
 			w.printf("Role %s\n", role)
 			permissions := r.GetPerm()
-			if role == "root" && permissions == nil { // root may do everything, and nothing of it is written down
+			if role == "root" && permissions == nil { // root's permissions are implicit
 				permissions = []*authpb.Permission{{PermType: authpb.Permission_READWRITE, RangeEnd: []byte{0}}}
 			}
 			w.line("KV Read:")
@@ -140,10 +140,10 @@ func RoleGet(role string, r *pb.AuthRoleGetResponse) Answer {
 	}
 }
 
-// permissions writes those that allow what kind says, alone or among others.
-func (w *simpleWriter) permissions(all []*authpb.Permission, kind authpb.Permission_Type) {
+// permissions writes the permissions that include permType.
+func (w *simpleWriter) permissions(all []*authpb.Permission, permType authpb.Permission_Type) {
 	for _, p := range all {
-		if !slices.Contains([]authpb.Permission_Type{kind, authpb.Permission_READWRITE}, p.GetPermType()) {
+		if !slices.Contains([]authpb.Permission_Type{permType, authpb.Permission_READWRITE}, p.GetPermType()) {
 			continue
 		}
 		key, end := string(p.GetKey()), string(p.GetRangeEnd())
@@ -151,25 +151,25 @@ func (w *simpleWriter) permissions(all []*authpb.Permission, kind authpb.Permiss
 		case end == "":
 			w.printf("\t%s\n", key)
 		case key != "" && request.PrefixEnd(key) == end:
-			w.printf("\t%s (prefix %s)\n", interval(key, end), key)
+			w.printf("\t%s (prefix %s)\n", formatRange(key, end), key)
 		default:
-			w.printf("\t%s\n", interval(key, end))
+			w.printf("\t%s\n", formatRange(key, end))
 		}
 	}
 }
 
-// interval writes a range; one up to the last key has a single zero byte for its end.
-func interval(key, end string) string {
+// formatRange formats a key range. An end of "\x00" means no upper bound.
+func formatRange(key, end string) string {
 	if end == "\x00" {
 		return fmt.Sprintf("[%s, <open ended>", key)
 	}
 	return fmt.Sprintf("[%s, %s)", key, end)
 }
 
-func lines(all []string) func(*simpleWriter) {
+func simpleLines(all []string) func(*simpleWriter) {
 	return func(w *simpleWriter) {
-		for _, one := range all {
-			w.line(one)
+		for _, line := range all {
+			w.line(line)
 		}
 	}
 }

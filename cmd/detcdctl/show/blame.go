@@ -12,16 +12,16 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// Blame shows who made the versions of a key, and what each changed. Where there is a limit, further
-// versions only serve to tell what the last one changed.
+// Blame shows the author and diff of each version of a key. Versions beyond limit serve only as the
+// base of the last diff.
 func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answer {
 	versions := r.GetVersions()
 	if limit > 0 && len(versions) > limit {
 		versions = versions[:limit]
 	}
-	form := &inspectpb.HistoryResponse{Revision: r.GetRevision(), Versions: versions, CompactRevision: r.GetCompactRevision(), More: r.GetMore() || len(versions) < len(r.GetVersions())}
+	resp := &inspectpb.HistoryResponse{Revision: r.GetRevision(), Versions: versions, CompactRevision: r.GetCompactRevision(), More: r.GetMore() || len(versions) < len(r.GetVersions())}
 	return Answer{
-		message: form,
+		message: resp,
 		simple: func(w *simpleWriter) {
 			values := valueWriter{simpleWriter: w, View: view}
 			for i, v := range versions {
@@ -29,20 +29,20 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 				if i+1 < len(r.GetVersions()) {
 					c.Now = valueOf(r.GetVersions()[i+1])
 				}
-				values.blame(key, "", v, c)
+				values.writeBlame(key, "", v, c)
 			}
-			values.end()
+			values.writeFooter()
 		},
 		fields: func(w *fieldsWriter) {
-			w.value("Revision", form.Revision)
-			w.value("CompactRevision", form.CompactRevision)
+			w.value("Revision", resp.Revision)
+			w.value("CompactRevision", resp.CompactRevision)
 			for _, v := range versions {
 				w.version(v)
 			}
 		},
 		table: func() (header []string, rows rows) {
 			for _, v := range versions {
-				rows = append(rows, slices.Concat([]string{strconv.FormatInt(v.GetModRevision(), 10), change(v).String()}, signature(v.GetAuthor()),
+				rows = append(rows, slices.Concat([]string{strconv.FormatInt(v.GetModRevision(), 10), eventType(v).String()}, authorCells(v.GetAuthor()),
 					[]string{view.cell(key, valueOf(v))}))
 			}
 			return []string{"Revision", "Type", "Time", "User", "Address", "Value"}, rows
@@ -50,21 +50,21 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answe
 	}
 }
 
-// blame writes a version's heading, with label before the author, and its diff.
-func (w *valueWriter) blame(key []byte, label string, v *inspectpb.KeyVersion, c Change) {
-	before, after := w.read(key, c.Now), w.read(key, c.Then)
-	added, by := "+", byline(v.GetAuthor())
-	if c.Now == nil && v.GetVersion() > 1 { // the one before is compacted
-		added = " "
+// writeBlame writes a version's heading, with label before the author, and its diff.
+func (w *valueWriter) writeBlame(key []byte, label string, v *inspectpb.KeyVersion, c Change) {
+	before, after := w.decodeValue(key, c.Now), w.decodeValue(key, c.Then)
+	addedMark, by := "+", byline(v.GetAuthor())
+	if c.Now == nil && v.GetVersion() > 1 { // the previous version is compacted
+		addedMark = " "
 	} else if names := decode.Managers(before.decoded, after.decoded); names != nil {
 		by += " (manager: " + w.excerpt(Plain(strings.Join(names, ", ")), "") + ")"
 	}
-	w.printf("%d %s %s%s\n", v.GetModRevision(), change(v), label+by, c.lease())
-	w.change(before, after, added)
+	w.printf("%d %s %s%s\n", v.GetModRevision(), eventType(v), label+by, c.lease())
+	w.writeChange(before, after, addedMark)
 }
 
 func (w *fieldsWriter) version(v *inspectpb.KeyVersion) {
-	w.value("Change", change(v))
+	w.value("Change", eventType(v))
 	w.value("CreateRevision", v.GetCreateRevision())
 	w.value("ModRevision", v.GetModRevision())
 	w.value("Version", v.GetVersion())
@@ -75,15 +75,15 @@ func (w *fieldsWriter) version(v *inspectpb.KeyVersion) {
 	w.value("UnixMs", v.GetAuthor().GetUnixMs())
 }
 
-// change is the type of the event that has made a version.
-func change(v *inspectpb.KeyVersion) mvccpb.Event_EventType {
+// eventType returns the type of the event that created a version.
+func eventType(v *inspectpb.KeyVersion) mvccpb.Event_EventType {
 	if v.GetDeleted() {
 		return mvccpb.Event_DELETE
 	}
 	return mvccpb.Event_PUT
 }
 
-// valueOf is what a diff looks at; nil after a deletion.
+// valueOf returns a version's value and lease, or nil for a deletion.
 func valueOf(v *inspectpb.KeyVersion) *mvccpb.KeyValue {
 	if v.GetDeleted() {
 		return nil
@@ -91,20 +91,20 @@ func valueOf(v *inspectpb.KeyVersion) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{Value: v.GetValue(), Lease: v.GetLease()}
 }
 
-// signature is when a version was written, by whom and from where.
-func signature(a *inspectpb.Author) []string {
+// authorCells returns the time, user and client address of a write.
+func authorCells(a *inspectpb.Author) []string {
 	if a == nil {
 		return []string{"unknown", "unknown", "unknown"}
 	}
 	return []string{time.UnixMilli(a.GetUnixMs()).Format(time.RFC3339), Plain(a.GetUser()), Plain(a.GetAddress())}
 }
 
-// byline is signature as a part of a line.
+// byline formats authorCells as part of a line.
 func byline(a *inspectpb.Author) string {
 	if a == nil {
 		return "by unknown"
 	}
-	s := signature(a)
+	s := authorCells(a)
 	line := s[0]
 	if s[1] != "" {
 		line += " by " + s[1]

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// Health is what was found out about one endpoint. The tags are the keys of the JSON form.
+// Health is the result of one endpoint's health check.
 type Health struct {
 	Endpoint string `json:"endpoint"`
 	Healthy  bool   `json:"health"`
@@ -17,19 +17,20 @@ type Health struct {
 	Error    string `json:"error,omitempty"`
 }
 
-// Status is the status that one endpoint gave.
+// Status is the status of one endpoint.
 type Status struct {
 	Endpoint string             `json:"Endpoint"`
 	Status   *pb.StatusResponse `json:"Status"`
 }
 
-// HashKV is the hash that one endpoint gave.
+// HashKV is the hash of one endpoint.
 type HashKV struct {
 	Endpoint string             `json:"Endpoint"`
 	HashKV   *pb.HashKVResponse `json:"HashKV"`
 }
 
-// EndpointHealth shows which endpoints are healthy. In the simple form those that are not are left out: the caller says so on standard error.
+// EndpointHealth shows health checks. The simple format omits unhealthy endpoints, which the caller
+// reports on stderr.
 func EndpointHealth(all []Health) Answer {
 	return Answer{
 		value: all,
@@ -64,7 +65,7 @@ func EndpointStatus(all []Status) Answer {
 		value: all,
 		simple: func(w *simpleWriter) {
 			_, rows := statusTable(all)
-			w.join(rows)
+			w.joinRows(rows)
 		},
 		fields: func(w *fieldsWriter) {
 			for _, s := range all {
@@ -101,10 +102,10 @@ func statusTable(all []Status) (header []string, rows rows) {
 			hexID(r.GetHeader().GetMemberId()),
 			r.GetVersion(),
 			r.GetStorageVersion(),
-			size(r.GetDbSize()),
-			size(r.GetDbSizeInUse()),
-			unused(r.GetDbSize(), r.GetDbSizeInUse()),
-			size(r.GetDbSizeQuota()),
+			formatSize(r.GetDbSize()),
+			formatSize(r.GetDbSizeInUse()),
+			percentUnused(r.GetDbSize(), r.GetDbSizeInUse()),
+			formatSize(r.GetDbSizeQuota()),
 			strconv.FormatBool(r.GetLeader() == r.GetHeader().GetMemberId()),
 			strconv.FormatBool(r.GetIsLearner()),
 			strconv.FormatUint(r.GetRaftTerm(), 10),
@@ -121,10 +122,10 @@ func statusTable(all []Status) (header []string, rows rows) {
 	}, rows
 }
 
-func size(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
+func formatSize(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
 
-// unused is the part of the database that is free, in whole percent, rounded up.
-func unused(size, inUse int64) string {
+// percentUnused returns the free share of the database in percent, rounded up.
+func percentUnused(size, inUse int64) string {
 	if size == 0 {
 		return "0%"
 	}
@@ -144,7 +145,7 @@ func EndpointHashKV(all []HashKV) Answer {
 		value: all,
 		simple: func(w *simpleWriter) {
 			_, rows := table()
-			w.join(rows)
+			w.joinRows(rows)
 		},
 		fields: func(w *fieldsWriter) {
 			for _, h := range all {

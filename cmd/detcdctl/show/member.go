@@ -22,7 +22,7 @@ func MemberAdd(r *pb.MemberAddResponse) Answer {
 				Members []*hexMember `json:"members"`
 			}{newHexHeader(r.GetHeader()), newHexMember(r.GetMember()), newHexMembers(r.GetMembers())}
 		},
-		simple: text("Member %16x added%s to cluster %16x", r.GetMember().GetID(), as, r.GetHeader().GetClusterId()),
+		simple: simpleLine("Member %16x added%s to cluster %16x", r.GetMember().GetID(), as, r.GetHeader().GetClusterId()),
 	}
 }
 
@@ -31,12 +31,12 @@ func MemberRemove(id uint64, r *pb.MemberRemoveResponse) Answer {
 	return memberChange(r, "removed from", id)
 }
 
-// MemberUpdate shows that a member has other peer URLs.
+// MemberUpdate shows that a member's peer URLs were updated.
 func MemberUpdate(id uint64, r *pb.MemberUpdateResponse) Answer {
 	return memberChange(r, "updated in", id)
 }
 
-// MemberPromote shows that a learner is a voter now.
+// MemberPromote shows that a learner was promoted.
 func MemberPromote(id uint64, r *pb.MemberPromoteResponse) Answer {
 	return memberChange(r, "promoted in", id)
 }
@@ -48,7 +48,7 @@ func MemberList(r *pb.MemberListResponse) Answer {
 		hexJSON: func() any { return newHexMembership(r) },
 		simple: func(w *simpleWriter) {
 			_, rows := memberTable(r)
-			w.join(rows)
+			w.joinRows(rows)
 		},
 		fields: func(w *fieldsWriter) {
 			w.header(r.GetHeader())
@@ -72,7 +72,7 @@ func MemberList(r *pb.MemberListResponse) Answer {
 func memberTable(r *pb.MemberListResponse) (header []string, rows rows) {
 	for _, m := range r.GetMembers() {
 		status := "started"
-		if m.GetName() == "" { // a member tells its name when it starts
+		if m.GetName() == "" { // a member publishes its name when it starts
 			status = "unstarted"
 		}
 		rows = append(rows, []string{
@@ -85,21 +85,21 @@ func memberTable(r *pb.MemberListResponse) (header []string, rows rows) {
 
 func hexID(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// membership is what the answers to changes of the membership have in common.
-type membership interface {
+// membershipResponse is any response that lists the members.
+type membershipResponse interface {
 	messageWithHeader
 	GetMembers() []*pb.Member
 }
 
-func memberChange(message membership, what string, id uint64) Answer {
+func memberChange(message membershipResponse, action string, id uint64) Answer {
 	return Answer{
 		message: message,
 		hexJSON: func() any { return newHexMembership(message) },
-		simple:  text("Member %16x %s cluster %16x", id, what, message.GetHeader().GetClusterId()),
+		simple:  simpleLine("Member %16x %s cluster %16x", id, action, message.GetHeader().GetClusterId()),
 	}
 }
 
-// The JSON form with --hex has ids as strings in base 16, and only for members.
+// With --hex, JSON has IDs as hexadecimal strings, in member responses only.
 type (
 	hexMembership struct {
 		Header  *hexHeader   `json:"header"`
@@ -120,7 +120,7 @@ type (
 	}
 )
 
-func newHexMembership(m membership) hexMembership {
+func newHexMembership(m membershipResponse) hexMembership {
 	return hexMembership{newHexHeader(m.GetHeader()), newHexMembers(m.GetMembers())}
 }
 

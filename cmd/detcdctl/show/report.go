@@ -5,29 +5,29 @@ import (
 	"strings"
 )
 
-// Report is what a bug report needs. Whoever makes one takes care that it has no keys, values, names of
-// users or secrets.
+// Report holds the diagnostics for a bug report. The caller must keep keys, values, user names and
+// secrets out of it.
 type Report struct {
 	Time    string         `json:"time"`
 	About   []Setting      `json:"about"`
 	Members []ReportMember `json:"members"`
-	// Problems are those that follow from who has not answered.
+	// Problems are derived from probing the members.
 	Problems []TopProblem `json:"problems,omitempty"`
 }
 
-// ReportMember is what one member says.
+// ReportMember is one member's section of a Report.
 type ReportMember struct {
 	ID    string `json:"member_id,omitempty"`
-	Error string `json:"error,omitempty"` // it has said no more: a code of gRPC
-	Why   string `json:"why,omitempty"`   // the same in words, if there are harmless ones
-	// Status is its place in the cluster, and About its build and machine.
+	Error string `json:"error,omitempty"` // gRPC code of the failed query
+	Why   string `json:"why,omitempty"`   // its reason, if that is safe to include
+	// Status describes the member's state in the cluster, and About its build and machine.
 	Status   []Setting    `json:"status,omitempty"`
 	About    []Setting    `json:"about,omitempty"`
 	Problems []TopProblem `json:"problems,omitempty"`
 	Settings []Setting    `json:"settings,omitempty"`
 	Log      []string     `json:"log,omitempty"`
 	Turns    []string     `json:"turns,omitempty"` // the lines of a table
-	// Hour has the series of the last hour, as text: a value may be missing.
+	// Hour has the series of the last hour, as text because values may be missing.
 	Hour    []Setting `json:"hour,omitempty"`
 	Metrics string    `json:"metrics,omitempty"`
 }
@@ -57,29 +57,29 @@ func (r Report) simple(w *simpleWriter) {
 	}
 	w.printf("# Report of %s\n", r.Time)
 	settings("detcdctl", r.About)
-	settings("What is wrong", numbered(r.Problems))
+	settings("Problems", numberProblems(r.Problems))
 	for i, m := range r.Members {
 		w.printf("\n# Member %d of %d: %s\n", i+1, len(r.Members), m.ID)
 		if m.Error != "" {
-			w.printf("\nIt has said no more: %s\n", Plain(m.Error))
+			w.printf("\nQuery failed: %s\n", Plain(m.Error))
 		}
 		if m.Why != "" {
-			w.printf("Why: %s\n", Plain(m.Why))
+			w.printf("Reason: %s\n", Plain(m.Why))
 		}
 		settings("Status", m.Status)
 		settings("Build", m.About)
-		settings("What is wrong", numbered(m.Problems))
+		settings("Problems", numberProblems(m.Problems))
 		settings("Settings", m.Settings)
-		lines("The last lines of its log", m.Log)
-		lines("The last turns of its event loop", m.Turns)
-		settings("The last hour, with a value a minute", m.Hour)
+		lines("Recent server log", m.Log)
+		lines("Recent event loop turns", m.Turns)
+		settings("Last hour, one value per minute", m.Hour)
 		if m.Metrics != "" {
 			w.printf("\n## Metrics\n\n%s", Harmless(m.Metrics))
 		}
 	}
 }
 
-func numbered(problems []TopProblem) (all []Setting) {
+func numberProblems(problems []TopProblem) (all []Setting) {
 	for i, p := range problems {
 		all = append(all, Setting{fmt.Sprint(i + 1), p.Text})
 	}

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// A probeError explains why a query to a member failed, with advice.
+type probeError struct {
+	code codes.Code
+	// reason has only this program's own text, so it is safe in a report. detail may name addresses
+	// and users.
+	reason, detail, advice string
+	// down means no response. loginUnavailable means that the member is up, but lacks quorum.
+	down, loginUnavailable bool
+	// denied is set if the server has rejected the user, or requires one.
+	denied bool
+}
+
+const connectionRefused = "connection refused"
+
+func (e *probeError) Error() string {
+	if e.reason == "" || e.detail == "" {
+		return e.reason + e.detail
+	}
+	return e.reason + ": " + e.detail
+}
+
+// explain classifies the error of a call that had the given timeout.
+func (m *prober) explain(err error, timeout time.Duration) *probeError {
+	err = rpctypes.Error(err)
+	e := &probeError{code: codeOf(err)}
+	e.denied = errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) ||
+		errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrInvalidAuthToken)
+	reason, broken := connectionError(err)
+	switch {
+	case errors.Is(err, inspectpb.ErrStarting):
+		e.reason = "it is starting, and cannot authenticate clients without quorum"
+		e.advice = "Start the members that are down."
+		e.loginUnavailable = true
+	case isTimeout(err):
+		e.reason, e.down = fmt.Sprintf("timed out after %v", timeout), true
+		e.advice = "It is hung, unreachable or still starting. Raise --command-timeout to wait " +
+			"longer."
+	case broken && strings.Contains(reason, "refused"):
+		e.reason, e.down = connectionRefused, true
+		e.advice = "Start it. If it is running, check its --listen-client-urls."
+	case broken:
+		e.reason, e.detail, e.down, e.advice = "no connection", reason, true, tlsAdvice(reason)
+	case isConnectionLost(err):
+		e.reason, e.down = "connection closed", true
+	case isUnknownMethod(err):
+		e.reason, e.advice = needsDetcdMessage, "`"+m.app.name+" endpoint status` works with it."
+	case errors.Is(err, rpctypes.ErrUserEmpty):
+		e.reason, e.advice = "authentication required", m.app.adviceFor(err)
+	case errors.Is(err, rpctypes.ErrPermissionDenied):
+		e.reason, e.advice = "the root role is required", "Pass --user root."
+	default:
+		e.detail, e.advice = status.Convert(err).Message(), m.app.adviceFor(err)
+	}
+	return e
+}
+
+// explainLogin is explain for a login at a member that has just responded.
+func (m *prober) explainLogin(err error) *probeError {
+	e := &probeError{code: codeOf(err), loginUnavailable: true}
+	switch {
+	case errors.Is(err, rpctypes.ErrNoLeader), errors.Is(err, inspectpb.ErrStarting):
+		e.reason = "login needs quorum, and there is no leader"
+	case isTimeout(err), errors.Is(err, rpctypes.ErrTimeout):
+		e.reason = fmt.Sprintf("login needs quorum, and timed out after %v", m.timeout)
+	default:
+		return m.explain(err, m.timeout)
+	}
+	e.advice = "Without quorum, authenticate with a client certificate (--cert, --key) or an " +
+		"existing token (--auth-jwt-token)."
+	return e
+}
+
+func codeOf(err error) codes.Code {
+	if e := (rpctypes.EtcdError{}); errors.As(err, &e) {
+		return e.Code()
+	}
+	if code := status.Code(err); code != codes.Unknown {
+		return code
+	}
+	return status.FromContextError(err).Code()
+}
+
+// problems derives problems from the last probe. The members themselves need seconds to detect hung
+// peers. pending lists the voters that do not count toward quorum yet.
+func (m *prober) problems(pending []uint64) (problems []show.TopProblem) {
+	voters, down := 0, 0
+	for _, info := range m.newestMemberList() {
+		if !info.GetIsLearner() && !slices.Contains(pending, info.GetID()) {
+			voters++
+			if m.isDown(info.GetID()) {
+				down++
+			}
+		}
+	}
+	if down > 0 && voters-down <= voters/2 {
+		problems = append(problems, show.TopProblem{
+			Text: fmt.Sprintf("No response from %d of %d voting members. If they are down, quorum is "+
+				"lost and writes fail.", down, voters),
+			Advice: adviceRestoreQuorum, Urgent: true,
+		})
+	}
+	for _, member := range m.members {
+		if downgrade := member.status.GetDowngradeInfo(); downgrade.GetEnabled() {
+			problems = append(problems, show.TopProblem{
+				Text: fmt.Sprintf("A downgrade to %s is enabled, which blocks format upgrades.",
+					downgrade.GetTargetVersion()),
+				Advice: "Once you no longer need a rollback, run `" + m.app.name + " downgrade cancel`.",
+			})
+			break
+		}
+	}
+	isUp := func(member *probedMember) bool { return member.err == nil || member.err.loginUnavailable }
+	if m.needsDiscovery && slices.ContainsFunc(m.members, isUp) {
+		problems = append(problems, show.TopProblem{
+			Text:   "The member list is unavailable, so only --endpoints were queried.",
+			Advice: "Make sure that --endpoints lists all members.",
+		})
+	}
+	return problems
+}
+
+// isDown reports whether a member was probed and none of its endpoints responded.
+func (m *prober) isDown(id uint64) (down bool) {
+	for _, member := range m.members {
+		if member.info.GetID() == id {
+			if down = member.err != nil && member.err.down; !down {
+				break
+			}
+		}
+	}
+	return down
+}

@@ -14,14 +14,14 @@ import (
 // round has fresh servers: else those with backups would ship during the round of the others.
 type backupsLoad struct{ callsLoad }
 
-// backupsLonger is how many times longer than others its rounds are. The log is shipped every five
+// backupsRoundFactor is how many times longer than others its rounds are. The log is shipped every five
 // seconds, and a round must have its share of that.
-const backupsLonger = 4
+const backupsRoundFactor = 4
 
 func (backupsLoad) kind() string { return "backups" }
 
 func (l backupsLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
-	before, err := bytesIn(c.bucket)
+	before, err := dirSize(c.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (l backupsLoad) run(ctx context.Context, c *cluster, started func()) ([]fig
 	if err != nil {
 		return nil, err
 	}
-	after, err := bytesIn(c.bucket)
+	after, err := dirSize(c.bucket)
 	if err == nil && c.bucket != "" && after == 0 {
 		err = fmt.Errorf("nothing was shipped:\n%s", tail(c.logs[c.leader]))
 	}
@@ -41,8 +41,8 @@ func bucketURL(dir string) string {
 	return "file:///" + strings.TrimPrefix(filepath.ToSlash(dir), "/")
 }
 
-// bytesIn is the size of the files below a directory; 0 for one without a name.
-func bytesIn(dir string) (sum uint64, _ error) {
+// dirSize is the size of the files below a directory; 0 for one without a name.
+func dirSize(dir string) (sum uint64, _ error) {
 	if dir == "" {
 		return 0, nil
 	}

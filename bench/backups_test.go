@@ -13,12 +13,12 @@ func TestBackups_DetcdIsComparedWithItself(t *testing.T) {
 		t.Fatalf("%v, error %v", jobs, err)
 	}
 	var outs []outcome
-	for i, c := range (options{detcd: "d", etcd: "e", baseline: "b"}).contendersIn(jobs[0]) {
+	for i, c := range (options{detcd: "d", etcd: "e", baseline: "b"}).contendersFor(jobs[0]) {
 		if c.binary != "d" {
 			t.Errorf("%v takes part", c)
 		}
 		round := []figure{countFigure("requests/s", float64(90+10*i), "requests/s")}
-		outs = append(outs, newOutcome(3, jobs[0].work, c.name, [][]figure{round}, ""))
+		outs = append(outs, newOutcome(3, jobs[0].workload, c.name, [][]figure{round}, ""))
 	}
 	line := workloadTable(outs).groups[0][0]
 	if !slices.Contains(line, nameBackups) || !slices.Contains(line, "0.90 (0.90-0.90)") {
@@ -36,7 +36,7 @@ func TestBytesIn_CountsAllFolders(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n, err := bytesIn(dir); n != 6 || err != nil {
+	if n, err := dirSize(dir); n != 6 || err != nil {
 		t.Errorf("%d bytes, error %v", n, err)
 	}
 }

@@ -7,52 +7,52 @@ import (
 	"time"
 )
 
-// beatsLoad is what the heartbeats of many Kubernetes nodes cost, beside API servers that watch all
+// heartbeatLoad is what the heartbeats of many Kubernetes nodes cost, beside API servers that watch all
 // of them. Each API server must be told of each write.
-type beatsLoad struct {
+type heartbeatLoad struct {
 	measure time.Duration
-	runs    map[*cluster]*beatsRun
+	clients map[*cluster]*heartbeatClients
 }
 
-// beatsRun is what the client keeps of one contender between two rounds.
-type beatsRun struct {
+// heartbeatClients is what the client keeps of one contender between two rounds.
+type heartbeatClients struct {
 	client  *kubeClient
 	watches []*kubeWatch
 }
 
-// beatingNodes are those whose heartbeats come.
-const beatingNodes = 10_000
+// heartbeatNodes are those whose heartbeats come.
+const heartbeatNodes = 10_000
 
-// kubeServers are the API servers that watch.
-const kubeServers = 3
+// kubeAPIServers are the API servers that watch.
+const kubeAPIServers = 3
 
-func newBeatsLoad(measure time.Duration) *beatsLoad {
-	return &beatsLoad{measure: measure, runs: map[*cluster]*beatsRun{}}
+func newHeartbeatLoad(measure time.Duration) *heartbeatLoad {
+	return &heartbeatLoad{measure: measure, clients: map[*cluster]*heartbeatClients{}}
 }
 
-func (*beatsLoad) kind() string           { return "beats" }
-func (l *beatsLoad) lasts() time.Duration { return l.measure }
-func (*beatsLoad) load() string           { return fmt.Sprintf("%d nodes", beatingNodes) }
+func (*heartbeatLoad) kind() string              { return "beats" }
+func (l *heartbeatLoad) duration() time.Duration { return l.measure }
+func (*heartbeatLoad) label() string             { return fmt.Sprintf("%d nodes", heartbeatNodes) }
 
 // prepare stores the objects that are written again and again, and has the API servers watch.
-func (l *beatsLoad) prepare(ctx context.Context, c *cluster) (err error) {
-	r := &beatsRun{}
-	l.runs[c] = r
+func (l *heartbeatLoad) prepare(ctx context.Context, c *cluster) (err error) {
+	r := &heartbeatClients{}
+	l.clients[c] = r
 	if r.client, err = dialKube(ctx, c, &kubeStore{}); err != nil {
 		return err
 	}
-	for kind, n := range [...]int{kubeLease: beatingNodes, kubeNode: kubeWriters, kubePod: kubeWriters} {
-		if err := r.client.fill(ctx, kubeKind(kind), 0, n); err != nil {
+	for kind, n := range [...]int{kubeLease: heartbeatNodes, kubeNode: kubeWriters, kubePod: kubeWriters} {
+		if err := r.client.create(ctx, kubeKind(kind), 0, n); err != nil {
 			return err
 		}
 	}
-	r.watches, err = watchKube(ctx, c, kubeServers)
+	r.watches, err = watchKube(ctx, c, kubeAPIServers)
 	return err
 }
 
-func (l *beatsLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
-	r := l.runs[c]
-	if _, err := r.client.beats(ctx, beatingNodes, l.measure/8, true, &histogram{}); err != nil { // warm up
+func (l *heartbeatLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
+	r := l.clients[c]
+	if _, err := r.client.sendHeartbeats(ctx, heartbeatNodes, l.measure/8, true, &histogram{}); err != nil { // warm up
 		return nil, err
 	}
 	before, _, err := c.usage()
@@ -60,9 +60,9 @@ func (l *beatsLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 		return nil, err
 	}
 	started()
-	var took histogram
+	var latency histogram
 	begin := time.Now()
-	written, err := r.client.beats(ctx, beatingNodes, l.measure, true, &took)
+	written, err := r.client.sendHeartbeats(ctx, heartbeatNodes, l.measure, true, &latency)
 	if err != nil {
 		return nil, err
 	}
@@ -71,29 +71,29 @@ func (l *beatsLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 	if err != nil {
 		return nil, err
 	}
-	if err := r.told(ctx); err != nil {
+	if err := r.awaitWatches(ctx); err != nil {
 		return nil, err
 	}
 	cores := (after - before).Seconds() / elapsed.Seconds()
 	return []figure{
 		{"CPU", cores, func(v float64) string { return fmt.Sprintf("%.2f cores", v) }, "CPU"},
-		timeFigure("p50", took.quantile(0.5), "p50"),
-		timeFigure("p99", took.quantile(0.99), "p99"),
+		timeFigure("p50", latency.quantile(0.5), "p50"),
+		timeFigure("p99", latency.quantile(0.99), "p99"),
 	}, c.compact(ctx, int64(written))
 }
 
-// told waits until each API server has the newest version of every kind.
-func (r *beatsRun) told(ctx context.Context) error {
+// awaitWatches waits until each API server has the newest version of every kind.
+func (r *heartbeatClients) awaitWatches(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for i, w := range r.watches {
 		newest := slices.Max(append(r.client.store.revision[kubeKind(i%int(kubeKinds))], 0))
-		for w.last.Load() < newest {
+		for w.lastRevision.Load() < newest {
 			select {
 			case <-w.stream.done:
 				return fmt.Errorf("a watch has ended: %w", w.stream.err)
 			case <-ctx.Done():
-				return fmt.Errorf("a watch is at revision %d, and misses those to %d", w.last.Load(), newest)
+				return fmt.Errorf("a watch is at revision %d, and misses those to %d", w.lastRevision.Load(), newest)
 			case <-time.After(5 * time.Millisecond):
 			}
 		}

@@ -14,28 +14,28 @@ type callsLoad struct {
 	calls load
 	// client names the load generator, as -client does.
 	client string
-	under  conditions
+	cond   conditions
 }
 
-// firstWarmUps is how many times longer than others the very first warm-up lasts. Go's runtime
+// firstWarmUpFactor is how many times longer than others the very first warm-up lasts. Go's runtime
 // learns within some seconds how large stacks and the heap become.
-const firstWarmUps = 4
+const firstWarmUpFactor = 4
 
-func (callsLoad) kind() string           { return "calls" }
-func (l callsLoad) lasts() time.Duration { return l.calls.warmUp + l.calls.measure }
-func (l callsLoad) load() string {
+func (callsLoad) kind() string              { return "calls" }
+func (l callsLoad) duration() time.Duration { return l.calls.warmUp + l.calls.measure }
+func (l callsLoad) label() string {
 	text := fmt.Sprintf("%s, %d B, %d %s clients/%d connections%v", l.calls.op,
-		l.calls.keys.valueBytes, l.calls.clients, l.client, l.calls.conns, l.under)
+		l.calls.keys.valueBytes, l.calls.clients, l.client, l.calls.conns, l.cond)
 	if l.calls.rate > 0 {
 		text += fmt.Sprintf(", %d/s", l.calls.rate)
 	}
 	return text
 }
 
-func (l callsLoad) conditions() conditions { return l.under }
+func (l callsLoad) conditions() conditions { return l.cond }
 
 func (l callsLoad) dialer(c *cluster) dialer {
-	if l.under.tls {
+	if l.cond.tls {
 		return dialClientV3(c.tls)
 	}
 	return dialers[l.client]
@@ -46,14 +46,14 @@ func (l callsLoad) prepare(ctx context.Context, c *cluster) error {
 		return err
 	}
 	first := l.calls
-	first.warmUp, first.measure = firstWarmUps*first.warmUp, 0
+	first.warmUp, first.measure = firstWarmUpFactor*first.warmUp, 0
 	_, err := first.run(ctx, l.dialer(c), c.targets(first), c.sample)
 	return err
 }
 
 func (l callsLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
 	started()
-	r, err := l.calls.runStrictly(ctx, l.dialer(c), c.targets(l.calls), c.sample)
+	r, err := l.calls.runWithoutErrors(ctx, l.dialer(c), c.targets(l.calls), c.sample)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (c *cluster) targets(l load) []string {
 	return addrs
 }
 
-func (c *cluster) preload(ctx context.Context, k keys) error {
+func (c *cluster) preload(ctx context.Context, k keySpec) error {
 	conn, err := connect(c.addrs[c.leader])
 	if err != nil {
 		return err

@@ -179,7 +179,7 @@ func TestLoad_Measures(t *testing.T) {
 	addr := serveFake(t, &fakeServer{stored: []*mvccpb.KeyValue{{Value: make([]byte, 256)}}})
 	for _, kind := range []op{opPut, opLinearizable, opSerializable} {
 		for _, clients := range []int{1, 8} {
-			l := load{op: kind, clients: clients, conns: max(1, clients/4), keys: keys{space: 10, valueBytes: 256}, measure: 50 * time.Millisecond}
+			l := load{op: kind, clients: clients, conns: max(1, clients/4), keys: keySpec{space: 10, valueBytes: 256}, measure: 50 * time.Millisecond}
 			cpu := time.Duration(0)
 			r, err := l.run(t.Context(), dialRaw, []string{addr}, func() (time.Duration, time.Duration, uint64, error) {
 				cpu += time.Second
@@ -194,7 +194,7 @@ func TestLoad_Measures(t *testing.T) {
 
 func TestLoad_CountsWhatFails(t *testing.T) {
 	_, addr := serveEcho(t) // its Range answers hold no value
-	l := load{op: opLinearizable, clients: 2, conns: 1, keys: keys{space: 10, valueBytes: 256}, measure: 20 * time.Millisecond}
+	l := load{op: opLinearizable, clients: 2, conns: 1, keys: keySpec{space: 10, valueBytes: 256}, measure: 20 * time.Millisecond}
 	r, err := l.run(t.Context(), dialRaw, []string{addr}, func() (a, b time.Duration, c uint64, err error) { return })
 	if err != nil || r.errors == 0 || r.requests != 0 || !strings.Contains(r.firstErr, "holds no value") {
 		t.Errorf("%+v, %v", r, err)
@@ -203,8 +203,8 @@ func TestLoad_CountsWhatFails(t *testing.T) {
 
 func TestRequests_DecodeToWhatTheLoadSays(t *testing.T) {
 	var next atomic.Uint64
-	l := load{op: opPut, keys: keys{space: 3, sequential: true, valueBytes: 256}}
-	request := l.newRequests(&next)
+	l := load{op: opPut, keys: keySpec{space: 3, sequential: true, valueBytes: 256}}
+	request := l.newRequestEncoder(&next)
 	for i := range 5 {
 		var put pb.PutRequest
 		if err := proto.Unmarshal(request(), &put); err != nil {
@@ -216,7 +216,7 @@ func TestRequests_DecodeToWhatTheLoadSays(t *testing.T) {
 	}
 	l.op = opSerializable
 	var get pb.RangeRequest
-	if err := proto.Unmarshal(l.newRequests(&next)(), &get); err != nil || !get.Serializable || len(get.Key) != keyBytes {
+	if err := proto.Unmarshal(l.newRequestEncoder(&next)(), &get); err != nil || !get.Serializable || len(get.Key) != keyBytes {
 		t.Errorf("range: %v, %v", &get, err)
 	}
 }

@@ -25,7 +25,7 @@ type cluster struct {
 	argv     [][]string   // by member, what it was started with
 	leader   int          // index of the member that led when the cluster was last asked
 	bucket   string       // the directory of its backups; empty: it has none
-	follower *follower    // nil: it has none
+	consumer *consumer    // nil: it has none
 	// tls is what clients need for tlsAddrs, or nil. addrs are always in plain text, for the setup.
 	tls      *tls.Config
 	tlsAddrs []string
@@ -33,48 +33,48 @@ type cluster struct {
 
 // startCluster starts members processes of the server binary, with the flags that detcd and etcd share, and waits until they serve.
 func startCluster(
-	ctx context.Context, name, binary, dir string, members int, extra []string, under conditions,
+	ctx context.Context, name, binary, dir string, members int, extraFlags []string, cond conditions,
 ) (*cluster, error) {
 	ports, err := freePorts(3 * members)
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{name: name}
-	addr := under.address
+	addr := cond.address
 	peerScheme := "http://"
-	if under.tls {
+	if cond.tls {
 		var flags []string
 		if flags, c.tls, err = mutualTLS(dir); err != nil {
 			return nil, err
 		}
-		extra, peerScheme = append(flags, extra...), "https://"
+		extraFlags, peerScheme = append(flags, extraFlags...), "https://"
 	}
-	var initial []string
+	var initialCluster []string
 	for i := range members {
-		initial = append(initial, fmt.Sprintf("m%d=%s", i, peerScheme+addr(i, ports[3*i])))
+		initialCluster = append(initialCluster, fmt.Sprintf("m%d=%s", i, peerScheme+addr(i, ports[3*i])))
 	}
 	for i := range members {
 		peer := peerScheme + addr(i, ports[3*i])
-		plain := addr(i, ports[3*i+1])
-		client := "http://" + plain
-		if under.tls {
+		plainAddr := addr(i, ports[3*i+1])
+		client := "http://" + plainAddr
+		if cond.tls {
 			c.tlsAddrs = append(c.tlsAddrs, addr(i, ports[3*i+2]))
 			client += ",https://" + c.tlsAddrs[i]
 		}
 		id := fmt.Sprintf("%s-%d-%d", name, members, i)
-		argv := under.command(i, append([]string{
+		argv := cond.command(i, append([]string{
 			binary, "--name", fmt.Sprintf("m%d", i), "--data-dir", filepath.Join(dir, id),
 			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 			"--listen-client-urls", client, "--advertise-client-urls", client,
-			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-token", name,
+			"--initial-cluster", strings.Join(initialCluster, ","), "--initial-cluster-token", name,
 			"--initial-cluster-state", "new", "--quota-backend-bytes", "34359738368", "--log-level", "warn",
-		}, extra...))
+		}, extraFlags...))
 		log := filepath.Join(dir, id+".log")
-		if under.hosts != nil {
-			argv, err = under.hosts.install(i, argv, filepath.Join(dir, id), log)
+		if cond.hosts != nil {
+			argv, err = cond.hosts.install(i, argv, filepath.Join(dir, id), log)
 		}
 		if err == nil {
-			err = c.start(argv[0], argv[1:], log, plain)
+			err = c.start(argv[0], argv[1:], log, plainAddr)
 		}
 		if err != nil {
 			c.stop()
@@ -96,7 +96,7 @@ func (c *cluster) start(binary string, args []string, log, addr string) error {
 	defer out.Close()
 	cmd := exec.Command(binary, args...)
 	cmd.Stdout, cmd.Stderr = out, out
-	cmd.SysProcAttr = endWithParent()
+	cmd.SysProcAttr = killWithParent()
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", c.name, err)
 	}
@@ -113,21 +113,21 @@ func (c *cluster) start(binary string, args []string, log, addr string) error {
 	return nil
 }
 
-// revive starts a member again that has been killed, on the data it has.
-func (c *cluster) revive(i int) error {
+// restart starts a member again that has been killed, on the data it has.
+func (c *cluster) restart(i int) error {
 	<-c.exited[i]
-	one := cluster{name: c.name}
-	if err := one.start(c.argv[i][0], c.argv[i][1:], c.logs[i], c.addrs[i]); err != nil {
+	fresh := cluster{name: c.name}
+	if err := fresh.start(c.argv[i][0], c.argv[i][1:], c.logs[i], c.addrs[i]); err != nil {
 		return err
 	}
-	c.procs[i], c.exited[i] = one.procs[0], one.exited[0]
+	c.procs[i], c.exited[i] = fresh.procs[0], fresh.exited[0]
 	return nil
 }
 
 // stop ends the processes and waits for them.
 func (c *cluster) stop() {
-	if c.follower != nil {
-		c.follower.stop()
+	if c.consumer != nil {
+		c.consumer.stop()
 	}
 	for _, p := range c.procs {
 		p.Process.Kill()
@@ -143,9 +143,9 @@ func (c *cluster) awaitLeader(ctx context.Context) error {
 	defer cancel()
 	for i := range c.procs {
 		for {
-			leads, err := c.status(ctx, i)
+			isLeader, err := c.isLeader(ctx, i)
 			if err == nil {
-				if leads {
+				if isLeader {
 					c.leader = i
 				}
 				break
@@ -162,8 +162,8 @@ func (c *cluster) awaitLeader(ctx context.Context) error {
 	return nil
 }
 
-// status asks a member whether it leads; an error when it knows no leader.
-func (c *cluster) status(ctx context.Context, i int) (leads bool, err error) {
+// isLeader asks a member whether it leads; an error when it knows no leader.
+func (c *cluster) isLeader(ctx context.Context, i int) (leader bool, err error) {
 	conn, err := connect(c.addrs[i])
 	if err != nil {
 		return false, err

@@ -13,8 +13,8 @@ import (
 type conditions struct {
 	// tls enables mutual TLS for clients and between members.
 	tls bool
-	// fsync is added to every fsync of all members, and slowFsync to those of slowMember instead.
-	fsync, slowFsync time.Duration
+	// fsyncDelay is added to every fsync of all members, and slowFsyncDelay to those of slowMember instead.
+	fsyncDelay, slowFsyncDelay time.Duration
 	// mixed replaces the binary of one member.
 	mixed mixedBuild
 	// hosts runs each member on a host of its own. Without it, all use 127.0.0.1.
@@ -27,11 +27,11 @@ type mixedBuild struct {
 	member int
 }
 
-// slowMember is the index of the member that gets conditions.slowFsync.
+// slowMember is the index of the member that gets conditions.slowFsyncDelay.
 const slowMember = 0
 
-// conditioned is a workload that needs other conditions than the default.
-type conditioned interface{ conditions() conditions }
+// conditionsOverrider is a workload that needs other conditions than the default.
+type conditionsOverrider interface{ conditions() conditions }
 
 // String is the suffix that tells loads of different conditions apart.
 func (c conditions) String() string {
@@ -39,8 +39,8 @@ func (c conditions) String() string {
 	if c.tls {
 		s.WriteString(", mTLS")
 	}
-	if c.fsync > 0 {
-		fmt.Fprintf(&s, ", fsync +%v", c.fsync)
+	if c.fsyncDelay > 0 {
+		fmt.Fprintf(&s, ", fsync +%v", c.fsyncDelay)
 	}
 	return s.String()
 }
@@ -52,9 +52,9 @@ func (c conditions) command(member int, argv []string) []string {
 	if c.mixed.binary != "" && member == c.mixed.member {
 		argv = append([]string{c.mixed.binary}, argv[1:]...)
 	}
-	delay := c.fsync
-	if member == slowMember && c.slowFsync > 0 {
-		delay = c.slowFsync
+	delay := c.fsyncDelay
+	if member == slowMember && c.slowFsyncDelay > 0 {
+		delay = c.slowFsyncDelay
 	}
 	if delay == 0 {
 		return argv

@@ -20,8 +20,8 @@ const (
 	nameWatched  = "watched"
 )
 
-// leftOut in place of etcd's binary says that the run goes without stock etcd.
-const leftOut = "none"
+// noEtcd in place of etcd's binary says that the run goes without stock etcd.
+const noEtcd = "none"
 
 // contender is a server that the loads are put on.
 type contender struct{ name, binary string }
@@ -35,20 +35,20 @@ func (o options) contenders() []contender {
 	if o.baseline != "" {
 		all = append(all, contender{nameBaseline, o.baseline})
 	}
-	if o.etcd != leftOut {
+	if o.etcd != noEtcd {
 		all = append(all, contender{nameEtcd, o.etcd})
 	}
 	return all
 }
 
-// contendersIn are those of one job.
-func (o options) contendersIn(j job) []contender {
-	if _, ok := j.work.(backupsLoad); ok {
+// contendersFor are those of one job.
+func (o options) contendersFor(j job) []contender {
+	if _, ok := j.workload.(backupsLoad); ok {
 		return []contender{{nameBackups, o.detcd}, {nameNoBackups, o.detcd}}
 	}
-	if _, ok := j.work.(shadowLoad); ok {
+	if _, ok := j.workload.(shadowLoad); ok {
 		source := o.etcd
-		if source == leftOut {
+		if source == noEtcd {
 			source = o.detcd
 		}
 		return []contender{{nameShadowed, source}, {nameWatched, source}}
@@ -60,73 +60,73 @@ func (o options) contendersIn(j job) []contender {
 
 // reference is a contender that others are compared with.
 type reference struct {
-	name string
-	with []string // whose figures are set beside its own
+	name     string
+	compared []string // whose figures are set beside its own
 	// paired: the ratio is the median of those of each round, with the least and the greatest of them. Two builds of one server differ by
 	// less than the machine does from minute to minute; within a round they meet the same.
 	paired bool
 }
 
 var references = []reference{
-	{name: nameEtcd, with: []string{nameDetcd, nameMixed, nameBaseline}},
-	{name: nameBaseline, with: []string{nameDetcd}, paired: true},
-	{name: nameNoBackups, with: []string{nameBackups}, paired: true},
-	{name: nameWatched, with: []string{nameShadowed}, paired: true},
+	{name: nameEtcd, compared: []string{nameDetcd, nameMixed, nameBaseline}},
+	{name: nameBaseline, compared: []string{nameDetcd}, paired: true},
+	{name: nameNoBackups, compared: []string{nameBackups}, paired: true},
+	{name: nameWatched, compared: []string{nameShadowed}, paired: true},
 }
 
 // referencesAmong are those that take part.
-func referencesAmong(names []string) (some []reference) {
+func referencesAmong(names []string) (refs []reference) {
 	for _, r := range references {
 		if slices.Contains(names, r.name) {
-			some = append(some, r)
+			refs = append(refs, r)
 		}
 	}
-	return some
+	return refs
 }
 
 func (r reference) column(figure string) string { return "vs " + r.name + ": " + figure }
 
 // ratio compares the figures of a contender's rounds with the reference's; a round that failed is nil in either. Without any it is empty.
-func (r reference) ratio(contender string, mine, theirs []*float64) string {
-	if !slices.Contains(r.with, contender) {
+func (r reference) ratio(contender string, rounds, baseRounds []*float64) string {
+	if !slices.Contains(r.compared, contender) {
 		return ""
 	}
-	own, base := present(mine), present(theirs)
-	if len(own) == 0 || len(base) == 0 {
+	values, baseValues := nonNil(rounds), nonNil(baseRounds)
+	if len(values) == 0 || len(baseValues) == 0 {
 		return ""
 	}
 	if !r.paired {
-		return ratio(middle(own), middle(base))
+		return formatRatio(median(values), median(baseValues))
 	}
-	var each []float64
-	for i := range min(len(mine), len(theirs)) {
-		if mine[i] != nil && theirs[i] != nil && *theirs[i] != 0 {
-			each = append(each, *mine[i] / *theirs[i])
+	var ratios []float64
+	for i := range min(len(rounds), len(baseRounds)) {
+		if rounds[i] != nil && baseRounds[i] != nil && *baseRounds[i] != 0 {
+			ratios = append(ratios, *rounds[i] / *baseRounds[i])
 		}
 	}
-	if len(each) == 0 {
+	if len(ratios) == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("%.2f (%.2f-%.2f)", middle(each), slices.Min(each), slices.Max(each))
+	return fmt.Sprintf("%.2f (%.2f-%.2f)", median(ratios), slices.Min(ratios), slices.Max(ratios))
 }
 
-func present(values []*float64) (some []float64) {
+func nonNil(values []*float64) (out []float64) {
 	for _, v := range values {
 		if v != nil {
-			some = append(some, *v)
+			out = append(out, *v)
 		}
 	}
-	return some
+	return out
 }
 
-// middle is the median; of two in the middle, their mean.
-func middle[T float64 | ~int64](values []T) T {
+// median is the median; of two in the middle, their mean.
+func median[T float64 | ~int64](values []T) T {
 	sorted := slices.Sorted(slices.Values(values))
 	n := len(sorted)
 	return (sorted[(n-1)/2] + sorted[n/2]) / 2
 }
 
-func ratio(a, b float64) string {
+func formatRatio(a, b float64) string {
 	if b == 0 {
 		return "-"
 	}

@@ -12,35 +12,35 @@ import (
 
 // failoverLoad takes the leader away, once a round, and measures how long nobody can write.
 type failoverLoad struct {
-	times int
-	// still: the leader's process is stopped where it is (SIGSTOP), so that its connections stay open. Else it is killed.
-	still bool
+	numRounds int
+	// freeze: the leader's process is stopped where it is (SIGSTOP), so that its connections stay open. Else it is killed.
+	freeze bool
 }
 
 const (
-	// failoverBound is how long a cluster may take to acknowledge a put again, after which the run has failed.
-	failoverBound = 30 * time.Second
-	// failoverPause is the time between two puts. Each has a goroutine of its own: stock etcd loses those that were on their way to the old leader, and answers them only
+	// failoverTimeout is how long a cluster may take to acknowledge a put again, after which the run has failed.
+	failoverTimeout = 30 * time.Second
+	// failoverPutInterval is the time between two puts. Each has a goroutine of its own: stock etcd loses those that were on their way to the old leader, and answers them only
 	// when their time is up.
-	failoverPause = 5 * time.Millisecond
-	// failoverSignal is how long a signal may take to reach the process. Until then the leader may acknowledge a put.
-	failoverSignal = 50 * time.Millisecond
+	failoverPutInterval = 5 * time.Millisecond
+	// failoverSignalDelay is how long a signal may take to reach the process. Until then the leader may acknowledge a put.
+	failoverSignalDelay = 50 * time.Millisecond
 	// failoverSettle is how long a cluster has a leader before that is taken away.
 	failoverSettle = 1500 * time.Millisecond
 )
 
-func (failoverLoad) kind() string         { return "failover" }
-func (failoverLoad) lasts() time.Duration { return 2 * time.Second }
-func (l failoverLoad) rounds() int        { return l.times }
-func (l failoverLoad) load() string {
-	if l.still {
-		return fmt.Sprintf("leader stopped (SIGSTOP), %d times", l.times)
+func (failoverLoad) kind() string            { return "failover" }
+func (failoverLoad) duration() time.Duration { return 2 * time.Second }
+func (l failoverLoad) rounds() int           { return l.numRounds }
+func (l failoverLoad) label() string {
+	if l.freeze {
+		return fmt.Sprintf("leader stopped (SIGSTOP), %d times", l.numRounds)
 	}
-	return fmt.Sprintf("leader killed, %d times", l.times)
+	return fmt.Sprintf("leader killed, %d times", l.numRounds)
 }
 
 func (failoverLoad) prepare(ctx context.Context, c *cluster) error {
-	return c.preload(ctx, keys{space: 100, valueBytes: 100})
+	return c.preload(ctx, keySpec{space: 100, valueBytes: 100})
 }
 
 func (l failoverLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
@@ -50,7 +50,7 @@ func (l failoverLoad) run(ctx context.Context, c *cluster, started func()) ([]fi
 		return nil, err
 	}
 	leader := c.leader
-	var others []pb.KVClient
+	var followers []pb.KVClient
 	for i, addr := range c.addrs {
 		if i == leader {
 			continue
@@ -64,40 +64,40 @@ func (l failoverLoad) run(ctx context.Context, c *cluster, started func()) ([]fi
 		if _, err := kv.Put(ctx, &pb.PutRequest{Key: keyAt(0)}); err != nil {
 			return nil, fmt.Errorf("put before: %w", err)
 		}
-		others = append(others, kv)
+		followers = append(followers, kv)
 	}
 	started()
 	begin := time.Now()
-	restore, err := l.takeAway(c, leader)
+	restore, err := l.failLeader(c, leader)
 	if err != nil {
 		return nil, err
 	}
-	took, err := firstPut(ctx, others, begin)
+	elapsed, err := timeToFirstPut(ctx, followers, begin)
 	if restoreErr := restore(); err == nil {
 		err = restoreErr
 	}
 	if err != nil {
 		return nil, err
 	}
-	return []figure{timeFigure("until the next put", took, "time")}, nil
+	return []figure{timeFigure("until the next put", elapsed, "time")}, nil
 }
 
-// takeAway ends the leader's part; restore gives the member back.
-func (l failoverLoad) takeAway(c *cluster, leader int) (restore func() error, err error) {
-	if l.still {
-		resume, err := c.hold(leader)
-		time.Sleep(failoverSignal)
+// failLeader ends the leader's part; restore gives the member back.
+func (l failoverLoad) failLeader(c *cluster, leader int) (restore func() error, err error) {
+	if l.freeze {
+		resume, err := c.freeze(leader)
+		time.Sleep(failoverSignalDelay)
 		return func() error { resume(); return nil }, err
 	}
 	if err := c.procs[leader].Process.Kill(); err != nil {
 		return nil, err
 	}
-	return func() error { return c.revive(leader) }, nil
+	return func() error { return c.restart(leader) }, nil
 }
 
-// firstPut begins puts, at one member and the other in turn, until one of them is acknowledged. It returns when that was, from begin on.
-func firstPut(ctx context.Context, members []pb.KVClient, begin time.Time) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, failoverBound)
+// timeToFirstPut begins puts, at one member and the other in turn, until one of them is acknowledged. It returns when that was, from begin on.
+func timeToFirstPut(ctx context.Context, members []pb.KVClient, begin time.Time) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	acknowledged := make(chan time.Duration, 1)
 	for n := 0; ; n++ {
@@ -110,11 +110,11 @@ func firstPut(ctx context.Context, members []pb.KVClient, begin time.Time) (time
 			}
 		}()
 		select {
-		case took := <-acknowledged:
-			return took, nil
+		case elapsed := <-acknowledged:
+			return elapsed, nil
 		case <-ctx.Done():
-			return 0, fmt.Errorf("no put was acknowledged within %v", failoverBound)
-		case <-time.After(failoverPause):
+			return 0, fmt.Errorf("no put was acknowledged within %v", failoverTimeout)
+		case <-time.After(failoverPutInterval):
 		}
 	}
 }

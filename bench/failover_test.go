@@ -26,7 +26,7 @@ func (m memberAfter) Put(ctx context.Context, _ *pb.PutRequest, _ ...grpc.CallOp
 
 func TestFirstPut_IsThatOfTheFirstMemberToServe(t *testing.T) {
 	now := time.Now()
-	took, err := firstPut(t.Context(), []pb.KVClient{memberAfter{serves: now.Add(time.Hour)}, memberAfter{serves: now.Add(50 * time.Millisecond)}}, now)
+	took, err := timeToFirstPut(t.Context(), []pb.KVClient{memberAfter{serves: now.Add(time.Hour)}, memberAfter{serves: now.Add(50 * time.Millisecond)}}, now)
 	if err != nil || took < 50*time.Millisecond || took > 10*time.Second {
 		t.Errorf("%v, %v", took, err)
 	}
@@ -35,7 +35,7 @@ func TestFirstPut_IsThatOfTheFirstMemberToServe(t *testing.T) {
 func TestFirstPut_FailsWhereNobodyServes(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("enough"))
-	if took, err := firstPut(ctx, []pb.KVClient{memberAfter{serves: time.Now().Add(time.Hour)}}, time.Now()); err == nil {
+	if took, err := timeToFirstPut(ctx, []pb.KVClient{memberAfter{serves: time.Now().Add(time.Hour)}}, time.Now()); err == nil {
 		t.Errorf("acknowledged after %v", took)
 	}
 }

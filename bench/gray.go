@@ -21,8 +21,8 @@ import (
 // the kernel removes their mounts and interfaces however they end.
 const opGray = "gray"
 
-// trialMax bounds a trial, which takes about 25 s.
-const trialMax = 2 * time.Minute
+// trialTimeout bounds a trial, which takes about 25 s.
+const trialTimeout = 2 * time.Minute
 
 // grayOptions are the flags of -ops=gray.
 type grayOptions struct {
@@ -49,7 +49,7 @@ func (o options) grayJobs() (jobs []job, _ error) {
 					"want clientv3, clientv3-one, grpc or grpc-one", client)
 			}
 			l := grayLoad{fault: grayFaults[i], client: client, measure: measure}
-			jobs = append(jobs, job{work: l, members: 3, withoutEtcd: l.fault.coldReads})
+			jobs = append(jobs, job{workload: l, members: 3, withoutEtcd: l.fault.coldReads})
 		}
 	}
 	return jobs, nil
@@ -62,7 +62,7 @@ func (o options) checkGray() error {
 	}
 	var missing []string
 	probe := exec.Command("true")
-	probe.SysProcAttr = isolated()
+	probe.SysProcAttr = isolatedProcAttr()
 	if os.Geteuid() != 0 {
 		missing = append(missing, "root")
 	} else if probe.Run() != nil {
@@ -88,42 +88,42 @@ func (o options) checkGray() error {
 // runTrials is runJobs for -ops=gray. args is the command line, which the trials inherit.
 func (o options) runTrials(
 	ctx context.Context, jobs []job, args []string,
-) (outs []outcome, failed error) {
+) (outcomes []outcome, _ error) {
 	for _, j := range jobs {
-		for _, c := range o.contendersIn(j) {
-			outs = append(outs, outcome{members: j.members, work: j.work, contender: c.name})
+		for _, c := range o.contendersFor(j) {
+			outcomes = append(outcomes, outcome{members: j.members, workload: j.workload, contender: c.name})
 		}
 	}
-	errs := make([]error, len(outs))
-	slots := make(chan struct{}, o.gray.parallel)
+	errs := make([]error, len(outcomes))
+	sem := make(chan struct{}, o.gray.parallel)
 	var trials sync.WaitGroup
-	for i, out := range outs {
-		slots <- struct{}{}
+	for i, out := range outcomes {
+		sem <- struct{}{}
 		if ctx.Err() != nil {
 			break
 		}
 		trials.Go(func() {
-			defer func() { <-slots }()
-			figures, err := o.spawnTrial(ctx, args, out.work.(grayLoad), out.contender)
+			defer func() { <-sem }()
+			figures, err := o.spawnTrial(ctx, args, out.workload.(grayLoad), out.contender)
 			var failure string
 			if err != nil {
 				failure = err.Error()
-				errs[i] = fmt.Errorf("%s, %s: %w", out.contender, out.work.load(), err)
+				errs[i] = fmt.Errorf("%s, %s: %w", out.contender, out.workload.label(), err)
 			}
-			outs[i] = newOutcome(out.members, out.work, out.contender, [][]figure{figures}, failure)
+			outcomes[i] = newOutcome(out.members, out.workload, out.contender, [][]figure{figures}, failure)
 			fmt.Fprintf(os.Stderr, "%s, %s: failed requests: %s\n",
-				out.work.load(), out.contender, outs[i].cell("failed"))
+				out.workload.label(), out.contender, outcomes[i].cell("failed"))
 		})
 	}
 	trials.Wait()
-	return outs, errors.Join(errs...)
+	return outcomes, errors.Join(errs...)
 }
 
 // spawnTrial runs this program again, for runTrial.
 func (o options) spawnTrial(
 	ctx context.Context, args []string, l grayLoad, contender string,
 ) ([]figure, error) {
-	ctx, cancel := context.WithTimeout(ctx, trialMax)
+	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
@@ -135,7 +135,7 @@ func (o options) spawnTrial(
 	})...)
 	cmd.Env = append(os.Environ(), "NO_PROXY=*") // only loopback addresses are exempt by default
 	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = isolated()
+	cmd.SysProcAttr = isolatedProcAttr()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 15 * time.Second
 	text, err := cmd.Output()
@@ -153,7 +153,7 @@ func (o options) spawnTrial(
 func (o options) runTrial(ctx context.Context, j job) (err error) {
 	all := o.contenders()
 	i := slices.IndexFunc(all, func(c contender) bool { return c.name == o.gray.trial })
-	l, ok := j.work.(grayLoad)
+	l, ok := j.workload.(grayLoad)
 	if i < 0 || !ok {
 		return errors.New("-gray-trial is internal")
 	}
@@ -161,18 +161,18 @@ func (o options) runTrial(ctx context.Context, j job) (err error) {
 	if err != nil {
 		return err
 	}
-	j.work = l
+	j.workload = l
 	// These restore the defaults. A blocked log and a full disk depend on them.
 	o.serverFlags = "--log-level=info --quota-backend-bytes=2147483648 " + o.serverFlags
-	e := &entrant{contender: all[i]}
-	defer e.stop()
-	figures, err := o.runRound(ctx, j, e, 0)
-	if o.gray.logs != "" && e.dir != "" {
-		kept := filepath.Join(o.gray.logs, l.fault.name+"-"+l.client+"-"+e.name)
-		err = errors.Join(err, copyLogs(e.dir, kept))
+	run := &contenderRun{contender: all[i]}
+	defer run.stop()
+	figures, err := o.runRound(ctx, j, run, 0)
+	if o.gray.logs != "" && run.dir != "" {
+		logDir := filepath.Join(o.gray.logs, l.fault.name+"-"+l.client+"-"+run.name)
+		err = errors.Join(err, copyLogs(run.dir, logDir))
 	}
 	if err != nil {
-		return fmt.Errorf("%s, %s: %w", l.load(), e.name, err)
+		return fmt.Errorf("%s, %s: %w", l.label(), run.name, err)
 	}
 	var values []float64
 	for _, f := range figures {

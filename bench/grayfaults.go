@@ -19,10 +19,10 @@ const sickMember = 0
 
 // grayFault is a row of the gray-failure table.
 type grayFault struct {
-	name   string // in -gray-faults
-	words  string // in docs/benchmarks.md
-	leads  bool   // the sick member is the leader
-	inject injector
+	name     string // in -gray-faults
+	label    string // in docs/benchmarks.md
+	onLeader bool   // the sick member is the leader
+	inject   injector
 	// extraPuts is the rate of additional small puts, which are not measured.
 	extraPuts int
 	// coldReads directs the gets at values on disk. etcd skips such a row: it reads through mmap,
@@ -41,39 +41,39 @@ var (
 
 // grayFaults are all rows, in the order of the table.
 var grayFaults = []grayFault{
-	{name: "none", words: "no fault", inject: impairLinks(nil)},
-	{name: "partial", words: "follower cut from the leader only", inject: impairLinks(cutLink, 1)},
-	{name: "one-way", words: "leader receives nothing", leads: true, inject: dropInbound},
-	{name: "mtu", words: "leader loses packets above 1,000 B", leads: true,
+	{name: "none", label: "no fault", inject: impairLinks(nil)},
+	{name: "partial", label: "follower cut from the leader only", inject: impairLinks(cutLink, 1)},
+	{name: "one-way", label: "leader receives nothing", onLeader: true, inject: dropInbound},
+	{name: "mtu", label: "leader loses packets above 1,000 B", onLeader: true,
 		inject: impairLinks(&impairment{maxBytes: 1000}, 1, 2)},
-	{name: "narrow-link", words: "follower's links at 200 kbit/s",
+	{name: "narrow-link", label: "follower's links at 200 kbit/s",
 		inject: impairLinks(&impairment{rate: 25_000}, 1, 2)},
-	{name: "hung-leader-disk", words: "leader's fsync hangs", leads: true,
+	{name: "hung-leader-disk", label: "leader's fsync hangs", onLeader: true,
 		inject: delaySyncs(time.Minute)},
-	{name: "hung-disk", words: "follower's fsync hangs", inject: delaySyncs(time.Minute)},
-	{name: "hung-log", words: "follower's fsync and server log hang", inject: hangDiskAndLog},
-	{name: "full-disk", words: "follower's disk is full", inject: exhaustDisk},
-	{name: "busy-disk", words: "follower's fsync takes 0.8 s, 500 more puts/s", extraPuts: 500,
+	{name: "hung-disk", label: "follower's fsync hangs", inject: delaySyncs(time.Minute)},
+	{name: "hung-log", label: "follower's fsync and server log hang", inject: hangDiskAndLog},
+	{name: "full-disk", label: "follower's disk is full", inject: exhaustDisk},
+	{name: "busy-disk", label: "follower's fsync takes 0.8 s, 500 more puts/s", extraPuts: 500,
 		inject: delaySyncs(800 * time.Millisecond)},
-	{name: "slow-reads", words: "leader's value reads take 0.2 s", leads: true, coldReads: true,
+	{name: "slow-reads", label: "leader's value reads take 0.2 s", onLeader: true, coldReads: true,
 		inject: delayValueReads(200 * time.Millisecond)},
-	{name: "hung-reads", words: "leader's value reads hang", leads: true, coldReads: true,
+	{name: "hung-reads", label: "leader's value reads hang", onLeader: true, coldReads: true,
 		inject: delayValueReads(time.Minute)},
-	{name: "starved", words: "leader runs 50 ms in every 450", leads: true,
+	{name: "starved", label: "leader runs 50 ms in every 450", onLeader: true,
 		inject: suspend(400*time.Millisecond, 50*time.Millisecond)},
-	{name: "throttled", words: "leader nearly frozen, at 0.5% of a CPU", leads: true,
+	{name: "throttled", label: "leader nearly frozen, at 0.5% of a CPU", onLeader: true,
 		inject: throttle},
-	{name: "frozen", words: "follower frozen", inject: suspend(time.Hour, 0)},
-	{name: "slow-link", words: "leader at 300 ms RTT", leads: true,
+	{name: "frozen", label: "follower frozen", inject: suspend(time.Hour, 0)},
+	{name: "slow-link", label: "leader at 300 ms RTT", onLeader: true,
 		inject: impairLinks(slowLink, 1, 2)},
-	{name: "lossy", words: "leader loses 15% of packets", leads: true,
+	{name: "lossy", label: "leader loses 15% of packets", onLeader: true,
 		inject: impairLinks(&impairment{loss: 0.15}, 1, 2)},
-	{name: "flapping", words: "follower cut off for 3 s in every 5", inject: flap},
-	{name: "crash-loop", words: "first leader killed every 4 s", leads: true, inject: crashLoop},
-	{name: "rolling", words: "rolling restart", leads: true, inject: rollingRestart},
+	{name: "flapping", label: "follower cut off for 3 s in every 5", inject: flap},
+	{name: "crash-loop", label: "first leader killed every 4 s", onLeader: true, inject: crashLoop},
+	{name: "rolling", label: "rolling restart", onLeader: true, inject: rollingRestart},
 	// No member is better than another in these two, so handling a gray failure can only harm.
-	{name: "all-slow", words: "all links at 300 ms RTT", leads: true, inject: slowAllLinks},
-	{name: "all-cut", words: "total partition for 3 s", leads: true, inject: cutAllLinksBriefly},
+	{name: "all-slow", label: "all links at 300 ms RTT", onLeader: true, inject: slowAllLinks},
+	{name: "all-cut", label: "total partition for 3 s", onLeader: true, inject: cutAllLinksBriefly},
 }
 
 func impairLinks(link *impairment, peers ...int) injector {
@@ -142,7 +142,7 @@ func delayValueReads(delay time.Duration) injector {
 func (t *grayTrial) strace(ctx context.Context, args []string) error {
 	pid := strconv.Itoa(t.cluster.pids()[sickMember])
 	cmd := exec.CommandContext(ctx, "strace", append(args, "-p", pid)...)
-	cmd.SysProcAttr = endWithParent()
+	cmd.SysProcAttr = killWithParent()
 	text, err := cmd.CombinedOutput()
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("strace: %w: %s", err, text)
@@ -165,7 +165,7 @@ func exhaustDisk(_ context.Context, t *grayTrial) error {
 func suspend(stopped, running time.Duration) injector {
 	return func(ctx context.Context, t *grayTrial) error {
 		for ctx.Err() == nil {
-			resume, err := t.cluster.hold(sickMember)
+			resume, err := t.cluster.freeze(sickMember)
 			if err != nil {
 				return err
 			}
@@ -246,9 +246,9 @@ func rollingRestart(ctx context.Context, t *grayTrial) error {
 }
 
 // restart signals a member, and starts it again once it has been down for the given time.
-func (t *grayTrial) restart(ctx context.Context, i int, with os.Signal, down time.Duration) error {
-	t.log.Printf("member %d is %v", i, with)
-	if err := t.cluster.procs[i].Process.Signal(with); err != nil {
+func (t *grayTrial) restart(ctx context.Context, i int, sig os.Signal, downtime time.Duration) error {
+	t.log.Printf("member %d is %v", i, sig)
+	if err := t.cluster.procs[i].Process.Signal(sig); err != nil {
 		return fmt.Errorf("member %d: %w", i, err)
 	}
 	select {
@@ -256,8 +256,8 @@ func (t *grayTrial) restart(ctx context.Context, i int, with os.Signal, down tim
 	case <-ctx.Done():
 		return nil
 	}
-	time.Sleep(down)
-	return t.cluster.revive(i)
+	time.Sleep(downtime)
+	return t.cluster.restart(i)
 }
 
 // grayFaultNames lists the values of -gray-faults.

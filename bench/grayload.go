@@ -22,15 +22,15 @@ import (
 
 // docs/benchmarks.md states these values: change both together.
 const (
-	grayMeasure  = 15 * time.Second      // requests that begin in this time count
-	grayInterval = 25 * time.Millisecond // between two requests
-	grayDeadline = 5 * time.Second       // of a request
-	graySettle   = 5 * time.Second       // the time that a cluster has to react to the fault
-	grayLeaseTTL = 10                    // seconds
+	grayMeasure        = 15 * time.Second      // requests that begin in this time count
+	grayInterval       = 25 * time.Millisecond // between two requests
+	grayRequestTimeout = 5 * time.Second       // of a request
+	graySettle         = 5 * time.Second       // the time that a cluster has to react to the fault
+	grayLeaseTTL       = 10                    // seconds
 )
 
 // coldKeys are too large for detcd to keep in memory.
-var coldKeys = keys{space: 3000, valueBytes: 8 << 10}
+var coldKeys = keySpec{space: 3000, valueBytes: 8 << 10}
 
 // grayClient is how the load reaches the cluster. The zero value is clientv3 with all endpoints.
 type grayClient struct {
@@ -57,13 +57,13 @@ type grayLoad struct {
 	hosts   *hosts // nil outside the process of a trial
 }
 
-func (grayLoad) kind() string             { return "gray" }
-func (l grayLoad) load() string           { return l.fault.name + ", " + l.client }
-func (l grayLoad) lasts() time.Duration   { return l.measure }
-func (l grayLoad) conditions() conditions { return conditions{hosts: l.hosts} }
+func (grayLoad) kind() string              { return "gray" }
+func (l grayLoad) label() string           { return l.fault.name + ", " + l.client }
+func (l grayLoad) duration() time.Duration { return l.measure }
+func (l grayLoad) conditions() conditions  { return conditions{hosts: l.hosts} }
 
 func (l grayLoad) leader() int {
-	if l.fault.leads {
+	if l.fault.onLeader {
 		return sickMember
 	}
 	return 1
@@ -84,9 +84,9 @@ type grayTrial struct {
 	cluster *cluster
 	log     *log.Logger // the faults and failed requests, beside the members' logs
 
-	mu      sync.Mutex
-	samples []graySample
-	seen    []map[int64]time.Time // by watcher, when it received each revision
+	mu         sync.Mutex
+	samples    []graySample
+	receivedAt []map[int64]time.Time // by watcher, when it received each revision
 }
 
 // graySample is a completed request.
@@ -122,21 +122,21 @@ func (l grayLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 	begin := time.Now()
 	t.log.Printf("fault %s begins at member %d; the leader is %d",
 		l.fault.name, sickMember, c.leader)
-	injected := make(chan error, 1)
-	go func() { injected <- l.fault.inject(ctx, t) }()
+	injectErr := make(chan error, 1)
+	go func() { injectErr <- l.fault.inject(ctx, t) }()
 	// The fault outlasts the last deadline, so that its end rescues no request.
-	sleep(ctx, l.measure+grayDeadline+10*grayInterval)
+	sleep(ctx, l.measure+grayRequestTimeout+10*grayInterval)
 	values, summaryErr := t.summarize(begin, time.Now())
 	lastTerm, leasesLeft, err := t.termAndLeases(ctx)
 	t.log.Print("the measurement ends")
 	cancel()
-	if err := errors.Join(<-injected, summaryErr, err); err != nil {
+	if err := errors.Join(<-injectErr, summaryErr, err); err != nil {
 		return nil, err
 	}
 	for i, exited := range c.exited {
 		select {
 		case exit := <-exited:
-			fmt.Fprintf(os.Stderr, "%s, %s: member %d has exited: %v\n", l.load(), c.name, i, exit)
+			fmt.Fprintf(os.Stderr, "%s, %s: member %d has exited: %v\n", l.label(), c.name, i, exit)
 		default:
 		}
 	}
@@ -162,7 +162,7 @@ func (t *grayTrial) summarize(begin, now time.Time) ([]float64, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var failed, failedLate float64
-	var late []time.Duration
+	var lateLatencies []time.Duration
 	var watchLag time.Duration
 	for _, s := range t.samples {
 		offset := s.begin.Sub(begin)
@@ -173,7 +173,7 @@ func (t *grayTrial) summarize(begin, now time.Time) ([]float64, error) {
 			failed++
 		}
 		if offset >= graySettle {
-			late = append(late, s.end.Sub(s.begin))
+			lateLatencies = append(lateLatencies, s.end.Sub(s.begin))
 			if s.failed {
 				failedLate++
 			}
@@ -181,18 +181,18 @@ func (t *grayTrial) summarize(begin, now time.Time) ([]float64, error) {
 		if s.revision == 0 {
 			continue
 		}
-		for _, seen := range t.seen {
-			at, ok := seen[s.revision]
+		for _, receivedAt := range t.receivedAt {
+			at, ok := receivedAt[s.revision]
 			if !ok {
 				at = now
 			}
 			watchLag = max(watchLag, at.Sub(s.end))
 		}
 	}
-	if len(late) == 0 {
+	if len(lateLatencies) == 0 {
 		return nil, errors.New("no request has completed")
 	}
-	return []float64{failed, failedLate, float64(middle(late)), float64(watchLag)}, nil
+	return []float64{failed, failedLate, float64(median(lateLatencies)), float64(watchLag)}, nil
 }
 
 // termAndLeases asks a healthy member. The read is serializable, so it needs no healthy leader.
@@ -227,16 +227,16 @@ func (t *grayTrial) startClients(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	go atIntervals(ctx, grayInterval, func(n int) { t.request(ctx, kv, n%2 == 0) })
+	go atIntervals(ctx, grayInterval, func(n int) { t.sendRequest(ctx, kv, n%2 == 0) })
 	if t.fault.extraPuts == 0 {
 		return nil
 	}
-	other, err := variant.dial(endpoints)
+	extraKV, err := variant.dial(endpoints)
 	if err != nil {
 		return err
 	}
 	go atIntervals(ctx, time.Second/time.Duration(t.fault.extraPuts), func(int) {
-		_, _ = other.Put(ctx, "extra", randomValue(256)) // only there to load the disks
+		_, _ = extraKV.Put(ctx, "extra", randomValue(256)) // only there to load the disks
 	})
 	return nil
 }
@@ -250,8 +250,8 @@ func atIntervals(ctx context.Context, interval time.Duration, f func(n int)) {
 	}
 }
 
-// request sends a put or a linearizable get, and records the result.
-func (t *grayTrial) request(ctx context.Context, kv clientv3.KV, put bool) {
+// sendRequest sends a put or a linearizable get, and records the result.
+func (t *grayTrial) sendRequest(ctx context.Context, kv clientv3.KV, put bool) {
 	key := fmt.Sprint("k/", rand.N(1000))
 	name := "get"
 	request := clientv3.OpGet(key)
@@ -262,13 +262,13 @@ func (t *grayTrial) request(ctx context.Context, kv clientv3.KV, put bool) {
 		request = clientv3.OpGet(string(keyAt(rand.N(coldKeys.space))))
 	}
 	s := graySample{begin: time.Now()}
-	limited, cancel := context.WithTimeout(ctx, grayDeadline)
+	callCtx, cancel := context.WithTimeout(ctx, grayRequestTimeout)
 	defer cancel()
-	response, err := kv.Do(limited, request)
+	response, err := kv.Do(callCtx, request)
 	s.end = time.Now()
 	s.failed = err != nil
 	if s.failed && ctx.Err() == nil {
-		t.log.Printf("a %s failed after %s: %v", name, short(s.end.Sub(s.begin)), err)
+		t.log.Printf("a %s failed after %s: %v", name, formatDuration(s.end.Sub(s.begin)), err)
 	}
 	if put && !s.failed {
 		s.revision = response.Put().Header.Revision
@@ -312,15 +312,15 @@ func (t *grayTrial) openStreams(ctx context.Context, first string, endpoints []s
 	responses := watch()
 	<-responses
 	client.SetEndpoints(endpoints...)
-	seen := map[int64]time.Time{}
-	t.seen = append(t.seen, seen)
+	receivedAt := map[int64]time.Time{}
+	t.receivedAt = append(t.receivedAt, receivedAt)
 	go func() {
 		for ; ctx.Err() == nil; responses = watch() {
 			for response := range responses {
 				t.mu.Lock()
 				for _, event := range response.Events {
 					revision = event.Kv.ModRevision
-					seen[revision] = time.Now()
+					receivedAt[revision] = time.Now()
 				}
 				t.mu.Unlock()
 			}

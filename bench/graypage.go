@@ -9,26 +9,26 @@ import (
 	"strings"
 )
 
-// The README shows the failed requests of one fault. The row begins with grayHeadline, by which
+// The README shows the failed requests of one fault. The row begins with grayHeadlinePrefix, by which
 // each of the two reports leaves the other's rows in place.
 const (
-	grayHeadline      = "| failed requests of 600, follower cut from the leader |"
-	grayHeadlineFault = "partial"
+	grayHeadlinePrefix = "| failed requests of 600, follower cut from the leader |"
+	grayHeadlineFault  = "partial"
 )
 
 // grayPageJobs is pageJobs for -ops=gray.
-func grayPageJobs(given options) ([]job, error) {
-	o, err := parse([]string{"-ops=" + opGray, fmt.Sprint("-short=", given.short)})
+func grayPageJobs(opts options) ([]job, error) {
+	o, err := parse([]string{"-ops=" + opGray, fmt.Sprint("-short=", opts.short)})
 	if err != nil {
 		return nil, err
 	}
-	o.report = given.report
-	o.dir = given.dir
-	o.detcd = given.detcd
-	o.etcd = given.etcd
-	o.gray.parallel = given.gray.parallel
-	o.gray.logs = given.gray.logs
-	if o != given || o.etcd == leftOut || o.detcd != "" && !o.short {
+	o.report = opts.report
+	o.dir = opts.dir
+	o.detcd = opts.detcd
+	o.etcd = opts.etcd
+	o.gray.parallel = opts.gray.parallel
+	o.gray.logs = opts.gray.logs
+	if o != opts || o.etcd == noEtcd || o.detcd != "" && !o.short {
 		return nil, errors.New("-report measures this commit and etcd under all faults: give it " +
 			"only -dir, -etcd=BINARY, -gray-parallel and -gray-logs, " +
 			"or for a trial -short and -detcd")
@@ -38,7 +38,7 @@ func grayPageJobs(given options) ([]job, error) {
 
 // writeGrayPages writes the gray-failure table into docs/benchmarks.md, and its headline into the
 // README.
-func writeGrayPages(root string, a about, outs []outcome) error {
+func writeGrayPages(root string, env environment, outcomes []outcome) error {
 	columns := grayFigures(nil)
 	table := "| detcd / etcd |"
 	for _, column := range columns {
@@ -47,38 +47,38 @@ func writeGrayPages(root string, a about, outs []outcome) error {
 	table += "\n|---|" + strings.Repeat("---|", len(columns)) + "\n"
 	var headline string
 	for _, fault := range grayFaults {
-		detcd := grayOutcome(outs, fault, nameDetcd)
-		etcd := grayOutcome(outs, fault, nameEtcd)
-		table += "| " + fault.words + " |"
+		detcd := grayOutcome(outcomes, fault, nameDetcd)
+		etcd := grayOutcome(outcomes, fault, nameEtcd)
+		table += "| " + fault.label + " |"
 		for _, column := range columns {
 			table += fmt.Sprintf(" %s / %s |", detcd.cell(column.name), etcd.cell(column.name))
 		}
 		table += "\n"
 		if fault.name == grayHeadlineFault {
 			headline = fmt.Sprintf("%s %s | %s |\n",
-				grayHeadline, detcd.cell("failed"), etcd.cell("failed"))
+				grayHeadlinePrefix, detcd.cell("failed"), etcd.cell("failed"))
 		}
 	}
-	machine, _, _ := strings.Cut(a.markdown(), "- **Disk**") // the members use tmpfs
-	section := machine + "\n" + headlinesHead + headline + "\n" + table
+	machine, _, _ := strings.Cut(env.markdown(), "- **Disk**") // the members use tmpfs
+	section := machine + "\n" + headlinesHeader + headline + "\n" + table
 	others, _, err := readHeadlines(root)
 	if err != nil {
 		return err
 	}
 	return errors.Join(
-		fill(filepath.Join(root, "docs", "benchmarks.md"), map[string]string{opGray: section}),
-		fill(filepath.Join(root, "README.md"), map[string]string{"headlines": others + headline}))
+		replaceSections(filepath.Join(root, "docs", "benchmarks.md"), map[string]string{opGray: section}),
+		replaceSections(filepath.Join(root, "README.md"), map[string]string{"headlines": others + headline}))
 }
 
 // grayOutcome returns the zero outcome for a trial that was not run.
-func grayOutcome(outs []outcome, fault grayFault, contender string) outcome {
-	i := slices.IndexFunc(outs, func(out outcome) bool {
-		return out.contender == contender && out.work.(grayLoad).fault.name == fault.name
+func grayOutcome(outcomes []outcome, fault grayFault, contender string) outcome {
+	i := slices.IndexFunc(outcomes, func(out outcome) bool {
+		return out.contender == contender && out.workload.(grayLoad).fault.name == fault.name
 	})
 	if i < 0 {
 		return outcome{}
 	}
-	return outs[i]
+	return outcomes[i]
 }
 
 // readHeadlines splits the README's table into the row of -ops=gray and all other lines.
@@ -87,7 +87,7 @@ func readHeadlines(root string) (others, gray string, _ error) {
 	_, table, _ := strings.Cut(string(page), "<!-- bench headlines -->\n")
 	table, _, _ = strings.Cut(table, "<!-- end -->")
 	for line := range strings.Lines(table) {
-		if strings.HasPrefix(line, grayHeadline) {
+		if strings.HasPrefix(line, grayHeadlinePrefix) {
 			gray = line
 		} else {
 			others += line

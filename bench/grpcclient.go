@@ -28,7 +28,7 @@ func dialGRPC(_ context.Context, addr string, _ int) (caller, error) {
 
 func (c grpcCaller) call(ctx context.Context, _ int, method string, request []byte) (int, error) {
 	// gRPC may hold on to what is being sent after the call has returned, so it gets a copy.
-	in, out := encoded(append([]byte(nil), request...)), answerLength(0)
+	in, out := encoded(append([]byte(nil), request...)), responseLength(0)
 	err := c.conn.Invoke(ctx, method, &in, &out, grpc.ForceCodecV2(encodedCodec{}), grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	return int(out), err
 }
@@ -36,8 +36,8 @@ func (c grpcCaller) call(ctx context.Context, _ int, method string, request []by
 func (c grpcCaller) close() { c.conn.Close() }
 
 type (
-	encoded      []byte
-	answerLength int
+	encoded        []byte
+	responseLength int
 )
 
 // encodedCodec passes messages that are encoded already, and of answers reads only the length.
@@ -50,7 +50,7 @@ func (encodedCodec) Marshal(v any) (mem.BufferSlice, error) {
 }
 
 func (encodedCodec) Unmarshal(data mem.BufferSlice, v any) error {
-	*v.(*answerLength) = answerLength(data.Len())
+	*v.(*responseLength) = responseLength(data.Len())
 	return nil
 }
 

@@ -26,8 +26,8 @@ func bucketOf(d time.Duration) int {
 	return (shift+1)<<subBits + int(v>>shift) - subBuckets
 }
 
-// bucketMiddle is the middle of the durations that fall into bucket i.
-func bucketMiddle(i int) time.Duration {
+// bucketMidpoint is the middle of the durations that fall into bucket i.
+func bucketMidpoint(i int) time.Duration {
 	if i < subBuckets {
 		return time.Duration(i)
 	}
@@ -74,5 +74,5 @@ func (h *histogram) quantile(q float64) time.Duration {
 			break
 		}
 	}
-	return bucketMiddle(last)
+	return bucketMidpoint(last)
 }

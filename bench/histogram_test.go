@@ -8,7 +8,7 @@ import (
 
 func TestHistogram_ReadsBackWithinOneBucket(t *testing.T) {
 	for _, d := range []time.Duration{0, 1, 31, 32, 33, 63, 64, 1000, 12345, time.Millisecond, 7 * time.Second, time.Hour, math.MaxInt64} {
-		got := bucketMiddle(bucketOf(d))
+		got := bucketMidpoint(bucketOf(d))
 		if off := math.Abs(float64(got - d)); off > float64(d)/subBuckets {
 			t.Errorf("%d is read back as %d", d, got)
 		}
@@ -17,8 +17,8 @@ func TestHistogram_ReadsBackWithinOneBucket(t *testing.T) {
 
 func TestHistogram_BucketsGrow(t *testing.T) {
 	for i := 1; i < bucketOf(math.MaxInt64); i++ {
-		if bucketMiddle(i) <= bucketMiddle(i-1) || bucketOf(bucketMiddle(i)) != i {
-			t.Fatalf("bucket %d: middle %d, before it %d", i, bucketMiddle(i), bucketMiddle(i-1))
+		if bucketMidpoint(i) <= bucketMidpoint(i-1) || bucketOf(bucketMidpoint(i)) != i {
+			t.Fatalf("bucket %d: middle %d, before it %d", i, bucketMidpoint(i), bucketMidpoint(i-1))
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// hold stops a member's process where it is; resume lets it go on, once.
-func (c *cluster) hold(i int) (resume func(), err error) {
+// freeze stops a member's process where it is; resume lets it go on, once.
+func (c *cluster) freeze(i int) (resume func(), err error) {
 	p := c.procs[i].Process
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return nil, err

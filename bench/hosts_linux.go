@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isolated starts a process in new network and mount namespaces, which end with it. If bench is
+// isolatedProcAttr starts a process in new network and mount namespaces, which end with it. If bench is
 // killed, the process gets SIGTERM, so that it can still remove its cgroup.
-func isolated() *syscall.SysProcAttr {
+func isolatedProcAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{
 		Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS,
 		Pdeathsig:    syscall.SIGTERM,

@@ -11,7 +11,7 @@ import (
 
 // Only Linux has namespaces. checkGray refuses the workload before any of these is called.
 
-func isolated() *syscall.SysProcAttr                    { return nil }
+func isolatedProcAttr() *syscall.SysProcAttr            { return nil }
 func checkIsolated() error                              { return errors.ErrUnsupported }
 func newNamespace(netip.Addr) (*os.File, string, error) { return nil, "", errors.ErrUnsupported }
 func openTun(netip.Addr) (*os.File, error)              { return nil, errors.ErrUnsupported }

@@ -7,15 +7,15 @@ import (
 
 // idleLoad measures the CPU time of members that have no clients: the cost of their timers and
 // heartbeats.
-type idleLoad struct{ measure, rest time.Duration }
+type idleLoad struct{ measure, settle time.Duration }
 
-func (idleLoad) kind() string           { return "idle" }
-func (idleLoad) load() string           { return "no clients" }
-func (l idleLoad) lasts() time.Duration { return l.measure }
+func (idleLoad) kind() string              { return "idle" }
+func (idleLoad) label() string             { return "no clients" }
+func (l idleLoad) duration() time.Duration { return l.measure }
 
 // prepare waits until the work that follows a start is done.
 func (l idleLoad) prepare(ctx context.Context, _ *cluster) error {
-	sleep(ctx, l.rest)
+	sleep(ctx, l.settle)
 	return ctx.Err()
 }
 

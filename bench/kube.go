@@ -15,24 +15,24 @@ import (
 // kubeLoad is what a Kubernetes cluster does to its store: objects as they are, written and listed
 // as API servers do it (kubeobjects.go, kubeclient.go).
 type kubeLoad struct {
-	nodes int           // stored, each with podsPerNode pods
-	rest  time.Duration // before the server's memory is read
+	nodes  int           // stored, each with podsPerNode pods
+	settle time.Duration // before the server's memory is read
 }
 
 const (
 	podsPerNode = 30
-	// kubePage is how many objects an API server asks for at a time.
-	kubePage = 10_000
-	// kubeHistory is for how long API servers keep history before they compact it.
-	kubeHistory = 5 * time.Minute
+	// kubePageSize is how many objects an API server asks for at a time.
+	kubePageSize = 10_000
+	// kubeCompactionInterval is for how long API servers keep history before they compact it.
+	kubeCompactionInterval = 5 * time.Minute
 )
 
 func (kubeLoad) kind() string                            { return "kube" }
-func (kubeLoad) alone()                                  {}
-func (kubeLoad) lasts() time.Duration                    { return 2 * time.Second }
+func (kubeLoad) standalone()                             {}
+func (kubeLoad) duration() time.Duration                 { return 2 * time.Second }
 func (kubeLoad) rounds() int                             { return 1 }
 func (kubeLoad) prepare(context.Context, *cluster) error { return nil }
-func (l kubeLoad) load() string {
+func (l kubeLoad) label() string {
 	return fmt.Sprintf("%d nodes, %d pods", l.nodes, l.nodes*podsPerNode)
 }
 
@@ -40,10 +40,10 @@ func (l kubeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	store := &kubeStore{}
-	if err := l.live(ctx, c, store); err != nil {
+	if err := l.populate(ctx, c, store); err != nil {
 		return nil, err
 	}
-	sleep(ctx, l.rest)
+	sleep(ctx, l.settle)
 	if _, err := settledMemory(ctx, c); err != nil {
 		return nil, err
 	}
@@ -51,36 +51,36 @@ func (l kubeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 	if err != nil {
 		return nil, err
 	}
-	back, err := c.killAndStart(ctx)
+	restartTime, err := c.timeRestart(ctx)
 	if err != nil {
 		return nil, err
 	}
-	listed, beats, err := l.list(ctx, c, store, started)
+	listTime, heartbeatLatency, err := l.list(ctx, c, store, started)
 	if err != nil {
 		return nil, fmt.Errorf("list: %w", err)
 	}
 	return []figure{
 		bytesFigure("anonymous memory", anonymous, "memory"),
-		timeFigure("back after a kill", back, "start"),
-		timeFigure("list of all", listed, "list"),
-		timeFigure("heartbeats beside it, p99", beats.quantile(0.99), ""),
+		timeFigure("back after a kill", restartTime, "start"),
+		timeFigure("list of all", listTime, "list"),
+		timeFigure("heartbeats beside it, p99", heartbeatLatency.quantile(0.99), ""),
 	}, nil
 }
 
-// live stores all objects. Then it writes what the nodes write while history is kept, as fast as
+// populate stores all objects. Then it writes what the nodes write while history is kept, as fast as
 // the server takes it, and compacts as an API server does.
-func (l kubeLoad) live(ctx context.Context, c *cluster, store *kubeStore) error {
+func (l kubeLoad) populate(ctx context.Context, c *cluster, store *kubeStore) error {
 	client, err := dialKube(ctx, c, store)
 	if err != nil {
 		return err
 	}
 	defer client.close()
 	for kind, n := range [...]int{kubeLease: l.nodes, kubeNode: l.nodes, kubePod: l.nodes * podsPerNode} {
-		if err := client.fill(ctx, kubeKind(kind), 0, n); err != nil {
+		if err := client.create(ctx, kubeKind(kind), 0, n); err != nil {
 			return fmt.Errorf("load: %w", err)
 		}
 	}
-	if _, err := client.beats(ctx, l.nodes, kubeHistory, false, &histogram{}); err != nil {
+	if _, err := client.sendHeartbeats(ctx, l.nodes, kubeCompactionInterval, false, &histogram{}); err != nil {
 		return fmt.Errorf("heartbeats: %w", err)
 	}
 	return c.compact(ctx, 0)
@@ -94,10 +94,10 @@ func (c *cluster) compact(ctx context.Context, keep int64) error {
 	}
 	defer conn.Close()
 	kv := pb.NewKVClient(conn)
-	got, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("compact_rev_key")})
+	resp, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("compact_rev_key")})
 	if err == nil {
 		// Physical, or the server would work on it during another one's round.
-		_, err = kv.Compact(ctx, &pb.CompactionRequest{Revision: got.Header.Revision - keep, Physical: true})
+		_, err = kv.Compact(ctx, &pb.CompactionRequest{Revision: resp.Header.Revision - keep, Physical: true})
 	}
 	if err != nil {
 		return fmt.Errorf("compact: %w", err)
@@ -107,7 +107,7 @@ func (c *cluster) compact(ctx context.Context, keep int64) error {
 
 // list has an API server start: it lists all objects, beside the heartbeats.
 func (l kubeLoad) list(ctx context.Context, c *cluster, store *kubeStore, started func()) (time.Duration, *histogram, error) {
-	pages, err := store.pages()
+	pages, err := store.listRequests()
 	if err != nil {
 		return 0, nil, err
 	}
@@ -116,29 +116,29 @@ func (l kubeLoad) list(ctx context.Context, c *cluster, store *kubeStore, starte
 		return 0, nil, err
 	}
 	defer client.close()
-	var took histogram
-	beating := make(chan error, 1)
-	beats, cancel := context.WithCancel(ctx)
+	var latency histogram
+	heartbeatErr := make(chan error, 1)
+	heartbeatCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
 		var err error
-		for beats.Err() == nil && err == nil {
-			_, err = client.beats(ctx, l.nodes, time.Second, true, &took)
+		for heartbeatCtx.Err() == nil && err == nil {
+			_, err = client.sendHeartbeats(ctx, l.nodes, time.Second, true, &latency)
 		}
-		beating <- err
+		heartbeatErr <- err
 	}()
 	sleep(ctx, time.Second)
 	started()
 	begin := time.Now()
 	err = listAll(ctx, c.addrs[0], pages)
-	listed := time.Since(begin)
+	listTime := time.Since(begin)
 	cancel()
-	return listed, &took, errors.Join(err, <-beating)
+	return listTime, &latency, errors.Join(err, <-heartbeatErr)
 }
 
-// pages are the requests by which an API server lists all objects. It would take the key where the
+// listRequests are the requests by which an API server lists all objects. It would take the key where the
 // next page begins from the last answer; here it is known before.
-func (s *kubeStore) pages() (requests [][]byte, err error) {
+func (s *kubeStore) listRequests() (requests [][]byte, err error) {
 	for kind := range kubeKinds {
 		var keys [][]byte
 		for i, revision := range s.revision[kind] {
@@ -149,8 +149,8 @@ func (s *kubeStore) pages() (requests [][]byte, err error) {
 		slices.SortFunc(keys, bytes.Compare)
 		end := []byte(kind.prefix())
 		end[len(end)-1]++
-		for page := range slices.Chunk(keys, kubePage) {
-			request, err := proto.Marshal(&pb.RangeRequest{Key: page[0], RangeEnd: end, Limit: kubePage})
+		for page := range slices.Chunk(keys, kubePageSize) {
+			request, err := proto.Marshal(&pb.RangeRequest{Key: page[0], RangeEnd: end, Limit: kubePageSize})
 			if err != nil {
 				return nil, err
 			}
@@ -170,7 +170,7 @@ func listAll(ctx context.Context, addr string, pages [][]byte) error {
 	for _, request := range pages {
 		if n, err := conn.call(ctx, 0, methodRange, request); err != nil {
 			return err
-		} else if n < kubePage/100 {
+		} else if n < kubePageSize/100 {
 			return fmt.Errorf("a page of %d bytes", n)
 		}
 	}

@@ -45,14 +45,14 @@ func fakeKube(t *testing.T) (*fakeServer, *kubeClient) {
 func TestKubeClient_WritesWhatNodesWrite(t *testing.T) {
 	f, k := fakeKube(t)
 	for kind, n := range [...]int{kubeLease: 1200, kubeNode: 30, kubePod: 60} {
-		if err := k.fill(t.Context(), kubeKind(kind), 0, n); err != nil {
+		if err := k.create(t.Context(), kubeKind(kind), 0, n); err != nil {
 			t.Fatal(err)
 		}
 	}
 	const total = 3 * writesPerSecond
 	before := len(f.written)
 	var took histogram
-	if n, err := k.beats(t.Context(), 3000, time.Second, false, &took); err != nil || n != total {
+	if n, err := k.sendHeartbeats(t.Context(), 3000, time.Second, false, &took); err != nil || n != total {
 		t.Fatal(n, err)
 	}
 	kinds := map[string]int{}
@@ -70,7 +70,7 @@ func TestKubeClient_WritesWhatNodesWrite(t *testing.T) {
 
 func TestKubeClient_NoticesThatSomebodyElseWrote(t *testing.T) {
 	f, k := fakeKube(t)
-	if err := k.fill(t.Context(), kubeLease, 0, 1); err != nil {
+	if err := k.create(t.Context(), kubeLease, 0, 1); err != nil {
 		t.Fatal(err)
 	}
 	f.mu.Lock()

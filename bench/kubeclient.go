@@ -23,14 +23,14 @@ const kubeWriters, kubeConns = 960, 12
 // written at last, and its beat. Each object belongs to one writer, so nothing here needs a lock.
 type kubeStore struct {
 	revision [kubeKinds][]int64
-	beat     [kubeKinds][]int
+	version  [kubeKinds][]int
 }
 
 // grow makes room for the objects of a kind.
 func (s *kubeStore) grow(kind kubeKind, n int) {
-	if more := n - len(s.revision[kind]); more > 0 {
-		s.revision[kind] = append(s.revision[kind], make([]int64, more)...)
-		s.beat[kind] = append(s.beat[kind], make([]int, more)...)
+	if missing := n - len(s.revision[kind]); missing > 0 {
+		s.revision[kind] = append(s.revision[kind], make([]int64, missing)...)
+		s.version[kind] = append(s.version[kind], make([]int, missing)...)
 	}
 }
 
@@ -62,11 +62,11 @@ func (k *kubeClient) close() {
 
 // write puts the next version of an object, if nobody else has written it.
 func (k *kubeClient) write(ctx context.Context, writer int, kind kubeKind, i int) error {
-	revision, beat := &k.store.revision[kind][i], &k.store.beat[kind][i]
+	revision, version := &k.store.revision[kind][i], &k.store.version[kind][i]
 	key := kind.key(i)
 	request, err := proto.Marshal(&pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: *revision}}},
-		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: kind.object(i, *beat+1)}}}},
+		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: kind.object(i, *version+1)}}}},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}},
 	})
 	if err != nil {
@@ -76,21 +76,21 @@ func (k *kubeClient) write(ctx context.Context, writer int, kind kubeKind, i int
 	if _, err := conn.call(ctx, client, methodTxn, request); err != nil {
 		return err
 	}
-	at, done, err := scanTxn(conn.waiting[client].answer)
+	newRevision, succeeded, err := scanTxn(conn.calls[client].responseHead)
 	if err != nil {
 		return err
 	}
-	if !done {
+	if !succeeded {
 		return fmt.Errorf("%s was changed by somebody else since revision %d", key, *revision)
 	}
-	*revision, *beat = at, *beat+1
+	*revision, *version = newRevision, *version+1
 	return nil
 }
 
-// fill writes the first version of the objects from..to of a kind, as fast as that goes.
-func (k *kubeClient) fill(ctx context.Context, kind kubeKind, from, to int) error {
+// create writes the first version of the objects from..to of a kind, as fast as that goes.
+func (k *kubeClient) create(ctx context.Context, kind kubeKind, from, to int) error {
 	k.store.grow(kind, to)
-	return k.all(func(writer int) error {
+	return k.forEachWriter(func(writer int) error {
 		for i := from + writer; i < to; i += kubeWriters {
 			if err := k.write(ctx, writer, kind, i); err != nil {
 				return err
@@ -100,12 +100,12 @@ func (k *kubeClient) fill(ctx context.Context, kind kubeKind, from, to int) erro
 	})
 }
 
-// all has each writer do something, and returns the first error.
-func (k *kubeClient) all(do func(writer int) error) error {
+// forEachWriter has each writer do something, and returns the first error.
+func (k *kubeClient) forEachWriter(f func(writer int) error) error {
 	errs := make([]error, kubeWriters)
 	var wg sync.WaitGroup
 	for w := range kubeWriters {
-		wg.Go(func() { errs[w] = do(w) })
+		wg.Go(func() { errs[w] = f(w) })
 	}
 	wg.Wait()
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
@@ -134,18 +134,18 @@ func kindOfWrite(n int) kubeKind {
 	return kubeLease
 }
 
-// beats writes what so many nodes write within a time. A write's time counts from when it was due.
+// sendHeartbeats writes what so many nodes write within a time. A write's time counts from when it was due.
 // Without a pace, what nodes write in that time comes as fast as the server takes it. It returns
 // how many there were.
-func (k *kubeClient) beats(ctx context.Context, nodes int, during time.Duration, paced bool, took *histogram) (int, error) {
-	total := int(float64(nodes) / 1000 * writesPerSecond * during.Seconds())
-	interval := during / time.Duration(max(total, 1))
+func (k *kubeClient) sendHeartbeats(ctx context.Context, nodes int, period time.Duration, paced bool, latency *histogram) (int, error) {
+	total := int(float64(nodes) / 1000 * writesPerSecond * period.Seconds())
+	interval := period / time.Duration(max(total, 1))
 	events := len(k.store.revision[kubeEvent])
 	k.store.grow(kubeEvent, events+total/writesPerSecond+kubeWriters+1)
 	var nextEvent atomic.Int64
 	nextEvent.Store(int64(events))
 	begin := time.Now()
-	err := k.all(func(writer int) error {
+	err := k.forEachWriter(func(writer int) error {
 		var counts [kubeKinds]int
 		for n := writer; n < total; n += kubeWriters {
 			due := begin.Add(interval * time.Duration(n))
@@ -159,21 +159,21 @@ func (k *kubeClient) beats(ctx context.Context, nodes int, during time.Duration,
 			if kind == kubeEvent {
 				i = int(nextEvent.Add(1)) - 1
 			} else {
-				known := len(k.store.revision[kind])
+				objects := len(k.store.revision[kind])
 				if kind == kubeLease {
-					known = min(known, nodes)
+					objects = min(objects, nodes)
 				}
-				own := (known - writer + kubeWriters - 1) / kubeWriters // the objects of this writer
-				if own <= 0 {
+				owned := (objects - writer + kubeWriters - 1) / kubeWriters // the objects of this writer
+				if owned <= 0 {
 					continue
 				}
-				i = writer + counts[kind]%own*kubeWriters
+				i = writer + counts[kind]%owned*kubeWriters
 				counts[kind]++
 			}
 			if err := k.write(ctx, writer, kind, i); err != nil {
 				return err
 			}
-			took.record(time.Since(due))
+			latency.record(time.Since(due))
 		}
 		return nil
 	})
@@ -182,8 +182,8 @@ func (k *kubeClient) beats(ctx context.Context, nodes int, during time.Duration,
 
 // kubeWatch is an API server that watches a kind of object.
 type kubeWatch struct {
-	stream *rawStream
-	last   atomic.Int64 // the newest revision that it was told of
+	stream       *rawStream
+	lastRevision atomic.Int64 // the newest revision that it was told of
 }
 
 // watchKube has API servers watch every kind, as they do: with the previous value, and told of
@@ -192,7 +192,7 @@ func watchKube(ctx context.Context, c *cluster, servers int) (watches []*kubeWat
 	for i := range servers {
 		for kind := range kubeKinds {
 			w := &kubeWatch{}
-			if w.stream, err = dialStream(ctx, c.addrs[i%len(c.addrs)], "/etcdserverpb.Watch/Watch", nil, w.answer); err != nil {
+			if w.stream, err = dialStream(ctx, c.addrs[i%len(c.addrs)], "/etcdserverpb.Watch/Watch", nil, w.handleResponse); err != nil {
 				return watches, err
 			}
 			watches = append(watches, w)
@@ -213,23 +213,23 @@ func watchKube(ctx context.Context, c *cluster, servers int) (watches []*kubeWat
 	return watches, nil
 }
 
-func (w *kubeWatch) answer(message []byte) error {
-	a, err := scanWatch(message)
+func (w *kubeWatch) handleResponse(message []byte) error {
+	resp, err := scanWatch(message)
 	if err != nil {
 		return err
 	}
-	if a.canceled {
-		return errors.New("a watch was canceled: " + a.reason)
+	if resp.canceled {
+		return errors.New("a watch was canceled: " + resp.reason)
 	}
-	for events := a.events; len(events) > 0; {
+	for events := resp.events; len(events) > 0; {
 		var revision int64
 		if revision, _, events, err = nextEvent(events); err != nil {
 			return err
 		}
-		if last := w.last.Load(); revision <= last { // each write changes one object
+		if last := w.lastRevision.Load(); revision <= last { // each write changes one object
 			return fmt.Errorf("an event of revision %d after one of %d", revision, last)
 		}
-		w.last.Store(revision)
+		w.lastRevision.Store(revision)
 	}
 	return nil
 }

@@ -52,20 +52,20 @@ func (k kubeKind) key(i int) []byte {
 const kubeMagic = "k8s\x00"
 
 // object returns version beat of object i.
-func (k kubeKind) object(i, beat int) []byte {
-	draw := rand.New(rand.NewPCG(uint64(k), uint64(i)))
+func (k kubeKind) object(i, version int) []byte {
+	rng := rand.New(rand.NewPCG(uint64(k), uint64(i)))
 	switch k {
 	case kubeLease:
-		return stored("coordination.k8s.io/v1", "Lease", newLease(draw, i, beat))
+		return encodeObject("coordination.k8s.io/v1", "Lease", newLease(rng, i, version))
 	case kubeNode:
-		return stored("v1", "Node", newNode(draw, i, beat))
+		return encodeObject("v1", "Node", newNode(rng, i, version))
 	case kubePod:
-		return stored("v1", "Pod", newPod(draw, i, beat))
+		return encodeObject("v1", "Pod", newPod(rng, i, version))
 	}
-	return stored("v1", "Event", newEvent(draw, i, beat))
+	return encodeObject("v1", "Event", newEvent(rng, i, version))
 }
 
-func stored(version, kind string, object interface{ Marshal() ([]byte, error) }) []byte {
+func encodeObject(version, kind string, object interface{ Marshal() ([]byte, error) }) []byte {
 	raw, err := object.Marshal()
 	if err == nil {
 		unknown := runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: version, Kind: kind}, Raw: raw}
@@ -80,67 +80,67 @@ func stored(version, kind string, object interface{ Marshal() ([]byte, error) })
 var (
 	kubeApps     = []string{"checkout", "catalogue", "search", "ledger", "mailer", "gateway", "recommend", "thumbnails", "inventory", "sessions", "billing"}
 	kubeTeams    = []string{"payments", "platform", "growth", "data", "identity"}
-	kubeStart    = time.Unix(1_750_000_000, 0)
+	kubeEpoch    = time.Unix(1_750_000_000, 0)
 	registryName = "registry.example.com"
 )
 
 func nodeName(i int) string { return fmt.Sprintf("node-%06d.example.internal", i) }
 
-// hexOf draws a word such as digests and ids are: half of its bits can't be compressed away.
-func hexOf(draw *rand.Rand, digits int) string {
+// randomHex draws a word such as digests and ids are: half of its bits can't be compressed away.
+func randomHex(rng *rand.Rand, digits int) string {
 	var b strings.Builder
 	for b.Len() < digits {
-		fmt.Fprintf(&b, "%016x", draw.Uint64())
+		fmt.Fprintf(&b, "%016x", rng.Uint64())
 	}
 	return b.String()[:digits]
 }
 
-// skewed draws a number from low to high; most are near low.
-func skewed(draw *rand.Rand, low, high int) int {
-	share := draw.Float64()
-	return low + int(float64(high-low)*share*share*share)
+// randomSkewed draws a number from low to high; most are near low.
+func randomSkewed(rng *rand.Rand, low, high int) int {
+	u := rng.Float64()
+	return low + int(float64(high-low)*u*u*u)
 }
 
-func uid(draw *rand.Rand) types.UID {
-	h := hexOf(draw, 32)
+func randomUID(rng *rand.Rand) types.UID {
+	h := randomHex(rng, 32)
 	return types.UID(h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:])
 }
 
-func beatTime(beat int) meta.Time {
-	return meta.NewTime(kubeStart.Add(time.Duration(beat) * 10 * time.Second))
+func versionTime(version int) meta.Time {
+	return meta.NewTime(kubeEpoch.Add(time.Duration(version) * 10 * time.Second))
 }
 
-// managed says which fields a client manages, as JSON of nested paths.
-func managed(manager, operation, subresource string, at meta.Time, paths []string) meta.ManagedFieldsEntry {
+// managedFields says which fields a client manages, as JSON of nested paths.
+func managedFields(manager, operation, subresource string, at meta.Time, paths []string) meta.ManagedFieldsEntry {
 	var b strings.Builder
 	b.WriteString("{")
 	for i, p := range paths {
 		if i > 0 {
 			b.WriteString(",")
 		}
-		words := strings.Split(p, ".")
-		for _, w := range words {
-			fmt.Fprintf(&b, `"f:%s":{`, w)
+		fields := strings.Split(p, ".")
+		for _, field := range fields {
+			fmt.Fprintf(&b, `"f:%s":{`, field)
 		}
-		b.WriteString(`".":{}` + strings.Repeat("}", len(words)))
+		b.WriteString(`".":{}` + strings.Repeat("}", len(fields)))
 	}
 	b.WriteString("}")
 	return meta.ManagedFieldsEntry{Manager: manager, Operation: meta.ManagedFieldsOperationType(operation), APIVersion: "v1", Time: &at,
 		FieldsType: "FieldsV1", FieldsV1: &meta.FieldsV1{Raw: []byte(b.String())}, Subresource: subresource}
 }
 
-func newLease(draw *rand.Rand, i, beat int) *coordination.Lease {
-	name, seconds, renewed := nodeName(i), int32(40), meta.NewMicroTime(beatTime(beat).Time)
+func newLease(rng *rand.Rand, i, version int) *coordination.Lease {
+	name, seconds, renewed := nodeName(i), int32(40), meta.NewMicroTime(versionTime(version).Time)
 	return &coordination.Lease{
-		ObjectMeta: meta.ObjectMeta{Name: name, Namespace: "kube-node-lease", UID: uid(draw), CreationTimestamp: beatTime(0),
-			OwnerReferences: []meta.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: name, UID: uid(draw)}},
-			ManagedFields:   []meta.ManagedFieldsEntry{managed("kubelet", "Update", "", beatTime(beat), []string{"metadata.ownerReferences", "spec.renewTime"})}},
+		ObjectMeta: meta.ObjectMeta{Name: name, Namespace: "kube-node-lease", UID: randomUID(rng), CreationTimestamp: versionTime(0),
+			OwnerReferences: []meta.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: name, UID: randomUID(rng)}},
+			ManagedFields:   []meta.ManagedFieldsEntry{managedFields("kubelet", "Update", "", versionTime(version), []string{"metadata.ownerReferences", "spec.renewTime"})}},
 		Spec: coordination.LeaseSpec{HolderIdentity: &name, LeaseDurationSeconds: &seconds, RenewTime: &renewed},
 	}
 }
 
-func newNode(draw *rand.Rand, i, beat int) *core.Node {
-	n := &core.Node{ObjectMeta: meta.ObjectMeta{Name: nodeName(i), UID: uid(draw), CreationTimestamp: beatTime(0),
+func newNode(rng *rand.Rand, i, version int) *core.Node {
+	n := &core.Node{ObjectMeta: meta.ObjectMeta{Name: nodeName(i), UID: randomUID(rng), CreationTimestamp: versionTime(0),
 		Labels: map[string]string{
 			"kubernetes.io/hostname": nodeName(i), "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64",
 			"topology.kubernetes.io/region": "north-1", "topology.kubernetes.io/zone": fmt.Sprintf("north-1%c", 'a'+i%3),
@@ -148,64 +148,64 @@ func newNode(draw *rand.Rand, i, beat int) *core.Node {
 		},
 		Annotations: map[string]string{"node.alpha.kubernetes.io/ttl": "0", "volumes.kubernetes.io/controller-managed-attach-detach": "true"},
 		ManagedFields: []meta.ManagedFieldsEntry{
-			managed("kubelet", "Update", "status", beatTime(beat), []string{"status.allocatable.cpu", "status.allocatable.memory", "status.conditions", "status.images", "status.nodeInfo.bootID"}),
-			managed("kube-controller-manager", "Update", "", beatTime(0), []string{"metadata.annotations", "spec.podCIDR", "spec.podCIDRs"}),
+			managedFields("kubelet", "Update", "status", versionTime(version), []string{"status.allocatable.cpu", "status.allocatable.memory", "status.conditions", "status.images", "status.nodeInfo.bootID"}),
+			managedFields("kube-controller-manager", "Update", "", versionTime(0), []string{"metadata.annotations", "spec.podCIDR", "spec.podCIDRs"}),
 		},
 	}}
 	n.Spec.PodCIDR = fmt.Sprintf("10.%d.%d.0/24", i>>8&255, i&255)
 	n.Status.Capacity = core.ResourceList{"cpu": resource.MustParse("16"), "memory": resource.MustParse("65536Mi"), "pods": resource.MustParse("110")}
 	n.Status.Allocatable = n.Status.Capacity
 	n.Status.Addresses = []core.NodeAddress{{Type: core.NodeInternalIP, Address: fmt.Sprintf("10.240.%d.%d", i>>8&255, i&255)}, {Type: core.NodeHostName, Address: nodeName(i)}}
-	n.Status.NodeInfo = core.NodeSystemInfo{MachineID: hexOf(draw, 32), SystemUUID: string(uid(draw)), BootID: string(uid(draw)), KernelVersion: "6.12.48-cloud-amd64",
+	n.Status.NodeInfo = core.NodeSystemInfo{MachineID: randomHex(rng, 32), SystemUUID: string(randomUID(rng)), BootID: string(randomUID(rng)), KernelVersion: "6.12.48-cloud-amd64",
 		OSImage: "Debian GNU/Linux 13", ContainerRuntimeVersion: "containerd://2.2.1", KubeletVersion: "v1.37.1", OperatingSystem: "linux", Architecture: "amd64"}
-	for _, about := range []string{"MemoryPressure", "DiskPressure", "PIDPressure", "Ready"} {
-		n.Status.Conditions = append(n.Status.Conditions, core.NodeCondition{Type: core.NodeConditionType(about), Status: "False", Reason: "KubeletHas" + about,
-			Message: "kubelet has no " + about, LastHeartbeatTime: beatTime(beat), LastTransitionTime: beatTime(0)})
+	for _, condition := range []string{"MemoryPressure", "DiskPressure", "PIDPressure", "Ready"} {
+		n.Status.Conditions = append(n.Status.Conditions, core.NodeCondition{Type: core.NodeConditionType(condition), Status: "False", Reason: "KubeletHas" + condition,
+			Message: "kubelet has no " + condition, LastHeartbeatTime: versionTime(version), LastTransitionTime: versionTime(0)})
 	}
-	for range skewed(draw, 70, 290) {
-		repository := fmt.Sprintf("%s/%s/%s-%s", registryName, kubeTeams[draw.IntN(len(kubeTeams))], kubeApps[draw.IntN(len(kubeApps))], hexOf(draw, 4))
-		n.Status.Images = append(n.Status.Images, core.ContainerImage{SizeBytes: draw.Int64N(1 << 30),
-			Names: []string{repository + "@sha256:" + hexOf(draw, 64), fmt.Sprintf("%s:v%d.%d.%d-%s", repository, draw.IntN(9), draw.IntN(30), draw.IntN(90), hexOf(draw, 8))}})
+	for range randomSkewed(rng, 70, 290) {
+		repository := fmt.Sprintf("%s/%s/%s-%s", registryName, kubeTeams[rng.IntN(len(kubeTeams))], kubeApps[rng.IntN(len(kubeApps))], randomHex(rng, 4))
+		n.Status.Images = append(n.Status.Images, core.ContainerImage{SizeBytes: rng.Int64N(1 << 30),
+			Names: []string{repository + "@sha256:" + randomHex(rng, 64), fmt.Sprintf("%s:v%d.%d.%d-%s", repository, rng.IntN(9), rng.IntN(30), rng.IntN(90), randomHex(rng, 8))}})
 	}
 	return n
 }
 
-func newPod(draw *rand.Rand, i, beat int) *core.Pod {
+func newPod(rng *rand.Rand, i, version int) *core.Pod {
 	app, team := kubeApps[i%len(kubeApps)], kubeTeams[i%len(kubeTeams)]
-	p := &core.Pod{ObjectMeta: meta.ObjectMeta{Name: fmt.Sprintf("%s-%06d", app, i), Namespace: fmt.Sprintf("team-%02d", i%40), UID: uid(draw), CreationTimestamp: beatTime(0),
-		Labels:          map[string]string{"app.kubernetes.io/name": app, "app.kubernetes.io/part-of": team, "pod-template-hash": hexOf(draw, 10)},
-		Annotations:     map[string]string{"checksum/config": hexOf(draw, 64), "prometheus.io/scrape": "true", "prometheus.io/port": "9090"},
-		OwnerReferences: []meta.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: app + "-" + hexOf(draw, 10), UID: uid(draw)}},
+	p := &core.Pod{ObjectMeta: meta.ObjectMeta{Name: fmt.Sprintf("%s-%06d", app, i), Namespace: fmt.Sprintf("team-%02d", i%40), UID: randomUID(rng), CreationTimestamp: versionTime(0),
+		Labels:          map[string]string{"app.kubernetes.io/name": app, "app.kubernetes.io/part-of": team, "pod-template-hash": randomHex(rng, 10)},
+		Annotations:     map[string]string{"checksum/config": randomHex(rng, 64), "prometheus.io/scrape": "true", "prometheus.io/port": "9090"},
+		OwnerReferences: []meta.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: app + "-" + randomHex(rng, 10), UID: randomUID(rng)}},
 	}}
 	var paths []string
-	containers, settings := 1+draw.IntN(3), skewed(draw, 38, 200)
+	containers, envVars := 1+rng.IntN(3), randomSkewed(rng, 38, 200)
 	for c := range containers {
-		one := core.Container{Name: fmt.Sprintf("%s-%d", app, c), Image: fmt.Sprintf("%s/%s/%s@sha256:%s", registryName, team, app, hexOf(draw, 64)),
+		container := core.Container{Name: fmt.Sprintf("%s-%d", app, c), Image: fmt.Sprintf("%s/%s/%s@sha256:%s", registryName, team, app, randomHex(rng, 64)),
 			Resources: core.ResourceRequirements{Requests: core.ResourceList{"cpu": resource.MustParse("250m"), "memory": resource.MustParse("512Mi")}}}
-		for e := range settings / containers {
+		for e := range envVars / containers {
 			name := fmt.Sprintf("%s_%s_SETTING_%d", strings.ToUpper(team), strings.ToUpper(app), e)
-			one.Env = append(one.Env, core.EnvVar{Name: name, Value: fmt.Sprintf("http://%s.team-%02d.svc.cluster.local:8080/%s", kubeApps[draw.IntN(len(kubeApps))], draw.IntN(40), hexOf(draw, 12))})
-			paths = append(paths, fmt.Sprintf(`spec.containers.k:{\"name\":\"%s\"}.env.k:{\"name\":\"%s\"}.value`, one.Name, name))
+			container.Env = append(container.Env, core.EnvVar{Name: name, Value: fmt.Sprintf("http://%s.team-%02d.svc.cluster.local:8080/%s", kubeApps[rng.IntN(len(kubeApps))], rng.IntN(40), randomHex(rng, 12))})
+			paths = append(paths, fmt.Sprintf(`spec.containers.k:{\"name\":\"%s\"}.env.k:{\"name\":\"%s\"}.value`, container.Name, name))
 		}
-		one.VolumeMounts = []core.VolumeMount{{Name: "config", MountPath: "/etc/" + app, ReadOnly: true}, {Name: "token", MountPath: "/var/run/secrets/kubernetes.io/serviceaccount", ReadOnly: true}}
-		p.Spec.Containers = append(p.Spec.Containers, one)
-		p.Status.ContainerStatuses = append(p.Status.ContainerStatuses, core.ContainerStatus{Name: one.Name, Ready: true, RestartCount: int32(beat),
-			Image: one.Image, ImageID: one.Image, ContainerID: "containerd://" + hexOf(draw, 64), State: core.ContainerState{Running: &core.ContainerStateRunning{StartedAt: beatTime(beat)}}})
+		container.VolumeMounts = []core.VolumeMount{{Name: "config", MountPath: "/etc/" + app, ReadOnly: true}, {Name: "token", MountPath: "/var/run/secrets/kubernetes.io/serviceaccount", ReadOnly: true}}
+		p.Spec.Containers = append(p.Spec.Containers, container)
+		p.Status.ContainerStatuses = append(p.Status.ContainerStatuses, core.ContainerStatus{Name: container.Name, Ready: true, RestartCount: int32(version),
+			Image: container.Image, ImageID: container.Image, ContainerID: "containerd://" + randomHex(rng, 64), State: core.ContainerState{Running: &core.ContainerStateRunning{StartedAt: versionTime(version)}}})
 	}
-	p.ManagedFields = []meta.ManagedFieldsEntry{managed("kube-controller-manager", "Update", "", beatTime(0), paths),
-		managed("kubelet", "Update", "status", beatTime(beat), []string{"status.conditions", "status.containerStatuses", "status.podIP"})}
+	p.ManagedFields = []meta.ManagedFieldsEntry{managedFields("kube-controller-manager", "Update", "", versionTime(0), paths),
+		managedFields("kubelet", "Update", "status", versionTime(version), []string{"status.conditions", "status.containerStatuses", "status.podIP"})}
 	p.Spec.NodeName, p.Spec.ServiceAccountName, p.Spec.RestartPolicy = nodeName(i/30), app, core.RestartPolicyAlways
 	p.Status.Phase, p.Status.PodIP = core.PodRunning, fmt.Sprintf("10.%d.%d.%d", i>>16&255, i>>8&255, i&255)
-	for _, about := range []core.PodConditionType{core.PodScheduled, core.PodInitialized, core.ContainersReady, core.PodReady} {
-		p.Status.Conditions = append(p.Status.Conditions, core.PodCondition{Type: about, Status: core.ConditionTrue, LastTransitionTime: beatTime(beat)})
+	for _, condition := range []core.PodConditionType{core.PodScheduled, core.PodInitialized, core.ContainersReady, core.PodReady} {
+		p.Status.Conditions = append(p.Status.Conditions, core.PodCondition{Type: condition, Status: core.ConditionTrue, LastTransitionTime: versionTime(version)})
 	}
 	return p
 }
 
-func newEvent(draw *rand.Rand, i, beat int) *core.Event {
+func newEvent(rng *rand.Rand, i, version int) *core.Event {
 	pod := fmt.Sprintf("%s-%06d", kubeApps[i%len(kubeApps)], i)
-	return &core.Event{ObjectMeta: meta.ObjectMeta{Name: pod + "." + hexOf(draw, 16), Namespace: fmt.Sprintf("team-%02d", i%40), UID: uid(draw), CreationTimestamp: beatTime(beat)},
-		InvolvedObject: core.ObjectReference{Kind: "Pod", Namespace: fmt.Sprintf("team-%02d", i%40), Name: pod, UID: uid(draw), APIVersion: "v1"},
-		Reason:         "Pulled", Message: fmt.Sprintf("Successfully pulled image %q in %dms", registryName+"/"+pod, draw.IntN(9000)), Type: "Normal", Count: 1,
-		Source: core.EventSource{Component: "kubelet", Host: nodeName(i / 30)}, FirstTimestamp: beatTime(beat), LastTimestamp: beatTime(beat)}
+	return &core.Event{ObjectMeta: meta.ObjectMeta{Name: pod + "." + randomHex(rng, 16), Namespace: fmt.Sprintf("team-%02d", i%40), UID: randomUID(rng), CreationTimestamp: versionTime(version)},
+		InvolvedObject: core.ObjectReference{Kind: "Pod", Namespace: fmt.Sprintf("team-%02d", i%40), Name: pod, UID: randomUID(rng), APIVersion: "v1"},
+		Reason:         "Pulled", Message: fmt.Sprintf("Successfully pulled image %q in %dms", registryName+"/"+pod, rng.IntN(9000)), Type: "Normal", Count: 1,
+		Source: core.EventSource{Component: "kubelet", Host: nodeName(i / 30)}, FirstTimestamp: versionTime(version), LastTimestamp: versionTime(version)}
 }

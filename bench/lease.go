@@ -25,15 +25,15 @@ const (
 	methodLeaseKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive"
 	// leaseTTL is so long that no lease ends while bench runs.
 	leaseTTL = 7200
-	// leaseFirst is the id of the first lease.
-	leaseFirst = int64(1) << 40
+	// firstLeaseID is the id of the first lease.
+	firstLeaseID = int64(1) << 40
 	// The load that grants leases: as many clients and connections as the larger one of the simple loads.
 	grantClients, grantConns = 1000, 100
 )
 
-func (leaseLoad) kind() string           { return "lease" }
-func (l leaseLoad) lasts() time.Duration { return l.warmUp + l.measure }
-func (l leaseLoad) load() string {
+func (leaseLoad) kind() string              { return "lease" }
+func (l leaseLoad) duration() time.Duration { return l.warmUp + l.measure }
+func (l leaseLoad) label() string {
 	return fmt.Sprintf("%d leases/%d streams, %d under way on each", l.leases, l.streams, l.pipeline)
 }
 
@@ -51,8 +51,8 @@ func (l leaseLoad) grant(ctx context.Context, addrs []string) error {
 	conns := min(grantConns, l.leases)
 	perConn := min(grantClients/conns, (l.leases+conns-1)/conns)
 	var next atomic.Int64
-	var all sync.WaitGroup
-	failed := make(chan error, conns*perConn)
+	var wg sync.WaitGroup
+	errs := make(chan error, conns*perConn)
 	for i := range conns {
 		conn, err := dialRaw(ctx, addrs[i%len(addrs)], perConn)
 		if err != nil {
@@ -60,23 +60,23 @@ func (l leaseLoad) grant(ctx context.Context, addrs []string) error {
 		}
 		defer conn.close()
 		for client := range perConn {
-			all.Go(func() {
+			wg.Go(func() {
 				for n := next.Add(1) - 1; n < int64(l.leases); n = next.Add(1) - 1 {
-					request, err := proto.Marshal(&pb.LeaseGrantRequest{ID: leaseFirst + n, TTL: leaseTTL})
+					request, err := proto.Marshal(&pb.LeaseGrantRequest{ID: firstLeaseID + n, TTL: leaseTTL})
 					if err == nil {
 						_, err = conn.call(ctx, client, methodLeaseGrant, request)
 					}
 					if err != nil {
-						failed <- err
+						errs <- err
 						return
 					}
 				}
 			})
 		}
 	}
-	all.Wait()
+	wg.Wait()
 	select {
-	case err := <-failed:
+	case err := <-errs:
 		return err
 	default:
 		return nil
@@ -88,13 +88,13 @@ func (l leaseLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 }
 
 func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, started func()) ([]figure, error) {
-	peak := startPeak(m)
+	peak := startPeakMeter(m)
 	defer peak.stop()
-	ctx, cancel := context.WithTimeout(ctx, l.lasts()+20*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, l.duration()+20*time.Second)
 	defer cancel()
 	started()
 	var phase atomic.Int32
-	var streams []*renewStream
+	var streams []*keepAliveStream
 	defer func() {
 		for _, s := range streams {
 			s.raw.close()
@@ -102,14 +102,14 @@ func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, started f
 	}()
 	perStream := l.leases / l.streams
 	for i := range l.streams {
-		s := &renewStream{phase: &phase, first: leaseFirst + int64(i*perStream), sent: make([]time.Time, perStream)}
+		s := &keepAliveStream{phase: &phase, firstID: firstLeaseID + int64(i*perStream), sentAt: make([]time.Time, perStream)}
 		if err := s.open(ctx, addrs[i%len(addrs)], l.pipeline); err != nil {
 			return nil, err
 		}
 		streams = append(streams, s)
 	}
 	sleep(ctx, l.warmUp)
-	server0, client0, err := cpuOf(m)
+	serverBefore, clientBefore, err := cpuTimes(m)
 	if err != nil {
 		return nil, err
 	}
@@ -118,55 +118,55 @@ func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, started f
 	sleep(ctx, l.measure)
 	phase.Store(stopping)
 	elapsed := time.Since(begin)
-	server1, client1, err := cpuOf(m)
+	serverAfter, clientAfter, err := cpuTimes(m)
 	if err != nil {
 		return nil, err
 	}
-	var times histogram
+	var latency histogram
 	for _, s := range streams {
 		if <-s.raw.done; s.err() != nil {
 			return nil, fmt.Errorf("keep alive: %w", s.err())
 		}
-		times.add(&s.times)
+		latency.add(&s.latency)
 	}
 	rss, err := peak.stop()
 	if err != nil {
 		return nil, err
 	}
-	n := times.total()
+	n := latency.total()
 	if n == 0 {
 		return nil, fmt.Errorf("no renewal within %v", l.measure)
 	}
 	return []figure{
 		countFigure("keepalives/s", float64(n)/elapsed.Seconds(), "keepalives/s"),
-		timeFigure("p50", times.quantile(0.5), ""),
-		timeFigure("p99", times.quantile(0.99), ""),
-		cpuFigure("server CPU/keepalive", server1-server0, n, "CPU/keepalive"),
-		cpuFigure("client CPU/keepalive", client1-client0, n, ""),
+		timeFigure("p50", latency.quantile(0.5), ""),
+		timeFigure("p99", latency.quantile(0.99), ""),
+		cpuFigure("server CPU/keepalive", serverAfter-serverBefore, n, "CPU/keepalive"),
+		cpuFigure("client CPU/keepalive", clientAfter-clientBefore, n, ""),
 		bytesFigure("peak RSS", rss, "RSS"),
 	}, nil
 }
 
-// renewStream renews its leases in turn. Each answer is checked: it is for a lease whose renewal is under way, and the lease lives.
-type renewStream struct {
-	raw   *rawStream
-	phase *atomic.Int32
-	first int64 // id of the first lease; the others follow
+// keepAliveStream renews its leases in turn. Each answer is checked: it is for a lease whose renewal is under way, and the lease lives.
+type keepAliveStream struct {
+	raw     *rawStream
+	phase   *atomic.Int32
+	firstID int64 // id of the first lease; the others follow
 
-	mu   sync.Mutex  // held by open until all is set up
-	sent []time.Time // by lease; zero: no renewal is under way
-	next int
-	away int // renewals under way
+	mu       sync.Mutex  // held by open until all is set up
+	sentAt   []time.Time // by lease; zero: no renewal is under way
+	next     int
+	inFlight int // renewals under way
 	// request is where a request is encoded.
-	request []byte
-	times   histogram
-	broken  error
+	request  []byte
+	latency  histogram
+	checkErr error
 }
 
-func (s *renewStream) open(ctx context.Context, addr string, pipeline int) error {
+func (s *keepAliveStream) open(ctx context.Context, addr string, pipeline int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	raw, err := dialStream(ctx, addr, methodLeaseKeepAlive, nil, s.take)
+	raw, err := dialStream(ctx, addr, methodLeaseKeepAlive, nil, s.handleResponse)
 	if err != nil {
 		return err
 	}
@@ -178,32 +178,32 @@ func (s *renewStream) open(ctx context.Context, addr string, pipeline int) error
 }
 
 // renew sends the next lease's renewal. Caller holds mu.
-func (s *renewStream) renew(now time.Time) {
-	id := s.first + int64(s.next)
-	s.sent[s.next] = now
-	s.next = (s.next + 1) % len(s.sent)
-	s.away++
+func (s *keepAliveStream) renew(now time.Time) {
+	id := s.firstID + int64(s.next)
+	s.sentAt[s.next] = now
+	s.next = (s.next + 1) % len(s.sentAt)
+	s.inFlight++
 	s.request = appendKeepAlive(s.request[:0], id)
 	s.raw.send(s.request)
 }
 
-func (s *renewStream) take(message []byte) error {
+func (s *keepAliveStream) handleResponse(message []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.check(message); err != nil {
-		s.broken = err
+		s.checkErr = err
 		return err
 	}
 	return nil
 }
 
-func (s *renewStream) check(message []byte) error {
+func (s *keepAliveStream) check(message []byte) error {
 	id, ttl, err := scanKeepAlive(message)
 	if err != nil {
 		return err
 	}
-	i := id - s.first
-	if i < 0 || i >= int64(len(s.sent)) || s.sent[i].IsZero() {
+	i := id - s.firstID
+	if i < 0 || i >= int64(len(s.sentAt)) || s.sentAt[i].IsZero() {
 		return fmt.Errorf("an answer for lease %x, whose renewal is not under way", id)
 	}
 	if ttl != leaseTTL {
@@ -212,26 +212,26 @@ func (s *renewStream) check(message []byte) error {
 	now := time.Now()
 	phase := s.phase.Load()
 	if phase == measuring {
-		s.times.record(now.Sub(s.sent[i]))
+		s.latency.record(now.Sub(s.sentAt[i]))
 	}
-	s.sent[i] = time.Time{}
-	s.away--
+	s.sentAt[i] = time.Time{}
+	s.inFlight--
 	if phase != stopping {
 		s.renew(now)
 		return nil
 	}
-	if s.away == 0 {
+	if s.inFlight == 0 {
 		return s.raw.closeSend() // the server ends the stream, with status OK
 	}
 	return nil
 }
 
 // err says what went wrong on a stream that has ended.
-func (s *renewStream) err() error {
-	if s.broken != nil {
-		return s.broken
+func (s *keepAliveStream) err() error {
+	if s.checkErr != nil {
+		return s.checkErr
 	}
-	if s.raw.err == nil && s.away > 0 {
+	if s.raw.err == nil && s.inFlight > 0 {
 		return errors.New("the server ended the stream before all answers")
 	}
 	return s.raw.err

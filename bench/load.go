@@ -34,8 +34,8 @@ func (o op) method() string {
 	return methodRange
 }
 
-// keys says which keys a load touches.
-type keys struct {
+// keySpec says which keys a load touches.
+type keySpec struct {
 	space      int  // number of different keys
 	sequential bool // one after the other, else at random
 	valueBytes int
@@ -51,7 +51,7 @@ type load struct {
 	op      op
 	clients int
 	conns   int
-	keys    keys
+	keys    keySpec
 	warmUp  time.Duration
 	measure time.Duration
 	// pause is the time between two calls of one client.
@@ -83,7 +83,7 @@ type dialer func(ctx context.Context, addr string, clients int) (caller, error)
 
 // phases of a run.
 const (
-	warming int32 = iota
+	warmingUp int32 = iota
 	measuring
 	stopping
 )
@@ -119,7 +119,7 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 	for i, c := range conns {
 		for j := range perConn {
 			wg.Go(func() {
-				request := l.newRequests(&next)
+				request := l.newRequestEncoder(&next)
 				begin := time.Now()
 				for phase.Load() != stopping {
 					if l.rate > 0 {
@@ -152,7 +152,7 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 		}
 	}
 	sleep(callCtx, l.warmUp)
-	server0, client0, _, err := sample()
+	serverBefore, clientBefore, _, err := sample()
 	if err != nil {
 		return result{}, err
 	}
@@ -161,19 +161,19 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 	sleep(callCtx, l.measure)
 	phase.Store(stopping)
 	elapsed := time.Since(begin)
-	server1, client1, rss, err := sample()
+	serverAfter, clientAfter, rss, err := sample()
 	if err != nil {
 		return result{}, err
 	}
 	wg.Wait()
 
-	var all histogram
+	var latency histogram
 	for i := range hists {
-		all.add(&hists[i])
+		latency.add(&hists[i])
 	}
 	r := result{
-		requests: all.total(), elapsed: elapsed, p50: all.quantile(0.5), p99: all.quantile(0.99),
-		errors: errCount.Load(), serverCPU: server1 - server0, clientCPU: client1 - client0, rss: rss,
+		requests: latency.total(), elapsed: elapsed, p50: latency.quantile(0.5), p99: latency.quantile(0.99),
+		errors: errCount.Load(), serverCPU: serverAfter - serverBefore, clientCPU: clientAfter - clientBefore, rss: rss,
 	}
 	if text := firstErr.Load(); text != nil {
 		r.firstErr = *text
@@ -181,8 +181,8 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 	return r, ctx.Err()
 }
 
-// runStrictly is run for a measurement that a failed request, or none at all, makes worthless.
-func (l load) runStrictly(
+// runWithoutErrors is run for a measurement that a failed request, or none at all, makes worthless.
+func (l load) runWithoutErrors(
 	ctx context.Context, dial dialer, addrs []string, sample sampler,
 ) (result, error) {
 	r, err := l.run(ctx, dial, addrs, sample)
@@ -197,8 +197,8 @@ func (l load) runStrictly(
 	return r, nil
 }
 
-// newRequests returns a function that encodes one client's next request. What it returns is overwritten by the next call.
-func (l load) newRequests(next *atomic.Uint64) func() []byte {
+// newRequestEncoder returns a function that encodes one client's next request. What it returns is overwritten by the next call.
+func (l load) newRequestEncoder(next *atomic.Uint64) func() []byte {
 	// One request is encoded by the library, and afterwards only the key within it is replaced: keys have one length.
 	key := keyAt(0)
 	for i := range key {
@@ -256,7 +256,7 @@ func putOp(key, value []byte) *pb.RequestOp {
 }
 
 // preload writes every key once, many in a transaction.
-func preload(ctx context.Context, kv pb.KVClient, k keys) error {
+func preload(ctx context.Context, kv pb.KVClient, k keySpec) error {
 	step := keysPerTxn(k.valueBytes)
 	for first := 0; first < k.space; first += step {
 		txn := &pb.TxnRequest{}

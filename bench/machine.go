@@ -12,47 +12,47 @@ import (
 	"time"
 )
 
-// about is what a reader of the figures must know to judge them.
-type about struct {
-	commit  string
-	changed bool   // the code differs from the commit
-	etcd    string // its version
-	machine string
-	disk    string
-	load    string // the load average before the run: figures of a busy machine are of little worth
+// environment is what a reader of the figures must know to judge them.
+type environment struct {
+	commit      string
+	dirty       bool   // the code differs from the commit
+	etcdVersion string // its version
+	machine     string
+	disk        string
+	loadAverage string // the load average before the run: figures of a busy machine are of little worth
 }
 
 const unknown = "unknown"
 
-// describe looks at the repository, the machine, and the disk that dir is on. What only Linux
+// describeEnvironment looks at the repository, the machine, and the disk that dir is on. What only Linux
 // tells is unknown elsewhere.
-func describe(ctx context.Context, dir string) (about, error) {
+func describeEnvironment(ctx context.Context, dir string) (environment, error) {
 	load, _, _ := strings.Cut(procField("loadavg", ""), " ")
-	sync, err := syncTime(dir)
+	fsyncTime, err := measureFsync(dir)
 	if err != nil {
-		return about{}, fmt.Errorf("try the disk: %w", err)
+		return environment{}, fmt.Errorf("try the disk: %w", err)
 	}
 	var memoryKiB float64
 	_, _ = fmt.Sscan(procField("meminfo", "MemTotal"), &memoryKiB) // else it stays 0
 	// The pages don't count: an earlier run has written them.
 	changes := firstLine(ctx, "git", "status", "--porcelain", "--", "..", ":(top,exclude)*.md")
-	return about{
-		commit: firstLine(ctx, "git", "rev-parse", "--short=7", "HEAD"), changed: changes != "",
-		etcd: leftOut, load: load,
+	return environment{
+		commit: firstLine(ctx, "git", "rev-parse", "--short=7", "HEAD"), dirty: changes != "",
+		etcdVersion: noEtcd, loadAverage: load,
 		machine: fmt.Sprintf("%s, %d cores, %s of memory, %s/%s", procField("cpuinfo", "model name"),
-			runtime.NumCPU(), size(memoryKiB*1024), runtime.GOOS, runtime.GOARCH),
-		disk: fmt.Sprintf("%s; to append 4 KiB and sync them takes %s", diskOf(ctx, dir), short(sync)),
+			runtime.NumCPU(), formatBytes(memoryKiB*1024), runtime.GOOS, runtime.GOARCH),
+		disk: fmt.Sprintf("%s; to append 4 KiB and sync them takes %s", describeDisk(ctx, dir), formatDuration(fsyncTime)),
 	}, nil
 }
 
-func (a about) markdown() string {
-	commit := a.commit
-	if a.changed {
+func (e environment) markdown() string {
+	commit := e.commit
+	if e.dirty {
 		commit += ", with changes"
 	}
 	return fmt.Sprintf("- **Servers**: detcd of commit %s, and etcd %s.\n"+
 		"- **Machine**: %s. Load average before the run: %s.\n"+
-		"- **Disk**: %s.\n", commit, a.etcd, a.machine, a.load, a.disk)
+		"- **Disk**: %s.\n", commit, e.etcdVersion, e.machine, e.loadAverage, e.disk)
 }
 
 // procField returns what follows a name and a colon in a file of /proc; without a name, its first
@@ -67,33 +67,33 @@ func procField(file, name string) string {
 	return unknown
 }
 
-// diskOf names the file system of a directory, and the model of its disk.
-func diskOf(ctx context.Context, dir string) string {
-	system, device, _ := strings.Cut(firstLine(ctx, "findmnt", "-nrvo", "FSTYPE,SOURCE", "-T", dir), " ")
+// describeDisk names the file system of a directory, and the model of its disk.
+func describeDisk(ctx context.Context, dir string) string {
+	fsType, device, _ := strings.Cut(firstLine(ctx, "findmnt", "-nrvo", "FSTYPE,SOURCE", "-T", dir), " ")
 	if strings.HasPrefix(device, "/dev/vd") || strings.HasPrefix(device, "/dev/xvd") {
-		return system + " on a virtual disk"
+		return fsType + " on a virtual disk"
 	}
 	// From the device down to the disk, which alone has a model.
-	return system + " on " + cmp.Or(firstLine(ctx, "lsblk", "-nso", "MODEL", device), unknown)
+	return fsType + " on " + cmp.Or(firstLine(ctx, "lsblk", "-nso", "MODEL", device), unknown)
 }
 
-// syncTime is the median time of a small append with a sync. It tells more than a disk's name.
-func syncTime(dir string) (time.Duration, error) {
+// measureFsync is the median time of a small append with a sync. It tells more than a disk's name.
+func measureFsync(dir string) (time.Duration, error) {
 	file, err := os.CreateTemp(dir, "sync")
 	if err != nil {
 		return 0, err
 	}
 	defer file.Close()
-	block, took := make([]byte, 4096), make([]time.Duration, 101)
-	for i := range took {
+	block, latencies := make([]byte, 4096), make([]time.Duration, 101)
+	for i := range latencies {
 		begin := time.Now()
 		_, err := file.Write(block)
 		if err := errors.Join(err, file.Sync()); err != nil {
 			return 0, err
 		}
-		took[i] = time.Since(begin)
+		latencies[i] = time.Since(begin)
 	}
-	return middle(took), nil
+	return median(latencies), nil
 }
 
 // firstLine is the first line that a command prints and that is not blank.

@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// runMax bounds a whole run, far above what the flags ask for: a server that hangs must not hang
+// runTimeout bounds a whole run, far above what the flags ask for: a server that hangs must not hang
 // bench.
-const runMax = 90 * time.Minute
+const runTimeout = 90 * time.Minute
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	ctx, cancel := context.WithTimeout(ctx, runMax)
+	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	err := bench(ctx, os.Args[1:])
 	cancel()
 	stop()
@@ -60,44 +60,44 @@ func bench(ctx context.Context, args []string) error {
 	if o.dir, err = filepath.Abs(o.dir); err != nil {
 		return err
 	}
-	about, err := describe(ctx, o.dir)
+	env, err := describeEnvironment(ctx, o.dir)
 	if err != nil {
 		return err
 	}
-	if o.report != "" && about.changed && !o.short {
+	if o.report != "" && env.dirty && !o.short {
 		return errors.New("the page names one commit, and the code differs from it: commit first")
 	}
 	if err := o.build(ctx); err != nil {
 		return err
 	}
-	if o.etcd != leftOut {
-		about.etcd = strings.TrimPrefix(firstLine(ctx, o.etcd, "--version"), "etcd Version: ")
+	if o.etcd != noEtcd {
+		env.etcdVersion = strings.TrimPrefix(firstLine(ctx, o.etcd, "--version"), "etcd Version: ")
 	}
-	fmt.Print(about.markdown(), "\n")
-	var outs []outcome
-	var failed error
+	fmt.Print(env.markdown(), "\n")
+	var outcomes []outcome
+	var runErr error
 	write := writePages
 	if o.ops == opGray {
-		outs, failed = o.runTrials(ctx, jobs, args)
+		outcomes, runErr = o.runTrials(ctx, jobs, args)
 		write = writeGrayPages
 	} else {
-		outs, failed = o.runJobs(ctx, jobs)
+		outcomes, runErr = o.runJobs(ctx, jobs)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	writeTables(os.Stdout, allTables(outs))
+	writeTables(os.Stdout, allTables(outcomes))
 	if o.report != "" {
-		failed = errors.Join(failed, write(o.report, about, outs))
+		runErr = errors.Join(runErr, write(o.report, env, outcomes))
 	}
-	return failed
+	return runErr
 }
 
 // build makes the binaries that no flag names.
 func (o *options) build(ctx context.Context) error {
-	goBuild := func(out, in string, args ...string) error {
+	goBuild := func(out, dir string, args ...string) error {
 		cmd := exec.CommandContext(ctx, "go", append([]string{"build", "-o", out}, args...)...)
-		cmd.Dir, cmd.Env = in, append(os.Environ(), "CGO_ENABLED=0") // as the releases of both are
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0") // as the releases of both are
 		if text, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("go build %s: %w\n%s", strings.Join(args, " "), err, text)
 		}

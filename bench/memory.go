@@ -20,8 +20,8 @@ type meter interface {
 
 var _ meter = (*cluster)(nil)
 
-// cpuOf returns the CPU time that the servers and this process have used so far.
-func cpuOf(m meter) (server, client time.Duration, err error) {
+// cpuTimes returns the CPU time that the servers and this process have used so far.
+func cpuTimes(m meter) (server, client time.Duration, err error) {
 	if server, _, err = m.usage(); err != nil {
 		return 0, 0, err
 	}
@@ -34,26 +34,26 @@ const peakInterval = 5 * time.Millisecond
 
 // peakMeter finds the most memory that each process has had resident.
 type peakMeter struct {
-	processes []int
-	kept      []bool   // whether the kernel keeps the peak from the meter's start on
-	seen      []uint64 // in samples
-	quit      chan struct{}
-	done      chan struct{}
-	once      sync.Once
+	pids          []int
+	kernelTracked []bool   // whether the kernel keeps the peak from the meter's start on
+	sampledPeak   []uint64 // in samples
+	quit          chan struct{}
+	done          chan struct{}
+	once          sync.Once
 }
 
-func startPeak(m meter) *peakMeter {
-	p := &peakMeter{processes: m.pids(), quit: make(chan struct{}), done: make(chan struct{})}
-	p.seen = make([]uint64, len(p.processes))
-	for _, pid := range p.processes {
-		p.kept = append(p.kept, forgetPeak(pid) == nil)
+func startPeakMeter(m meter) *peakMeter {
+	p := &peakMeter{pids: m.pids(), quit: make(chan struct{}), done: make(chan struct{})}
+	p.sampledPeak = make([]uint64, len(p.pids))
+	for _, pid := range p.pids {
+		p.kernelTracked = append(p.kernelTracked, resetPeak(pid) == nil)
 	}
 	go func() {
 		defer close(p.done)
 		for {
-			for i, pid := range p.processes {
+			for i, pid := range p.pids {
 				if _, rss, err := usage(pid); err == nil { // one that has ended is reported by stop
-					p.seen[i] = max(p.seen[i], rss)
+					p.sampledPeak[i] = max(p.sampledPeak[i], rss)
 				}
 			}
 			select {
@@ -70,14 +70,14 @@ func startPeak(m meter) *peakMeter {
 func (p *peakMeter) stop() (sum uint64, err error) {
 	p.once.Do(func() { close(p.quit) })
 	<-p.done
-	for i, pid := range p.processes {
-		peak := p.seen[i]
-		if p.kept[i] {
-			kept, err := peakMemory(pid)
+	for i, pid := range p.pids {
+		peak := p.sampledPeak[i]
+		if p.kernelTracked[i] {
+			kernelPeak, err := peakMemory(pid)
 			if err != nil {
 				return 0, err
 			}
-			peak = max(peak, kept)
+			peak = max(peak, kernelPeak)
 		}
 		sum += peak
 	}
@@ -88,22 +88,22 @@ func (p *peakMeter) stop() (sum uint64, err error) {
 // the end.
 func settledMemory(ctx context.Context, m meter) (uint64, error) {
 	const (
-		stillFor  = time.Second
-		waitMax   = 10 * time.Second
+		stableFor = time.Second
+		maxWait   = 10 * time.Second
 		tolerance = 1 << 20
 	)
 	var low, high uint64
 	begin := time.Now()
-	since := begin
+	stableSince := begin
 	for {
 		_, rss, err := m.usage()
 		if err != nil {
 			return 0, err
 		}
 		if low, high = min(low, rss), max(high, rss); high-low > tolerance {
-			low, high, since = rss, rss, time.Now()
+			low, high, stableSince = rss, rss, time.Now()
 		}
-		if now := time.Now(); now.Sub(since) >= stillFor || now.Sub(begin) >= waitMax || ctx.Err() != nil {
+		if now := time.Now(); now.Sub(stableSince) >= stableFor || now.Sub(begin) >= maxWait || ctx.Err() != nil {
 			return rss, ctx.Err()
 		}
 		sleep(ctx, 20*time.Millisecond)
@@ -121,10 +121,10 @@ func settledRevision(ctx context.Context, addrs []string) (revision int64, err e
 		if err = errors.Join(err, conn.Close()); err != nil {
 			return 0, err
 		}
-		if got := r.GetHeader().GetRevision(); i == 0 {
-			revision = got
-		} else if got != revision {
-			return 0, fmt.Errorf("members are at revisions %d and %d, though nothing writes", revision, got)
+		if memberRevision := r.GetHeader().GetRevision(); i == 0 {
+			revision = memberRevision
+		} else if memberRevision != revision {
+			return 0, fmt.Errorf("members are at revisions %d and %d, though nothing writes", revision, memberRevision)
 		}
 	}
 	return revision, nil

@@ -25,7 +25,7 @@ func TestPeakMeter_SeesWhatIsGoneAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := startPeak(&growing{})
+	p := startPeakMeter(&growing{})
 	touch(size)
 	debug.FreeOSMemory()
 	peak, err := p.stop()
@@ -33,8 +33,8 @@ func TestPeakMeter_SeesWhatIsGoneAgain(t *testing.T) {
 		t.Errorf("peak %d MiB after %d MiB before and %d MiB used for a moment, %v", peak>>20, before>>20, size>>20, err)
 	}
 	// What was before the meter began does not count.
-	again, err := startPeak(&growing{}).stop()
-	if forgetErr := forgetPeak(os.Getpid()); forgetErr == nil && (err != nil || again > peak-size/2) {
+	again, err := startPeakMeter(&growing{}).stop()
+	if forgetErr := resetPeak(os.Getpid()); forgetErr == nil && (err != nil || again > peak-size/2) {
 		t.Errorf("a new meter sees %d MiB, the old one saw %d MiB; %v", again>>20, peak>>20, err)
 	} else if forgetErr != nil && !errors.Is(forgetErr, errors.ErrUnsupported) && !errors.Is(forgetErr, os.ErrPermission) {
 		t.Error(forgetErr)

@@ -11,17 +11,17 @@ import (
 // noSyncLoad is what envtest does: it starts a member with --unsafe-no-fsync, and an API server
 // creates objects there, one after the other. Each round has a fresh server, as each suite of tests
 // has. So what one server puts off does not run in the other one's round.
-type noSyncLoad struct{ writes, times int }
+type noSyncLoad struct{ writes, numRounds int }
 
 const noSyncWrites, noSyncValueBytes = 5000, 1500
 
 func (noSyncLoad) kind() string                            { return "nosync" }
-func (noSyncLoad) alone()                                  {}
+func (noSyncLoad) standalone()                             {}
 func (noSyncLoad) serverFlags() []string                   { return []string{"--unsafe-no-fsync"} }
-func (noSyncLoad) lasts() time.Duration                    { return time.Second }
-func (l noSyncLoad) rounds() int                           { return l.times }
+func (noSyncLoad) duration() time.Duration                 { return time.Second }
+func (l noSyncLoad) rounds() int                           { return l.numRounds }
 func (noSyncLoad) prepare(context.Context, *cluster) error { return nil }
-func (l noSyncLoad) load() string {
+func (l noSyncLoad) label() string {
 	return fmt.Sprintf("%d transactions of %d bytes, no fsync", l.writes, noSyncValueBytes)
 }
 
@@ -54,18 +54,18 @@ func (l noSyncLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 	started()
 	begin := time.Now()
 	for _, create := range creates {
-		answer, err := kv.Txn(ctx, create)
+		resp, err := kv.Txn(ctx, create)
 		if err != nil {
 			return nil, err
 		}
-		if !answer.Succeeded {
+		if !resp.Succeeded {
 			return nil, fmt.Errorf("%s was there before it was created", create.Compare[0].Key)
 		}
 	}
-	took := time.Since(begin)
+	elapsed := time.Since(begin)
 	after, _, err := c.usage()
 	return []figure{
-		timeFigure("time/write", took/time.Duration(l.writes), "time"),
+		timeFigure("time/write", elapsed/time.Duration(l.writes), "time"),
 		cpuFigure("server CPU/write", after-before, uint64(l.writes), "CPU"),
 	}, err
 }

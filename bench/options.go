@@ -25,10 +25,10 @@ type options struct {
 
 	ops, members    string
 	client, clients string
-	under           conditions
+	cond            conditions
 	rounds, rate    int
-	measure, warm   time.Duration
-	keys            keys
+	measure, warmUp time.Duration
+	keys            keySpec
 	watch           watchLoad
 	lease           leaseLoad
 	storeKeys       string
@@ -36,7 +36,7 @@ type options struct {
 	gray            grayOptions
 }
 
-const usualOps = "put,lrange,nosync,watch,lease,failover,store,kube,beats"
+const defaultOps = "put,lrange,nosync,watch,lease,failover,store,kube,beats"
 
 // parse reads a command line. docs/benchmarks.md is measured with the defaults, and its text tells
 // them: change both together.
@@ -56,7 +56,7 @@ func parse(args []string) (o options, _ error) {
 	f.StringVar(&o.profile, "profile", "", "save a CPU profile of each leader in each load to this directory")
 	f.BoolVar(&o.short, "short", false, "2 short rounds, and a hundredth of the data: a look, not a result")
 
-	f.StringVar(&o.ops, "ops", usualOps, "kinds of load; lrange reads linearizably, srange "+
+	f.StringVar(&o.ops, "ops", defaultOps, "kinds of load; lrange reads linearizably, srange "+
 		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
 		"with a shadow and with a watcher; steady is a mixed load at a fixed rate; "+
 		"slowdisk is put and get at a member with slow fsyncs, and needs strace; "+
@@ -65,14 +65,14 @@ func parse(args []string) (o options, _ error) {
 	f.IntVar(&o.rounds, "rounds", 4,
 		"how often each server gets each load; nosync and failover more often, store and kube once")
 	f.DurationVar(&o.measure, "measure", 4*time.Second, "length of a round")
-	f.DurationVar(&o.warm, "warm", 500*time.Millisecond, "load before each round that does not count")
+	f.DurationVar(&o.warmUp, "warm", 500*time.Millisecond, "load before each round that does not count")
 	f.IntVar(&o.keys.valueBytes, "value-bytes", 256, "put, lrange, srange, watch, store: size of values")
 	f.StringVar(&o.client, "client", "raw",
 		"put, lrange, srange: raw (frames written by hand), grpc (grpc-go) or clientv3")
-	f.BoolVar(&o.under.tls, "tls", false,
+	f.BoolVar(&o.cond.tls, "tls", false,
 		"put, lrange, srange: mutual TLS for clients and peers; needs -client=clientv3")
 	f.IntVar(&o.rate, "rate", 0, "put, lrange, srange: calls per second of all clients (0: no limit)")
-	f.DurationVar(&o.under.fsync, "fsync-delay", 0,
+	f.DurationVar(&o.cond.fsyncDelay, "fsync-delay", 0,
 		"put, lrange, srange: time added to each fsync of all members; needs strace")
 	f.StringVar(&o.clients, "clients", "1/1,1000/100", "put, lrange, srange: clients/connections of each load")
 	f.IntVar(&o.keys.space, "key-space", 10000, "put, lrange, srange: number of different keys")
@@ -80,7 +80,7 @@ func parse(args []string) (o options, _ error) {
 	f.IntVar(&o.watch.watchers, "watchers", 10000, "watch: number of watchers, all of one key range")
 	f.IntVar(&o.watch.streams, "watch-streams", 100, "watch: connections that the watchers are spread over")
 	f.IntVar(&o.watch.writers, "watch-writers", 16, "watch: clients that put into the range")
-	f.IntVar(&o.watch.ahead, "watch-ahead", 1000, "watch: puts that they may be ahead of the average watcher")
+	f.IntVar(&o.watch.maxAhead, "watch-ahead", 1000, "watch: puts that they may be ahead of the average watcher")
 	f.IntVar(&o.lease.leases, "leases", 100000, "lease: number of leases")
 	f.IntVar(&o.lease.streams, "lease-streams", 100, "lease: connections that renew them")
 	f.IntVar(&o.lease.pipeline, "lease-pipeline", 16, "lease: renewals that each has under way at a time")
@@ -99,16 +99,16 @@ func parse(args []string) (o options, _ error) {
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	}
 	if o.short {
-		o.rounds, o.measure, o.warm = 2, 500*time.Millisecond, 100*time.Millisecond
+		o.rounds, o.measure, o.warmUp = 2, 500*time.Millisecond, 100*time.Millisecond
 	}
 	return o, o.validate()
 }
 
 func (o options) validate() error {
 	switch {
-	case min(o.rounds, o.keys.space, o.keys.valueBytes, o.nodes) < 1 || o.measure <= 0 || o.warm < 0:
+	case min(o.rounds, o.keys.space, o.keys.valueBytes, o.nodes) < 1 || o.measure <= 0 || o.warmUp < 0:
 		return errors.New("-rounds, -key-space, -value-bytes, -nodes and -measure must be positive")
-	case min(o.watch.watchers, o.watch.streams, o.watch.writers, o.watch.ahead) < 1:
+	case min(o.watch.watchers, o.watch.streams, o.watch.writers, o.watch.maxAhead) < 1:
 		return errors.New("-watchers, -watch-streams, -watch-writers and -watch-ahead must be positive")
 	case o.watch.watchers%o.watch.streams != 0:
 		return errors.New("-watchers: want a multiple of -watch-streams")
@@ -118,15 +118,15 @@ func (o options) validate() error {
 		return errors.New("-lease-pipeline: want a number from 1 to the leases of a stream")
 	case dialers[o.client] == nil:
 		return fmt.Errorf("-client=%s: want raw, grpc or clientv3", o.client)
-	case o.under.tls && o.client != nameClientV3:
+	case o.cond.tls && o.client != nameClientV3:
 		return errors.New("-tls needs -client=clientv3")
 	case o.rate < 0:
 		return errors.New("-rate must not be negative")
-	case o.under.fsync < 0:
+	case o.cond.fsyncDelay < 0:
 		return errors.New("-fsync-delay must not be negative")
 	case o.gray.parallel < 1:
 		return errors.New("-gray-parallel must be positive")
-	case o.ops == opGray && (o.members != "3" || o.under != conditions{}):
+	case o.ops == opGray && (o.members != "3" || o.cond != conditions{}):
 		return errors.New("-ops=gray takes no -members, -tls or -fsync-delay")
 	}
 	return nil
@@ -138,8 +138,8 @@ var dialers = map[string]dialer{
 }
 
 // jobs are what -ops and -members name, in that order.
-func (o options) jobs() (all []job, _ error) {
-	sizes, err := numbers("-members", o.members)
+func (o options) jobs() (jobs []job, _ error) {
+	sizes, err := parsePositiveInts("-members", o.members)
 	if err != nil {
 		return nil, err
 	}
@@ -150,31 +150,31 @@ func (o options) jobs() (all []job, _ error) {
 		return o.grayJobs()
 	}
 	for name := range strings.SplitSeq(o.ops, ",") {
-		works, err := o.workloads(name)
+		workloads, err := o.workloads(name)
 		if err != nil {
 			return nil, err
 		}
-		for _, w := range works {
-			if _, ok := w.(alone); ok {
-				all = append(all, job{work: w, members: 1})
+		for _, w := range workloads {
+			if _, ok := w.(standalone); ok {
+				jobs = append(jobs, job{workload: w, members: 1})
 				continue
 			}
 			for _, members := range sizes {
 				// Fewer than three have no quorum without one member.
 				if name != "failover" && name != "slowdisk" || members >= 3 {
-					all = append(all, job{work: w, members: members})
+					jobs = append(jobs, job{workload: w, members: members})
 				}
 			}
 		}
 	}
-	if len(all) == 0 {
+	if len(jobs) == 0 {
 		return nil, errors.New("failover and slowdisk need -members=3 or more")
 	}
-	return all, nil
+	return jobs, nil
 }
 
 // workloads are those that have a name in -ops.
-func (o options) workloads(name string) (works []workload, _ error) {
+func (o options) workloads(name string) (workloads []workload, _ error) {
 	switch name {
 	case "put":
 		return o.callsLoads(opPut)
@@ -183,61 +183,61 @@ func (o options) workloads(name string) (works []workload, _ error) {
 	case "srange":
 		return o.callsLoads(opSerializable)
 	case "backups":
-		o.measure *= backupsLonger
-		works, err := o.callsLoads(opPut)
-		for i, w := range works {
-			works[i] = backupsLoad{w.(callsLoad)}
+		o.measure *= backupsRoundFactor
+		workloads, err := o.callsLoads(opPut)
+		for i, w := range workloads {
+			workloads[i] = backupsLoad{w.(callsLoad)}
 		}
-		return works, err
+		return workloads, err
 	case "shadow":
-		works, err := o.callsLoads(opPut)
-		for i, w := range works {
-			works[i] = shadowLoad{callsLoad: w.(callsLoad)}
+		workloads, err := o.callsLoads(opPut)
+		for i, w := range workloads {
+			workloads[i] = shadowLoad{callsLoad: w.(callsLoad)}
 		}
-		return works, err
+		return workloads, err
 	case "nosync":
-		return []workload{noSyncLoad{writes: o.sized(noSyncWrites), times: 2 * o.rounds}}, nil
+		return []workload{noSyncLoad{writes: o.scaled(noSyncWrites), numRounds: 2 * o.rounds}}, nil
 	case "watch":
-		o.watch.valueBytes, o.watch.warmUp, o.watch.measure = o.keys.valueBytes, o.warm, o.measure
+		o.watch.valueBytes, o.watch.warmUp, o.watch.measure = o.keys.valueBytes, o.warmUp, o.measure
 		return []workload{o.watch}, nil
 	case "lease":
-		o.lease.leases = o.lease.streams * max(o.sized(o.lease.leases/o.lease.streams), o.lease.pipeline)
-		o.lease.warmUp, o.lease.measure = o.warm, o.measure
+		o.lease.leases = o.lease.streams * max(o.scaled(o.lease.leases/o.lease.streams), o.lease.pipeline)
+		o.lease.warmUp, o.lease.measure = o.warmUp, o.measure
 		return []workload{o.lease}, nil
 	case "failover":
 		// Election timeouts are random, so a frozen leader takes many trials.
-		frozen := failoverLoad{times: 5 * o.rounds, still: true}
-		return []workload{failoverLoad{times: 2*o.rounds - 1}, frozen}, nil
+		frozen := failoverLoad{numRounds: 5 * o.rounds, freeze: true}
+		return []workload{failoverLoad{numRounds: 2*o.rounds - 1}, frozen}, nil
 	case "slowdisk":
-		follower := slowDiskLoad{keys: keys{space: 100, valueBytes: o.keys.valueBytes},
-			measure: max(o.measure, 10*slowFsync), times: (o.rounds + 1) / 2}
+		follower := slowDiskLoad{keys: keySpec{space: 100, valueBytes: o.keys.valueBytes},
+			measure: max(o.measure, 10*slowFsyncDelay), numRounds: (o.rounds + 1) / 2}
 		leader := follower
-		leader.leads = true
+		leader.onLeader = true
 		return []workload{follower, leader}, nil
 	case "store":
-		sizes, err := numbers("-store-keys", o.storeKeys)
+		sizes, err := parsePositiveInts("-store-keys", o.storeKeys)
 		for _, n := range sizes {
-			works = append(works, storeLoad{keys: o.sized(n), valueBytes: o.keys.valueBytes, rest: o.rest()})
+			workloads = append(workloads, storeLoad{keys: o.scaled(n), valueBytes: o.keys.valueBytes, settle: o.settleTime()})
 		}
-		return works, err
+		return workloads, err
 	case "kube":
-		return []workload{kubeLoad{nodes: o.sized(o.nodes), rest: o.rest()}}, nil
+		return []workload{kubeLoad{nodes: o.scaled(o.nodes), settle: o.settleTime()}}, nil
 	case "steady":
 		return []workload{steadyLoad{rate: steadyRate, keys: o.keys.space,
 			valueBytes: o.keys.valueBytes, measure: o.measure}}, nil
 	case "idle":
-		return []workload{idleLoad{measure: o.measure, rest: o.rest()}}, nil
+		return []workload{idleLoad{measure: o.measure, settle: o.settleTime()}}, nil
 	case opGray:
 		return nil, errors.New("-ops: gray cannot be combined with other loads")
 	case "beats":
-		return []workload{newBeatsLoad(o.measure)}, nil
+		return []workload{newHeartbeatLoad(o.measure)}, nil
 	}
 	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow, steady, "+
-		"slowdisk, idle, gray or some of %s", name, usualOps)
+		"slowdisk, idle, gray or some of %s", name, defaultOps)
 }
 
 // callsLoads has a load for each entry of -clients.
-func (o options) callsLoads(kind op) (works []workload, _ error) {
+func (o options) callsLoads(kind op) (workloads []workload, _ error) {
 	for text := range strings.SplitSeq(o.clients, ",") {
 		clientText, connText, _ := strings.Cut(text, "/")
 		clients, err1 := strconv.Atoi(clientText)
@@ -246,37 +246,37 @@ func (o options) callsLoads(kind op) (works []workload, _ error) {
 			return nil, fmt.Errorf("-clients: %q: want clients/connections, the first a multiple of the second", text)
 		}
 		l := load{op: kind, clients: clients, conns: conns, keys: o.keys, rate: o.rate,
-			warmUp: o.warm, measure: o.measure}
-		works = append(works, callsLoad{l, o.client, o.under})
+			warmUp: o.warmUp, measure: o.measure}
+		workloads = append(workloads, callsLoad{l, o.client, o.cond})
 	}
-	return works, nil
+	return workloads, nil
 }
 
-// sized is how many of n things a run stores.
-func (o options) sized(n int) int {
+// scaled is how many of n things a run stores.
+func (o options) scaled(n int) int {
 	if o.short {
 		return max(n/100, 1)
 	}
 	return n
 }
 
-// rest is how long a server is left alone before its memory is read. Until then it is chance how
+// settleTime is how long a server is left alone before its memory is read. Until then it is chance how
 // much garbage there is, and large values have not yet moved to the disk.
-func (o options) rest() time.Duration {
+func (o options) settleTime() time.Duration {
 	if o.short {
 		return 0
 	}
 	return 10 * time.Second
 }
 
-// numbers reads the value of a flag that is a list of positive numbers.
-func numbers(flag, list string) (all []int, _ error) {
+// parsePositiveInts reads the value of a flag that is a list of positive numbers.
+func parsePositiveInts(flag, list string) (values []int, _ error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 {
 			return nil, fmt.Errorf("%s: %q is no positive number", flag, text)
 		}
-		all = append(all, n)
+		values = append(values, n)
 	}
-	return all, nil
+	return values, nil
 }

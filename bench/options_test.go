@@ -27,7 +27,7 @@ func TestJobs_OfFlags(t *testing.T) {
 	}
 	got := ""
 	for _, j := range jobs {
-		got += fmt.Sprintln(j.members, j.work.load())
+		got += fmt.Sprintln(j.members, j.workload.label())
 	}
 	if want := `1 range (serializable), 256 B, 4 raw clients/2 connections
 3 range (serializable), 256 B, 4 raw clients/2 connections
@@ -70,7 +70,7 @@ func TestJobs_OfMakeTargets(t *testing.T) {
 		}
 		_, flags, _ := strings.Cut(strings.ReplaceAll(string(out), "\\\n", ""), "go run . ")
 		jobs, err := jobsOf(flags)
-		if !slices.ContainsFunc(jobs, func(j job) bool { return j.work.load() == want }) {
+		if !slices.ContainsFunc(jobs, func(j job) bool { return j.workload.label() == want }) {
 			t.Errorf("%s does not run %q: %s, error %v", target, want, flags, err)
 		}
 	}

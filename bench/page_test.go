@@ -10,13 +10,13 @@ import (
 // madeUp has two rounds of each figure that the page shows of a job: value, and a fifth more.
 func madeUp(j job, contender string, value float64) outcome {
 	rounds := make([][]figure, 2)
-	_, rows := pageRows(j.work)
+	_, rows := pageRows(j.workload)
 	for _, r := range rows {
 		for i := range rounds {
 			rounds[i] = append(rounds[i], countFigure(r.figure, value*float64(5+i)/5, ""))
 		}
 	}
-	return newOutcome(j.members, j.work, contender, rounds, "")
+	return newOutcome(j.members, j.workload, contender, rounds, "")
 }
 
 // The real pages have a place for all that is measured, and none for anything else.
@@ -38,8 +38,8 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 	var outs []outcome
 	for _, j := range jobs {
 		outs = append(outs, madeUp(j, nameDetcd, 300e6))
-		if j.work.kind() == "nosync" {
-			outs = append(outs, newOutcome(1, j.work, nameEtcd, [][]figure{nil}, "it broke"))
+		if j.workload.kind() == "nosync" {
+			outs = append(outs, newOutcome(1, j.workload, nameEtcd, [][]figure{nil}, "it broke"))
 		} else if !j.withoutEtcd {
 			outs = append(outs, madeUp(j, nameEtcd, 100))
 		}
@@ -51,20 +51,20 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 	var grayOuts []outcome
 	for _, j := range grayJobs {
 		rounds := [][]figure{grayFigures([]float64{6, 0, 2e6, 3e9, 1, 0})}
-		grayOuts = append(grayOuts, newOutcome(j.members, j.work, nameDetcd, rounds, ""))
+		grayOuts = append(grayOuts, newOutcome(j.members, j.workload, nameDetcd, rounds, ""))
 	}
 	// This comes first, so that writePages must keep what it has written.
-	if err := writeGrayPages(root, about{}, grayOuts); err != nil {
+	if err := writeGrayPages(root, environment{}, grayOuts); err != nil {
 		t.Fatal(err)
 	}
-	if err := writePages(root, about{commit: "abc1234", disk: "a good one"}, outs); err != nil {
+	if err := writePages(root, environment{commit: "abc1234", disk: "a good one"}, outs); err != nil {
 		t.Fatal(err)
 	}
 	for i, wants := range [][]string{
 		{"| member memory, 1,000,000 keys | 330,000,000 | 110 |\n", "\n## Documentation\n",
-			grayHeadline + " 6 | not run |\n"},
+			grayHeadlinePrefix + " 6 | not run |\n"},
 		{
-			grayHeadline + " 6 | not run |\n", "| no fault | 6 / not run | 0 / not run | 2 ms /",
+			grayHeadlinePrefix + " 6 | not run |\n", "| no fault | 6 / not run | 0 / not run | 2 ms /",
 			"commit abc1234", "a good one", "| puts/s, 100 clients | 330,000,000 | 110 | 18% / 18% |\n",
 			"| snapshot, 10,000,000 keys | 330,000,000 | not run |", "fsync` | 330,000,000 | failed |",
 		},
@@ -87,7 +87,7 @@ func TestFill_SaysWhichPlaceIsMissing(t *testing.T) {
 	if err := os.WriteFile(path, []byte("By hand.\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	err := fill(path, map[string]string{"lease": "figures"})
+	err := replaceSections(path, map[string]string{"lease": "figures"})
 	if err == nil || !strings.Contains(err.Error(), "<!-- bench lease -->") {
 		t.Errorf("error %v", err)
 	}

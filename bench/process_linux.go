@@ -36,13 +36,13 @@ func usage(pid int) (cpu time.Duration, rss uint64, err error) {
 	return cpu, n[2] * uint64(os.Getpagesize()), nil
 }
 
-// forgetPeak makes peakMemory count from now on. Not every container allows it.
-func forgetPeak(pid int) error {
-	const peakOfRSS = "5" // proc(5), clear_refs
-	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte(peakOfRSS), 0)
+// resetPeak makes peakMemory count from now on. Not every container allows it.
+func resetPeak(pid int) error {
+	const resetPeakRSS = "5" // proc(5), clear_refs
+	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte(resetPeakRSS), 0)
 }
 
-// peakMemory returns the most memory that a process has had resident since forgetPeak, in bytes.
+// peakMemory returns the most memory that a process has had resident since resetPeak, in bytes.
 func peakMemory(pid int) (uint64, error) { return statusField(pid, "VmHWM") }
 
 // anonymousMemory returns the memory of a process that the system can't take back, in bytes.
@@ -62,8 +62,8 @@ func statusField(pid int, name string) (uint64, error) {
 	return kib << 10, nil
 }
 
-// endWithParent has the kernel end a server when bench itself is killed.
-func endWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+// killWithParent has the kernel end a server when bench itself is killed.
+func killWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
 // exactCPU reads the CPU clock of a process. The ticks of usage are too coarse for an idle one.
 func exactCPU(pid int) (time.Duration, error) {

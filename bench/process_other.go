@@ -34,15 +34,15 @@ func usage(pid int) (cpu time.Duration, rss uint64, err error) {
 	return time.Duration(seconds * float64(time.Second)), kib << 10, err
 }
 
-// forgetPeak: only Linux keeps a peak that can be begun anew; elsewhere there are samples.
-func forgetPeak(int) error { return errors.ErrUnsupported }
+// resetPeak: only Linux keeps a peak that can be begun anew; elsewhere there are samples.
+func resetPeak(int) error { return errors.ErrUnsupported }
 
 func peakMemory(int) (uint64, error) { return 0, errors.ErrUnsupported }
 
 func anonymousMemory(int) (uint64, error) { return 0, errors.ErrUnsupported }
 
-// endWithParent: only Linux has a way.
-func endWithParent() *syscall.SysProcAttr { return nil }
+// killWithParent: only Linux has a way.
+func killWithParent() *syscall.SysProcAttr { return nil }
 
 // exactCPU is only as exact as ps.
 func exactCPU(pid int) (time.Duration, error) {

@@ -13,14 +13,14 @@ import (
 
 // profile saves a CPU profile of the leader for the time that a load lasts, if asked to and if it is the first round. The returned channel
 // gives one value when that is done.
-func (c *cluster) profile(ctx context.Context, o options, load string, lasts time.Duration, round int) <-chan error {
+func (c *cluster) profile(ctx context.Context, o options, label string, duration time.Duration, round int) <-chan error {
 	done := make(chan error, 1)
 	if o.profile == "" || round > 0 {
 		done <- nil
 		return done
 	}
-	name := c.name + "-" + strings.NewReplacer(" ", "-", "(", "", ")", "", ",", "", "/", "-").Replace(load) + ".pprof"
-	seconds := max(int(lasts/time.Second), 1)
+	name := c.name + "-" + strings.NewReplacer(" ", "-", "(", "", ")", "", ",", "", "/", "-").Replace(label) + ".pprof"
+	seconds := max(int(duration/time.Second), 1)
 	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", c.addrs[c.leader], seconds)
 	go func() { done <- download(ctx, url, filepath.Join(o.profile, name)) }()
 	return done
@@ -34,19 +34,19 @@ func download(ctx context.Context, url, path string) error {
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(request)
+	resp, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", url, answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", url, resp.Status)
 	}
 	file, err := os.Create(path)
 	if err != nil {
 		return err
 	}
-	if _, err := io.Copy(file, answer.Body); err != nil {
+	if _, err := io.Copy(file, resp.Body); err != nil {
 		file.Close()
 		return err
 	}

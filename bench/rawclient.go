@@ -23,23 +23,23 @@ import (
 // Left out, because no load of bench needs it: deadlines on the wire, compression, retries, and the windows of single streams (a request
 // is smaller than the least of them). Where the window of the connection is used up, requests wait in order.
 type rawConn struct {
-	net     net.Conn
-	reader  *bufio.Reader
-	waiting []rawCall // by client
-	alone   bool
+	conn         net.Conn
+	reader       *bufio.Reader
+	calls        []rawCall // by client
+	singleClient bool
 
 	mu         sync.Mutex
 	out        []byte // frames that wait to be written
 	spare      []byte
 	writing    bool
 	nextStream uint32
-	window     int64         // bytes the server still lets us send
-	held       []heldRequest // what waits for more of them
+	sendWindow int64            // bytes the server still lets us send
+	blocked    []blockedRequest // what waits for more of them
 	streams    map[uint32]int
 	headers    map[string][]byte // method -> header block
 	encoder    *hpack.Encoder
 	encoded    bytes.Buffer
-	broken     error
+	err        error
 
 	// Touched only by whoever reads.
 	decoder  *hpack.Decoder
@@ -48,19 +48,19 @@ type rawConn struct {
 }
 
 type rawCall struct {
-	done    chan struct{} // one slot
-	length  int           // of the message, -1 until its prefix has come
-	got     int           // bytes of data so far
-	prefix  [5]byte
-	status  string
-	message string
-	ended   bool
-	err     error
-	answer  []byte // the beginning of the message, as much as fits
+	done         chan struct{} // one slot
+	length       int           // of the message, -1 until its prefix has come
+	received     int           // bytes of data so far
+	prefix       [5]byte
+	status       string
+	message      string
+	finished     bool
+	err          error
+	responseHead []byte // the beginning of the message, as much as fits
 }
 
-// heldRequest is the data of a request whose headers have been sent.
-type heldRequest struct {
+// blockedRequest is the data of a request whose headers have been sent.
+type blockedRequest struct {
 	stream uint32
 	data   []byte
 }
@@ -71,8 +71,8 @@ const (
 	receiveWindow      = 1 << 30
 	// maxFrameBytes is the largest frame that every server takes.
 	maxFrameBytes = 16 << 10
-	// answerBytes is how much of an answer is kept: enough for the header and what a transaction says first.
-	answerBytes = 128
+	// responseHeadBytes is how much of an answer is kept: enough for the header and what a transaction says first.
+	responseHeadBytes = 128
 )
 
 func dialRaw(ctx context.Context, addr string, clients int) (caller, error) {
@@ -82,40 +82,40 @@ func dialRaw(ctx context.Context, addr string, clients int) (caller, error) {
 		return nil, err
 	}
 	c := &rawConn{
-		net: conn, reader: bufio.NewReaderSize(conn, 64<<10), alone: clients == 1,
-		waiting: make([]rawCall, clients), nextStream: 1, window: 65535,
+		conn: conn, reader: bufio.NewReaderSize(conn, 64<<10), singleClient: clients == 1,
+		calls: make([]rawCall, clients), nextStream: 1, sendWindow: 65535,
 		streams: map[uint32]int{}, headers: map[string][]byte{},
 	}
 	c.encoder = hpack.NewEncoder(&c.encoded)
-	c.decoder = hpack.NewDecoder(4096, c.headerField)
-	for i := range c.waiting {
-		c.waiting[i].done = make(chan struct{}, 1)
+	c.decoder = hpack.NewDecoder(4096, c.handleHeaderField)
+	for i := range c.calls {
+		c.calls[i].done = make(chan struct{}, 1)
 	}
-	var hello bytes.Buffer
-	hello.WriteString(http2.ClientPreface)
-	framer := http2.NewFramer(&hello, nil)
+	var preface bytes.Buffer
+	preface.WriteString(http2.ClientPreface)
+	framer := http2.NewFramer(&preface, nil)
 	framer.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: receiveWindow})
 	framer.WriteWindowUpdate(0, receiveWindow-65535)
-	if _, err := conn.Write(hello.Bytes()); err != nil {
+	if _, err := conn.Write(preface.Bytes()); err != nil {
 		conn.Close()
 		return nil, err
 	}
-	if !c.alone {
-		go c.readAll()
+	if !c.singleClient {
+		go c.readLoop()
 	}
 	return c, nil
 }
 
-func (c *rawConn) close() { c.net.Close() }
+func (c *rawConn) close() { c.conn.Close() }
 
 func (c *rawConn) call(ctx context.Context, client int, method string, request []byte) (int, error) {
-	w := &c.waiting[client]
-	w.length, w.got, w.status, w.message, w.ended, w.err, w.answer = -1, 0, "", "", false, nil, w.answer[:0]
+	call := &c.calls[client]
+	call.length, call.received, call.status, call.message, call.finished, call.err, call.responseHead = -1, 0, "", "", false, nil, call.responseHead[:0]
 
 	c.mu.Lock()
-	if c.broken != nil {
+	if c.err != nil {
 		c.mu.Unlock()
-		return 0, c.broken
+		return 0, c.err
 	}
 	stream := c.nextStream
 	c.nextStream += 2
@@ -123,22 +123,22 @@ func (c *rawConn) call(ctx context.Context, client int, method string, request [
 	block := c.headerBlock(method)
 	c.out = appendFrameHeader(c.out, len(block), http2.FrameHeaders, http2.FlagHeadersEndHeaders, stream)
 	c.out = append(c.out, block...)
-	if size := messagePrefixBytes + len(request); len(c.held) == 0 && int64(size) <= c.window && size <= maxFrameBytes {
-		c.window -= int64(size)
+	if size := messagePrefixBytes + len(request); len(c.blocked) == 0 && int64(size) <= c.sendWindow && size <= maxFrameBytes {
+		c.sendWindow -= int64(size)
 		c.out = appendFrameHeader(c.out, size, http2.FrameData, http2.FlagDataEndStream, stream)
 		c.out = append(appendPrefix(c.out, len(request)), request...)
 	} else {
-		c.held = append(c.held, heldRequest{stream, append(appendPrefix(make([]byte, 0, size), len(request)), request...)})
-		c.releaseLocked()
+		c.blocked = append(c.blocked, blockedRequest{stream, append(appendPrefix(make([]byte, 0, size), len(request)), request...)})
+		c.sendBlockedLocked()
 	}
 	c.flushLocked()
 	c.mu.Unlock()
 
-	if c.alone {
+	if c.singleClient {
 		if deadline, ok := ctx.Deadline(); ok {
-			c.net.SetReadDeadline(deadline)
+			c.conn.SetReadDeadline(deadline)
 		}
-		for !w.ended && w.err == nil {
+		for !call.finished && call.err == nil {
 			if err := c.readFrame(); err != nil {
 				c.fail(err)
 				return 0, err
@@ -146,22 +146,22 @@ func (c *rawConn) call(ctx context.Context, client int, method string, request [
 		}
 	} else {
 		select {
-		case <-w.done:
+		case <-call.done:
 		case <-ctx.Done():
 			c.fail(ctx.Err())
-			<-w.done
+			<-call.done
 		}
 	}
-	if w.err != nil {
-		return 0, w.err
+	if call.err != nil {
+		return 0, call.err
 	}
-	if w.status != "0" {
-		return 0, fmt.Errorf("grpc status %q: %s", w.status, w.message)
+	if call.status != "0" {
+		return 0, fmt.Errorf("grpc status %q: %s", call.status, call.message)
 	}
-	if w.got != w.length+messagePrefixBytes {
-		return 0, fmt.Errorf("%d bytes of answer for a message of %d", w.got, w.length)
+	if call.received != call.length+messagePrefixBytes {
+		return 0, fmt.Errorf("%d bytes of answer for a message of %d", call.received, call.length)
 	}
-	return w.length, nil
+	return call.length, nil
 }
 
 // appendPrefix appends what stands before a message of that length.
@@ -169,19 +169,19 @@ func appendPrefix(b []byte, length int) []byte {
 	return binary.BigEndian.AppendUint32(append(b, 0), uint32(length)) // 0: not compressed
 }
 
-// releaseLocked sends what is held, as far as the window lets it. Caller holds mu.
-func (c *rawConn) releaseLocked() {
-	for len(c.held) > 0 && c.window > 0 {
-		h := &c.held[0]
-		n := int(min(int64(len(h.data)), c.window, maxFrameBytes))
+// sendBlockedLocked sends what is held, as far as the window lets it. Caller holds mu.
+func (c *rawConn) sendBlockedLocked() {
+	for len(c.blocked) > 0 && c.sendWindow > 0 {
+		req := &c.blocked[0]
+		n := int(min(int64(len(req.data)), c.sendWindow, maxFrameBytes))
 		var flags http2.Flags
-		if n == len(h.data) {
+		if n == len(req.data) {
 			flags = http2.FlagDataEndStream
 		}
-		c.window -= int64(n)
-		c.out = append(appendFrameHeader(c.out, n, http2.FrameData, flags, h.stream), h.data[:n]...)
-		if h.data = h.data[n:]; len(h.data) == 0 {
-			c.held = c.held[1:]
+		c.sendWindow -= int64(n)
+		c.out = append(appendFrameHeader(c.out, n, http2.FrameData, flags, req.stream), req.data[:n]...)
+		if req.data = req.data[n:]; len(req.data) == 0 {
+			c.blocked = c.blocked[1:]
 		}
 	}
 }
@@ -193,16 +193,16 @@ func (c *rawConn) headerBlock(method string) []byte {
 	}
 	encode := func() []byte {
 		c.encoded.Reset()
-		for _, f := range callHeaders(method, c.net.RemoteAddr().String()) {
+		for _, f := range callHeaders(method, c.conn.RemoteAddr().String()) {
 			c.encoder.WriteField(f)
 		}
 		return bytes.Clone(c.encoded.Bytes())
 	}
-	first, again := encode(), encode()
-	if !bytes.Equal(first, again) {
+	first, indexed := encode(), encode()
+	if !bytes.Equal(first, indexed) {
 		clear(c.headers) // the table has grown, which moves the indices that other blocks are made of
 	}
-	c.headers[method] = again
+	c.headers[method] = indexed
 	return first
 }
 
@@ -220,22 +220,22 @@ func (c *rawConn) flushLocked() {
 		return
 	}
 	c.writing = true
-	if !c.alone {
+	if !c.singleClient {
 		// One read has brought answers to several clients, whose next requests are ready in a
 		// moment. gRPC's own clients wait for that, too.
 		c.mu.Unlock()
 		runtime.Gosched()
 		c.mu.Lock()
 	}
-	for len(c.out) > 0 && c.broken == nil {
+	for len(c.out) > 0 && c.err == nil {
 		frames := c.out
 		c.out = c.spare[:0]
 		c.mu.Unlock()
-		_, err := c.net.Write(frames)
+		_, err := c.conn.Write(frames)
 		c.mu.Lock()
 		c.spare = frames
 		if err != nil {
-			c.breakLocked(err)
+			c.failLocked(err)
 		}
 	}
 	c.writing = false
@@ -245,32 +245,32 @@ func (c *rawConn) flushLocked() {
 func (c *rawConn) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.breakLocked(err)
+	c.failLocked(err)
 }
 
-func (c *rawConn) breakLocked(err error) {
-	if c.broken != nil {
+func (c *rawConn) failLocked(err error) {
+	if c.err != nil {
 		return
 	}
-	c.broken = err
-	c.net.Close()
+	c.err = err
+	c.conn.Close()
 	for stream, client := range c.streams {
-		c.waiting[client].err = err
+		c.calls[client].err = err
 		c.finishLocked(stream)
 	}
 }
 
 // finishLocked ends a call. Caller holds mu.
 func (c *rawConn) finishLocked(stream uint32) {
-	w := &c.waiting[c.streams[stream]]
+	call := &c.calls[c.streams[stream]]
 	delete(c.streams, stream)
-	w.ended = true
-	if !c.alone {
-		w.done <- struct{}{}
+	call.finished = true
+	if !c.singleClient {
+		call.done <- struct{}{}
 	}
 }
 
-func (c *rawConn) readAll() {
+func (c *rawConn) readLoop() {
 	for {
 		if err := c.readFrame(); err != nil {
 			c.fail(err)
@@ -303,24 +303,24 @@ func (c *rawConn) readFrame() error {
 	switch kind {
 	case http2.FrameSettings:
 		if !flags.Has(http2.FlagSettingsAck) {
-			c.reply(appendFrameHeader(nil, 0, http2.FrameSettings, http2.FlagSettingsAck, 0))
+			c.sendFrame(appendFrameHeader(nil, 0, http2.FrameSettings, http2.FlagSettingsAck, 0))
 		}
 	case http2.FramePing:
 		if !flags.Has(http2.FlagPingAck) {
-			c.reply(append(appendFrameHeader(nil, length, http2.FramePing, http2.FlagPingAck, 0), payload...))
+			c.sendFrame(append(appendFrameHeader(nil, length, http2.FramePing, http2.FlagPingAck, 0), payload...))
 		}
 	case http2.FrameWindowUpdate:
 		if stream == 0 {
 			c.mu.Lock()
-			c.window += int64(binary.BigEndian.Uint32(payload) & (1<<31 - 1))
-			c.releaseLocked()
+			c.sendWindow += int64(binary.BigEndian.Uint32(payload) & (1<<31 - 1))
+			c.sendBlockedLocked()
 			c.flushLocked()
 			c.mu.Unlock()
 		}
 	case http2.FrameRSTStream:
 		c.mu.Lock()
 		if client, ok := c.streams[stream]; ok {
-			c.waiting[client].err = fmt.Errorf("stream reset with code %d", binary.BigEndian.Uint32(payload))
+			c.calls[client].err = fmt.Errorf("stream reset with code %d", binary.BigEndian.Uint32(payload))
 			c.finishLocked(stream)
 		}
 		c.mu.Unlock()
@@ -334,28 +334,28 @@ func (c *rawConn) readData(stream uint32, length int, flags http2.Flags) error {
 	if flags.Has(http2.FlagDataPadded) {
 		return errors.New("a padded frame, which gRPC does not use")
 	}
-	w, err := c.owner(stream)
+	call, err := c.callOf(stream)
 	if err != nil {
 		return err
 	}
 	c.received += int64(length)
 	rest := length
-	for w.got < messagePrefixBytes && rest > 0 {
+	for call.received < messagePrefixBytes && rest > 0 {
 		b, err := c.reader.ReadByte()
 		if err != nil {
 			return err
 		}
-		w.prefix[w.got] = b
-		w.got++
+		call.prefix[call.received] = b
+		call.received++
 		rest--
-		if w.got == messagePrefixBytes {
-			w.length = int(binary.BigEndian.Uint32(w.prefix[1:]))
+		if call.received == messagePrefixBytes {
+			call.length = int(binary.BigEndian.Uint32(call.prefix[1:]))
 		}
 	}
-	w.got += rest
-	if keep := min(rest, answerBytes-len(w.answer)); keep > 0 {
-		w.answer = append(w.answer, make([]byte, keep)...)
-		if _, err := io.ReadFull(c.reader, w.answer[len(w.answer)-keep:]); err != nil {
+	call.received += rest
+	if keep := min(rest, responseHeadBytes-len(call.responseHead)); keep > 0 {
+		call.responseHead = append(call.responseHead, make([]byte, keep)...)
+		if _, err := io.ReadFull(c.reader, call.responseHead[len(call.responseHead)-keep:]); err != nil {
 			return err
 		}
 		rest -= keep
@@ -364,7 +364,7 @@ func (c *rawConn) readData(stream uint32, length int, flags http2.Flags) error {
 		return err
 	}
 	if c.received > receiveWindow/2 {
-		c.reply(binary.BigEndian.AppendUint32(appendFrameHeader(nil, 4, http2.FrameWindowUpdate, 0, 0), uint32(c.received)))
+		c.sendFrame(binary.BigEndian.AppendUint32(appendFrameHeader(nil, 4, http2.FrameWindowUpdate, 0, 0), uint32(c.received)))
 		c.received = 0
 	}
 	return nil
@@ -374,7 +374,7 @@ func (c *rawConn) readHeaders(stream uint32, length int, flags http2.Flags) erro
 	if flags.Has(http2.FlagHeadersPadded) || flags.Has(http2.FlagHeadersPriority) || !flags.Has(http2.FlagHeadersEndHeaders) {
 		return errors.New("a header frame of a form that gRPC does not use")
 	}
-	w, err := c.owner(stream)
+	call, err := c.callOf(stream)
 	if err != nil {
 		return err
 	}
@@ -382,7 +382,7 @@ func (c *rawConn) readHeaders(stream uint32, length int, flags http2.Flags) erro
 	if err != nil {
 		return err
 	}
-	c.current = w
+	c.current = call
 	if _, err := c.decoder.Write(block); err != nil {
 		return err
 	}
@@ -395,7 +395,7 @@ func (c *rawConn) readHeaders(stream uint32, length int, flags http2.Flags) erro
 	return nil
 }
 
-func (c *rawConn) headerField(f hpack.HeaderField) {
+func (c *rawConn) handleHeaderField(f hpack.HeaderField) {
 	switch f.Name {
 	case "grpc-status":
 		c.current.status = f.Value
@@ -404,18 +404,18 @@ func (c *rawConn) headerField(f hpack.HeaderField) {
 	}
 }
 
-func (c *rawConn) owner(stream uint32) (*rawCall, error) {
+func (c *rawConn) callOf(stream uint32) (*rawCall, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	client, ok := c.streams[stream]
 	if !ok {
 		return nil, fmt.Errorf("a frame for stream %d, on which no call waits", stream)
 	}
-	return &c.waiting[client], nil
+	return &c.calls[client], nil
 }
 
-// reply queues a frame of the connection itself and sends it.
-func (c *rawConn) reply(frame []byte) {
+// sendFrame queues a frame of the connection itself and sends it.
+func (c *rawConn) sendFrame(frame []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.out = append(c.out, frame...)

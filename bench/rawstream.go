@@ -20,18 +20,18 @@ import (
 // The windows it offers are so large that HTTP/2's flow control never holds the server up; only TCP's does, when the client's machine cannot
 // keep pace. What it sends itself keeps to the server's windows: a message that does not fit waits in a queue.
 type rawStream struct {
-	net net.Conn
+	conn net.Conn
 	// handle gets every message, in the goroutine that reads, and may call send. The bytes are valid until it returns; an error ends the stream.
 	handle func(message []byte) error
 	done   chan struct{} // closed when the stream has ended
 	err    error         // to be read after done: nil if the server ended it with status OK
 
-	mu           sync.Mutex
-	queue        []byte // messages with their prefixes that wait for the server's windows
-	out          []byte // frames that wait to be written
-	connWindow   int64  // bytes the server lets us send, on the connection and on the stream
-	streamWindow int64
-	startWindow  int64 // the server's setting of a new stream's window
+	mu            sync.Mutex
+	queue         []byte // messages with their prefixes that wait for the server's windows
+	out           []byte // frames that wait to be written
+	connWindow    int64  // bytes the server lets us send, on the connection and on the stream
+	streamWindow  int64
+	initialWindow int64 // the server's setting of a new stream's window
 
 	// Touched only by the goroutine that reads.
 	in       []byte // in[from:to] is read and not yet parsed
@@ -45,9 +45,9 @@ type rawStream struct {
 }
 
 const (
-	onlyStream     = 1 // the id of the connection's one stream
-	streamInBytes  = 256 << 10
-	sendMessageMax = 16 << 10 // what fits in one frame; no load of bench sends more on a stream
+	streamID            = 1 // the id of the connection's one stream
+	readBufferBytes     = 256 << 10
+	maxSendMessageBytes = 16 << 10 // what fits in one frame; no load of bench sends more on a stream
 )
 
 // dialStream connects to addr and opens a stream of a method. scratch, which may be nil, is used to put together messages that come in pieces.
@@ -59,9 +59,9 @@ func dialStream(ctx context.Context, addr, method string, scratch []byte, handle
 		return nil, err
 	}
 	s := &rawStream{
-		net: conn, handle: handle, done: make(chan struct{}),
-		connWindow: 65535, streamWindow: 65535, startWindow: 65535,
-		in: make([]byte, streamInBytes), partial: scratch[:0],
+		conn: conn, handle: handle, done: make(chan struct{}),
+		connWindow: 65535, streamWindow: 65535, initialWindow: 65535,
+		in: make([]byte, readBufferBytes), partial: scratch[:0],
 	}
 	s.decoder = hpack.NewDecoder(4096, func(f hpack.HeaderField) {
 		switch f.Name {
@@ -71,9 +71,9 @@ func dialStream(ctx context.Context, addr, method string, scratch []byte, handle
 			s.message = f.Value
 		}
 	})
-	var hello bytes.Buffer
-	hello.WriteString(http2.ClientPreface)
-	framer := http2.NewFramer(&hello, nil)
+	var preface bytes.Buffer
+	preface.WriteString(http2.ClientPreface)
+	framer := http2.NewFramer(&preface, nil)
 	framer.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: receiveWindow})
 	framer.WriteWindowUpdate(0, receiveWindow-65535)
 	var block bytes.Buffer
@@ -81,15 +81,15 @@ func dialStream(ctx context.Context, addr, method string, scratch []byte, handle
 	for _, f := range callHeaders(method, conn.RemoteAddr().String()) {
 		encoder.WriteField(f)
 	}
-	framer.WriteHeaders(http2.HeadersFrameParam{StreamID: onlyStream, BlockFragment: block.Bytes(), EndHeaders: true})
-	if _, err := conn.Write(hello.Bytes()); err != nil {
+	framer.WriteHeaders(http2.HeadersFrameParam{StreamID: streamID, BlockFragment: block.Bytes(), EndHeaders: true})
+	if _, err := conn.Write(preface.Bytes()); err != nil {
 		conn.Close()
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	go func() {
 		defer stop()
-		err := s.readAll()
+		err := s.readLoop()
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
@@ -102,14 +102,14 @@ func dialStream(ctx context.Context, addr, method string, scratch []byte, handle
 
 // close ends the stream and waits until its goroutine is gone.
 func (s *rawStream) close() {
-	s.net.Close()
+	s.conn.Close()
 	<-s.done
 }
 
 // send queues one encoded message; flush or, when called from handle, the end of handle's batch writes it. It never waits for the windows.
 func (s *rawStream) send(message []byte) {
-	if messagePrefixBytes+len(message) > sendMessageMax {
-		panic(fmt.Sprintf("bench: a message of %d bytes on a stream that takes %d", len(message), sendMessageMax))
+	if messagePrefixBytes+len(message) > maxSendMessageBytes {
+		panic(fmt.Sprintf("bench: a message of %d bytes on a stream that takes %d", len(message), maxSendMessageBytes))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,7 +130,7 @@ func (s *rawStream) flush() error {
 		}
 		s.connWindow -= int64(size)
 		s.streamWindow -= int64(size)
-		s.out = appendFrameHeader(s.out, size, http2.FrameData, 0, onlyStream)
+		s.out = appendFrameHeader(s.out, size, http2.FrameData, 0, streamID)
 		s.out = append(s.out, rest[:size]...)
 		rest = rest[size:]
 	}
@@ -138,7 +138,7 @@ func (s *rawStream) flush() error {
 	if len(s.out) == 0 {
 		return nil
 	}
-	_, err := s.net.Write(s.out)
+	_, err := s.conn.Write(s.out)
 	s.out = s.out[:0]
 	return err
 }
@@ -146,25 +146,25 @@ func (s *rawStream) flush() error {
 // closeSend tells the server that no more messages will come. Whatever was sent must have been flushed.
 func (s *rawStream) closeSend() error {
 	s.mu.Lock()
-	s.out = appendFrameHeader(s.out, 0, http2.FrameData, http2.FlagDataEndStream, onlyStream)
+	s.out = appendFrameHeader(s.out, 0, http2.FrameData, http2.FlagDataEndStream, streamID)
 	s.mu.Unlock()
 	return s.flush()
 }
 
-// readAll reads until the stream ends.
-func (s *rawStream) readAll() error {
+// readLoop reads until the stream ends.
+func (s *rawStream) readLoop() error {
 	for {
 		if s.from > 0 {
 			s.to = copy(s.in, s.in[s.from:s.to])
 			s.from = 0
 		}
-		n, err := s.net.Read(s.in[s.to:])
+		n, err := s.conn.Read(s.in[s.to:])
 		if err != nil {
 			return err
 		}
 		s.to += n
 		for {
-			used, ended, err := s.frame(s.in[s.from:s.to])
+			used, ended, err := s.handleFrame(s.in[s.from:s.to])
 			if ended || err != nil {
 				return err
 			}
@@ -179,12 +179,12 @@ func (s *rawStream) readAll() error {
 	}
 }
 
-// frame takes one frame, or a part of a DATA frame, from the front of b and says how many bytes that were: 0 when more must come first.
-func (s *rawStream) frame(b []byte) (used int, ended bool, err error) {
+// handleFrame takes one frame, or a part of a DATA frame, from the front of b and says how many bytes that were: 0 when more must come first.
+func (s *rawStream) handleFrame(b []byte) (used int, ended bool, err error) {
 	if s.dataLeft > 0 {
 		n := min(s.dataLeft, len(b))
 		s.dataLeft -= n
-		return n, false, s.data(b[:n])
+		return n, false, s.handleData(b[:n])
 	}
 	if len(b) < frameHeaderBytes {
 		return 0, false, nil
@@ -198,24 +198,24 @@ func (s *rawStream) frame(b []byte) (used int, ended bool, err error) {
 		s.dataLeft = length
 		s.received += int64(length)
 		if s.received > receiveWindow/2 {
-			s.grant(s.received)
+			s.sendWindowUpdate(s.received)
 			s.received = 0
 		}
 		return frameHeaderBytes, false, nil
 	}
-	whole := frameHeaderBytes + length
-	if whole > len(s.in) {
+	frameBytes := frameHeaderBytes + length
+	if frameBytes > len(s.in) {
 		return 0, false, fmt.Errorf("a frame of %d bytes", length)
 	}
-	if len(b) < whole {
+	if len(b) < frameBytes {
 		return 0, false, nil
 	}
-	ended, err = s.control(kind, flags, b[frameHeaderBytes:whole], binary.BigEndian.Uint32(b[5:])&(1<<31-1))
-	return whole, ended, err
+	ended, err = s.handleControl(kind, flags, b[frameHeaderBytes:frameBytes], binary.BigEndian.Uint32(b[5:])&(1<<31-1))
+	return frameBytes, ended, err
 }
 
-// data takes the next bytes of messages.
-func (s *rawStream) data(b []byte) error {
+// handleData takes the next bytes of messages.
+func (s *rawStream) handleData(b []byte) error {
 	for len(b) > 0 {
 		if len(s.partial) == 0 && len(b) >= messagePrefixBytes {
 			// A message that is all here is handled where it is.
@@ -231,9 +231,9 @@ func (s *rawStream) data(b []byte) error {
 		if len(s.partial) >= messagePrefixBytes {
 			end += int(binary.BigEndian.Uint32(s.partial[1:]))
 		}
-		take := min(end-len(s.partial), len(b))
-		s.partial = append(slices.Grow(s.partial, end-len(s.partial)), b[:take]...)
-		b = b[take:]
+		n := min(end-len(s.partial), len(b))
+		s.partial = append(slices.Grow(s.partial, end-len(s.partial)), b[:n]...)
+		b = b[n:]
 		if len(s.partial) < messagePrefixBytes || len(s.partial) < messagePrefixBytes+int(binary.BigEndian.Uint32(s.partial[1:])) {
 			continue
 		}
@@ -245,8 +245,8 @@ func (s *rawStream) data(b []byte) error {
 	return nil
 }
 
-// control does what a frame that carries no message asks for.
-func (s *rawStream) control(kind http2.FrameType, flags http2.Flags, payload []byte, stream uint32) (ended bool, err error) {
+// handleControl does what a frame that carries no message asks for.
+func (s *rawStream) handleControl(kind http2.FrameType, flags http2.Flags, payload []byte, stream uint32) (ended bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch kind {
@@ -257,8 +257,8 @@ func (s *rawStream) control(kind http2.FrameType, flags http2.Flags, payload []b
 		for ; len(payload) >= 6; payload = payload[6:] {
 			if http2.SettingID(binary.BigEndian.Uint16(payload)) == http2.SettingInitialWindowSize {
 				window := int64(binary.BigEndian.Uint32(payload[2:]))
-				s.streamWindow += window - s.startWindow
-				s.startWindow = window
+				s.streamWindow += window - s.initialWindow
+				s.initialWindow = window
 			}
 		}
 		s.out = appendFrameHeader(s.out, 0, http2.FrameSettings, http2.FlagSettingsAck, 0)
@@ -302,11 +302,11 @@ func (s *rawStream) control(kind http2.FrameType, flags http2.Flags, payload []b
 	return false, nil
 }
 
-// grant gives the server n more bytes of both windows.
-func (s *rawStream) grant(n int64) {
+// sendWindowUpdate gives the server n more bytes of both windows.
+func (s *rawStream) sendWindowUpdate(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, stream := range []uint32{0, onlyStream} {
+	for _, stream := range []uint32{0, streamID} {
 		s.out = binary.BigEndian.AppendUint32(appendFrameHeader(s.out, 4, http2.FrameWindowUpdate, 0, stream), uint32(n))
 	}
 }

@@ -19,49 +19,49 @@ type table struct {
 }
 
 // allTables is the whole result: a table for each kind of workload.
-func allTables(outs []outcome) (tables []table) {
-	for len(outs) > 0 {
+func allTables(outcomes []outcome) (tables []table) {
+	for len(outcomes) > 0 {
 		n := 1
-		for n < len(outs) && outs[n].work.kind() == outs[0].work.kind() {
+		for n < len(outcomes) && outcomes[n].workload.kind() == outcomes[0].workload.kind() {
 			n++
 		}
-		tables = append(tables, workloadTable(outs[:n]))
-		outs = outs[n:]
+		tables = append(tables, workloadTable(outcomes[:n]))
+		outcomes = outcomes[n:]
 	}
 	return tables
 }
 
 // workloadTable compares what the contenders made of workloads of one kind.
-func workloadTable(outs []outcome) table {
-	t := table{title: workloadTitles[outs[0].work.kind()]}
-	var shape []figure // what a row's figures are; all rows of a kind have the same
+func workloadTable(outcomes []outcome) table {
+	t := table{title: workloadTitles[outcomes[0].workload.kind()]}
+	var figures []figure // what a row's figures are; all rows of a kind have the same
 	byKey := map[string]outcome{}
 	var names []string
-	key := func(out outcome) string { return fmt.Sprint(out.members, out.work.load()) }
-	repeated := slices.ContainsFunc(outs, func(out outcome) bool { return len(out.rounds) > 1 })
-	for _, out := range outs {
+	key := func(out outcome) string { return fmt.Sprint(out.members, out.workload.label()) }
+	repeated := slices.ContainsFunc(outcomes, func(out outcome) bool { return len(out.rounds) > 1 })
+	for _, out := range outcomes {
 		if out.figures != nil {
-			shape = out.figures
+			figures = out.figures
 		}
 		byKey[key(out)+out.contender] = out
 		names = append(names, out.contender)
 	}
 	refs := referencesAmong(names)
 	t.columns = []string{"members", "load", "server"}
-	for i, f := range shape {
+	for i, f := range figures {
 		if t.columns = append(t.columns, f.name); i == 0 && repeated {
 			t.columns = append(t.columns, "low-high")
 		}
 	}
 	for _, ref := range refs {
-		for _, f := range shape {
-			if f.ratio != "" {
-				t.columns = append(t.columns, ref.column(f.ratio))
+		for _, f := range figures {
+			if f.ratioColumn != "" {
+				t.columns = append(t.columns, ref.column(f.ratioColumn))
 			}
 		}
 	}
-	for i, out := range outs {
-		if i == 0 || key(out) != key(outs[i-1]) {
+	for i, out := range outcomes {
+		if i == 0 || key(out) != key(outcomes[i-1]) {
 			t.groups = append(t.groups, nil)
 		}
 		group := &t.groups[len(t.groups)-1]
@@ -75,15 +75,15 @@ func workloadTable(outs []outcome) table {
 }
 
 // workloadLine is an outcome's line but for what compares it with others, unless it failed. spread: with the lowest and the highest of the first figure.
-func workloadLine(out outcome, columns int, spread bool) []string {
-	line := []string{fmt.Sprint(out.members), out.work.load(), out.contender}
+func workloadLine(out outcome, columns int, withSpread bool) []string {
+	line := []string{fmt.Sprint(out.members), out.workload.label(), out.contender}
 	if out.figures == nil {
-		line = append(line, "failed: "+out.failed)
+		line = append(line, "failed: "+out.firstErr)
 		return append(line, make([]string, max(columns-len(line), 0))...)
 	}
 	for i, f := range out.figures {
-		if line = append(line, f.text(f.value)); i == 0 && spread {
-			line = append(line, f.text(out.spread[0])+" - "+f.text(out.spread[1]))
+		if line = append(line, f.format(f.value)); i == 0 && withSpread {
+			line = append(line, f.format(out.spread[0])+" - "+f.format(out.spread[1]))
 		}
 	}
 	return line
@@ -92,15 +92,15 @@ func workloadLine(out outcome, columns int, spread bool) []string {
 // ratios compares each figure that is to be with a reference's.
 func (out outcome) ratios(ref reference, base outcome) (texts []string) {
 	for i, f := range out.figures {
-		if f.ratio != "" {
-			texts = append(texts, ref.ratio(out.contender, out.each(i), base.each(i)))
+		if f.ratioColumn != "" {
+			texts = append(texts, ref.ratio(out.contender, out.roundValues(i), base.roundValues(i)))
 		}
 	}
 	return texts
 }
 
-// each is the i-th figure of every round.
-func (out outcome) each(i int) (values []*float64) {
+// roundValues is the i-th figure of every round.
+func (out outcome) roundValues(i int) (values []*float64) {
 	for _, round := range out.rounds {
 		var v *float64
 		if round != nil {
@@ -111,9 +111,9 @@ func (out outcome) each(i int) (values []*float64) {
 	return values
 }
 
-// short prints a duration with three digits.
-func short(d time.Duration) string {
-	switch v := threeDigits(float64(d)); {
+// formatDuration prints a duration with three digits.
+func formatDuration(d time.Duration) string {
+	switch v := roundToThreeDigits(float64(d)); {
 	case v < 1e6:
 		return fmt.Sprintf("%.3g µs", v/1e3)
 	case v < 1e9:
@@ -123,28 +123,28 @@ func short(d time.Duration) string {
 	}
 }
 
-// size prints a number of bytes.
-func size(bytes float64) string {
+// formatBytes prints a number of bytes.
+func formatBytes(bytes float64) string {
 	if bytes < 1<<30 {
 		return fmt.Sprintf("%.0f MiB", bytes/(1<<20))
 	}
 	return fmt.Sprintf("%.3g GiB", bytes/(1<<30))
 }
 
-// count prints a number that was measured. More than three digits would be chance.
-func count(v float64) string { return grouped(int(math.Round(threeDigits(v)))) }
+// formatCount prints a number that was measured. More than three digits would be chance.
+func formatCount(v float64) string { return formatInt(int(math.Round(roundToThreeDigits(v)))) }
 
-func threeDigits(v float64) float64 {
+func roundToThreeDigits(v float64) float64 {
 	rounded, _ := strconv.ParseFloat(fmt.Sprintf("%.3g", v), 64) // it was a number just now
 	return rounded
 }
 
-// grouped prints 1234567 as 1,234,567.
-func grouped(n int) string {
+// formatInt prints 1234567 as 1,234,567.
+func formatInt(n int) string {
 	if n < 1000 {
 		return strconv.Itoa(n)
 	}
-	return fmt.Sprintf("%s,%03d", grouped(n/1000), n%1000)
+	return fmt.Sprintf("%s,%03d", formatInt(n/1000), n%1000)
 }
 
 func writeTables(w io.Writer, tables []table) {

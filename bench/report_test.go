@@ -39,7 +39,7 @@ func TestContenders_OfFlags(t *testing.T) {
 	}{
 		{options{detcd: "d", etcd: "e"}, "detcd etcd"},
 		{options{detcd: "d", etcd: "e", baseline: "b"}, "detcd baseline etcd"},
-		{options{detcd: "d", etcd: leftOut, baseline: "b"}, "detcd baseline"},
+		{options{detcd: "d", etcd: noEtcd, baseline: "b"}, "detcd baseline"},
 	} {
 		var names []string
 		for _, one := range c.o.contenders() {
@@ -52,13 +52,13 @@ func TestContenders_OfFlags(t *testing.T) {
 }
 
 func TestMiddle(t *testing.T) {
-	if three, four := middle([]float64{9, 1, 5}), middle([]float64{9, 1, 5, 3}); three != 5 || four != 4 {
+	if three, four := median([]float64{9, 1, 5}), median([]float64{9, 1, 5, 3}); three != 5 || four != 4 {
 		t.Errorf("of three: %v, of four: %v", three, four)
 	}
 }
 
 func TestFigures_HaveThreeDigits(t *testing.T) {
-	got := []string{count(44903), count(3_004_999), count(7.4), short(999_700), short(1234 * time.Millisecond), size(3.5 * (1 << 30))}
+	got := []string{formatCount(44903), formatCount(3_004_999), formatCount(7.4), formatDuration(999_700), formatDuration(1234 * time.Millisecond), formatBytes(3.5 * (1 << 30))}
 	if want := "44,900|3,000,000|7|1 ms|1.23 s|3.5 GiB"; strings.Join(got, "|") != want {
 		t.Errorf("%q, want %s", got, want)
 	}

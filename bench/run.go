@@ -14,96 +14,96 @@ import (
 
 // job is a workload on clusters of one size.
 type job struct {
-	work    workload
-	members int
+	workload workload
+	members  int
 	// withoutEtcd is for a load that would take etcd too long.
 	withoutEtcd bool
 }
 
-// entrant is a contender in one job.
-type entrant struct {
+// contenderRun is a contender in one job.
+type contenderRun struct {
 	contender
-	running *cluster   // nil: it has no servers now
-	dir     string     // of these
-	rounds  [][]figure // nil where a round failed
-	failed  string     // why the first of these did
+	cluster  *cluster   // nil: it has no servers now
+	dir      string     // of these
+	rounds   [][]figure // nil where a round failed
+	firstErr string     // why the first of these did
 }
 
 // runJobs runs one job after the other. A round that fails does not end the others, which are still
 // worth having: the error tells of it in the end.
-func (o options) runJobs(ctx context.Context, jobs []job) (outs []outcome, failed error) {
+func (o options) runJobs(ctx context.Context, jobs []job) (outcomes []outcome, err error) {
 	for _, j := range jobs {
 		begin := time.Now()
 		for _, out := range o.runJob(ctx, j) {
-			if outs = append(outs, out); out.failed != "" {
-				failed = errors.Join(failed, fmt.Errorf("%s, %s: %s", out.contender, j.work.load(), out.failed))
+			if outcomes = append(outcomes, out); out.firstErr != "" {
+				err = errors.Join(err, fmt.Errorf("%s, %s: %s", out.contender, j.workload.label(), out.firstErr))
 			}
 		}
-		fmt.Fprintf(os.Stderr, "%s took %.0f s\n", j.work.load(), time.Since(begin).Seconds())
+		fmt.Fprintf(os.Stderr, "%s took %.0f s\n", j.workload.label(), time.Since(begin).Seconds())
 	}
-	return outs, failed
+	return outcomes, err
 }
 
 // runJob puts a load on the contenders in turn, round after round. They get fresh servers for it:
 // what one load leaves behind would show in the next one's memory.
-func (o options) runJob(ctx context.Context, j job) (outs []outcome) {
-	var entrants []*entrant
-	for _, c := range o.contendersIn(j) {
-		e := &entrant{contender: c}
-		defer e.stop()
-		entrants = append(entrants, e)
+func (o options) runJob(ctx context.Context, j job) (outcomes []outcome) {
+	var runs []*contenderRun
+	for _, c := range o.contendersFor(j) {
+		run := &contenderRun{contender: c}
+		defer run.stop()
+		runs = append(runs, run)
 	}
 	rounds := o.rounds
-	if c, ok := j.work.(counted); ok {
+	if c, ok := j.workload.(roundsOverrider); ok {
 		rounds = c.rounds()
 	}
 	for round := 0; round < rounds && ctx.Err() == nil; round++ {
-		for _, e := range inTurn(entrants, round) {
-			figures, err := o.runRound(ctx, j, e, round)
-			var told string
+		for _, run := range roundOrder(runs, round) {
+			figures, err := o.runRound(ctx, j, run, round)
+			var summary string
 			if err == nil {
-				told = figures[0].text(figures[0].value) + " " + figures[0].name
-				if _, steady := j.work.(steadyLoad); steady {
+				summary = figures[0].format(figures[0].value) + " " + figures[0].name
+				if _, isSteady := j.workload.(steadyLoad); isSteady {
 					for _, f := range figures[1:] {
-						told += ", " + f.text(f.value) + " " + f.name
+						summary += ", " + f.format(f.value) + " " + f.name
 					}
 				}
 			} else {
-				figures, told, e.failed = nil, err.Error(), cmp.Or(e.failed, err.Error())
+				figures, summary, run.firstErr = nil, err.Error(), cmp.Or(run.firstErr, err.Error())
 			}
-			fmt.Fprintf(os.Stderr, "%d member(s), %s, round %d, %s: %s\n", j.members, j.work.load(), round+1, e.name, told)
-			e.rounds = append(e.rounds, figures)
-			_, single := j.work.(alone)
-			_, followed := j.work.(shadowLoad)
-			if _, ships := j.work.(backupsLoad); single || ships || followed || err != nil {
-				e.stop()
+			fmt.Fprintf(os.Stderr, "%d member(s), %s, round %d, %s: %s\n", j.members, j.workload.label(), round+1, run.name, summary)
+			run.rounds = append(run.rounds, figures)
+			_, isStandalone := j.workload.(standalone)
+			_, isShadow := j.workload.(shadowLoad)
+			if _, isBackups := j.workload.(backupsLoad); isStandalone || isBackups || isShadow || err != nil {
+				run.stop()
 			}
 		}
 	}
-	for _, e := range entrants {
-		outs = append(outs, newOutcome(j.members, j.work, e.name, e.rounds, e.failed))
+	for _, run := range runs {
+		outcomes = append(outcomes, newOutcome(j.members, j.workload, run.name, run.rounds, run.firstErr))
 	}
-	return outs
+	return outcomes
 }
 
 // runRound runs one round on one contender, with a profile if one was asked for.
-func (o options) runRound(ctx context.Context, j job, e *entrant, round int) ([]figure, error) {
-	if e.running == nil {
-		if err := o.start(ctx, j, e); err != nil {
+func (o options) runRound(ctx context.Context, j job, run *contenderRun, round int) ([]figure, error) {
+	if run.cluster == nil {
+		if err := o.start(ctx, j, run); err != nil {
 			return nil, err
 		}
 	}
-	c := e.running
+	c := run.cluster
 	if err := c.awaitLeader(ctx); err != nil {
 		return nil, err
 	}
-	var saved <-chan error
-	figures, err := j.work.run(ctx, c, func() {
-		saved = c.profile(ctx, o, fmt.Sprintf("%dm-%s", j.members, j.work.load()), j.work.lasts(), round)
+	var profileDone <-chan error
+	figures, err := j.workload.run(ctx, c, func() {
+		profileDone = c.profile(ctx, o, fmt.Sprintf("%dm-%s", j.members, j.workload.label()), j.workload.duration(), round)
 	})
-	if saved != nil {
-		if saveErr := <-saved; saveErr != nil {
-			err = errors.Join(err, fmt.Errorf("profile: %w", saveErr))
+	if profileDone != nil {
+		if profileErr := <-profileDone; profileErr != nil {
+			err = errors.Join(err, fmt.Errorf("profile: %w", profileErr))
 		}
 	}
 	return figures, err
@@ -111,56 +111,56 @@ func (o options) runRound(ctx context.Context, j job, e *entrant, round int) ([]
 
 // start gives a contender servers that are prepared for the job. All get the same flags, but for
 // --backup-to.
-func (o options) start(ctx context.Context, j job, e *entrant) (err error) {
+func (o options) start(ctx context.Context, j job, run *contenderRun) (err error) {
 	flags := strings.Fields(o.serverFlags)
 	if o.profile != "" {
 		flags = append(flags, "--enable-pprof")
 	}
-	if f, ok := j.work.(flagged); ok {
+	if f, ok := j.workload.(flagsOverrider); ok {
 		flags = append(flags, f.serverFlags()...)
 	}
-	if e.dir, err = os.MkdirTemp(o.dir, e.name); err != nil {
+	if run.dir, err = os.MkdirTemp(o.dir, run.name); err != nil {
 		return err
 	}
 	var bucket string
-	if e.name == nameBackups {
-		bucket = filepath.Join(e.dir, "bucket")
+	if run.name == nameBackups {
+		bucket = filepath.Join(run.dir, "bucket")
 		if err := os.Mkdir(bucket, 0o700); err != nil {
 			return err
 		}
 		flags = append(flags, "--backup-to", bucketURL(bucket))
 	}
-	var under conditions
-	if c, ok := j.work.(conditioned); ok {
-		under = c.conditions()
+	var cond conditions
+	if c, ok := j.workload.(conditionsOverrider); ok {
+		cond = c.conditions()
 	}
-	if e.name == nameMixed {
-		under.mixed = o.mixed
+	if run.name == nameMixed {
+		cond.mixed = o.mixed
 	}
-	e.running, err = startCluster(ctx, e.name, e.binary, e.dir, j.members, flags, under)
+	run.cluster, err = startCluster(ctx, run.name, run.binary, run.dir, j.members, flags, cond)
 	if err != nil {
 		return err
 	}
-	e.running.bucket = bucket
-	if l, ok := j.work.(shadowLoad); ok {
+	run.cluster.bucket = bucket
+	if l, ok := j.workload.(shadowLoad); ok {
 		l.detcd = o.detcd
-		j.work = l
+		j.workload = l
 	}
-	return j.work.prepare(ctx, e.running)
+	return j.workload.prepare(ctx, run.cluster)
 }
 
 // stop ends the contender's servers, and removes their data.
-func (e *entrant) stop() {
-	if e.running != nil {
-		e.running.stop()
+func (r *contenderRun) stop() {
+	if r.cluster != nil {
+		r.cluster.stop()
 	}
-	_ = os.RemoveAll(e.dir) // what stays goes with the directory of the whole run
-	e.running, e.dir = nil, ""
+	_ = os.RemoveAll(r.dir) // what stays goes with the directory of the whole run
+	r.cluster, r.dir = nil, ""
 }
 
-// inTurn is the order in which a round goes through the contenders: whatever drifts during a round
+// roundOrder is the order in which a round goes through the contenders: whatever drifts during a round
 // helps neither.
-func inTurn[C any](contenders []C, round int) []C {
+func roundOrder[C any](contenders []C, round int) []C {
 	order := slices.Clone(contenders)
 	if round%2 == 1 {
 		slices.Reverse(order)

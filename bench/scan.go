@@ -8,7 +8,7 @@ import (
 // Reading just what a load must know of an encoded answer: the generator shares the cores with the servers, and decoding ten thousand
 // copies of an event costs more than sending them. The field numbers are those of etcd's rpc.proto and kv.proto.
 
-var errTorn = errors.New("an answer that is not a protobuf message")
+var errMalformed = errors.New("an answer that is not a protobuf message")
 
 // field is one field of an encoded message.
 type field struct {
@@ -21,56 +21,56 @@ type field struct {
 func nextField(b []byte) (f field, rest []byte, err error) {
 	tag, n := binary.Uvarint(b)
 	if n <= 0 {
-		return f, nil, errTorn
+		return f, nil, errMalformed
 	}
 	b = b[n:]
 	f.number = int(tag >> 3)
 	switch tag & 7 {
 	case 0:
 		if f.value, n = binary.Uvarint(b); n <= 0 {
-			return f, nil, errTorn
+			return f, nil, errMalformed
 		}
 		return f, b[n:], nil
 	case 1:
 		if len(b) < 8 {
-			return f, nil, errTorn
+			return f, nil, errMalformed
 		}
 		f.value = binary.LittleEndian.Uint64(b)
 		return f, b[8:], nil
 	case 2:
 		length, n := binary.Uvarint(b)
 		if n <= 0 || length > uint64(len(b)-n) {
-			return f, nil, errTorn
+			return f, nil, errMalformed
 		}
 		end := n + int(length)
 		f.bytes = b[n:end:end]
 		return f, b[end:], nil
 	case 5:
 		if len(b) < 4 {
-			return f, nil, errTorn
+			return f, nil, errMalformed
 		}
 		f.value = uint64(binary.LittleEndian.Uint32(b))
 		return f, b[4:], nil
 	}
-	return f, nil, errTorn
+	return f, nil, errMalformed
 }
 
-// number returns the last varint of a field; 0 when it is left out, as protobuf has it.
-func number(b []byte, want int) (value uint64, err error) {
+// lastVarint returns the last varint of a field; 0 when it is left out, as protobuf has it.
+func lastVarint(b []byte, fieldNumber int) (value uint64, err error) {
 	for len(b) > 0 {
 		var f field
 		if f, b, err = nextField(b); err != nil {
 			return 0, err
 		}
-		if f.number == want {
+		if f.number == fieldNumber {
 			value = f.value
 		}
 	}
 	return value, nil
 }
 
-// watchAnswer is a WatchResponse, its events not yet read.
-type watchAnswer struct {
+// watchResponse is a WatchResponse, its events not yet read.
+type watchResponse struct {
 	revision          int64 // of the header
 	id                int64
 	created, canceled bool
@@ -84,37 +84,37 @@ const (
 	headerRevision = 3
 )
 
-func scanWatch(b []byte) (a watchAnswer, err error) {
+func scanWatch(b []byte) (resp watchResponse, err error) {
 	for len(b) > 0 {
 		f, rest, err := nextField(b)
 		if err != nil {
-			return a, err
+			return resp, err
 		}
 		switch f.number {
 		case watchHeader:
-			revision, err := number(f.bytes, headerRevision)
+			revision, err := lastVarint(f.bytes, headerRevision)
 			if err != nil {
-				return a, err
+				return resp, err
 			}
-			a.revision = int64(revision)
+			resp.revision = int64(revision)
 		case watchID:
-			a.id = int64(f.value)
+			resp.id = int64(f.value)
 		case watchCreated:
-			a.created = f.value != 0
+			resp.created = f.value != 0
 		case watchCanceled:
-			a.canceled = f.value != 0
+			resp.canceled = f.value != 0
 		case watchReason:
-			a.reason = string(f.bytes)
+			resp.reason = string(f.bytes)
 		case watchEvents:
-			a.events = b
-			return a, nil
+			resp.events = b
+			return resp, nil
 		}
 		b = rest
 	}
-	return a, nil
+	return resp, nil
 }
 
-// nextEvent reads the first of a watchAnswer's events: the revision that made it, the value it put, and the events after it.
+// nextEvent reads the first of a watchResponse's events: the revision that made it, the value it put, and the events after it.
 func nextEvent(events []byte) (revision int64, value, rest []byte, err error) {
 	const eventKV, kvModRevision, kvValue = 2, 3, 5
 	f, rest, err := nextField(events)
@@ -177,11 +177,11 @@ func scanTxn(b []byte) (revision int64, succeeded bool, err error) {
 		}
 		switch f.number {
 		case txnHeader:
-			at, err := number(f.bytes, headerRevision)
+			rev, err := lastVarint(f.bytes, headerRevision)
 			if err != nil {
 				return 0, false, err
 			}
-			revision = int64(at)
+			revision = int64(rev)
 		case txnSucceeded:
 			succeeded = f.value != 0
 		}

@@ -22,8 +22,8 @@ type shadowLoad struct {
 	detcd string // the binary; start fills it in, as it may have to be built first
 }
 
-// follower is a shadow, or a watcher of everything.
-type follower struct {
+// consumer is a shadow, or a watcher of everything.
+type consumer struct {
 	// revision is how far it has come.
 	revision func(context.Context) (int64, error)
 	stop     func()
@@ -35,9 +35,9 @@ func (shadowLoad) kind() string { return "shadow" }
 
 func (l shadowLoad) prepare(ctx context.Context, c *cluster) (err error) {
 	if c.name == nameShadowed {
-		c.follower, err = startShadow(ctx, l.detcd, c)
+		c.consumer, err = startShadow(ctx, l.detcd, c)
 	} else {
-		c.follower, err = startWatcher(ctx, c.addrs[0]) // where a shadow begins, too
+		c.consumer, err = startWatcher(ctx, c.addrs[0]) // where a shadow begins, too
 	}
 	if err == nil {
 		err = l.callsLoad.prepare(ctx, c)
@@ -45,13 +45,13 @@ func (l shadowLoad) prepare(ctx context.Context, c *cluster) (err error) {
 	if err != nil {
 		return err
 	}
-	return c.awaitFollower(ctx)
+	return c.awaitConsumer(ctx)
 }
 
 // run fails where the follower does not get all. One that lags does a part of its work after the
 // round, which "catch-up" shows.
 func (l shadowLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
-	firstRevision, firstCPU, err := c.follower.done(ctx)
+	firstRevision, firstCPU, err := c.consumer.progress(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -60,30 +60,30 @@ func (l shadowLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 		return nil, err
 	}
 	begin := time.Now()
-	if err := c.awaitFollower(ctx); err != nil {
+	if err := c.awaitConsumer(ctx); err != nil {
 		return nil, err
 	}
 	figures = append(figures, timeFigure("catch-up", time.Since(begin), ""))
-	revision, cpu, err := c.follower.done(ctx)
+	revision, cpu, err := c.consumer.progress(ctx)
 	puts := uint64(revision - firstRevision)
 	return append(figures, cpuFigure("shadow CPU/request", cpu-firstCPU, puts, "")), err
 }
 
-// done is how far the follower has come, and the processor time that a shadow has taken for it.
-func (f *follower) done(ctx context.Context) (revision int64, cpu time.Duration, err error) {
+// progress is how far the follower has come, and the processor time that a shadow has taken for it.
+func (f *consumer) progress(ctx context.Context) (revision int64, cpu time.Duration, err error) {
 	if revision, err = f.revision(ctx); err == nil && f.shadow != nil {
 		cpu, _, err = f.shadow.usage()
 	}
 	return revision, cpu, err
 }
 
-// awaitFollower waits until the follower has the cluster's revision.
-func (c *cluster) awaitFollower(ctx context.Context) error {
+// awaitConsumer waits until the follower has the cluster's revision.
+func (c *cluster) awaitConsumer(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	head, err := revisionAt(ctx, c.addrs[c.leader])
-	for has := int64(0); err == nil; time.Sleep(5 * time.Millisecond) {
-		if has, err = c.follower.revision(ctx); has >= head {
+	for revision := int64(0); err == nil; time.Sleep(5 * time.Millisecond) {
+		if revision, err = c.consumer.revision(ctx); revision >= head {
 			return nil
 		} else if err == nil {
 			err = ctx.Err()
@@ -102,7 +102,7 @@ func revisionAt(ctx context.Context, addr string) (int64, error) {
 	return s.GetHeader().GetRevision(), err
 }
 
-func startShadow(ctx context.Context, detcd string, source *cluster) (*follower, error) {
+func startShadow(ctx context.Context, detcd string, source *cluster) (*consumer, error) {
 	flags := []string{"--follow=http://" + strings.Join(source.addrs, ",http://")}
 	dir := filepath.Dir(source.logs[0])
 	c, err := startCluster(ctx, "shadow", detcd, dir, 1, flags, conditions{})
@@ -110,11 +110,11 @@ func startShadow(ctx context.Context, detcd string, source *cluster) (*follower,
 		return nil, err
 	}
 	revision := func(ctx context.Context) (int64, error) { return revisionAt(ctx, c.addrs[0]) }
-	return &follower{revision, c.stop, c}, nil
+	return &consumer{revision, c.stop, c}, nil
 }
 
 // startWatcher watches all keys with the stock gRPC client, and decodes what comes.
-func startWatcher(ctx context.Context, addr string) (*follower, error) {
+func startWatcher(ctx context.Context, addr string) (*consumer, error) {
 	conn, err := connect(addr)
 	if err != nil {
 		return nil, err
@@ -129,12 +129,12 @@ func startWatcher(ctx context.Context, addr string) (*follower, error) {
 		return nil, err
 	}
 	var last atomic.Int64
-	ended, end := context.WithCancelCause(ctx)
+	streamCtx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		for {
 			r, err := stream.Recv()
 			if err != nil {
-				end(err)
+				cancel(err)
 				return
 			}
 			if events := r.GetEvents(); len(events) > 0 {
@@ -142,6 +142,6 @@ func startWatcher(ctx context.Context, addr string) (*follower, error) {
 			}
 		}
 	}()
-	revision := func(context.Context) (int64, error) { return last.Load(), context.Cause(ended) }
-	return &follower{revision, func() { conn.Close() }, nil}, nil
+	revision := func(context.Context) (int64, error) { return last.Load(), context.Cause(streamCtx) }
+	return &consumer{revision, func() { conn.Close() }, nil}, nil
 }

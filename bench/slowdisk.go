@@ -8,32 +8,34 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// slowFsync is what each fsync of the slow member takes.
-const slowFsync = 300 * time.Millisecond
+// slowFsyncDelay is what each fsync of the slow member takes.
+const slowFsyncDelay = 300 * time.Millisecond
 
 // slowDiskLoad measures the latency at a member whose disk is slow, while the other two are
 // healthy. One client puts there and another one gets, each in a closed loop.
 type slowDiskLoad struct {
-	// leads says whether the slow member is the leader.
-	leads   bool
-	keys    keys
-	measure time.Duration
-	times   int
+	// onLeader says whether the slow member is the leader.
+	onLeader  bool
+	keys      keySpec
+	measure   time.Duration
+	numRounds int
 }
 
 // slowDiskPause is the pause between two calls of a client. It keeps the write rate within what the
 // slow disk can take.
 const slowDiskPause = 10 * time.Millisecond
 
-func (slowDiskLoad) kind() string           { return "slowdisk" }
-func (l slowDiskLoad) lasts() time.Duration { return l.measure }
-func (l slowDiskLoad) rounds() int          { return l.times }
-func (slowDiskLoad) conditions() conditions { return conditions{tls: true, slowFsync: slowFsync} }
+func (slowDiskLoad) kind() string              { return "slowdisk" }
+func (l slowDiskLoad) duration() time.Duration { return l.measure }
+func (l slowDiskLoad) rounds() int             { return l.numRounds }
+func (slowDiskLoad) conditions() conditions {
+	return conditions{tls: true, slowFsyncDelay: slowFsyncDelay}
+}
 
-func (l slowDiskLoad) load() string { return fmt.Sprintf("%s, fsync +%v", l.role(), slowFsync) }
+func (l slowDiskLoad) label() string { return fmt.Sprintf("%s, fsync +%v", l.role(), slowFsyncDelay) }
 
 func (l slowDiskLoad) role() string {
-	if l.leads {
+	if l.onLeader {
 		return "leader"
 	}
 	return "follower"
@@ -45,7 +47,7 @@ func (l slowDiskLoad) prepare(ctx context.Context, c *cluster) error {
 
 func (l slowDiskLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
 	leader := slowMember
-	if !l.leads {
+	if !l.onLeader {
 		leader++
 	}
 	if err := c.moveLeader(ctx, leader); err != nil {
@@ -54,8 +56,8 @@ func (l slowDiskLoad) run(ctx context.Context, c *cluster, started func()) ([]fi
 	started()
 	measure := func(o op) (result, error) {
 		calls := load{op: o, clients: 1, conns: 1, keys: l.keys, pause: slowDiskPause,
-			warmUp: 2 * slowFsync, measure: l.measure}
-		return calls.runStrictly(ctx, dialClientV3(c.tls), c.tlsAddrs[slowMember:][:1], c.sample)
+			warmUp: 2 * slowFsyncDelay, measure: l.measure}
+		return calls.runWithoutErrors(ctx, dialClientV3(c.tls), c.tlsAddrs[slowMember:][:1], c.sample)
 	}
 	var gets result
 	getsDone := make(chan error)
@@ -87,12 +89,12 @@ func (c *cluster) moveLeader(ctx context.Context, to int) (err error) {
 		if err := c.awaitLeader(ctx); err != nil || c.leader == to {
 			return err
 		}
-		err = c.askToMoveLeader(ctx, to)
+		err = c.requestMoveLeader(ctx, to)
 	}
 	return fmt.Errorf("member %d does not become the leader (last error: %v)", to, err)
 }
 
-func (c *cluster) askToMoveLeader(ctx context.Context, to int) error {
+func (c *cluster) requestMoveLeader(ctx context.Context, to int) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var clients []pb.MaintenanceClient

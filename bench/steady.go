@@ -28,25 +28,25 @@ const (
 	steadyTTL     = 60   // seconds that a lease lives which nobody revokes
 )
 
-func (steadyLoad) kind() string           { return "steady" }
-func (l steadyLoad) lasts() time.Duration { return l.measure }
-func (l steadyLoad) load() string         { return fmt.Sprintf("%d keys, %d calls/s", l.keys, l.rate) }
+func (steadyLoad) kind() string              { return "steady" }
+func (l steadyLoad) duration() time.Duration { return l.measure }
+func (l steadyLoad) label() string           { return fmt.Sprintf("%d keys, %d calls/s", l.keys, l.rate) }
 
 func (l steadyLoad) prepare(ctx context.Context, c *cluster) error {
-	return c.preload(ctx, keys{space: l.keys, valueBytes: l.valueBytes})
+	return c.preload(ctx, keySpec{space: l.keys, valueBytes: l.valueBytes})
 }
 
 // steadyRound is what one round has measured.
 type steadyRound struct {
-	load          steadyLoad
-	conns         []*grpc.ClientConn
-	writes, reads histogram
-	events        atomic.Int64
-	seen          [steadyWatches]atomic.Int64 // the newest revision of each watch
-	first         atomic.Pointer[error]
+	load           steadyLoad
+	conns          []*grpc.ClientConn
+	writes, reads  histogram
+	events         atomic.Int64
+	watchRevisions [steadyWatches]atomic.Int64 // the newest revision of each watch
+	firstErr       atomic.Pointer[error]
 }
 
-func (m *steadyRound) failed(err error) { m.first.CompareAndSwap(nil, &err) }
+func (m *steadyRound) fail(err error) { m.firstErr.CompareAndSwap(nil, &err) }
 
 func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
 	m := &steadyRound{load: l}
@@ -58,23 +58,23 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 		defer conn.Close()
 		m.conns = append(m.conns, conn)
 	}
-	answer, err := pb.NewKVClient(m.conns[0]).Range(ctx, &pb.RangeRequest{Key: []byte{0}, CountOnly: true})
+	resp, err := pb.NewKVClient(m.conns[0]).Range(ctx, &pb.RangeRequest{Key: []byte{0}, CountOnly: true})
 	if err != nil {
 		return nil, err
 	}
-	begunAt := answer.Header.Revision
-	watchCtx, endWatches := context.WithCancel(ctx)
-	defer endWatches()
+	startRevision := resp.Header.Revision
+	watchCtx, cancelWatches := context.WithCancel(ctx)
+	defer cancelWatches()
 	var watches, workers sync.WaitGroup
 	for i := range steadyWatches {
 		watches.Go(func() {
-			if err := m.watch(watchCtx, m.conns[i], begunAt+1, &m.seen[i]); err != nil && watchCtx.Err() == nil {
-				m.failed(fmt.Errorf("watch: %w", err))
+			if err := m.watch(watchCtx, m.conns[i], startRevision+1, &m.watchRevisions[i]); err != nil && watchCtx.Err() == nil {
+				m.fail(fmt.Errorf("watch: %w", err))
 			}
 		})
 	}
 	started()
-	cpu, _, err := c.usage()
+	cpuBefore, _, err := c.usage()
 	if err != nil {
 		return nil, err
 	}
@@ -83,10 +83,10 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 	for n := range steadyWorkers {
 		workers.Go(func() {
 			kv, lease := pb.NewKVClient(m.conns[n%len(m.conns)]), pb.NewLeaseClient(m.conns[n%len(m.conns)])
-			for at := begin.Add(interval * time.Duration(n) / steadyWorkers); at.Before(end) && ctx.Err() == nil; at = at.Add(interval) {
-				sleep(ctx, time.Until(at))
-				if err := m.call(ctx, kv, lease, at); err != nil {
-					m.failed(err)
+			for due := begin.Add(interval * time.Duration(n) / steadyWorkers); due.Before(end) && ctx.Err() == nil; due = due.Add(interval) {
+				sleep(ctx, time.Until(due))
+				if err := m.call(ctx, kv, lease, due); err != nil {
+					m.fail(err)
 					return
 				}
 			}
@@ -94,17 +94,17 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 	}
 	// What was before this round is compacted while it goes on.
 	sleep(ctx, l.measure/4)
-	if _, err := pb.NewKVClient(m.conns[0]).Compact(ctx, &pb.CompactionRequest{Revision: begunAt, Physical: true}); err != nil {
-		m.failed(fmt.Errorf("compaction: %w", err))
+	if _, err := pb.NewKVClient(m.conns[0]).Compact(ctx, &pb.CompactionRequest{Revision: startRevision, Physical: true}); err != nil {
+		m.fail(fmt.Errorf("compaction: %w", err))
 	}
 	workers.Wait()
 	elapsed := time.Since(begin)
 	if err := m.awaitWatches(ctx); err != nil {
-		m.failed(err)
+		m.fail(err)
 	}
-	endWatches()
+	cancelWatches()
 	watches.Wait()
-	if err := m.first.Load(); err != nil {
+	if err := m.firstErr.Load(); err != nil {
 		return nil, *err
 	}
 	cpuAfter, rss, err := c.usage()
@@ -119,7 +119,7 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 		timeFigure("read p50", m.reads.quantile(0.5), ""),
 		timeFigure("read p99", m.reads.quantile(0.99), ""),
 		countFigure("events/s", float64(m.events.Load())/elapsed.Seconds(), ""),
-		cpuFigure("CPU/call", cpuAfter-cpu, m.writes.total()+m.reads.total(), ""),
+		cpuFigure("CPU/call", cpuAfter-cpuBefore, m.writes.total()+m.reads.total(), ""),
 		bytesFigure("RSS", rss, ""),
 	}, nil
 }
@@ -127,7 +127,7 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 // call makes one call, or, for a lease, those that belong together. The first counts from when it was due: a server that makes callers wait does not get fewer of them.
 func (m *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseClient, due time.Time) error {
 	key, value := keyAt(rand.IntN(m.load.keys)), make([]byte, m.load.valueBytes)
-	counted := func(h *histogram, err error) error {
+	record := func(h *histogram, err error) error {
 		h.record(time.Since(due))
 		due = time.Now()
 		return err
@@ -136,44 +136,44 @@ func (m *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseCl
 	case n < 60:
 		fillValue(value)
 		_, err := kv.Put(ctx, &pb.PutRequest{Key: key, Value: value})
-		return counted(&m.writes, err)
+		return record(&m.writes, err)
 	case n < 70:
 		_, err := kv.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: key})
-		return counted(&m.writes, err)
+		return record(&m.writes, err)
 	case n < 95:
 		_, err := kv.Range(ctx, &pb.RangeRequest{Key: key})
-		return counted(&m.reads, err)
+		return record(&m.reads, err)
 	}
 	granted, err := lease.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: steadyTTL})
-	if err = counted(&m.writes, err); err != nil {
+	if err = record(&m.writes, err); err != nil {
 		return fmt.Errorf("grant: %w", err)
 	}
 	_, err = kv.Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "leased/%d", granted.ID), Value: value, Lease: granted.ID})
-	if err = counted(&m.writes, err); err != nil {
+	if err = record(&m.writes, err); err != nil {
 		return fmt.Errorf("put with a lease: %w", err)
 	}
 	if rand.IntN(2) == 0 {
 		return nil // it expires
 	}
 	_, err = lease.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: granted.ID})
-	return counted(&m.writes, err)
+	return record(&m.writes, err)
 }
 
 // awaitWatches waits until each watch has seen the revision that is the newest now.
 func (m *steadyRound) awaitWatches(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	answer, err := pb.NewKVClient(m.conns[0]).Range(ctx, &pb.RangeRequest{Key: []byte{0}, CountOnly: true})
+	resp, err := pb.NewKVClient(m.conns[0]).Range(ctx, &pb.RangeRequest{Key: []byte{0}, CountOnly: true})
 	if err != nil {
 		return err
 	}
-	for i := range m.seen {
-		for m.seen[i].Load() < answer.Header.Revision {
-			if m.first.Load() != nil {
+	for i := range m.watchRevisions {
+		for m.watchRevisions[i].Load() < resp.Header.Revision {
+			if m.firstErr.Load() != nil {
 				return nil // a watch has ended, and said why
 			}
 			if sleep(ctx, 10*time.Millisecond); ctx.Err() != nil {
-				return fmt.Errorf("a watch is at revision %d, and misses those to %d", m.seen[i].Load(), answer.Header.Revision)
+				return fmt.Errorf("a watch is at revision %d, and misses those to %d", m.watchRevisions[i].Load(), resp.Header.Revision)
 			}
 		}
 	}
@@ -181,7 +181,7 @@ func (m *steadyRound) awaitWatches(ctx context.Context) error {
 }
 
 // watch reads all events from a revision on, until ctx is done, and checks that no revision is left out: each has an event.
-func (m *steadyRound) watch(ctx context.Context, conn *grpc.ClientConn, from int64, seen *atomic.Int64) error {
+func (m *steadyRound) watch(ctx context.Context, conn *grpc.ClientConn, from int64, lastRevision *atomic.Int64) error {
 	stream, err := pb.NewWatchClient(conn).Watch(ctx)
 	if err != nil {
 		return err
@@ -191,20 +191,20 @@ func (m *steadyRound) watch(ctx context.Context, conn *grpc.ClientConn, from int
 		return err
 	}
 	for last := from - 1; ; {
-		answer, err := stream.Recv()
+		resp, err := stream.Recv()
 		if err != nil {
 			return err
 		}
-		if answer.Canceled {
-			return errors.New("canceled: " + answer.CancelReason)
+		if resp.Canceled {
+			return errors.New("canceled: " + resp.CancelReason)
 		}
-		for _, e := range answer.Events {
-			if at := e.Kv.ModRevision; at != last && at != last+1 {
-				return fmt.Errorf("an event of revision %d after one of %d", at, last)
+		for _, e := range resp.Events {
+			if revision := e.Kv.ModRevision; revision != last && revision != last+1 {
+				return fmt.Errorf("an event of revision %d after one of %d", revision, last)
 			}
 			last = e.Kv.ModRevision
 		}
-		seen.Store(last)
-		m.events.Add(int64(len(answer.Events)))
+		lastRevision.Store(last)
+		m.events.Add(int64(len(resp.Events)))
 	}
 }

@@ -17,14 +17,14 @@ import (
 // after a kill.
 type storeLoad struct {
 	keys, valueBytes int
-	rest             time.Duration // before its memory is read
+	settle           time.Duration // before its memory is read
 }
 
-func (storeLoad) kind() string         { return "store" }
-func (storeLoad) alone()               {}
-func (storeLoad) lasts() time.Duration { return 10 * time.Second }
-func (storeLoad) rounds() int          { return 1 }
-func (l storeLoad) load() string       { return fmt.Sprintf("%d keys of %d bytes", l.keys, l.valueBytes) }
+func (storeLoad) kind() string            { return "store" }
+func (storeLoad) standalone()             {}
+func (storeLoad) duration() time.Duration { return 10 * time.Second }
+func (storeLoad) rounds() int             { return 1 }
+func (l storeLoad) label() string         { return fmt.Sprintf("%d keys of %d bytes", l.keys, l.valueBytes) }
 
 // storeKey is a key of 36 bytes, as long as a UUID in text.
 func storeKey(i int) []byte { return fmt.Appendf(nil, "/store/%029d", i) }
@@ -43,9 +43,9 @@ func (l storeLoad) prepare(ctx context.Context, c *cluster) error {
 	}
 	defer conn.Close()
 	var errs [writers]error
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for w := range writers {
-		all.Go(func() {
+		wg.Go(func() {
 			step := keysPerTxn(l.valueBytes)
 			for first := w * step; first < l.keys && errs[w] == nil; first += writers * step {
 				txn := &pb.TxnRequest{}
@@ -58,31 +58,31 @@ func (l storeLoad) prepare(ctx context.Context, c *cluster) error {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return cmp.Or(errs[:]...)
 }
 
 func (l storeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	sleep(ctx, l.rest)
+	sleep(ctx, l.settle)
 	memory, err := settledMemory(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	started()
-	backup, err := c.backUp(ctx)
+	backupTime, err := c.timeSnapshot(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("backup: %w", err)
 	}
-	back, err := c.killAndStart(ctx)
+	restartTime, err := c.timeRestart(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return []figure{
 		bytesFigure("RSS", memory, "RSS"),
-		timeFigure("back after a kill", back, "start"),
-		timeFigure("backup", backup, "backup"),
+		timeFigure("back after a kill", restartTime, "start"),
+		timeFigure("backup", backupTime, "backup"),
 	}, l.verify(ctx, c)
 }
 
@@ -93,16 +93,16 @@ func (l storeLoad) verify(ctx context.Context, c *cluster) error {
 		return err
 	}
 	defer conn.Close()
-	all := &pb.RangeRequest{Key: storeKey(0), RangeEnd: storeKey(l.keys), CountOnly: true}
-	got, err := pb.NewKVClient(conn).Range(ctx, all)
-	if err == nil && got.Count != int64(l.keys) {
-		err = fmt.Errorf("the server has %d of %d keys", got.Count, l.keys)
+	request := &pb.RangeRequest{Key: storeKey(0), RangeEnd: storeKey(l.keys), CountOnly: true}
+	resp, err := pb.NewKVClient(conn).Range(ctx, request)
+	if err == nil && resp.Count != int64(l.keys) {
+		err = fmt.Errorf("the server has %d of %d keys", resp.Count, l.keys)
 	}
 	return err
 }
 
-// backUp returns how long it takes to read a backup to its end.
-func (c *cluster) backUp(ctx context.Context) (time.Duration, error) {
+// timeSnapshot returns how long it takes to read a backup to its end.
+func (c *cluster) timeSnapshot(ctx context.Context) (time.Duration, error) {
 	conn, err := connect(c.addrs[0])
 	if err != nil {
 		return 0, err
@@ -119,14 +119,14 @@ func (c *cluster) backUp(ctx context.Context) (time.Duration, error) {
 	return time.Since(begin), nil
 }
 
-// killAndStart kills the only member, starts it again, and returns how long it took from there
+// timeRestart kills the only member, starts it again, and returns how long it took from there
 // until it answered a linearizable read.
-func (c *cluster) killAndStart(ctx context.Context) (time.Duration, error) {
+func (c *cluster) timeRestart(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	c.stop()
 	begin := time.Now()
-	if err := c.revive(0); err != nil {
+	if err := c.restart(0); err != nil {
 		return 0, err
 	}
 	conn, err := connect(c.addrs[0])
@@ -135,8 +135,8 @@ func (c *cluster) killAndStart(ctx context.Context) (time.Duration, error) {
 	}
 	defer conn.Close()
 	for {
-		try, cancel := context.WithTimeout(ctx, time.Second)
-		_, err := pb.NewKVClient(conn).Range(try, &pb.RangeRequest{Key: storeKey(0)})
+		attemptCtx, cancel := context.WithTimeout(ctx, time.Second)
+		_, err := pb.NewKVClient(conn).Range(attemptCtx, &pb.RangeRequest{Key: storeKey(0)})
 		cancel()
 		if err == nil {
 			return time.Since(begin), nil

@@ -18,7 +18,7 @@ import (
 type watchLoad struct {
 	watchers, streams int
 	writers           int
-	ahead             int // how many puts may be on their way to the average watcher
+	maxAhead          int // how many puts may be on their way to the average watcher
 	valueBytes        int
 	warmUp, measure   time.Duration
 }
@@ -27,21 +27,21 @@ const (
 	methodWatch = "/etcdserverpb.Watch/Watch"
 	// watchedKeys is how many keys of the range the writers put, one after the other.
 	watchedKeys = 100
-	// drainMax bounds the wait for what the watchers still miss when the writers have stopped.
-	drainMax = 60 * time.Second
-	// stampBytes is how much of each value says when it was put.
-	stampBytes = 8
+	// drainTimeout bounds the wait for what the watchers still miss when the writers have stopped.
+	drainTimeout = 60 * time.Second
+	// timestampBytes is how much of each value says when it was put.
+	timestampBytes = 8
 )
 
 var (
-	watchedFirst = []byte("watched/")
+	watchedStart = []byte("watched/")
 	watchedEnd   = []byte("watched0")
 )
 
-func (watchLoad) kind() string           { return "watch" }
-func (w watchLoad) lasts() time.Duration { return w.warmUp + w.measure }
-func (w watchLoad) load() string {
-	return fmt.Sprintf("%d watchers/%d streams, %d writers %d ahead", w.watchers, w.streams, w.writers, w.ahead)
+func (watchLoad) kind() string              { return "watch" }
+func (w watchLoad) duration() time.Duration { return w.warmUp + w.measure }
+func (w watchLoad) label() string {
+	return fmt.Sprintf("%d watchers/%d streams, %d writers %d ahead", w.watchers, w.streams, w.writers, w.maxAhead)
 }
 
 func (watchLoad) prepare(context.Context, *cluster) error { return nil }
@@ -52,14 +52,14 @@ func (w watchLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 
 // runOn puts the load on the servers at addrs; m measures them.
 func (w watchLoad) runOn(ctx context.Context, addrs []string, m meter, started func()) ([]figure, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.lasts()+drainMax+20*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, w.duration()+drainTimeout+20*time.Second)
 	defer cancel()
 	// Every member must have applied everything before: watchers begin at the revision that their own member has.
 	base, err := settledRevision(ctx, addrs)
 	if err != nil {
 		return nil, err
 	}
-	peak := startPeak(m)
+	peak := startPeakMeter(m)
 	defer peak.stop()
 	epoch := time.Now()
 	var streams []*watchStream
@@ -105,7 +105,7 @@ func (w watchLoad) runOn(ctx context.Context, addrs []string, m meter, started f
 	if err := puts.stop(); err != nil {
 		return nil, err
 	}
-	if err := w.verify(ctx, addrs, streams, base+int64(puts.answered.Load())); err != nil {
+	if err := w.verify(ctx, addrs, streams, base+int64(puts.acked.Load())); err != nil {
 		return nil, err
 	}
 	rss, err := peak.stop()
@@ -141,12 +141,12 @@ type watchSample struct {
 }
 
 func (w watchLoad) sample(m meter, streams []*watchStream, puts *watchWriters) (s watchSample, err error) {
-	s.server, s.client, err = cpuOf(m)
-	s.at, s.events, s.puts = time.Now(), deliveredTo(streams), puts.answered.Load()
+	s.server, s.client, err = cpuTimes(m)
+	s.at, s.events, s.puts = time.Now(), totalDelivered(streams), puts.acked.Load()
 	return s, err
 }
 
-func deliveredTo(streams []*watchStream) (n uint64) {
+func totalDelivered(streams []*watchStream) (n uint64) {
 	for _, s := range streams {
 		n += s.delivered.Load()
 	}
@@ -163,15 +163,15 @@ func (w watchLoad) verify(ctx context.Context, addrs []string, streams []*watchS
 	if revision != head {
 		return fmt.Errorf("the puts that were answered lead to revision %d, the server is at %d", head, revision)
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainMax)
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	for _, s := range streams {
-		for s.lowest.Load() < head {
+		for s.minRevision.Load() < head {
 			select {
 			case <-s.raw.done:
-				return fmt.Errorf("a watch stream ended: %w", s.failure())
+				return fmt.Errorf("a watch stream ended: %w", s.endErr())
 			case <-ctx.Done():
-				return fmt.Errorf("a watcher has events up to revision %d of %d: %w", s.lowest.Load(), head, ctx.Err())
+				return fmt.Errorf("a watcher has events up to revision %d of %d: %w", s.minRevision.Load(), head, ctx.Err())
 			case <-time.After(time.Millisecond):
 			}
 		}
@@ -179,10 +179,10 @@ func (w watchLoad) verify(ctx context.Context, addrs []string, streams []*watchS
 	for _, s := range streams {
 		// Only now may the watchers be looked at: their goroutine has ended.
 		s.raw.close()
-		if s.broken != nil {
-			return s.broken
+		if s.checkErr != nil {
+			return s.checkErr
 		}
-		for i, last := range s.last {
+		for i, last := range s.lastRevision {
 			if last != head {
 				return fmt.Errorf("a watcher (%d of its stream) has an event of revision %d, the server is at %d", i+1, last, head)
 			}
@@ -193,18 +193,18 @@ func (w watchLoad) verify(ctx context.Context, addrs []string, streams []*watchS
 
 // watchWriters put into the range until they are stopped.
 type watchWriters struct {
-	answered atomic.Uint64
-	tokens   chan struct{} // one for each put that may be begun
-	quit     chan struct{}
-	all      sync.WaitGroup
-	conns    []caller
-	once     sync.Once
-	mu       sync.Mutex
-	failed   error
+	acked  atomic.Uint64
+	tokens chan struct{} // one for each put that may be begun
+	quit   chan struct{}
+	wg     sync.WaitGroup
+	conns  []caller
+	once   sync.Once
+	mu     sync.Mutex
+	err    error
 }
 
 func (w watchLoad) startWriters(ctx context.Context, addrs []string, streams []*watchStream, epoch time.Time) (*watchWriters, error) {
-	p := &watchWriters{tokens: make(chan struct{}, w.ahead), quit: make(chan struct{})}
+	p := &watchWriters{tokens: make(chan struct{}, w.maxAhead), quit: make(chan struct{})}
 	for i := range w.writers {
 		conn, err := dialRaw(ctx, addrs[i%len(addrs)], 1)
 		if err != nil {
@@ -213,11 +213,11 @@ func (w watchLoad) startWriters(ctx context.Context, addrs []string, streams []*
 		}
 		p.conns = append(p.conns, conn)
 	}
-	p.all.Go(func() { p.allow(w, streams) })
+	p.wg.Go(func() { p.issueTokens(w, streams) })
 	var next atomic.Uint64
 	for _, conn := range p.conns {
-		request, key, stamp := watchedPut(w.valueBytes)
-		p.all.Go(func() {
+		request, key, timestamp := newWatchedPut(w.valueBytes)
+		p.wg.Go(func() {
 			for {
 				select {
 				case <-p.quit:
@@ -225,24 +225,24 @@ func (w watchLoad) startWriters(ctx context.Context, addrs []string, streams []*
 				case <-p.tokens:
 				}
 				copy(key, fmt.Sprintf("%08d", next.Add(1)%watchedKeys))
-				binary.LittleEndian.PutUint64(stamp, uint64(time.Since(epoch)))
+				binary.LittleEndian.PutUint64(timestamp, uint64(time.Since(epoch)))
 				if _, err := conn.call(ctx, 0, methodPut, request); err != nil {
 					p.mu.Lock()
-					p.failed = fmt.Errorf("put: %w", err)
+					p.err = fmt.Errorf("put: %w", err)
 					p.mu.Unlock()
 					return
 				}
-				p.answered.Add(1)
+				p.acked.Add(1)
 			}
 		})
 	}
 	return p, nil
 }
 
-// allow hands out tokens so that no more than w.ahead puts are begun and not yet with the average watcher.
-func (p *watchWriters) allow(w watchLoad, streams []*watchStream) {
-	for begun := uint64(0); ; {
-		for limit := deliveredTo(streams)/uint64(w.watchers) + uint64(w.ahead); begun < limit; begun++ {
+// issueTokens hands out tokens so that no more than w.ahead puts are begun and not yet with the average watcher.
+func (p *watchWriters) issueTokens(w watchLoad, streams []*watchStream) {
+	for issued := uint64(0); ; {
+		for limit := totalDelivered(streams)/uint64(w.watchers) + uint64(w.maxAhead); issued < limit; issued++ {
 			select {
 			case p.tokens <- struct{}{}:
 			case <-p.quit:
@@ -260,18 +260,18 @@ func (p *watchWriters) allow(w watchLoad, streams []*watchStream) {
 // stop ends the writers when their puts are answered.
 func (p *watchWriters) stop() error {
 	p.once.Do(func() { close(p.quit) })
-	p.all.Wait()
+	p.wg.Wait()
 	for _, c := range p.conns {
 		c.close()
 	}
-	return p.failed
+	return p.err
 }
 
-// watchedPut encodes a put into the watched range; key and stamp are where the key's digits and the value's stamp are in it.
-func watchedPut(valueBytes int) (request, key, stamp []byte) {
-	name := append([]byte(nil), watchedFirst...)
+// newWatchedPut encodes a put into the watched range; key and stamp are where the key's digits and the value's stamp are in it.
+func newWatchedPut(valueBytes int) (request, key, timestamp []byte) {
+	name := append([]byte(nil), watchedStart...)
 	name = fmt.Appendf(name, "%08d", 0)
-	valueBytes = max(valueBytes, stampBytes)
+	valueBytes = max(valueBytes, timestampBytes)
 	request, err := proto.MarshalOptions{Deterministic: true}.Marshal(&pb.PutRequest{Key: name, Value: make([]byte, valueBytes)})
 	if err != nil {
 		panic(err)
@@ -279,5 +279,5 @@ func watchedPut(valueBytes int) (request, key, stamp []byte) {
 	// Field 1, the key, comes first: a tag, a length and the key. Field 2, the value, ends the message.
 	value := request[len(request)-valueBytes:]
 	fillValue(value)
-	return request, request[2+len(watchedFirst) : 2+len(name)], value[:stampBytes]
+	return request, request[2+len(watchedStart) : 2+len(name)], value[:timestampBytes]
 }

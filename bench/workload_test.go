@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-var testWatch = watchLoad{watchers: 6, streams: 2, writers: 2, ahead: 4, valueBytes: 30, measure: 250 * time.Millisecond}
+var testWatch = watchLoad{watchers: 6, streams: 2, writers: 2, maxAhead: 4, valueBytes: 30, measure: 250 * time.Millisecond}
 
 func TestWatchLoad_CountsEventsOfAllWatchers(t *testing.T) {
 	f := &fakeServer{}
@@ -100,16 +100,16 @@ func TestWatchLoad_WaitsForWhatIsOnItsWayAndNoLonger(t *testing.T) {
 }
 
 func TestWatchStream_LowestIsWhatAllWatchersHave(t *testing.T) {
-	s := &watchStream{last: []int64{5, 5, 5}}
-	s.lowest.Store(5)
+	s := &watchStream{lastRevision: []int64{5, 5, 5}}
+	s.minRevision.Store(5)
 	for _, step := range []struct {
 		watcher    int
 		to, lowest int64
 	}{{0, 6, 5}, {0, 9, 5}, {1, 7, 5}, {2, 6, 6}, {2, 8, 7}, {1, 9, 8}, {2, 9, 9}, {0, 10, 9}, {1, 10, 9}, {2, 12, 10}} {
-		before := s.last[step.watcher]
-		s.last[step.watcher] = step.to
+		before := s.lastRevision[step.watcher]
+		s.lastRevision[step.watcher] = step.to
 		s.advance(before, step.to)
-		if got := s.lowest.Load(); got != step.lowest {
+		if got := s.minRevision.Load(); got != step.lowest {
 			t.Errorf("after %+v: %d", step, got)
 		}
 	}
@@ -124,7 +124,7 @@ func TestLeaseLoad_GrantsAllAndRenewsEachInTurn(t *testing.T) {
 	addr := serveFake(t, f)
 	l, m := testLeases(), &fakeMeter{}
 	err := l.grant(t.Context(), []string{addr})
-	if err != nil || len(f.leases) != l.leases || f.leases[leaseFirst] != leaseTTL {
+	if err != nil || len(f.leases) != l.leases || f.leases[firstLeaseID] != leaseTTL {
 		t.Fatalf("%d leases, %v", len(f.leases), err)
 	}
 	counts := map[int64]int{}
@@ -142,8 +142,8 @@ func TestLeaseLoad_GrantsAllAndRenewsEachInTurn(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 	for i := range l.leases {
-		first := leaseFirst + int64(i/10*10) // of the same stream
-		if n := counts[leaseFirst+int64(i)]; n > counts[first] || n < counts[first]-1 {
+		first := firstLeaseID + int64(i/10*10) // of the same stream
+		if n := counts[firstLeaseID+int64(i)]; n > counts[first] || n < counts[first]-1 {
 			t.Errorf("lease %d was renewed %d times, the first of its stream %d times", i, n, counts[first])
 		}
 	}
@@ -176,7 +176,7 @@ func TestLeaseLoad_FailsOnAWrongAnswer(t *testing.T) {
 
 func TestWorkloadTable_RatiosAreAgainstEtcdAndFailuresShow(t *testing.T) {
 	w, other := testWatch, testWatch
-	other.ahead = 99
+	other.maxAhead = 99
 	round := func(rate float64, cpu time.Duration) []figure {
 		return []figure{countFigure("events/s", rate, "events/s"), cpuFigure("CPU", 10*cpu, 10, "CPU"), bytesFigure("RSS", 3<<20, "")}
 	}

@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// backupsLoad is puts on detcd with backups and without, in the place of the usual contenders. Each
-// round has fresh servers: else those with backups would ship during the round of the others.
+// backupsLoad compares puts on detcd with and without continuous backup. Each round uses new
+// servers, so that uploads do not run during the other contender's round.
 type backupsLoad struct{ callsLoad }
 
-// backupsRoundFactor is how many times longer than others its rounds are. The log is shipped every five
-// seconds, and a round must have its share of that.
+// backupsRoundFactor lengthens the rounds of backupsLoad. The log is uploaded every five seconds,
+// and each round must include its share of uploads.
 const backupsRoundFactor = 4
 
 func (backupsLoad) kind() string { return "backups" }
@@ -36,12 +36,12 @@ func (l backupsLoad) run(ctx context.Context, c *cluster, started func()) ([]fig
 	return append(figures, bytesFigure("shipped", after-min(before, after), "")), err
 }
 
-// bucketURL names a directory for --backup-to.
+// bucketURL returns the --backup-to URL of a directory.
 func bucketURL(dir string) string {
 	return "file:///" + strings.TrimPrefix(filepath.ToSlash(dir), "/")
 }
 
-// dirSize is the size of the files below a directory; 0 for one without a name.
+// dirSize returns the total size of the files under dir, or 0 if dir is "".
 func dirSize(dir string) (sum uint64, _ error) {
 	if dir == "" {
 		return 0, nil
@@ -53,7 +53,7 @@ func dirSize(dir string) (sum uint64, _ error) {
 				sum += uint64(info.Size())
 			}
 		}
-		if errors.Is(err, fs.ErrNotExist) { // an upload has just got its name
+		if errors.Is(err, fs.ErrNotExist) { // a finished upload was just renamed
 			return nil
 		}
 		return err

@@ -9,16 +9,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// callsLoad is unary calls of one kind, as fast as the servers answer.
+// callsLoad sends unary calls of one kind, as fast as the servers respond.
 type callsLoad struct {
 	calls load
-	// client names the load generator, as -client does.
+	// client is the value of -client.
 	client string
 	cond   conditions
 }
 
-// firstWarmUpFactor is how many times longer than others the very first warm-up lasts. Go's runtime
-// learns within some seconds how large stacks and the heap become.
+// firstWarmUpFactor lengthens the first warm-up. Go's runtime takes a few seconds to size the
+// stacks and the heap.
 const firstWarmUpFactor = 4
 
 func (callsLoad) kind() string              { return "calls" }
@@ -67,8 +67,7 @@ func (l callsLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 	}, nil
 }
 
-// targets are the members that l talks to: a single connection goes to the leader, more are spread
-// over all.
+// targets returns the addresses for l: the leader's for a single connection, and otherwise all.
 func (c *cluster) targets(l load) []string {
 	addrs := c.addrs
 	if c.tls != nil {
@@ -91,7 +90,7 @@ func (c *cluster) preload(ctx context.Context, k keySpec) error {
 	return preload(ctx, pb.NewKVClient(conn), k)
 }
 
-// sample is the cluster's sampler.
+// sample implements sampler.
 func (c *cluster) sample() (server, client time.Duration, rss uint64, err error) {
 	if server, rss, err = c.usage(); err != nil {
 		return

@@ -28,7 +28,7 @@ func dialClientV3(config *tls.Config) dialer {
 
 type clientV3Caller struct{ client *clientv3.Client }
 
-// call returns the length of the values that it has read.
+// call returns the total length of the values read.
 func (c clientV3Caller) call(
 	ctx context.Context, _ int, method string, request []byte,
 ) (n int, _ error) {

@@ -15,23 +15,25 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// cluster is the running processes of one contender, one a member.
+// cluster holds the running member processes of one contender.
 type cluster struct {
 	name     string
 	procs    []*exec.Cmd
-	exited   []chan error // by member; closed after the process has ended and its error was sent
-	logs     []string     // by member, the file that holds what it printed
+	exited   []chan error // by member; receives the result of Wait, and is then closed
+	logs     []string     // by member, the path of the server log
 	addrs    []string     // by member, host:port for clients
-	argv     [][]string   // by member, what it was started with
-	leader   int          // index of the member that led when the cluster was last asked
-	bucket   string       // the directory of its backups; empty: it has none
-	consumer *consumer    // nil: it has none
-	// tls is what clients need for tlsAddrs, or nil. addrs are always in plain text, for the setup.
+	argv     [][]string   // by member, the command line
+	leader   int          // index of the leader at the last awaitLeader
+	bucket   string       // backup directory, or empty
+	consumer *consumer    // nil except in shadowLoad
+	// tls is the client configuration for tlsAddrs, or nil. addrs are always plain text, for the
+	// setup.
 	tls      *tls.Config
 	tlsAddrs []string
 }
 
-// startCluster starts members processes of the server binary, with the flags that detcd and etcd share, and waits until they serve.
+// startCluster starts a cluster with the flags that detcd and etcd share, and waits until it has a
+// leader.
 func startCluster(
 	ctx context.Context, name, binary, dir string, members int, extraFlags []string, cond conditions,
 ) (*cluster, error) {
@@ -113,7 +115,7 @@ func (c *cluster) start(binary string, args []string, log, addr string) error {
 	return nil
 }
 
-// restart starts a member again that has been killed, on the data it has.
+// restart starts a killed member on its existing data.
 func (c *cluster) restart(i int) error {
 	<-c.exited[i]
 	fresh := cluster{name: c.name}
@@ -124,7 +126,7 @@ func (c *cluster) restart(i int) error {
 	return nil
 }
 
-// stop ends the processes and waits for them.
+// stop kills the processes and waits for them.
 func (c *cluster) stop() {
 	if c.consumer != nil {
 		c.consumer.stop()
@@ -137,7 +139,7 @@ func (c *cluster) stop() {
 	}
 }
 
-// awaitLeader waits until every member knows a leader and notes which it is.
+// awaitLeader waits until every member knows a leader, and sets c.leader.
 func (c *cluster) awaitLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -162,7 +164,7 @@ func (c *cluster) awaitLeader(ctx context.Context) error {
 	return nil
 }
 
-// isLeader asks a member whether it leads; an error when it knows no leader.
+// isLeader reports whether member i is the leader. It fails if the member knows no leader.
 func (c *cluster) isLeader(ctx context.Context, i int) (leader bool, err error) {
 	conn, err := connect(c.addrs[i])
 	if err != nil {
@@ -181,7 +183,7 @@ func (c *cluster) isLeader(ctx context.Context, i int) (leader bool, err error) 
 	return s.Leader == s.Header.MemberId, nil
 }
 
-// usage returns CPU time and memory of all members together.
+// usage returns the total CPU time and RSS of the members.
 func (c *cluster) usage() (cpu time.Duration, rss uint64, err error) {
 	for _, p := range c.procs {
 		memberCPU, memberRSS, err := usage(p.Process.Pid)
@@ -194,7 +196,7 @@ func (c *cluster) usage() (cpu time.Duration, rss uint64, err error) {
 	return cpu, rss, nil
 }
 
-// pids are the members' processes.
+// pids returns the members' process ids.
 func (c *cluster) pids() []int {
 	var pids []int
 	for _, p := range c.procs {
@@ -203,7 +205,7 @@ func (c *cluster) pids() []int {
 	return pids
 }
 
-// freePorts returns ports of 127.0.0.1 that nobody listens on now.
+// freePorts returns n unused ports of 127.0.0.1.
 func freePorts(n int) ([]int, error) {
 	var ports []int
 	for range n {
@@ -211,13 +213,13 @@ func freePorts(n int) ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close() // all are held until all are chosen, so that none is chosen twice
+		defer l.Close() // held until the end, so that no port is chosen twice
 		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
 	}
 	return ports, nil
 }
 
-// openLog appends, so that a restart keeps what the member has logged before.
+// openLog opens a log file for appending, so that a restart keeps earlier lines.
 func openLog(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 }

@@ -13,7 +13,7 @@ import (
 type conditions struct {
 	// tls enables mutual TLS for clients and between members.
 	tls bool
-	// fsyncDelay is added to every fsync of all members, and slowFsyncDelay to those of slowMember instead.
+	// fsyncDelay is added to every fsync. On slowMember, slowFsyncDelay overrides it.
 	fsyncDelay, slowFsyncDelay time.Duration
 	// mixed replaces the binary of one member.
 	mixed mixedBuild
@@ -30,10 +30,10 @@ type mixedBuild struct {
 // slowMember is the index of the member that gets conditions.slowFsyncDelay.
 const slowMember = 0
 
-// conditionsOverrider is a workload that needs other conditions than the default.
+// conditionsOverrider is a workload that needs non-default conditions.
 type conditionsOverrider interface{ conditions() conditions }
 
-// String is the suffix that tells loads of different conditions apart.
+// String returns the suffix of a workload's label.
 func (c conditions) String() string {
 	var s strings.Builder
 	if c.tls {
@@ -45,9 +45,9 @@ func (c conditions) String() string {
 	return s.String()
 }
 
-// command returns the command line that runs a member's argv on its disk. strace delays fsyncs, so
-// that both servers meet the same disk unmodified. With --seccomp-bpf it stops no other system
-// call, and with -D the server stays the process that was started.
+// command returns the command line that runs a member's argv. strace delays fsyncs, so that both
+// servers run unmodified on an equally slow disk. With --seccomp-bpf it stops no other system call,
+// and with -D the server keeps the started process's pid.
 func (c conditions) command(member int, argv []string) []string {
 	if c.mixed.binary != "" && member == c.mixed.member {
 		argv = append([]string{c.mixed.binary}, argv[1:]...)

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// The contenders. The baseline is another build of detcd, to tell what a change of it is worth.
+// Names of the contenders. The baseline is another build of detcd, to measure a change.
 const (
 	nameDetcd    = "detcd"
 	nameBaseline = "baseline"
@@ -20,13 +20,13 @@ const (
 	nameWatched  = "watched"
 )
 
-// noEtcd in place of etcd's binary says that the run goes without stock etcd.
+// noEtcd is the value of -etcd that skips stock etcd.
 const noEtcd = "none"
 
-// contender is a server that the loads are put on.
+// contender is a server under test.
 type contender struct{ name, binary string }
 
-// contenders are those of this run, in the order of their lines.
+// contenders returns the contenders of this run, in table order.
 func (o options) contenders() []contender {
 	all := []contender{{nameDetcd, o.detcd}}
 	if o.mixed.binary != "" {
@@ -41,7 +41,7 @@ func (o options) contenders() []contender {
 	return all
 }
 
-// contendersFor are those of one job.
+// contendersFor returns the contenders of one job.
 func (o options) contendersFor(j job) []contender {
 	if _, ok := j.workload.(backupsLoad); ok {
 		return []contender{{nameBackups, o.detcd}, {nameNoBackups, o.detcd}}
@@ -61,9 +61,9 @@ func (o options) contendersFor(j job) []contender {
 // reference is a contender that others are compared with.
 type reference struct {
 	name     string
-	compared []string // whose figures are set beside its own
-	// paired: the ratio is the median of those of each round, with the least and the greatest of them. Two builds of one server differ by
-	// less than the machine does from minute to minute; within a round they meet the same.
+	compared []string // the contenders that are compared with it
+	// paired shows the median, minimum and maximum of the per-round ratios. Two builds of one
+	// server differ by less than the machine varies between rounds.
 	paired bool
 }
 
@@ -74,7 +74,7 @@ var references = []reference{
 	{name: nameWatched, compared: []string{nameShadowed}, paired: true},
 }
 
-// referencesAmong are those that take part.
+// referencesAmong returns the references that are in names.
 func referencesAmong(names []string) (refs []reference) {
 	for _, r := range references {
 		if slices.Contains(names, r.name) {
@@ -86,7 +86,8 @@ func referencesAmong(names []string) (refs []reference) {
 
 func (r reference) column(figure string) string { return "vs " + r.name + ": " + figure }
 
-// ratio compares the figures of a contender's rounds with the reference's; a round that failed is nil in either. Without any it is empty.
+// ratio formats the ratio of a contender's values to the reference's. A failed round is nil. The
+// result is empty if either has no values.
 func (r reference) ratio(contender string, rounds, baseRounds []*float64) string {
 	if !slices.Contains(r.compared, contender) {
 		return ""
@@ -119,7 +120,7 @@ func nonNil(values []*float64) (out []float64) {
 	return out
 }
 
-// median is the median; of two in the middle, their mean.
+// median returns the median of values.
 func median[T float64 | ~int64](values []T) T {
 	sorted := slices.Sorted(slices.Values(values))
 	n := len(sorted)

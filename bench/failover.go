@@ -10,22 +10,23 @@ import (
 	"google.golang.org/grpc"
 )
 
-// failoverLoad takes the leader away, once a round, and measures how long nobody can write.
+// failoverLoad fails the leader once per round, and measures how long writes are unavailable.
 type failoverLoad struct {
 	numRounds int
-	// freeze: the leader's process is stopped where it is (SIGSTOP), so that its connections stay open. Else it is killed.
+	// freeze sends SIGSTOP instead of SIGKILL, so that the leader's connections stay open.
 	freeze bool
 }
 
 const (
-	// failoverTimeout is how long a cluster may take to acknowledge a put again, after which the run has failed.
+	// failoverTimeout is how long a cluster may take to acknowledge a put again.
 	failoverTimeout = 30 * time.Second
-	// failoverPutInterval is the time between two puts. Each has a goroutine of its own: stock etcd loses those that were on their way to the old leader, and answers them only
-	// when their time is up.
+	// failoverPutInterval is the time between two puts. Each has its own goroutine, as stock etcd
+	// loses puts forwarded to the old leader, and fails them only at their timeout.
 	failoverPutInterval = 5 * time.Millisecond
-	// failoverSignalDelay is how long a signal may take to reach the process. Until then the leader may acknowledge a put.
+	// failoverSignalDelay is how long a signal may take to arrive. Until then the leader may
+	// acknowledge a put.
 	failoverSignalDelay = 50 * time.Millisecond
-	// failoverSettle is how long a cluster has a leader before that is taken away.
+	// failoverSettle is the wait before the leader is failed.
 	failoverSettle = 1500 * time.Millisecond
 )
 
@@ -44,7 +45,7 @@ func (failoverLoad) prepare(ctx context.Context, c *cluster) error {
 }
 
 func (l failoverLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
-	// By chance, so that it happens anywhere between two heartbeats.
+	// The jitter lets the failure happen anywhere between two heartbeats.
 	sleep(ctx, failoverSettle+rand.N(200*time.Millisecond))
 	if err := c.awaitLeader(ctx); err != nil {
 		return nil, err
@@ -82,7 +83,7 @@ func (l failoverLoad) run(ctx context.Context, c *cluster, started func()) ([]fi
 	return []figure{timeFigure("until the next put", elapsed, "time")}, nil
 }
 
-// failLeader ends the leader's part; restore gives the member back.
+// failLeader kills or freezes the leader. restore restarts or resumes it.
 func (l failoverLoad) failLeader(c *cluster, leader int) (restore func() error, err error) {
 	if l.freeze {
 		resume, err := c.freeze(leader)
@@ -95,7 +96,8 @@ func (l failoverLoad) failLeader(c *cluster, leader int) (restore func() error, 
 	return func() error { return c.restart(leader) }, nil
 }
 
-// timeToFirstPut begins puts, at one member and the other in turn, until one of them is acknowledged. It returns when that was, from begin on.
+// timeToFirstPut sends puts to the members round-robin until one is acknowledged. It returns the
+// time from begin until then.
 func timeToFirstPut(ctx context.Context, members []pb.KVClient, begin time.Time) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()

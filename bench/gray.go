@@ -29,10 +29,10 @@ type grayOptions struct {
 	faults, clients string
 	parallel        int
 	logs            string
-	trial           string // the name of the contender, in the process of a trial
+	trial           string // the contender's name, in a trial's process
 }
 
-// grayJobs has a job for each fault and client that the flags name.
+// grayJobs returns a job for each fault and client that the flags name.
 func (o options) grayJobs() (jobs []job, _ error) {
 	measure := grayMeasure
 	if o.short {
@@ -55,7 +55,7 @@ func (o options) grayJobs() (jobs []job, _ error) {
 	return jobs, nil
 }
 
-// checkGray names everything that the machine lacks for -ops=gray, before anything is built.
+// checkGray reports all missing prerequisites of -ops=gray, before anything is built.
 func (o options) checkGray() error {
 	if runtime.GOOS != "linux" {
 		return errors.New("-ops=gray needs Linux, for its network and mount namespaces")

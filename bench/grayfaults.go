@@ -30,8 +30,7 @@ type grayFault struct {
 	coldReads bool
 }
 
-// injector causes a fault. One that must keep acting, or has something to undo, blocks until ctx
-// ends.
+// injector injects a fault. If it must keep acting or clean up, it blocks until ctx is done.
 type injector func(ctx context.Context, t *grayTrial) error
 
 var (
@@ -122,7 +121,7 @@ func delaySyncs(delay time.Duration) injector {
 	}
 }
 
-// delayValueReads names the value files, as Go's runtime also reads its cgroup with pread64.
+// delayValueReads filters by path, as Go's runtime also reads its cgroup with pread64.
 func delayValueReads(delay time.Duration) injector {
 	return func(ctx context.Context, t *grayTrial) error {
 		pattern := filepath.Join(t.hosts.dataDirs[sickMember], "member", "*", "*.val")
@@ -150,7 +149,7 @@ func (t *grayTrial) strace(ctx context.Context, args []string) error {
 	return nil
 }
 
-// hangDiskAndLog is a hung disk that also holds the server log.
+// hangDiskAndLog blocks both the fsyncs and the server log.
 func hangDiskAndLog(ctx context.Context, t *grayTrial) error {
 	if err := t.hosts.blockLog(sickMember); err != nil {
 		return err
@@ -210,7 +209,7 @@ func throttle(ctx context.Context, t *grayTrial) (err error) {
 // as no other cgroup may have both processes and such children.
 func cpuCgroup() (dir string, v1 bool, _ error) {
 	const root = "/sys/fs/cgroup"
-	own, _ := os.ReadFile("/proc/self/cgroup") // then nothing matches
+	own, _ := os.ReadFile("/proc/self/cgroup") // on an error nothing matches
 	match := regexp.MustCompile(`:cpu(?:,cpuacct)?:(.*)`).FindSubmatch(own)
 	if match != nil {
 		return filepath.Join(root, "cpu", string(match[1])), true, nil

@@ -32,7 +32,7 @@ const (
 // coldKeys are too large for detcd to keep in memory.
 var coldKeys = keySpec{space: 3000, valueBytes: 8 << 10}
 
-// grayClient is how the load reaches the cluster. The zero value is clientv3 with all endpoints.
+// grayClient is a client configuration. The zero value is clientv3 with all endpoints.
 type grayClient struct {
 	// sickOnly leaves all clients one endpoint, as kubeadm does.
 	sickOnly bool
@@ -48,8 +48,8 @@ var grayClients = map[string]grayClient{
 	"grpc-one":     {sickOnly: true, noRetries: true},
 }
 
-// grayLoad measures how one fault affects the clients of three members. Requests arrive at a fixed
-// rate, so that a member that makes them wait does not get fewer.
+// grayLoad measures how one fault affects the clients of three members. The load is open-loop, so
+// that a slow member does not get fewer requests.
 type grayLoad struct {
 	fault   grayFault
 	client  string // a key of grayClients
@@ -82,7 +82,7 @@ func (l grayLoad) prepare(ctx context.Context, c *cluster) error {
 type grayTrial struct {
 	grayLoad
 	cluster *cluster
-	log     *log.Logger // the faults and failed requests, beside the members' logs
+	log     *log.Logger // logs faults and failed requests, next to the server logs
 
 	mu         sync.Mutex
 	samples    []graySample
@@ -195,7 +195,8 @@ func (t *grayTrial) summarize(begin, now time.Time) ([]float64, error) {
 	return []float64{failed, failedLate, float64(median(lateLatencies)), float64(watchLag)}, nil
 }
 
-// termAndLeases asks a healthy member. The read is serializable, so it needs no healthy leader.
+// termAndLeases reads the Raft term and the number of leased keys from a healthy member. The read
+// is serializable, so it needs no leader.
 func (t *grayTrial) termAndLeases(ctx context.Context) (term uint64, leases int64, _ error) {
 	client, err := dialLikeKubernetes(t.cluster.addrs[2:])
 	if err != nil {
@@ -211,7 +212,7 @@ func (t *grayTrial) termAndLeases(ctx context.Context) (term uint64, leases int6
 	return r.Header.RaftTerm, r.Count, nil
 }
 
-// startClients starts the requests, watches and lease renewals, which go on until ctx ends.
+// startClients starts the requests, watches and lease renewals, which run until ctx is done.
 func (t *grayTrial) startClients(ctx context.Context) error {
 	variant := grayClients[t.client]
 	endpoints := t.cluster.addrs

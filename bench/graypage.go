@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// The README shows the failed requests of one fault. The row begins with grayHeadlinePrefix, by which
-// each of the two reports leaves the other's rows in place.
+// The README shows the failed requests of one fault. Each of the two reports recognizes that row by
+// grayHeadlinePrefix, and keeps the other's rows.
 const (
 	grayHeadlinePrefix = "| failed requests of 600, follower cut from the leader |"
 	grayHeadlineFault  = "partial"

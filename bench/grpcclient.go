@@ -15,7 +15,7 @@ func connect(addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 }
 
-// grpcCaller makes calls with the stock gRPC client; messages are encoded already.
+// grpcCaller sends already encoded messages with the stock gRPC client.
 type grpcCaller struct{ conn *grpc.ClientConn }
 
 func dialGRPC(_ context.Context, addr string, _ int) (caller, error) {
@@ -27,7 +27,7 @@ func dialGRPC(_ context.Context, addr string, _ int) (caller, error) {
 }
 
 func (c grpcCaller) call(ctx context.Context, _ int, method string, request []byte) (int, error) {
-	// gRPC may hold on to what is being sent after the call has returned, so it gets a copy.
+	// gRPC may retain the request after the call returns, so it gets a copy.
 	in, out := encoded(append([]byte(nil), request...)), responseLength(0)
 	err := c.conn.Invoke(ctx, method, &in, &out, grpc.ForceCodecV2(encodedCodec{}), grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	return int(out), err
@@ -40,7 +40,7 @@ type (
 	responseLength int
 )
 
-// encodedCodec passes messages that are encoded already, and of answers reads only the length.
+// encodedCodec passes encoded requests through, and reads only the length of responses.
 type encodedCodec struct{}
 
 var _ encoding.CodecV2 = encodedCodec{}

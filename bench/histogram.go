@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// subBuckets is how many buckets a power of two is cut into: a reading is at most 1/32 off, about 3 %.
+// Each power of two has subBuckets buckets, so the error is at most 1/32, about 3 %.
 const (
 	subBits    = 5
 	subBuckets = 1 << subBits
 )
 
-// histogram counts durations in buckets that grow with the value. Any goroutine may record.
+// histogram counts durations in exponentially growing buckets. It is safe for concurrent use.
 type histogram struct {
 	counts [(64 - subBits + 1) * subBuckets]atomic.Uint32
 }
@@ -26,7 +26,7 @@ func bucketOf(d time.Duration) int {
 	return (shift+1)<<subBits + int(v>>shift) - subBuckets
 }
 
-// bucketMidpoint is the middle of the durations that fall into bucket i.
+// bucketMidpoint returns the midpoint of bucket i.
 func bucketMidpoint(i int) time.Duration {
 	if i < subBuckets {
 		return time.Duration(i)
@@ -38,7 +38,7 @@ func bucketMidpoint(i int) time.Duration {
 
 func (h *histogram) record(d time.Duration) { h.counts[bucketOf(d)].Add(1) }
 
-// add adds all that o counted to h.
+// add merges o into h.
 func (h *histogram) add(o *histogram) {
 	for i := range o.counts {
 		if n := o.counts[i].Load(); n != 0 {
@@ -54,7 +54,7 @@ func (h *histogram) total() (n uint64) {
 	return n
 }
 
-// quantile returns the duration that a share q (0 to 1) of the recorded ones does not pass; 0 when nothing was recorded.
+// quantile returns the q-quantile (0 to 1) of the recorded durations, or 0 if there are none.
 func (h *histogram) quantile(q float64) time.Duration {
 	total := h.total()
 	if total == 0 {

@@ -39,7 +39,7 @@ type impairment struct {
 	maxBytes int // larger packets are dropped; 0: none is
 }
 
-// linkBuffer is how much traffic a link with a limited rate queues before it drops packets.
+// linkBuffer bounds the queue of a rate-limited link. Further packets are dropped.
 const linkBuffer = 100 * time.Millisecond
 
 // hostAddress returns an address of TEST-NET-1, which exists only within the namespaces.

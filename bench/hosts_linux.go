@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isolatedProcAttr starts a process in new network and mount namespaces, which end with it. If bench is
-// killed, the process gets SIGTERM, so that it can still remove its cgroup.
+// isolatedProcAttr starts a process in new network and mount namespaces, which end with it. If
+// bench is killed, the process gets SIGTERM, so that it can still remove its cgroup.
 func isolatedProcAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{
 		Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS,
@@ -90,7 +90,7 @@ func mountDisk(dir string) error {
 	return os.NewSyscallError("mount", unix.Mount("gray", dir, "tmpfs", 0, "size=1g,mode=700"))
 }
 
-// fillDisk shrinks the tmpfs at dir to what it holds. That fails if it grows meanwhile.
+// fillDisk shrinks the tmpfs at dir to its used size. It retries if that grows meanwhile.
 func fillDisk(dir string) (err error) {
 	for range 10 {
 		var fs unix.Statfs_t

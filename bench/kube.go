@@ -12,18 +12,18 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// kubeLoad is what a Kubernetes cluster does to its store: objects as they are, written and listed
-// as API servers do it (kubeobjects.go, kubeclient.go).
+// kubeLoad writes and lists realistic Kubernetes objects as API servers do (kubeobjects.go,
+// kubeclient.go).
 type kubeLoad struct {
-	nodes  int           // stored, each with podsPerNode pods
-	settle time.Duration // before the server's memory is read
+	nodes  int           // each with podsPerNode pods
+	settle time.Duration // idle time before memory is read
 }
 
 const (
 	podsPerNode = 30
-	// kubePageSize is how many objects an API server asks for at a time.
+	// kubePageSize is the limit of an API server's list request.
 	kubePageSize = 10_000
-	// kubeCompactionInterval is for how long API servers keep history before they compact it.
+	// kubeCompactionInterval is how long API servers keep the revision history.
 	kubeCompactionInterval = 5 * time.Minute
 )
 
@@ -67,8 +67,8 @@ func (l kubeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 	}, nil
 }
 
-// populate stores all objects. Then it writes what the nodes write while history is kept, as fast as
-// the server takes it, and compacts as an API server does.
+// populate creates all objects, writes one compaction interval's worth of heartbeats without
+// pacing, and compacts as an API server does.
 func (l kubeLoad) populate(ctx context.Context, c *cluster, store *kubeStore) error {
 	client, err := dialKube(ctx, c, store)
 	if err != nil {
@@ -86,7 +86,7 @@ func (l kubeLoad) populate(ctx context.Context, c *cluster, store *kubeStore) er
 	return c.compact(ctx, 0)
 }
 
-// compact compacts all but so many of the newest revisions.
+// compact compacts the revision history, except for the latest keep revisions.
 func (c *cluster) compact(ctx context.Context, keep int64) error {
 	conn, err := connect(c.addrs[0])
 	if err != nil {
@@ -96,7 +96,7 @@ func (c *cluster) compact(ctx context.Context, keep int64) error {
 	kv := pb.NewKVClient(conn)
 	resp, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("compact_rev_key")})
 	if err == nil {
-		// Physical, or the server would work on it during another one's round.
+		// Physical, so that the compaction does not run during another contender's round.
 		_, err = kv.Compact(ctx, &pb.CompactionRequest{Revision: resp.Header.Revision - keep, Physical: true})
 	}
 	if err != nil {
@@ -105,7 +105,7 @@ func (c *cluster) compact(ctx context.Context, keep int64) error {
 	return nil
 }
 
-// list has an API server start: it lists all objects, beside the heartbeats.
+// list lists all objects as a starting API server does, while heartbeats continue.
 func (l kubeLoad) list(ctx context.Context, c *cluster, store *kubeStore, started func()) (time.Duration, *histogram, error) {
 	pages, err := store.listRequests()
 	if err != nil {
@@ -136,8 +136,8 @@ func (l kubeLoad) list(ctx context.Context, c *cluster, store *kubeStore, starte
 	return listTime, &latency, errors.Join(err, <-heartbeatErr)
 }
 
-// listRequests are the requests by which an API server lists all objects. It would take the key where the
-// next page begins from the last answer; here it is known before.
+// listRequests returns the encoded requests of a paginated list of all objects. An API server takes
+// each page's start key from the previous response; here it is precomputed.
 func (s *kubeStore) listRequests() (requests [][]byte, err error) {
 	for kind := range kubeKinds {
 		var keys [][]byte

@@ -15,18 +15,18 @@ import (
 
 const methodTxn = "/etcdserverpb.KV/Txn"
 
-// kubeWriters are the requests that API servers have under way at most, kubeConns the connections
-// that they share.
+// kubeWriters is the API servers' maximum number of requests in flight. They share kubeConns
+// connections.
 const kubeWriters, kubeConns = 960, 12
 
-// kubeStore is what the API servers of one cluster know of its objects: the revision that each was
-// written at last, and its beat. Each object belongs to one writer, so nothing here needs a lock.
+// kubeStore holds each object's last mod revision and version. Each object belongs to one writer,
+// so no lock is needed.
 type kubeStore struct {
 	revision [kubeKinds][]int64
 	version  [kubeKinds][]int
 }
 
-// grow makes room for the objects of a kind.
+// grow extends the slices of a kind to at least n objects.
 func (s *kubeStore) grow(kind kubeKind, n int) {
 	if missing := n - len(s.revision[kind]); missing > 0 {
 		s.revision[kind] = append(s.revision[kind], make([]int64, missing)...)
@@ -34,8 +34,7 @@ func (s *kubeStore) grow(kind kubeKind, n int) {
 	}
 }
 
-// kubeClient writes objects as an API server does: by a transaction on the revision that it has
-// read.
+// kubeClient writes objects as an API server does: in a transaction that compares the mod revision.
 type kubeClient struct {
 	store *kubeStore
 	conns []*rawConn
@@ -60,7 +59,7 @@ func (k *kubeClient) close() {
 	}
 }
 
-// write puts the next version of an object, if nobody else has written it.
+// write puts the next version of an object. It fails if another client has modified it.
 func (k *kubeClient) write(ctx context.Context, writer int, kind kubeKind, i int) error {
 	revision, version := &k.store.revision[kind][i], &k.store.version[kind][i]
 	key := kind.key(i)
@@ -87,7 +86,7 @@ func (k *kubeClient) write(ctx context.Context, writer int, kind kubeKind, i int
 	return nil
 }
 
-// create writes the first version of the objects from..to of a kind, as fast as that goes.
+// create writes the first version of the objects in [from, to), without pacing.
 func (k *kubeClient) create(ctx context.Context, kind kubeKind, from, to int) error {
 	k.store.grow(kind, to)
 	return k.forEachWriter(func(writer int) error {
@@ -100,7 +99,7 @@ func (k *kubeClient) create(ctx context.Context, kind kubeKind, from, to int) er
 	})
 }
 
-// forEachWriter has each writer do something, and returns the first error.
+// forEachWriter runs f concurrently for each writer, and returns the first error.
 func (k *kubeClient) forEachWriter(f func(writer int) error) error {
 	errs := make([]error, kubeWriters)
 	var wg sync.WaitGroup
@@ -114,7 +113,7 @@ func (k *kubeClient) forEachWriter(f func(writer int) error) error {
 	return nil
 }
 
-// What a thousand nodes write each second: their leases, statuses of nodes and of pods, events.
+// The writes per second of a thousand nodes: leases, node statuses, pod statuses and events.
 const (
 	leasesPerSecond, nodesPerSecond, podsPerSecond, eventsPerSecond = 97, 4, 2, 1
 
@@ -134,9 +133,9 @@ func kindOfWrite(n int) kubeKind {
 	return kubeLease
 }
 
-// sendHeartbeats writes what so many nodes write within a time. A write's time counts from when it was due.
-// Without a pace, what nodes write in that time comes as fast as the server takes it. It returns
-// how many there were.
+// sendHeartbeats sends the writes that the nodes make in period, and returns their number. If
+// paced, latency counts from a write's scheduled time. Otherwise writes go as fast as the server
+// accepts them.
 func (k *kubeClient) sendHeartbeats(ctx context.Context, nodes int, period time.Duration, paced bool, latency *histogram) (int, error) {
 	total := int(float64(nodes) / 1000 * writesPerSecond * period.Seconds())
 	interval := period / time.Duration(max(total, 1))
@@ -154,7 +153,7 @@ func (k *kubeClient) sendHeartbeats(ctx context.Context, nodes int, period time.
 			} else {
 				due = time.Now()
 			}
-			// The kinds of one writer would repeat every so many writes; the round moves them on.
+			// Without the offset, one writer's kinds would repeat in a short cycle.
 			kind, i := kindOfWrite(n+n/kubeWriters), 0
 			if kind == kubeEvent {
 				i = int(nextEvent.Add(1)) - 1
@@ -163,7 +162,7 @@ func (k *kubeClient) sendHeartbeats(ctx context.Context, nodes int, period time.
 				if kind == kubeLease {
 					objects = min(objects, nodes)
 				}
-				owned := (objects - writer + kubeWriters - 1) / kubeWriters // the objects of this writer
+				owned := (objects - writer + kubeWriters - 1) / kubeWriters // by this writer
 				if owned <= 0 {
 					continue
 				}
@@ -180,14 +179,14 @@ func (k *kubeClient) sendHeartbeats(ctx context.Context, nodes int, period time.
 	return total, err
 }
 
-// kubeWatch is an API server that watches a kind of object.
+// kubeWatch is an API server's watch of one kind.
 type kubeWatch struct {
 	stream       *rawStream
-	lastRevision atomic.Int64 // the newest revision that it was told of
+	lastRevision atomic.Int64 // of the latest event received
 }
 
-// watchKube has API servers watch every kind, as they do: with the previous value, and told of
-// progress.
+// watchKube starts a watch per API server and kind, with prev_kv and progress notifications as in
+// Kubernetes.
 func watchKube(ctx context.Context, c *cluster, servers int) (watches []*kubeWatch, err error) {
 	for i := range servers {
 		for kind := range kubeKinds {

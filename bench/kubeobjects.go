@@ -14,16 +14,15 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Objects of a Kubernetes cluster, as its API server stores them: protobuf behind a prefix of its
-// own. They are made of Kubernetes' own types. Each follows from its number and its beat alone, so
-// nothing has to be kept to write the next version: a beat changes what a heartbeat changes, and
-// nothing else.
+// This file generates Kubernetes objects in the API server's storage format: a magic prefix and
+// protobuf, from Kubernetes' own types. An object is a function of its number and version, so no
+// state is needed to write the next version. Versions differ only in the fields that a heartbeat
+// changes.
 //
-// Sizes and their spread are those of clusters in use: leases of half a kilobyte, nodes of 14 to 55
-// KB (most of it the list of images), pods of 10 to 50 KB (environment, volumes, and who manages
-// which field).
+// Sizes are distributed as in production clusters: leases of half a kilobyte, nodes of 14 to 55 KB
+// (mostly the image list), and pods of 10 to 50 KB (environment, volumes and managed fields).
 
-// kubeKind is a kind of object: one that API servers list and watch as a whole.
+// kubeKind is a resource type, which API servers list and watch as a whole.
 type kubeKind int
 
 const (
@@ -34,12 +33,12 @@ const (
 	kubeKinds
 )
 
-// prefix of the keys of a kind.
+// prefix returns the kind's key prefix.
 func (k kubeKind) prefix() string {
 	return [kubeKinds]string{"/registry/leases/kube-node-lease/", "/registry/minions/", "/registry/pods/", "/registry/events/"}[k]
 }
 
-// key of object i.
+// key returns the key of object i.
 func (k kubeKind) key(i int) []byte {
 	switch k {
 	case kubePod, kubeEvent:
@@ -51,7 +50,7 @@ func (k kubeKind) key(i int) []byte {
 // kubeMagic begins every object that is stored as protobuf.
 const kubeMagic = "k8s\x00"
 
-// object returns version beat of object i.
+// object returns the given version of object i.
 func (k kubeKind) object(i, version int) []byte {
 	rng := rand.New(rand.NewPCG(uint64(k), uint64(i)))
 	switch k {
@@ -86,7 +85,7 @@ var (
 
 func nodeName(i int) string { return fmt.Sprintf("node-%06d.example.internal", i) }
 
-// randomHex draws a word such as digests and ids are: half of its bits can't be compressed away.
+// randomHex returns random hex digits, which compress to half at best, like digests and ids.
 func randomHex(rng *rand.Rand, digits int) string {
 	var b strings.Builder
 	for b.Len() < digits {
@@ -95,7 +94,7 @@ func randomHex(rng *rand.Rand, digits int) string {
 	return b.String()[:digits]
 }
 
-// randomSkewed draws a number from low to high; most are near low.
+// randomSkewed returns a random number in [low, high), skewed towards low.
 func randomSkewed(rng *rand.Rand, low, high int) int {
 	u := rng.Float64()
 	return low + int(float64(high-low)*u*u*u)
@@ -110,7 +109,7 @@ func versionTime(version int) meta.Time {
 	return meta.NewTime(kubeEpoch.Add(time.Duration(version) * 10 * time.Second))
 }
 
-// managedFields says which fields a client manages, as JSON of nested paths.
+// managedFields returns a manager's entry, with the dotted paths encoded as nested JSON.
 func managedFields(manager, operation, subresource string, at meta.Time, paths []string) meta.ManagedFieldsEntry {
 	var b strings.Builder
 	b.WriteString("{")

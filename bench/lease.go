@@ -12,8 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// leaseLoad is many leases, granted once, and streams that renew them, each stream its own leases one after the other, over and over.
-// A stream has some renewals under way at a time, as clients do: the stock one sends those of all its leases without waiting for answers.
+// leaseLoad grants many leases once, and renews them on streams. Each stream cycles through its own
+// leases. Renewals are pipelined, as the stock client also sends them without waiting for
+// responses.
 type leaseLoad struct {
 	leases, streams int
 	pipeline        int
@@ -23,11 +24,10 @@ type leaseLoad struct {
 const (
 	methodLeaseGrant     = "/etcdserverpb.Lease/LeaseGrant"
 	methodLeaseKeepAlive = "/etcdserverpb.Lease/LeaseKeepAlive"
-	// leaseTTL is so long that no lease ends while bench runs.
-	leaseTTL = 7200
-	// firstLeaseID is the id of the first lease.
+	// leaseTTL is long enough that no lease expires during a run.
+	leaseTTL     = 7200
 	firstLeaseID = int64(1) << 40
-	// The load that grants leases: as many clients and connections as the larger one of the simple loads.
+	// Leases are granted with as many clients and connections as the larger default callsLoad.
 	grantClients, grantConns = 1000, 100
 )
 
@@ -44,7 +44,7 @@ func (l leaseLoad) prepare(ctx context.Context, c *cluster) error {
 	return nil
 }
 
-// grant grants all leases, with many clients at once.
+// grant grants all leases concurrently.
 func (l leaseLoad) grant(ctx context.Context, addrs []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
@@ -147,17 +147,18 @@ func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, started f
 	}, nil
 }
 
-// keepAliveStream renews its leases in turn. Each answer is checked: it is for a lease whose renewal is under way, and the lease lives.
+// keepAliveStream renews its leases round-robin. It checks that each response matches a renewal in
+// flight, and has the full TTL.
 type keepAliveStream struct {
 	raw     *rawStream
 	phase   *atomic.Int32
-	firstID int64 // id of the first lease; the others follow
+	firstID int64 // the other lease ids are consecutive
 
-	mu       sync.Mutex  // held by open until all is set up
-	sentAt   []time.Time // by lease; zero: no renewal is under way
+	mu       sync.Mutex  // held by open until the stream is set up
+	sentAt   []time.Time // by lease; zero if no renewal is in flight
 	next     int
-	inFlight int // renewals under way
-	// request is where a request is encoded.
+	inFlight int
+	// request is a reused encoding buffer.
 	request  []byte
 	latency  histogram
 	checkErr error
@@ -226,7 +227,7 @@ func (s *keepAliveStream) check(message []byte) error {
 	return nil
 }
 
-// err says what went wrong on a stream that has ended.
+// err returns the error of a finished stream.
 func (s *keepAliveStream) err() error {
 	if s.checkErr != nil {
 		return s.checkErr

@@ -34,10 +34,10 @@ func (o op) method() string {
 	return methodRange
 }
 
-// keySpec says which keys a load touches.
+// keySpec describes the keys and values of a load.
 type keySpec struct {
 	space      int  // number of different keys
-	sequential bool // one after the other, else at random
+	sequential bool // in order instead of at random
 	valueBytes int
 }
 
@@ -46,7 +46,7 @@ const keyBytes = 8
 
 func keyAt(i int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(i)) }
 
-// load is what one run does.
+// load describes one run of unary calls.
 type load struct {
 	op      op
 	clients int
@@ -60,7 +60,7 @@ type load struct {
 	rate int
 }
 
-// result is what one run measured.
+// result holds the measurements of one run.
 type result struct {
 	requests  uint64
 	elapsed   time.Duration
@@ -72,9 +72,10 @@ type result struct {
 	rss       uint64        // bytes, all members, at the end
 }
 
-// caller makes unary calls on one connection for a fixed number of clients. A client makes one call at a time.
+// caller makes unary calls on one connection for a fixed number of clients. A client makes one call
+// at a time.
 type caller interface {
-	// call sends request (an encoded message) and returns the length of the encoded answer.
+	// call sends an encoded request and returns the length of the encoded response.
 	call(ctx context.Context, client int, method string, request []byte) (int, error)
 	close()
 }
@@ -88,10 +89,11 @@ const (
 	stopping
 )
 
-// sampler reads the resources used so far: CPU time of the servers and of this process, memory of the servers.
+// sampler returns the CPU time used so far by the servers and by this process, and the servers'
+// RSS.
 type sampler func() (server, client time.Duration, rss uint64, err error)
 
-// run puts l on the servers at addrs, connections spread evenly, and measures.
+// run measures l, with its connections spread evenly over addrs.
 func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampler) (result, error) {
 	conns := make([]caller, l.conns)
 	perConn := l.clients / l.conns
@@ -181,7 +183,7 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 	return r, ctx.Err()
 }
 
-// runWithoutErrors is run for a measurement that a failed request, or none at all, makes worthless.
+// runWithoutErrors is like run, but fails if any request fails or none completes.
 func (l load) runWithoutErrors(
 	ctx context.Context, dial dialer, addrs []string, sample sampler,
 ) (result, error) {
@@ -197,9 +199,11 @@ func (l load) runWithoutErrors(
 	return r, nil
 }
 
-// newRequestEncoder returns a function that encodes one client's next request. What it returns is overwritten by the next call.
+// newRequestEncoder returns a function that encodes one client's next request. Each call overwrites
+// the previous result.
 func (l load) newRequestEncoder(next *atomic.Uint64) func() []byte {
-	// One request is encoded by the library, and afterwards only the key within it is replaced: keys have one length.
+	// The request is marshaled once. All keys have the same length, so each call only overwrites
+	// the key.
 	key := keyAt(0)
 	for i := range key {
 		key[i] = 0xA5 ^ byte(i)
@@ -235,7 +239,7 @@ func (l load) newRequestEncoder(next *atomic.Uint64) func() []byte {
 	}
 }
 
-// fillValue makes a value that does not compress.
+// fillValue fills value with incompressible bytes.
 func fillValue(value []byte) {
 	var word [8]byte
 	for i := 0; i < len(value); i += len(word) {
@@ -255,7 +259,7 @@ func putOp(key, value []byte) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}
 }
 
-// preload writes every key once, many in a transaction.
+// preload writes every key once, in batched transactions.
 func preload(ctx context.Context, kv pb.KVClient, k keySpec) error {
 	step := keysPerTxn(k.valueBytes)
 	for first := 0; first < k.space; first += step {

@@ -14,8 +14,7 @@ import (
 	"time"
 )
 
-// runTimeout bounds a whole run, far above what the flags ask for: a server that hangs must not hang
-// bench.
+// runTimeout bounds a whole run generously, so that a hung server cannot hang bench.
 const runTimeout = 90 * time.Minute
 
 func main() {
@@ -93,11 +92,11 @@ func bench(ctx context.Context, args []string) error {
 	return runErr
 }
 
-// build makes the binaries that no flag names.
+// build builds the binaries that no flag names.
 func (o *options) build(ctx context.Context) error {
 	goBuild := func(out, dir string, args ...string) error {
 		cmd := exec.CommandContext(ctx, "go", append([]string{"build", "-o", out}, args...)...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0") // as the releases of both are
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0") // as in the releases of both
 		if text, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("go build %s: %w\n%s", strings.Join(args, " "), err, text)
 		}

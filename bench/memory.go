@@ -13,7 +13,7 @@ import (
 
 // meter measures the processes of one contender.
 type meter interface {
-	// usage is what all of them have used and hold.
+	// usage returns their total CPU time and RSS.
 	usage() (cpu time.Duration, rss uint64, err error)
 	pids() []int
 }
@@ -29,14 +29,15 @@ func cpuTimes(m meter) (server, client time.Duration, err error) {
 	return server, client, err
 }
 
-// peakInterval is how often memory is looked at; where the kernel keeps the peak itself, that is exact.
+// peakInterval is the sampling interval for RSS. Where the kernel tracks the peak, the result is
+// exact.
 const peakInterval = 5 * time.Millisecond
 
-// peakMeter finds the most memory that each process has had resident.
+// peakMeter measures the peak RSS of each process.
 type peakMeter struct {
 	pids          []int
-	kernelTracked []bool   // whether the kernel keeps the peak from the meter's start on
-	sampledPeak   []uint64 // in samples
+	kernelTracked []bool // the kernel's peak was reset at the start
+	sampledPeak   []uint64
 	quit          chan struct{}
 	done          chan struct{}
 	once          sync.Once
@@ -52,7 +53,7 @@ func startPeakMeter(m meter) *peakMeter {
 		defer close(p.done)
 		for {
 			for i, pid := range p.pids {
-				if _, rss, err := usage(pid); err == nil { // one that has ended is reported by stop
+				if _, rss, err := usage(pid); err == nil { // stop reports an exited process
 					p.sampledPeak[i] = max(p.sampledPeak[i], rss)
 				}
 			}
@@ -66,7 +67,7 @@ func startPeakMeter(m meter) *peakMeter {
 	return p
 }
 
-// stop ends the meter and returns the sum of the processes' peaks.
+// stop stops sampling and returns the sum of the processes' peaks.
 func (p *peakMeter) stop() (sum uint64, err error) {
 	p.once.Do(func() { close(p.quit) })
 	<-p.done
@@ -84,8 +85,8 @@ func (p *peakMeter) stop() (sum uint64, err error) {
 	return sum, nil
 }
 
-// settledMemory waits until the memory of the processes no longer changes, and returns it. A server that never rests is taken as it is in
-// the end.
+// settledMemory waits until the total RSS is stable, and returns it. After maxWait it returns the
+// current value.
 func settledMemory(ctx context.Context, m meter) (uint64, error) {
 	const (
 		stableFor = time.Second
@@ -110,7 +111,8 @@ func settledMemory(ctx context.Context, m meter) (uint64, error) {
 	}
 }
 
-// settledRevision asks every member for its revision after it has caught up; with no writes under way they all agree.
+// settledRevision reads the revision linearizably from every member. All must agree, so no writes
+// may be in flight.
 func settledRevision(ctx context.Context, addrs []string) (revision int64, err error) {
 	for i, addr := range addrs {
 		conn, err := connect(addr)

@@ -8,9 +8,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// noSyncLoad is what envtest does: it starts a member with --unsafe-no-fsync, and an API server
-// creates objects there, one after the other. Each round has a fresh server, as each suite of tests
-// has. So what one server puts off does not run in the other one's round.
+// noSyncLoad imitates envtest: an API server creates objects sequentially on one member with
+// --unsafe-no-fsync. Each round uses a new server, as each test suite does. One server's deferred
+// work thus does not run in the other's round.
 type noSyncLoad struct{ writes, numRounds int }
 
 const noSyncWrites, noSyncValueBytes = 5000, 1500
@@ -34,7 +34,7 @@ func (l noSyncLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 	}
 	defer conn.Close()
 	kv := pb.NewKVClient(conn)
-	// Connects, and waits until the server serves, before the time runs.
+	// Connect and wait for the server before the measurement starts.
 	if _, err := kv.Range(ctx, &pb.RangeRequest{Key: keyAt(0)}); err != nil {
 		return nil, err
 	}

@@ -14,8 +14,8 @@ import (
 
 // options are the flags.
 type options struct {
-	detcd, etcd string // binaries; empty: build them
-	baseline    string // another build of detcd; empty: none
+	detcd, etcd string // binaries; built if empty
+	baseline    string // another build of detcd, or empty
 	mixed       mixedBuild
 	dir         string
 	serverFlags string
@@ -38,8 +38,8 @@ type options struct {
 
 const defaultOps = "put,lrange,nosync,watch,lease,failover,store,kube,beats"
 
-// parse reads a command line. docs/benchmarks.md is measured with the defaults, and its text tells
-// them: change both together.
+// parse parses a command line. docs/benchmarks.md is measured with the defaults and states them:
+// change both together.
 func parse(args []string) (o options, _ error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.StringVar(&o.detcd, "detcd", "", "detcd binary (default: built from the folder above)")
@@ -132,12 +132,12 @@ func (o options) validate() error {
 	return nil
 }
 
-// dialers are the load generators by their names in -client.
+// dialers maps the values of -client to dialers.
 var dialers = map[string]dialer{
 	"raw": dialRaw, "grpc": dialGRPC, nameClientV3: dialClientV3(nil),
 }
 
-// jobs are what -ops and -members name, in that order.
+// jobs returns the jobs for -ops and -members, in that order.
 func (o options) jobs() (jobs []job, _ error) {
 	sizes, err := parsePositiveInts("-members", o.members)
 	if err != nil {
@@ -160,7 +160,7 @@ func (o options) jobs() (jobs []job, _ error) {
 				continue
 			}
 			for _, members := range sizes {
-				// Fewer than three have no quorum without one member.
+				// Smaller clusters lose their quorum without one member.
 				if name != "failover" && name != "slowdisk" || members >= 3 {
 					jobs = append(jobs, job{workload: w, members: members})
 				}
@@ -173,7 +173,7 @@ func (o options) jobs() (jobs []job, _ error) {
 	return jobs, nil
 }
 
-// workloads are those that have a name in -ops.
+// workloads returns the workloads for one name in -ops.
 func (o options) workloads(name string) (workloads []workload, _ error) {
 	switch name {
 	case "put":
@@ -236,7 +236,7 @@ func (o options) workloads(name string) (workloads []workload, _ error) {
 		"slowdisk, idle, gray or some of %s", name, defaultOps)
 }
 
-// callsLoads has a load for each entry of -clients.
+// callsLoads returns a workload for each entry of -clients.
 func (o options) callsLoads(kind op) (workloads []workload, _ error) {
 	for text := range strings.SplitSeq(o.clients, ",") {
 		clientText, connText, _ := strings.Cut(text, "/")
@@ -252,7 +252,7 @@ func (o options) callsLoads(kind op) (workloads []workload, _ error) {
 	return workloads, nil
 }
 
-// scaled is how many of n things a run stores.
+// scaled returns n, or a hundredth of it with -short.
 func (o options) scaled(n int) int {
 	if o.short {
 		return max(n/100, 1)
@@ -260,8 +260,8 @@ func (o options) scaled(n int) int {
 	return n
 }
 
-// settleTime is how long a server is left alone before its memory is read. Until then it is chance how
-// much garbage there is, and large values have not yet moved to the disk.
+// settleTime returns how long a server idles before its memory is read. Earlier, the amount of
+// garbage is random, and large values have not moved to disk yet.
 func (o options) settleTime() time.Duration {
 	if o.short {
 		return 0
@@ -269,7 +269,7 @@ func (o options) settleTime() time.Duration {
 	return 10 * time.Second
 }
 
-// parsePositiveInts reads the value of a flag that is a list of positive numbers.
+// parsePositiveInts parses a flag's comma-separated list of positive numbers.
 func parsePositiveInts(flag, list string) (values []int, _ error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(text)

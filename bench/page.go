@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// largestStore is the last row of the sizing table. etcd would take minutes to be filled with it.
+// largestStore is the last row of the sizing table. Filling etcd with it would take minutes.
 const largestStore = "10000000"
 
-// The flags of the page's loads with objects of a small pod's size, and of those that resemble a
-// Kubernetes cluster in client and transport too.
+// podSized selects values of a small pod's size. production also resembles Kubernetes in client and
+// transport.
 const (
 	podSized   = "-value-bytes=8192 -key-space=20000 "
 	production = podSized + "-client=clientv3 -tls "
 )
 
-// pageCommandLines are the command lines of the page's tables.
+// pageCommandLines produce the tables of docs/benchmarks.md.
 var pageCommandLines = []string{
 	production + "-ops=put -clients=1/1,100/10",
 	production + "-ops=lrange -clients=100/10",
@@ -32,7 +32,8 @@ var pageCommandLines = []string{
 	"-ops=nosync,watch,lease,failover,store,kube,beats",
 }
 
-// pageJobs are what docs/benchmarks.md shows. No flag may change that, as the page's text tells it.
+// pageJobs returns the jobs of docs/benchmarks.md. No flag may change them, as the page's text
+// describes them.
 func pageJobs(opts options) ([]job, error) {
 	if opts.ops == opGray {
 		return grayPageJobs(opts)
@@ -72,8 +73,8 @@ func pageJobs(opts options) ([]job, error) {
 // headlinesHeader begins the README's table.
 const headlinesHeader = "| | detcd | etcd |\n|---|---|---|\n"
 
-// writePages writes the outcomes into docs/benchmarks.md, and what the README and the sizing table
-// repeat of them.
+// writePages writes the outcomes into docs/benchmarks.md, and excerpts into the README and
+// docs/sizing.md.
 func writePages(root string, env environment, outcomes []outcome) error {
 	benchmarks := map[string]string{"about": env.markdown()}
 	readme := headlinesHeader
@@ -116,12 +117,12 @@ func writePages(root string, env environment, outcomes []outcome) error {
 
 // pageRow is a row of a table in docs/benchmarks.md.
 type pageRow struct {
-	label    string // what it says in its first cell; no other row says the same
-	figure   string // its name among the workload's figures
+	label    string // the first cell; unique among all rows
+	figure   string // the name of the workload's figure
 	headline bool   // the README has the row, too
 }
 
-// pageRows are the rows that a workload gets, and the place of their table.
+// pageRows returns a workload's rows, and the name of their section.
 func pageRows(w workload) (section string, _ []pageRow) {
 	switch w := w.(type) {
 	case callsLoad:
@@ -215,7 +216,7 @@ func callsRows(w callsLoad) (section string, _ []pageRow) {
 	}
 }
 
-// figureIndex finds a figure in an outcome that has figures.
+// figureIndex returns the index of the named figure, which must exist.
 func (out outcome) figureIndex(name string) int {
 	i := slices.IndexFunc(out.figures, func(f figure) bool { return f.name == name })
 	if i < 0 {
@@ -224,7 +225,7 @@ func (out outcome) figureIndex(name string) int {
 	return i
 }
 
-// cell is the median of a figure, as a page shows it.
+// cell formats the median of a figure for a page.
 func (out outcome) cell(name string) string {
 	switch {
 	case out.workload == nil:
@@ -239,7 +240,7 @@ func (out outcome) cell(name string) string {
 	return f.format(f.value)
 }
 
-// spreadCell says how far the lowest and the highest round lie apart, as a share of the median.
+// spreadCell formats a figure's range over the rounds, as a percentage of the median.
 func (out outcome) spreadCell(name string) string {
 	if out.figures == nil {
 		return "-"
@@ -251,8 +252,8 @@ func (out outcome) spreadCell(name string) string {
 	return fmt.Sprintf("%.0f%%", 100*(slices.Max(values)-slices.Min(values))/median(values))
 }
 
-// recommendedMemory follows the rule in docs/sizing.md, rounded up to a power of two: twice what is
-// used, and 256 MiB at least.
+// recommendedMemory follows the rule in docs/sizing.md: twice the used memory and at least 256 MiB,
+// rounded up to a power of two.
 func recommendedMemory(used float64) float64 {
 	recommended := float64(256 << 20)
 	for recommended < 2*used {
@@ -261,7 +262,7 @@ func recommendedMemory(used float64) float64 {
 	return recommended
 }
 
-// replaceSections writes texts into a page, each at the place with its name. The rest is written by hand.
+// replaceSections replaces the text between each named pair of markers in a page:
 //
 //	<!-- bench NAME -->
 //	<!-- end -->

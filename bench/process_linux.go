@@ -14,13 +14,14 @@ import (
 // ticksPerSecond is the kernel's unit of CPU time in /proc; it is 100 on every Linux Go runs on.
 const ticksPerSecond = 100
 
-// usage returns the CPU time (user and system) that a process has used and the memory it has resident, in bytes.
+// usage returns a process's CPU time (user and system) and its RSS in bytes.
 func usage(pid int) (cpu time.Duration, rss uint64, err error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, 0, err
 	}
-	// The second field, the name in brackets, may hold anything; fields are counted after its end. proc(5).
+	// The second field, the name in parentheses, may contain anything, so count from its end. See
+	// proc(5).
 	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
 	if len(fields) < 22 {
 		return 0, 0, fmt.Errorf("/proc/%d/stat: %q", pid, stat)
@@ -36,19 +37,19 @@ func usage(pid int) (cpu time.Duration, rss uint64, err error) {
 	return cpu, n[2] * uint64(os.Getpagesize()), nil
 }
 
-// resetPeak makes peakMemory count from now on. Not every container allows it.
+// resetPeak resets a process's peak RSS. Not every container allows it.
 func resetPeak(pid int) error {
 	const resetPeakRSS = "5" // proc(5), clear_refs
 	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte(resetPeakRSS), 0)
 }
 
-// peakMemory returns the most memory that a process has had resident since resetPeak, in bytes.
+// peakMemory returns a process's peak RSS since resetPeak, in bytes.
 func peakMemory(pid int) (uint64, error) { return statusField(pid, "VmHWM") }
 
-// anonymousMemory returns the memory of a process that the system can't take back, in bytes.
+// anonymousMemory returns a process's anonymous RSS, which the kernel cannot reclaim, in bytes.
 func anonymousMemory(pid int) (uint64, error) { return statusField(pid, "RssAnon") }
 
-// statusField returns a size that /proc/PID/status tells, in bytes.
+// statusField returns a size from /proc/PID/status, in bytes.
 func statusField(pid int, name string) (uint64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -62,7 +63,7 @@ func statusField(pid int, name string) (uint64, error) {
 	return kib << 10, nil
 }
 
-// killWithParent has the kernel end a server when bench itself is killed.
+// killWithParent makes the kernel kill a child process when bench exits.
 func killWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
 // exactCPU reads the CPU clock of a process. The ticks of usage are too coarse for an idle one.

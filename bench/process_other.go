@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// usage returns the CPU time (user and system) that a process has used and the memory it has resident, in bytes, as ps tells them.
+// usage returns a process's CPU time (user and system) and its RSS in bytes, from ps.
 func usage(pid int) (cpu time.Duration, rss uint64, err error) {
 	out, err := exec.Command("ps", "-o", "time=,rss=", "-p", strconv.Itoa(pid)).Output()
 	if err != nil {
@@ -34,14 +34,14 @@ func usage(pid int) (cpu time.Duration, rss uint64, err error) {
 	return time.Duration(seconds * float64(time.Second)), kib << 10, err
 }
 
-// resetPeak: only Linux keeps a peak that can be begun anew; elsewhere there are samples.
+// resetPeak works only on Linux. Elsewhere the peak is sampled.
 func resetPeak(int) error { return errors.ErrUnsupported }
 
 func peakMemory(int) (uint64, error) { return 0, errors.ErrUnsupported }
 
 func anonymousMemory(int) (uint64, error) { return 0, errors.ErrUnsupported }
 
-// killWithParent: only Linux has a way.
+// killWithParent works only on Linux.
 func killWithParent() *syscall.SysProcAttr { return nil }
 
 // exactCPU is only as exact as ps.

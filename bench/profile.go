@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// profile saves a CPU profile of the leader for the time that a load lasts, if asked to and if it is the first round. The returned channel
-// gives one value when that is done.
+// profile saves a CPU profile of the leader for duration, in the first round and only with
+// -profile. The returned channel receives the result.
 func (c *cluster) profile(ctx context.Context, o options, label string, duration time.Duration, round int) <-chan error {
 	done := make(chan error, 1)
 	if o.profile == "" || round > 0 {

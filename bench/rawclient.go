@@ -16,12 +16,13 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// rawConn makes unary gRPC calls on one connection with as little work as the protocol allows: requests of a method all carry the same
-// header block (each field an index into the table the server keeps), requests that are ready at once leave in one write, and
-// a connection with one client has no goroutine at all: the client reads its own answer.
+// rawConn is a minimal gRPC client for unary calls on one connection. All requests of a method
+// reuse one header block of HPACK indexes. Requests that are ready together share one write. A
+// connection with one client has no goroutine: the client reads its own response.
 //
-// Left out, because no load of bench needs it: deadlines on the wire, compression, retries, and the windows of single streams (a request
-// is smaller than the least of them). Where the window of the connection is used up, requests wait in order.
+// No workload needs deadlines on the wire, compression, retries or per-stream flow control (a
+// request is smaller than any stream window), so these are omitted. When the connection window is
+// exhausted, requests wait in order.
 type rawConn struct {
 	conn         net.Conn
 	reader       *bufio.Reader
@@ -29,37 +30,37 @@ type rawConn struct {
 	singleClient bool
 
 	mu         sync.Mutex
-	out        []byte // frames that wait to be written
+	out        []byte // frames not yet written
 	spare      []byte
 	writing    bool
 	nextStream uint32
-	sendWindow int64            // bytes the server still lets us send
-	blocked    []blockedRequest // what waits for more of them
+	sendWindow int64            // connection-level, in bytes
+	blocked    []blockedRequest // waiting for sendWindow
 	streams    map[uint32]int
 	headers    map[string][]byte // method -> header block
 	encoder    *hpack.Encoder
 	encoded    bytes.Buffer
 	err        error
 
-	// Touched only by whoever reads.
+	// Used only by the reading goroutine.
 	decoder  *hpack.Decoder
-	current  *rawCall // whose headers are being decoded
+	current  *rawCall // the call whose headers are being decoded
 	received int64    // bytes of data since the last window update
 }
 
 type rawCall struct {
-	done         chan struct{} // one slot
-	length       int           // of the message, -1 until its prefix has come
+	done         chan struct{} // capacity 1
+	length       int           // of the message, or -1 until its prefix is read
 	received     int           // bytes of data so far
 	prefix       [5]byte
 	status       string
 	message      string
 	finished     bool
 	err          error
-	responseHead []byte // the beginning of the message, as much as fits
+	responseHead []byte // the first responseHeadBytes of the message
 }
 
-// blockedRequest is the data of a request whose headers have been sent.
+// blockedRequest is the unsent data of a request whose headers are already queued.
 type blockedRequest struct {
 	stream uint32
 	data   []byte
@@ -69,9 +70,10 @@ const (
 	frameHeaderBytes   = 9
 	messagePrefixBytes = 5
 	receiveWindow      = 1 << 30
-	// maxFrameBytes is the largest frame that every server takes.
+	// maxFrameBytes is the largest frame that every server accepts.
 	maxFrameBytes = 16 << 10
-	// responseHeadBytes is how much of an answer is kept: enough for the header and what a transaction says first.
+	// responseHeadBytes is how much of a response is kept: enough for the header and a
+	// transaction's succeeded field.
 	responseHeadBytes = 128
 )
 
@@ -164,12 +166,12 @@ func (c *rawConn) call(ctx context.Context, client int, method string, request [
 	return call.length, nil
 }
 
-// appendPrefix appends what stands before a message of that length.
+// appendPrefix appends gRPC's length prefix for a message.
 func appendPrefix(b []byte, length int) []byte {
 	return binary.BigEndian.AppendUint32(append(b, 0), uint32(length)) // 0: not compressed
 }
 
-// sendBlockedLocked sends what is held, as far as the window lets it. Caller holds mu.
+// sendBlockedLocked queues blocked data as far as the window allows. Caller holds mu.
 func (c *rawConn) sendBlockedLocked() {
 	for len(c.blocked) > 0 && c.sendWindow > 0 {
 		req := &c.blocked[0]
@@ -186,7 +188,8 @@ func (c *rawConn) sendBlockedLocked() {
 	}
 }
 
-// headerBlock returns the header block of a call. The first time it teaches the server's table the fields. Caller holds mu.
+// headerBlock returns the header block of a call. A method's first block adds its fields to the
+// server's HPACK table. Caller holds mu.
 func (c *rawConn) headerBlock(method string) []byte {
 	if block, ok := c.headers[method]; ok {
 		return block
@@ -200,13 +203,13 @@ func (c *rawConn) headerBlock(method string) []byte {
 	}
 	first, indexed := encode(), encode()
 	if !bytes.Equal(first, indexed) {
-		clear(c.headers) // the table has grown, which moves the indices that other blocks are made of
+		clear(c.headers) // the table grew, which shifts the indexes in other blocks
 	}
 	c.headers[method] = indexed
 	return first
 }
 
-// callHeaders are the header fields of a gRPC call.
+// callHeaders returns the header fields of a gRPC call.
 func callHeaders(method, authority string) []hpack.HeaderField {
 	return []hpack.HeaderField{
 		{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "http"}, {Name: ":path", Value: method}, {Name: ":authority", Value: authority},
@@ -214,15 +217,16 @@ func callHeaders(method, authority string) []hpack.HeaderField {
 	}
 }
 
-// flushLocked writes what waits, unless somebody is writing already, who then writes it too. Caller holds mu.
+// flushLocked writes the queued frames, or leaves them to a goroutine that is already writing.
+// Caller holds mu.
 func (c *rawConn) flushLocked() {
 	if c.writing {
 		return
 	}
 	c.writing = true
 	if !c.singleClient {
-		// One read has brought answers to several clients, whose next requests are ready in a
-		// moment. gRPC's own clients wait for that, too.
+		// One read may have completed several calls. Yield, as grpc-go does, so that those clients'
+		// next requests share this write.
 		c.mu.Unlock()
 		runtime.Gosched()
 		c.mu.Lock()
@@ -241,7 +245,7 @@ func (c *rawConn) flushLocked() {
 	c.writing = false
 }
 
-// fail ends the connection and every call on it.
+// fail closes the connection and fails every call on it.
 func (c *rawConn) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -260,7 +264,7 @@ func (c *rawConn) failLocked(err error) {
 	}
 }
 
-// finishLocked ends a call. Caller holds mu.
+// finishLocked completes a call. Caller holds mu.
 func (c *rawConn) finishLocked(stream uint32) {
 	call := &c.calls[c.streams[stream]]
 	delete(c.streams, stream)
@@ -279,7 +283,7 @@ func (c *rawConn) readLoop() {
 	}
 }
 
-// readFrame reads one frame and does what it asks for.
+// readFrame reads and handles one frame.
 func (c *rawConn) readFrame() error {
 	head, err := c.reader.Peek(frameHeaderBytes)
 	if err != nil {
@@ -414,7 +418,7 @@ func (c *rawConn) callOf(stream uint32) (*rawCall, error) {
 	return &c.calls[client], nil
 }
 
-// sendFrame queues a frame of the connection itself and sends it.
+// sendFrame queues a connection-level frame and flushes.
 func (c *rawConn) sendFrame(frame []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,30 +14,31 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// rawStream is a connection that carries one gRPC stream, at as little cost as rawConn's calls: answers are handed on as the bytes that
-// came, mostly in the very buffer the socket was read into, and are never decoded here.
+// rawStream is a minimal gRPC client for one stream on its own connection. It passes responses on
+// undecoded, usually straight from the read buffer.
 //
-// The windows it offers are so large that HTTP/2's flow control never holds the server up; only TCP's does, when the client's machine cannot
-// keep pace. What it sends itself keeps to the server's windows: a message that does not fit waits in a queue.
+// Its receive windows are so large that only TCP's flow control can block the server, if the client
+// falls behind. It respects the server's windows: a message that does not fit is queued.
 type rawStream struct {
 	conn net.Conn
-	// handle gets every message, in the goroutine that reads, and may call send. The bytes are valid until it returns; an error ends the stream.
+	// handle is called for every message on the reading goroutine, and may call send. The bytes are
+	// valid until it returns. An error ends the stream.
 	handle func(message []byte) error
 	done   chan struct{} // closed when the stream has ended
-	err    error         // to be read after done: nil if the server ended it with status OK
+	err    error         // valid after done; nil if the server sent status OK
 
 	mu            sync.Mutex
-	queue         []byte // messages with their prefixes that wait for the server's windows
-	out           []byte // frames that wait to be written
-	connWindow    int64  // bytes the server lets us send, on the connection and on the stream
+	queue         []byte // prefixed messages that wait for the send windows
+	out           []byte // frames not yet written
+	connWindow    int64  // connWindow and streamWindow are the send windows, in bytes
 	streamWindow  int64
-	initialWindow int64 // the server's setting of a new stream's window
+	initialWindow int64 // the server's SETTINGS_INITIAL_WINDOW_SIZE
 
-	// Touched only by the goroutine that reads.
+	// Used only by the reading goroutine.
 	in       []byte // in[from:to] is read and not yet parsed
 	from, to int
-	dataLeft int    // bytes of the current DATA frame that are still to come
-	partial  []byte // the beginning of a message whose end is still to come
+	dataLeft int    // unread bytes of the current DATA frame
+	partial  []byte // an incomplete message
 	received int64  // bytes of data since the last window update
 	decoder  *hpack.Decoder
 	status   string
@@ -45,13 +46,13 @@ type rawStream struct {
 }
 
 const (
-	streamID            = 1 // the id of the connection's one stream
+	streamID            = 1 // the connection's only stream
 	readBufferBytes     = 256 << 10
-	maxSendMessageBytes = 16 << 10 // what fits in one frame; no load of bench sends more on a stream
+	maxSendMessageBytes = 16 << 10 // one frame; no workload sends larger messages
 )
 
-// dialStream connects to addr and opens a stream of a method. scratch, which may be nil, is used to put together messages that come in pieces.
-// When ctx ends, so does the stream.
+// dialStream connects to addr and opens a stream, which ends when ctx is done. scratch is an
+// optional buffer for reassembling split messages.
 func dialStream(ctx context.Context, addr, method string, scratch []byte, handle func(message []byte) error) (*rawStream, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
@@ -100,13 +101,14 @@ func dialStream(ctx context.Context, addr, method string, scratch []byte, handle
 	return s, nil
 }
 
-// close ends the stream and waits until its goroutine is gone.
+// close closes the stream and waits for its goroutine to exit.
 func (s *rawStream) close() {
 	s.conn.Close()
 	<-s.done
 }
 
-// send queues one encoded message; flush or, when called from handle, the end of handle's batch writes it. It never waits for the windows.
+// send queues an encoded message, and never waits for the windows. The caller must flush, except in
+// handle: readLoop flushes after each read.
 func (s *rawStream) send(message []byte) {
 	if messagePrefixBytes+len(message) > maxSendMessageBytes {
 		panic(fmt.Sprintf("bench: a message of %d bytes on a stream that takes %d", len(message), maxSendMessageBytes))
@@ -118,7 +120,7 @@ func (s *rawStream) send(message []byte) {
 	s.queue = append(s.queue, message...)
 }
 
-// flush writes what is queued, as far as the windows let it: one DATA frame a message, as gRPC's own clients do it.
+// flush writes queued messages as far as the windows allow, in one DATA frame each as grpc-go does.
 func (s *rawStream) flush() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +145,7 @@ func (s *rawStream) flush() error {
 	return err
 }
 
-// closeSend tells the server that no more messages will come. Whatever was sent must have been flushed.
+// closeSend half-closes the stream. All messages must have been flushed.
 func (s *rawStream) closeSend() error {
 	s.mu.Lock()
 	s.out = appendFrameHeader(s.out, 0, http2.FrameData, http2.FlagDataEndStream, streamID)
@@ -179,7 +181,8 @@ func (s *rawStream) readLoop() error {
 	}
 }
 
-// handleFrame takes one frame, or a part of a DATA frame, from the front of b and says how many bytes that were: 0 when more must come first.
+// handleFrame consumes one frame, or part of a DATA frame, from b. It returns the bytes used, or 0
+// if it needs more.
 func (s *rawStream) handleFrame(b []byte) (used int, ended bool, err error) {
 	if s.dataLeft > 0 {
 		n := min(s.dataLeft, len(b))
@@ -214,11 +217,11 @@ func (s *rawStream) handleFrame(b []byte) (used int, ended bool, err error) {
 	return frameBytes, ended, err
 }
 
-// handleData takes the next bytes of messages.
+// handleData splits the payload of DATA frames into messages.
 func (s *rawStream) handleData(b []byte) error {
 	for len(b) > 0 {
 		if len(s.partial) == 0 && len(b) >= messagePrefixBytes {
-			// A message that is all here is handled where it is.
+			// A complete message is handled in place.
 			if end := messagePrefixBytes + int(binary.BigEndian.Uint32(b[1:])); end <= len(b) {
 				if err := s.handle(b[messagePrefixBytes:end]); err != nil {
 					return err
@@ -245,7 +248,7 @@ func (s *rawStream) handleData(b []byte) error {
 	return nil
 }
 
-// handleControl does what a frame that carries no message asks for.
+// handleControl handles a frame other than DATA.
 func (s *rawStream) handleControl(kind http2.FrameType, flags http2.Flags, payload []byte, stream uint32) (ended bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -302,7 +305,7 @@ func (s *rawStream) handleControl(kind http2.FrameType, flags http2.Flags, paylo
 	return false, nil
 }
 
-// sendWindowUpdate gives the server n more bytes of both windows.
+// sendWindowUpdate queues updates that extend both receive windows by n bytes.
 func (s *rawStream) sendWindowUpdate(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

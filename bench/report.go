@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// table is some rows of figures under common columns, for a terminal.
+// table is a table of results for the terminal.
 type table struct {
 	title   string
 	columns []string
-	groups  [][][]string // lines that are to be compared, contender by contender
+	groups  [][][]string // each group has one line per contender
 }
 
-// allTables is the whole result: a table for each kind of workload.
+// allTables returns a table for each kind of workload.
 func allTables(outcomes []outcome) (tables []table) {
 	for len(outcomes) > 0 {
 		n := 1
@@ -31,10 +31,10 @@ func allTables(outcomes []outcome) (tables []table) {
 	return tables
 }
 
-// workloadTable compares what the contenders made of workloads of one kind.
+// workloadTable compares the contenders' outcomes for workloads of one kind.
 func workloadTable(outcomes []outcome) table {
 	t := table{title: workloadTitles[outcomes[0].workload.kind()]}
-	var figures []figure // what a row's figures are; all rows of a kind have the same
+	var figures []figure // all rows of a kind have the same figures
 	byKey := map[string]outcome{}
 	var names []string
 	key := func(out outcome) string { return fmt.Sprint(out.members, out.workload.label()) }
@@ -74,7 +74,8 @@ func workloadTable(outcomes []outcome) table {
 	return t
 }
 
-// workloadLine is an outcome's line but for what compares it with others, unless it failed. spread: with the lowest and the highest of the first figure.
+// workloadLine returns an outcome's cells without the ratios. A failed outcome is padded to all
+// columns. withSpread adds the range of the first figure.
 func workloadLine(out outcome, columns int, withSpread bool) []string {
 	line := []string{fmt.Sprint(out.members), out.workload.label(), out.contender}
 	if out.figures == nil {
@@ -89,7 +90,7 @@ func workloadLine(out outcome, columns int, withSpread bool) []string {
 	return line
 }
 
-// ratios compares each figure that is to be with a reference's.
+// ratios formats the ratio to base of each figure that has a ratioColumn.
 func (out outcome) ratios(ref reference, base outcome) (texts []string) {
 	for i, f := range out.figures {
 		if f.ratioColumn != "" {
@@ -99,7 +100,7 @@ func (out outcome) ratios(ref reference, base outcome) (texts []string) {
 	return texts
 }
 
-// roundValues is the i-th figure of every round.
+// roundValues returns the i-th figure of every round, or nil for a failed round.
 func (out outcome) roundValues(i int) (values []*float64) {
 	for _, round := range out.rounds {
 		var v *float64
@@ -111,7 +112,7 @@ func (out outcome) roundValues(i int) (values []*float64) {
 	return values
 }
 
-// formatDuration prints a duration with three digits.
+// formatDuration formats d with three significant digits.
 func formatDuration(d time.Duration) string {
 	switch v := roundToThreeDigits(float64(d)); {
 	case v < 1e6:
@@ -123,7 +124,6 @@ func formatDuration(d time.Duration) string {
 	}
 }
 
-// formatBytes prints a number of bytes.
 func formatBytes(bytes float64) string {
 	if bytes < 1<<30 {
 		return fmt.Sprintf("%.0f MiB", bytes/(1<<20))
@@ -131,15 +131,15 @@ func formatBytes(bytes float64) string {
 	return fmt.Sprintf("%.3g GiB", bytes/(1<<30))
 }
 
-// formatCount prints a number that was measured. More than three digits would be chance.
+// formatCount formats a measurement with three significant digits. More would be noise.
 func formatCount(v float64) string { return formatInt(int(math.Round(roundToThreeDigits(v)))) }
 
 func roundToThreeDigits(v float64) float64 {
-	rounded, _ := strconv.ParseFloat(fmt.Sprintf("%.3g", v), 64) // it was a number just now
+	rounded, _ := strconv.ParseFloat(fmt.Sprintf("%.3g", v), 64) // Sprintf's output always parses
 	return rounded
 }
 
-// formatInt prints 1234567 as 1,234,567.
+// formatInt formats 1234567 as 1,234,567.
 func formatInt(n int) string {
 	if n < 1000 {
 		return strconv.Itoa(n)

@@ -16,21 +16,21 @@ import (
 type job struct {
 	workload workload
 	members  int
-	// withoutEtcd is for a load that would take etcd too long.
+	// withoutEtcd skips etcd, which would take too long.
 	withoutEtcd bool
 }
 
-// contenderRun is a contender in one job.
+// contenderRun is a contender's state during one job.
 type contenderRun struct {
 	contender
-	cluster  *cluster   // nil: it has no servers now
-	dir      string     // of these
-	rounds   [][]figure // nil where a round failed
-	firstErr string     // why the first of these did
+	cluster  *cluster   // nil if no servers are running
+	dir      string     // the cluster's data and logs
+	rounds   [][]figure // nil for a failed round
+	firstErr string     // of the first failed round
 }
 
-// runJobs runs one job after the other. A round that fails does not end the others, which are still
-// worth having: the error tells of it in the end.
+// runJobs runs the jobs sequentially. It continues after a failed round, and reports the failures
+// in err.
 func (o options) runJobs(ctx context.Context, jobs []job) (outcomes []outcome, err error) {
 	for _, j := range jobs {
 		begin := time.Now()
@@ -44,8 +44,8 @@ func (o options) runJobs(ctx context.Context, jobs []job) (outcomes []outcome, e
 	return outcomes, err
 }
 
-// runJob puts a load on the contenders in turn, round after round. They get fresh servers for it:
-// what one load leaves behind would show in the next one's memory.
+// runJob runs a workload on the contenders, alternating round by round. Each job starts new
+// servers, so that an earlier workload does not affect their memory.
 func (o options) runJob(ctx context.Context, j job) (outcomes []outcome) {
 	var runs []*contenderRun
 	for _, c := range o.contendersFor(j) {
@@ -86,7 +86,7 @@ func (o options) runJob(ctx context.Context, j job) (outcomes []outcome) {
 	return outcomes
 }
 
-// runRound runs one round on one contender, with a profile if one was asked for.
+// runRound runs one round on one contender, with a CPU profile if requested.
 func (o options) runRound(ctx context.Context, j job, run *contenderRun, round int) ([]figure, error) {
 	if run.cluster == nil {
 		if err := o.start(ctx, j, run); err != nil {
@@ -109,8 +109,8 @@ func (o options) runRound(ctx context.Context, j job, run *contenderRun, round i
 	return figures, err
 }
 
-// start gives a contender servers that are prepared for the job. All get the same flags, but for
-// --backup-to.
+// start starts a contender's servers and prepares them for the job. All contenders get the same
+// flags, except for --backup-to.
 func (o options) start(ctx context.Context, j job, run *contenderRun) (err error) {
 	flags := strings.Fields(o.serverFlags)
 	if o.profile != "" {
@@ -149,17 +149,16 @@ func (o options) start(ctx context.Context, j job, run *contenderRun) (err error
 	return j.workload.prepare(ctx, run.cluster)
 }
 
-// stop ends the contender's servers, and removes their data.
+// stop kills the contender's servers, and removes their data.
 func (r *contenderRun) stop() {
 	if r.cluster != nil {
 		r.cluster.stop()
 	}
-	_ = os.RemoveAll(r.dir) // what stays goes with the directory of the whole run
+	_ = os.RemoveAll(r.dir) // leftovers are removed with the run's directory
 	r.cluster, r.dir = nil, ""
 }
 
-// roundOrder is the order in which a round goes through the contenders: whatever drifts during a round
-// helps neither.
+// roundOrder reverses the contenders in odd rounds, so that drift within a round favours none.
 func roundOrder[C any](contenders []C, round int) []C {
 	order := slices.Clone(contenders)
 	if round%2 == 1 {

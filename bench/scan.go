@@ -5,19 +5,20 @@ import (
 	"errors"
 )
 
-// Reading just what a load must know of an encoded answer: the generator shares the cores with the servers, and decoding ten thousand
-// copies of an event costs more than sending them. The field numbers are those of etcd's rpc.proto and kv.proto.
+// This file decodes only the response fields that workloads need. The generator shares the cores
+// with the servers, and decoding ten thousand copies of an event costs more than sending them.
+// Field numbers are from etcd's rpc.proto and kv.proto.
 
 var errMalformed = errors.New("an answer that is not a protobuf message")
 
 // field is one field of an encoded message.
 type field struct {
 	number int
-	value  uint64 // of a varint, and what a fixed one holds
-	bytes  []byte // of a field with a length
+	value  uint64 // of a varint or fixed-size field
+	bytes  []byte // of a length-delimited field
 }
 
-// nextField returns the first field of b and what follows it.
+// nextField returns the first field of b and the remaining bytes.
 func nextField(b []byte) (f field, rest []byte, err error) {
 	tag, n := binary.Uvarint(b)
 	if n <= 0 {
@@ -55,7 +56,7 @@ func nextField(b []byte) (f field, rest []byte, err error) {
 	return f, nil, errMalformed
 }
 
-// lastVarint returns the last varint of a field; 0 when it is left out, as protobuf has it.
+// lastVarint returns the last value of a varint field, or protobuf's default of 0.
 func lastVarint(b []byte, fieldNumber int) (value uint64, err error) {
 	for len(b) > 0 {
 		var f field
@@ -69,7 +70,7 @@ func lastVarint(b []byte, fieldNumber int) (value uint64, err error) {
 	return value, nil
 }
 
-// watchResponse is a WatchResponse, its events not yet read.
+// watchResponse is a WatchResponse with undecoded events.
 type watchResponse struct {
 	revision          int64 // of the header
 	id                int64
@@ -114,7 +115,8 @@ func scanWatch(b []byte) (resp watchResponse, err error) {
 	return resp, nil
 }
 
-// nextEvent reads the first of a watchResponse's events: the revision that made it, the value it put, and the events after it.
+// nextEvent returns the mod revision and value of the first encoded event, and the remaining
+// events.
 func nextEvent(events []byte) (revision int64, value, rest []byte, err error) {
 	const eventKV, kvModRevision, kvValue = 2, 3, 5
 	f, rest, err := nextField(events)
@@ -164,13 +166,13 @@ func scanKeepAlive(b []byte) (id, ttl int64, err error) {
 	return id, ttl, nil
 }
 
-// scanTxn reads the beginning of a TxnResponse: the revision of its header, and whether the compares held.
+// scanTxn reads the header's revision and the succeeded field from the start of a TxnResponse.
 func scanTxn(b []byte) (revision int64, succeeded bool, err error) {
 	const txnHeader, txnSucceeded = 1, 2
 	for len(b) > 0 {
 		f, rest, err := nextField(b)
 		if err != nil && revision != 0 {
-			return revision, succeeded, nil // the rest of the answer was not kept
+			return revision, succeeded, nil // the response was truncated
 		}
 		if err != nil {
 			return 0, false, err

@@ -13,21 +13,20 @@ import (
 	"google.golang.org/grpc"
 )
 
-// shadowLoad is puts at a source that one member of detcd follows, and at one that a plain client
-// watches. The source is stock etcd, or detcd where that is left out. The figures are the source's.
-// Each round has fresh servers: else it would be chance, once for all rounds, whether the member
-// that is watched leads.
+// shadowLoad compares puts on a source with a one-member shadow, and with a plain watcher. The
+// source is stock etcd, or detcd with -etcd=none. The figures are the source's. Each round uses new
+// servers, or one election would decide for all rounds whether the watched member is the leader.
 type shadowLoad struct {
 	callsLoad
-	detcd string // the binary; start fills it in, as it may have to be built first
+	detcd string // the binary; set by start, as it may have to be built first
 }
 
-// consumer is a shadow, or a watcher of everything.
+// consumer is a shadow, or a watcher of all keys.
 type consumer struct {
-	// revision is how far it has come.
+	// revision returns the latest revision received.
 	revision func(context.Context) (int64, error)
 	stop     func()
-	// shadow is nil for the watcher, whose processor time counts as the client's.
+	// shadow is nil for the watcher, whose CPU time counts as the client's.
 	shadow *cluster
 }
 
@@ -37,7 +36,7 @@ func (l shadowLoad) prepare(ctx context.Context, c *cluster) (err error) {
 	if c.name == nameShadowed {
 		c.consumer, err = startShadow(ctx, l.detcd, c)
 	} else {
-		c.consumer, err = startWatcher(ctx, c.addrs[0]) // where a shadow begins, too
+		c.consumer, err = startWatcher(ctx, c.addrs[0]) // a shadow also starts at this member
 	}
 	if err == nil {
 		err = l.callsLoad.prepare(ctx, c)
@@ -48,8 +47,8 @@ func (l shadowLoad) prepare(ctx context.Context, c *cluster) (err error) {
 	return c.awaitConsumer(ctx)
 }
 
-// run fails where the follower does not get all. One that lags does a part of its work after the
-// round, which "catch-up" shows.
+// run fails if the consumer does not catch up. A lagging consumer does some of its work after the
+// round, which the catch-up figure shows.
 func (l shadowLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
 	firstRevision, firstCPU, err := c.consumer.progress(ctx)
 	if err != nil {
@@ -69,7 +68,7 @@ func (l shadowLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 	return append(figures, cpuFigure("shadow CPU/request", cpu-firstCPU, puts, "")), err
 }
 
-// progress is how far the follower has come, and the processor time that a shadow has taken for it.
+// progress returns the consumer's revision and, for a shadow, its CPU time so far.
 func (f *consumer) progress(ctx context.Context) (revision int64, cpu time.Duration, err error) {
 	if revision, err = f.revision(ctx); err == nil && f.shadow != nil {
 		cpu, _, err = f.shadow.usage()
@@ -77,7 +76,7 @@ func (f *consumer) progress(ctx context.Context) (revision int64, cpu time.Durat
 	return revision, cpu, err
 }
 
-// awaitConsumer waits until the follower has the cluster's revision.
+// awaitConsumer waits until the consumer reaches the cluster's revision.
 func (c *cluster) awaitConsumer(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -113,7 +112,7 @@ func startShadow(ctx context.Context, detcd string, source *cluster) (*consumer,
 	return &consumer{revision, c.stop, c}, nil
 }
 
-// startWatcher watches all keys with the stock gRPC client, and decodes what comes.
+// startWatcher watches all keys with the stock gRPC client, and decodes the events.
 func startWatcher(ctx context.Context, addr string) (*consumer, error) {
 	conn, err := connect(addr)
 	if err != nil {

@@ -8,21 +8,20 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// slowFsyncDelay is what each fsync of the slow member takes.
+// slowFsyncDelay is added to each fsync of the slow member.
 const slowFsyncDelay = 300 * time.Millisecond
 
 // slowDiskLoad measures the latency at a member whose disk is slow, while the other two are
 // healthy. One client puts there and another one gets, each in a closed loop.
 type slowDiskLoad struct {
-	// onLeader says whether the slow member is the leader.
+	// onLeader makes the slow member the leader.
 	onLeader  bool
 	keys      keySpec
 	measure   time.Duration
 	numRounds int
 }
 
-// slowDiskPause is the pause between two calls of a client. It keeps the write rate within what the
-// slow disk can take.
+// slowDiskPause separates a client's calls, so that the slow disk can sustain the write rate.
 const slowDiskPause = 10 * time.Millisecond
 
 func (slowDiskLoad) kind() string              { return "slowdisk" }

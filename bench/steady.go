@@ -14,7 +14,7 @@ import (
 )
 
 // steadyLoad is a mixed load at a fixed rate. All rounds run on the same servers, and each prints
-// all its figures, to show what grows or slows down over time.
+// all its figures, to show growth or slowdown over time.
 type steadyLoad struct {
 	rate, keys, valueBytes int
 	measure                time.Duration // of a round
@@ -22,10 +22,10 @@ type steadyLoad struct {
 
 const (
 	steadyRate    = 2000 // calls per second
-	steadyWorkers = 300  // calls that may wait at once
+	steadyWorkers = 300  // maximum calls in flight
 	steadyConns   = 12   // to each member
 	steadyWatches = 12   // each on a stream of its own, over all keys
-	steadyTTL     = 60   // seconds that a lease lives which nobody revokes
+	steadyTTL     = 60   // seconds
 )
 
 func (steadyLoad) kind() string              { return "steady" }
@@ -36,7 +36,7 @@ func (l steadyLoad) prepare(ctx context.Context, c *cluster) error {
 	return c.preload(ctx, keySpec{space: l.keys, valueBytes: l.valueBytes})
 }
 
-// steadyRound is what one round has measured.
+// steadyRound holds the state and measurements of one round.
 type steadyRound struct {
 	load           steadyLoad
 	conns          []*grpc.ClientConn
@@ -92,7 +92,7 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 			}
 		})
 	}
-	// What was before this round is compacted while it goes on.
+	// Compact the earlier rounds' revisions while the load runs.
 	sleep(ctx, l.measure/4)
 	if _, err := pb.NewKVClient(m.conns[0]).Compact(ctx, &pb.CompactionRequest{Revision: startRevision, Physical: true}); err != nil {
 		m.fail(fmt.Errorf("compaction: %w", err))
@@ -124,7 +124,8 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 	}, nil
 }
 
-// call makes one call, or, for a lease, those that belong together. The first counts from when it was due: a server that makes callers wait does not get fewer of them.
+// call makes one random call, or a lease's sequence of calls. The first call's latency counts from
+// due, to avoid coordinated omission.
 func (m *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseClient, due time.Time) error {
 	key, value := keyAt(rand.IntN(m.load.keys)), make([]byte, m.load.valueBytes)
 	record := func(h *histogram, err error) error {
@@ -159,7 +160,7 @@ func (m *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseCl
 	return record(&m.writes, err)
 }
 
-// awaitWatches waits until each watch has seen the revision that is the newest now.
+// awaitWatches waits until each watch has reached the current revision.
 func (m *steadyRound) awaitWatches(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -170,7 +171,7 @@ func (m *steadyRound) awaitWatches(ctx context.Context) error {
 	for i := range m.watchRevisions {
 		for m.watchRevisions[i].Load() < resp.Header.Revision {
 			if m.firstErr.Load() != nil {
-				return nil // a watch has ended, and said why
+				return nil // the failure is already recorded
 			}
 			if sleep(ctx, 10*time.Millisecond); ctx.Err() != nil {
 				return fmt.Errorf("a watch is at revision %d, and misses those to %d", m.watchRevisions[i].Load(), resp.Header.Revision)
@@ -180,7 +181,8 @@ func (m *steadyRound) awaitWatches(ctx context.Context) error {
 	return nil
 }
 
-// watch reads all events from a revision on, until ctx is done, and checks that no revision is left out: each has an event.
+// watch reads all events from a revision until ctx is done. Every revision has an event, so it
+// checks that none is skipped.
 func (m *steadyRound) watch(ctx context.Context, conn *grpc.ClientConn, from int64, lastRevision *atomic.Int64) error {
 	stream, err := pb.NewWatchClient(conn).Watch(ctx)
 	if err != nil {

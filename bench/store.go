@@ -13,11 +13,10 @@ import (
 	"google.golang.org/grpc"
 )
 
-// storeLoad is what a store of some size takes: memory, time for a backup, and time to serve again
-// after a kill.
+// storeLoad measures a store's memory, snapshot time and restart time after a kill.
 type storeLoad struct {
 	keys, valueBytes int
-	settle           time.Duration // before its memory is read
+	settle           time.Duration // idle time before memory is read
 }
 
 func (storeLoad) kind() string            { return "store" }
@@ -26,10 +25,10 @@ func (storeLoad) duration() time.Duration { return 10 * time.Second }
 func (storeLoad) rounds() int             { return 1 }
 func (l storeLoad) label() string         { return fmt.Sprintf("%d keys of %d bytes", l.keys, l.valueBytes) }
 
-// storeKey is a key of 36 bytes, as long as a UUID in text.
+// storeKey returns a key of 36 bytes, the length of a UUID string.
 func storeKey(i int) []byte { return fmt.Appendf(nil, "/store/%029d", i) }
 
-// prepare writes each key once, in an order that jumps about.
+// prepare writes each key once, in scattered order.
 func (l storeLoad) prepare(ctx context.Context, c *cluster) error {
 	const (
 		writers = 4
@@ -86,7 +85,7 @@ func (l storeLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 	}, l.verify(ctx, c)
 }
 
-// verify holds that the server has all keys.
+// verify checks that the server has all keys.
 func (l storeLoad) verify(ctx context.Context, c *cluster) error {
 	conn, err := connect(c.addrs[0])
 	if err != nil {
@@ -101,7 +100,7 @@ func (l storeLoad) verify(ctx context.Context, c *cluster) error {
 	return err
 }
 
-// timeSnapshot returns how long it takes to read a backup to its end.
+// timeSnapshot returns how long it takes to stream a whole snapshot.
 func (c *cluster) timeSnapshot(ctx context.Context) (time.Duration, error) {
 	conn, err := connect(c.addrs[0])
 	if err != nil {
@@ -119,8 +118,8 @@ func (c *cluster) timeSnapshot(ctx context.Context) (time.Duration, error) {
 	return time.Since(begin), nil
 }
 
-// timeRestart kills the only member, starts it again, and returns how long it took from there
-// until it answered a linearizable read.
+// timeRestart kills the only member, and returns the time from its restart until it serves a
+// linearizable read.
 func (c *cluster) timeRestart(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()

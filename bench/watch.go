@@ -12,24 +12,25 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// watchLoad is many watchers of one key range, into which some writers put as fast as the server answers, until they are ahead of the
-// watchers by a bound; then they wait for those. Without that bound a server would be measured that falls further behind with every second,
-// and nobody could wait until every watcher has everything. That they have is part of each run: exactly once, in order.
+// watchLoad runs many watchers of one key range. Writers put into the range at full speed, but stay
+// at most maxAhead puts ahead. Without that bound, a server could fall ever further behind, and the
+// watchers could not be drained. Each run checks that every watcher receives every event exactly
+// once, in order.
 type watchLoad struct {
 	watchers, streams int
 	writers           int
-	maxAhead          int // how many puts may be on their way to the average watcher
+	maxAhead          int // puts not yet delivered to the average watcher
 	valueBytes        int
 	warmUp, measure   time.Duration
 }
 
 const (
 	methodWatch = "/etcdserverpb.Watch/Watch"
-	// watchedKeys is how many keys of the range the writers put, one after the other.
+	// watchedKeys is the number of keys that the writers cycle through.
 	watchedKeys = 100
-	// drainTimeout bounds the wait for what the watchers still miss when the writers have stopped.
+	// drainTimeout bounds the wait for undelivered events after the writers stop.
 	drainTimeout = 60 * time.Second
-	// timestampBytes is how much of each value says when it was put.
+	// timestampBytes is the length of the send time that begins each value.
 	timestampBytes = 8
 )
 
@@ -50,11 +51,12 @@ func (w watchLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 	return w.runOn(ctx, c.addrs, c, started)
 }
 
-// runOn puts the load on the servers at addrs; m measures them.
+// runOn runs the workload on the servers at addrs, which m measures.
 func (w watchLoad) runOn(ctx context.Context, addrs []string, m meter, started func()) ([]figure, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.duration()+drainTimeout+20*time.Second)
 	defer cancel()
-	// Every member must have applied everything before: watchers begin at the revision that their own member has.
+	// Watchers start at their member's revision, so all members must have applied all earlier
+	// writes.
 	base, err := settledRevision(ctx, addrs)
 	if err != nil {
 		return nil, err
@@ -133,7 +135,7 @@ func (w watchLoad) runOn(ctx context.Context, addrs []string, m meter, started f
 	}, nil
 }
 
-// watchSample is how far a run is.
+// watchSample is a reading of a run's counters.
 type watchSample struct {
 	at             time.Time
 	events, puts   uint64
@@ -153,8 +155,8 @@ func totalDelivered(streams []*watchStream) (n uint64) {
 	return n
 }
 
-// verify waits until every watcher has every event up to the revision head, and asks every member whether that is the end. That none came
-// twice or out of order, the streams see to.
+// verify checks that every member is at revision head, and waits until every watcher has reached
+// it. The streams check for duplicates and order.
 func (w watchLoad) verify(ctx context.Context, addrs []string, streams []*watchStream, head int64) error {
 	revision, err := settledRevision(ctx, addrs)
 	if err != nil {
@@ -177,7 +179,7 @@ func (w watchLoad) verify(ctx context.Context, addrs []string, streams []*watchS
 		}
 	}
 	for _, s := range streams {
-		// Only now may the watchers be looked at: their goroutine has ended.
+		// Stop the stream's goroutine before reading its state.
 		s.raw.close()
 		if s.checkErr != nil {
 			return s.checkErr
@@ -194,7 +196,7 @@ func (w watchLoad) verify(ctx context.Context, addrs []string, streams []*watchS
 // watchWriters put into the range until they are stopped.
 type watchWriters struct {
 	acked  atomic.Uint64
-	tokens chan struct{} // one for each put that may be begun
+	tokens chan struct{} // one for each put that may start
 	quit   chan struct{}
 	wg     sync.WaitGroup
 	conns  []caller
@@ -239,7 +241,7 @@ func (w watchLoad) startWriters(ctx context.Context, addrs []string, streams []*
 	return p, nil
 }
 
-// issueTokens hands out tokens so that no more than w.ahead puts are begun and not yet with the average watcher.
+// issueTokens keeps the writers at most w.maxAhead puts ahead of the average watcher.
 func (p *watchWriters) issueTokens(w watchLoad, streams []*watchStream) {
 	for issued := uint64(0); ; {
 		for limit := totalDelivered(streams)/uint64(w.watchers) + uint64(w.maxAhead); issued < limit; issued++ {
@@ -257,7 +259,7 @@ func (p *watchWriters) issueTokens(w watchLoad, streams []*watchStream) {
 	}
 }
 
-// stop ends the writers when their puts are answered.
+// stop stops the writers, and waits for their puts in flight.
 func (p *watchWriters) stop() error {
 	p.once.Do(func() { close(p.quit) })
 	p.wg.Wait()
@@ -267,7 +269,8 @@ func (p *watchWriters) stop() error {
 	return p.err
 }
 
-// newWatchedPut encodes a put into the watched range; key and stamp are where the key's digits and the value's stamp are in it.
+// newWatchedPut encodes a put into the watched range. key and timestamp alias the key's digits and
+// the value's timestamp in request.
 func newWatchedPut(valueBytes int) (request, key, timestamp []byte) {
 	name := append([]byte(nil), watchedStart...)
 	name = fmt.Appendf(name, "%08d", 0)
@@ -276,7 +279,8 @@ func newWatchedPut(valueBytes int) (request, key, timestamp []byte) {
 	if err != nil {
 		panic(err)
 	}
-	// Field 1, the key, comes first: a tag, a length and the key. Field 2, the value, ends the message.
+	// Field 1, the key, comes first: a tag, a length and the key. Field 2, the value, ends the
+	// message.
 	value := request[len(request)-valueBytes:]
 	fillValue(value)
 	return request, request[2+len(watchedStart) : 2+len(name)], value[:timestampBytes]

@@ -13,27 +13,30 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// watchStream is a stream of watchers that hold the server to its word. Every write of the load makes one revision, so each watcher must
-// see revision after revision, with none left out and none twice. Responses are not counted, only events: servers are free to batch.
+// watchStream is a stream of watchers that check their events. Every write creates one revision, so
+// each watcher must see consecutive revisions without gaps or duplicates. It counts events, not
+// responses, as servers may batch.
 type watchStream struct {
 	raw   *rawStream
 	epoch time.Time
-	// sampled is the watcher whose delays are measured. It is another one on each stream, as a stream may serve its watchers in order.
+	// sampled is the watcher whose delays are measured. It differs between streams, as a server may
+	// serve a stream's watchers in order.
 	sampled     int
-	created     chan struct{} // closed when all watchers are
+	created     chan struct{} // closed when all watchers are created
 	delivered   atomic.Uint64 // events to all watchers
 	minRevision atomic.Int64  // the revision that all watchers have reached
 	measuring   atomic.Bool
 
-	// Touched only by the goroutine that reads; by others when it has ended.
-	lastRevision   []int64 // by watcher, the revision of its last event
+	// Used only by the reading goroutine, until it exits.
+	lastRevision   []int64 // by watcher
 	pendingCreates int     // watchers not yet created
-	numAhead       int     // watchers whose last is greater than lowest
+	numAhead       int     // watchers whose lastRevision exceeds minRevision
 	delays         histogram
 	checkErr       error
 }
 
-// openWatchers opens a stream and asks for watchers of the whole range. base is the revision the cluster is at.
+// openWatchers opens a stream and creates watchers of the whole range. base is the cluster's
+// current revision.
 func openWatchers(ctx context.Context, addr string, watchers, index int, base int64, epoch time.Time) (*watchStream, error) {
 	s := &watchStream{
 		epoch: epoch, sampled: index % watchers, created: make(chan struct{}),
@@ -46,7 +49,7 @@ func openWatchers(ctx context.Context, addr string, watchers, index int, base in
 	}
 	s.raw = raw
 	for i := range watchers {
-		// Ids are chosen, from 1 on: 0 would leave the choice to the server.
+		// Ids start at 1, as 0 lets the server choose.
 		create := &pb.WatchCreateRequest{Key: watchedStart, RangeEnd: watchedEnd, WatchId: int64(i + 1)}
 		request, err := proto.Marshal(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
 		if err != nil {
@@ -68,7 +71,7 @@ func (s *watchStream) awaitCreated(ctx context.Context) error {
 	}
 }
 
-// endErr says why the stream ended. The stream must have ended.
+// endErr returns the reason why the stream ended. The stream must have ended.
 func (s *watchStream) endErr() error {
 	if s.raw.err == nil {
 		return errors.New("the server ended the stream")
@@ -76,7 +79,6 @@ func (s *watchStream) endErr() error {
 	return s.raw.err
 }
 
-// handleResponse checks one response.
 func (s *watchStream) handleResponse(message []byte) error {
 	if err := s.check(message); err != nil {
 		s.checkErr = err
@@ -127,7 +129,7 @@ func (s *watchStream) check(message []byte) error {
 	return nil
 }
 
-// advance keeps lowest: only when the last watcher leaves it are all looked at.
+// advance updates minRevision. It scans all watchers only when the last one moves past it.
 func (s *watchStream) advance(before, current int64) {
 	if low := s.minRevision.Load(); before == low && current > low {
 		if s.numAhead++; s.numAhead == len(s.lastRevision) {

@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// workload is a load with its state on the server, and its figures.
+// workload is a benchmark: it prepares a cluster, loads it and returns figures.
 type workload interface {
-	// kind says which loads share a table.
+	// kind names the table that the workload appears in.
 	kind() string
-	// label says what is run, in a table's cell.
+	// label describes the workload in a table cell.
 	label() string
 	// prepare fills a fresh cluster.
 	prepare(ctx context.Context, c *cluster) error
-	// run puts the load on a cluster that was prepared, once, and measures. started is called when the load begins. The figures are
-	// the same ones in the same order each time; the first is the one whose lowest and highest are shown.
+	// run measures one round on a prepared cluster. It calls started when the load begins. It
+	// always returns the same figures in the same order. The table shows the range of the first.
 	run(ctx context.Context, c *cluster, started func()) ([]figure, error)
-	// duration is about how long the load within run lasts.
+	// duration estimates how long run's load lasts.
 	duration() time.Duration
 }
 
-// figure is one thing measured.
+// figure is one measured value.
 type figure struct {
 	name   string
 	value  float64
 	format func(float64) string
-	// ratioColumn names the column that compares it with etcd's; empty: it is not compared.
+	// ratioColumn names the column that compares it with a reference, or is empty.
 	ratioColumn string
 }
 
@@ -38,7 +38,7 @@ func timeFigure(name string, d time.Duration, ratioColumn string) figure {
 	return figure{name, float64(d), func(v float64) string { return formatDuration(time.Duration(v)) }, ratioColumn}
 }
 
-// cpuFigure shows the CPU time that each of n things took.
+// cpuFigure returns the CPU time per operation, for n operations.
 func cpuFigure(name string, cpu time.Duration, n uint64, ratioColumn string) figure {
 	return timeFigure(name, cpu/time.Duration(max(n, 1)), ratioColumn)
 }
@@ -47,15 +47,15 @@ func bytesFigure(name string, n uint64, ratioColumn string) figure {
 	return figure{name, float64(n), formatBytes, ratioColumn}
 }
 
-// outcome is what one contender made of a workload: medians over the rounds.
+// outcome is one contender's result for a workload: the medians over the rounds.
 type outcome struct {
 	members   int
 	workload  workload
 	contender string
-	figures   []figure // none if no round went well
+	figures   []figure // nil if all rounds failed
 	spread    [2]float64
-	rounds    [][]figure // by round; nil where that failed
-	firstErr  string     // why a round failed, the first that did
+	rounds    [][]figure // nil for a failed round
+	firstErr  string     // of the first failed round
 }
 
 func newOutcome(members int, w workload, contender string, rounds [][]figure, firstErr string) outcome {
@@ -75,17 +75,17 @@ func newOutcome(members int, w workload, contender string, rounds [][]figure, fi
 	return out
 }
 
-// roundsOverrider is a workload that says itself how many rounds it takes.
+// roundsOverrider is a workload that sets its own number of rounds.
 type roundsOverrider interface{ rounds() int }
 
-// standalone is a workload for one member that has the machine to itself: each round has a fresh server,
-// and no other runs meanwhile.
+// standalone is a workload for one member that has the machine to itself: each round starts a new
+// server, and no other runs meanwhile.
 type standalone interface{ standalone() }
 
-// flagsOverrider is a workload whose servers need flags of their own.
+// flagsOverrider is a workload whose servers need additional flags.
 type flagsOverrider interface{ serverFlags() []string }
 
-// workloadTitles head the tables of the kinds of workload.
+// workloadTitles maps each kind of workload to its table's title.
 var workloadTitles = map[string]string{
 	"calls": "Unary calls", "nosync": "One client without fsync", "watch": "Watches", "lease": "Leases",
 	"failover": "A leader that is gone", "store": "Small and large stores",

@@ -7,11 +7,12 @@ import (
 	"syscall"
 )
 
-// freeze stops a member's process where it is; resume lets it go on, once.
+// freeze sends SIGSTOP to a member. resume sends SIGCONT, at most once.
 func (c *cluster) freeze(i int) (resume func(), err error) {
 	p := c.procs[i].Process
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return nil, err
 	}
-	return sync.OnceFunc(func() { _ = p.Signal(syscall.SIGCONT) }), nil // one that has ended is reported by who asks it
+	// the next request reports an exited member
+	return sync.OnceFunc(func() { _ = p.Signal(syscall.SIGCONT) }), nil
 }

@@ -12,20 +12,20 @@ import (
 	"time"
 )
 
-// environment is what a reader of the figures must know to judge them.
+// environment describes the builds and the machine of a run.
 type environment struct {
 	commit      string
-	dirty       bool   // the code differs from the commit
-	etcdVersion string // its version
+	dirty       bool // the code has uncommitted changes
+	etcdVersion string
 	machine     string
 	disk        string
-	loadAverage string // the load average before the run: figures of a busy machine are of little worth
+	loadAverage string // before the run; a busy machine distorts the figures
 }
 
 const unknown = "unknown"
 
-// describeEnvironment looks at the repository, the machine, and the disk that dir is on. What only Linux
-// tells is unknown elsewhere.
+// describeEnvironment inspects the repository, the machine and the disk of dir. Outside Linux, some
+// values are unknown.
 func describeEnvironment(ctx context.Context, dir string) (environment, error) {
 	load, _, _ := strings.Cut(procField("loadavg", ""), " ")
 	fsyncTime, err := measureFsync(dir)
@@ -33,8 +33,8 @@ func describeEnvironment(ctx context.Context, dir string) (environment, error) {
 		return environment{}, fmt.Errorf("try the disk: %w", err)
 	}
 	var memoryKiB float64
-	_, _ = fmt.Sscan(procField("meminfo", "MemTotal"), &memoryKiB) // else it stays 0
-	// The pages don't count: an earlier run has written them.
+	_, _ = fmt.Sscan(procField("meminfo", "MemTotal"), &memoryKiB) // on an error it stays 0
+	// Markdown files are excluded, as an earlier run may have written them.
 	changes := firstLine(ctx, "git", "status", "--porcelain", "--", "..", ":(top,exclude)*.md")
 	return environment{
 		commit: firstLine(ctx, "git", "rev-parse", "--short=7", "HEAD"), dirty: changes != "",
@@ -55,10 +55,10 @@ func (e environment) markdown() string {
 		"- **Disk**: %s.\n", commit, e.etcdVersion, e.machine, e.loadAverage, e.disk)
 }
 
-// procField returns what follows a name and a colon in a file of /proc; without a name, its first
-// line.
+// procField returns the value of a "name: value" line in a file of /proc, or the first line if name
+// is empty.
 func procField(file, name string) string {
-	text, _ := os.ReadFile("/proc/" + file) // then it has no lines
+	text, _ := os.ReadFile("/proc/" + file) // on an error there are no lines
 	for line := range strings.Lines(string(text)) {
 		if rest, ok := strings.CutPrefix(line, name); ok {
 			return strings.Trim(rest, ": \t\n")
@@ -67,17 +67,17 @@ func procField(file, name string) string {
 	return unknown
 }
 
-// describeDisk names the file system of a directory, and the model of its disk.
+// describeDisk returns the file system type and the disk model of dir.
 func describeDisk(ctx context.Context, dir string) string {
 	fsType, device, _ := strings.Cut(firstLine(ctx, "findmnt", "-nrvo", "FSTYPE,SOURCE", "-T", dir), " ")
 	if strings.HasPrefix(device, "/dev/vd") || strings.HasPrefix(device, "/dev/xvd") {
 		return fsType + " on a virtual disk"
 	}
-	// From the device down to the disk, which alone has a model.
+	// lsblk -s walks from the device to the underlying disk, which has the model.
 	return fsType + " on " + cmp.Or(firstLine(ctx, "lsblk", "-nso", "MODEL", device), unknown)
 }
 
-// measureFsync is the median time of a small append with a sync. It tells more than a disk's name.
+// measureFsync returns the median latency of a small append and fsync.
 func measureFsync(dir string) (time.Duration, error) {
 	file, err := os.CreateTemp(dir, "sync")
 	if err != nil {
@@ -96,7 +96,7 @@ func measureFsync(dir string) (time.Duration, error) {
 	return median(latencies), nil
 }
 
-// firstLine is the first line that a command prints and that is not blank.
+// firstLine returns the first non-blank line of a command's output.
 func firstLine(ctx context.Context, command string, args ...string) string {
 	out, err := exec.CommandContext(ctx, command, args...).Output()
 	if err != nil {

@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// heartbeatLoad is what the heartbeats of many Kubernetes nodes cost, beside API servers that watch all
-// of them. Each API server must be told of each write.
+// heartbeatLoad measures the cost of the heartbeats of many Kubernetes nodes, while API servers
+// watch them. Each API server must receive each write.
 type heartbeatLoad struct {
 	measure time.Duration
 	clients map[*cluster]*heartbeatClients
 }
 
-// heartbeatClients is what the client keeps of one contender between two rounds.
+// heartbeatClients holds one contender's connections between rounds.
 type heartbeatClients struct {
 	client  *kubeClient
 	watches []*kubeWatch
 }
 
-// heartbeatNodes are those whose heartbeats come.
+// heartbeatNodes is the number of nodes that send heartbeats.
 const heartbeatNodes = 10_000
 
-// kubeAPIServers are the API servers that watch.
+// kubeAPIServers is the number of watching API servers.
 const kubeAPIServers = 3
 
 func newHeartbeatLoad(measure time.Duration) *heartbeatLoad {
@@ -34,7 +34,7 @@ func (*heartbeatLoad) kind() string              { return "beats" }
 func (l *heartbeatLoad) duration() time.Duration { return l.measure }
 func (*heartbeatLoad) label() string             { return fmt.Sprintf("%d nodes", heartbeatNodes) }
 
-// prepare stores the objects that are written again and again, and has the API servers watch.
+// prepare creates the objects that heartbeats update, and starts the watches.
 func (l *heartbeatLoad) prepare(ctx context.Context, c *cluster) (err error) {
 	r := &heartbeatClients{}
 	l.clients[c] = r
@@ -82,7 +82,7 @@ func (l *heartbeatLoad) run(ctx context.Context, c *cluster, started func()) ([]
 	}, c.compact(ctx, int64(written))
 }
 
-// awaitWatches waits until each API server has the newest version of every kind.
+// awaitWatches waits until each watch has received the latest revision of its kind.
 func (r *heartbeatClients) awaitWatches(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()

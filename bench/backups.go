@@ -31,9 +31,9 @@ func (l backupsLoad) run(ctx context.Context, c *cluster, started func()) ([]fig
 	}
 	after, err := dirSize(c.bucket)
 	if err == nil && c.bucket != "" && after == 0 {
-		err = fmt.Errorf("nothing was shipped:\n%s", tail(c.logs[c.leader]))
+		err = fmt.Errorf("nothing was uploaded:\n%s", tail(c.logs[c.leader]))
 	}
-	return append(figures, bytesFigure("shipped", after-min(before, after), "")), err
+	return append(figures, bytesFigure("uploaded", after-min(before, after), "")), err
 }
 
 // bucketURL returns the --backup-to URL of a directory.

@@ -154,9 +154,9 @@ func (c *cluster) awaitLeader(ctx context.Context) error {
 			}
 			select {
 			case exit := <-c.exited[i]:
-				return fmt.Errorf("%s, member %d, ended: %v\n%s", c.name, i, exit, tail(c.logs[i]))
+				return fmt.Errorf("%s, member %d, exited: %v\n%s", c.name, i, exit, tail(c.logs[i]))
 			case <-ctx.Done():
-				return fmt.Errorf("%s, member %d, does not serve: %w\n%s", c.name, i, err, tail(c.logs[i]))
+				return fmt.Errorf("%s, member %d, is not ready: %w\n%s", c.name, i, err, tail(c.logs[i]))
 			case <-time.After(50 * time.Millisecond):
 			}
 		}

@@ -30,7 +30,7 @@ func describeEnvironment(ctx context.Context, dir string) (environment, error) {
 	load, _, _ := strings.Cut(procField("loadavg", ""), " ")
 	fsyncTime, err := measureFsync(dir)
 	if err != nil {
-		return environment{}, fmt.Errorf("try the disk: %w", err)
+		return environment{}, fmt.Errorf("measure fsync latency: %w", err)
 	}
 	var memoryKiB float64
 	_, _ = fmt.Sscan(procField("meminfo", "MemTotal"), &memoryKiB) // on an error it stays 0

@@ -63,7 +63,7 @@ func (l failoverLoad) run(ctx context.Context, c *cluster, started func()) ([]fi
 		defer conn.Close()
 		kv := pb.NewKVClient(conn)
 		if _, err := kv.Put(ctx, &pb.PutRequest{Key: keyAt(0)}); err != nil {
-			return nil, fmt.Errorf("put before: %w", err)
+			return nil, fmt.Errorf("put before the failover: %w", err)
 		}
 		followers = append(followers, kv)
 	}
@@ -80,7 +80,7 @@ func (l failoverLoad) run(ctx context.Context, c *cluster, started func()) ([]fi
 	if err != nil {
 		return nil, err
 	}
-	return []figure{timeFigure("until the next put", elapsed, "time")}, nil
+	return []figure{timeFigure("failover time", elapsed, "time")}, nil
 }
 
 // failLeader kills or freezes the leader. restore restarts or resumes it.

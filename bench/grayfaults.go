@@ -246,7 +246,7 @@ func rollingRestart(ctx context.Context, t *grayTrial) error {
 
 // restart signals a member, and starts it again once it has been down for the given time.
 func (t *grayTrial) restart(ctx context.Context, i int, sig os.Signal, downtime time.Duration) error {
-	t.log.Printf("member %d is %v", i, sig)
+	t.log.Printf("signalling member %d: %v", i, sig)
 	if err := t.cluster.procs[i].Process.Signal(sig); err != nil {
 		return fmt.Errorf("member %d: %w", i, err)
 	}

@@ -29,9 +29,9 @@ func grayPageJobs(opts options) ([]job, error) {
 	o.gray.parallel = opts.gray.parallel
 	o.gray.logs = opts.gray.logs
 	if o != opts || o.etcd == noEtcd || o.detcd != "" && !o.short {
-		return nil, errors.New("-report measures this commit and etcd under all faults: give it " +
+		return nil, errors.New("-report measures this commit and etcd under all faults: use " +
 			"only -dir, -etcd=BINARY, -gray-parallel and -gray-logs, " +
-			"or for a trial -short and -detcd")
+			"or -short and -detcd for a test run")
 	}
 	return o.grayJobs()
 }

@@ -91,9 +91,9 @@ func (r *heartbeatClients) awaitWatches(ctx context.Context) error {
 		for w.lastRevision.Load() < newest {
 			select {
 			case <-w.stream.done:
-				return fmt.Errorf("a watch has ended: %w", w.stream.err)
+				return fmt.Errorf("watch stream ended: %w", w.stream.err)
 			case <-ctx.Done():
-				return fmt.Errorf("a watch is at revision %d, and misses those to %d", w.lastRevision.Load(), newest)
+				return fmt.Errorf("watch is at revision %d, want %d", w.lastRevision.Load(), newest)
 			case <-time.After(5 * time.Millisecond):
 			}
 		}

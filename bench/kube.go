@@ -61,9 +61,9 @@ func (l kubeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 	}
 	return []figure{
 		bytesFigure("anonymous memory", anonymous, "memory"),
-		timeFigure("back after a kill", restartTime, "start"),
-		timeFigure("list of all", listTime, "list"),
-		timeFigure("heartbeats beside it, p99", heartbeatLatency.quantile(0.99), ""),
+		timeFigure("restart time", restartTime, "start"),
+		timeFigure("list time", listTime, "list"),
+		timeFigure("heartbeat p99 while listing", heartbeatLatency.quantile(0.99), ""),
 	}, nil
 }
 
@@ -171,7 +171,7 @@ func listAll(ctx context.Context, addr string, pages [][]byte) error {
 		if n, err := conn.call(ctx, 0, methodRange, request); err != nil {
 			return err
 		} else if n < kubePageSize/100 {
-			return fmt.Errorf("a page of %d bytes", n)
+			return fmt.Errorf("list page has only %d bytes", n)
 		}
 	}
 	return nil

@@ -76,7 +76,7 @@ func TestKubeClient_NoticesThatSomebodyElseWrote(t *testing.T) {
 	f.mu.Lock()
 	f.written[string(kubeLease.key(0))]++
 	f.mu.Unlock()
-	if err := k.write(t.Context(), 0, kubeLease, 0); err == nil || !strings.Contains(err.Error(), "changed by somebody else") {
+	if err := k.write(t.Context(), 0, kubeLease, 0); err == nil || !strings.Contains(err.Error(), "modified by another client") {
 		t.Error(err)
 	}
 }

@@ -80,7 +80,7 @@ func (k *kubeClient) write(ctx context.Context, writer int, kind kubeKind, i int
 		return err
 	}
 	if !succeeded {
-		return fmt.Errorf("%s was changed by somebody else since revision %d", key, *revision)
+		return fmt.Errorf("%s was modified by another client since revision %d", key, *revision)
 	}
 	*revision, *version = newRevision, *version+1
 	return nil
@@ -226,7 +226,7 @@ func (w *kubeWatch) handleResponse(message []byte) error {
 			return err
 		}
 		if last := w.lastRevision.Load(); revision <= last { // each write changes one object
-			return fmt.Errorf("an event of revision %d after one of %d", revision, last)
+			return fmt.Errorf("got an event of revision %d after revision %d", revision, last)
 		}
 		w.lastRevision.Store(revision)
 	}

@@ -34,7 +34,7 @@ const (
 func (leaseLoad) kind() string              { return "lease" }
 func (l leaseLoad) duration() time.Duration { return l.warmUp + l.measure }
 func (l leaseLoad) label() string {
-	return fmt.Sprintf("%d leases/%d streams, %d under way on each", l.leases, l.streams, l.pipeline)
+	return fmt.Sprintf("%d leases/%d streams, %d in flight each", l.leases, l.streams, l.pipeline)
 }
 
 func (l leaseLoad) prepare(ctx context.Context, c *cluster) error {
@@ -205,7 +205,7 @@ func (s *keepAliveStream) check(message []byte) error {
 	}
 	i := id - s.firstID
 	if i < 0 || i >= int64(len(s.sentAt)) || s.sentAt[i].IsZero() {
-		return fmt.Errorf("an answer for lease %x, whose renewal is not under way", id)
+		return fmt.Errorf("response for lease %x, which has no renewal in flight", id)
 	}
 	if ttl != leaseTTL {
 		return fmt.Errorf("lease %x has %d seconds after its renewal, not %d", id, ttl, leaseTTL)
@@ -233,7 +233,7 @@ func (s *keepAliveStream) err() error {
 		return s.checkErr
 	}
 	if s.raw.err == nil && s.inFlight > 0 {
-		return errors.New("the server ended the stream before all answers")
+		return errors.New("the server ended the stream before all responses")
 	}
 	return s.raw.err
 }

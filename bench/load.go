@@ -131,7 +131,7 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 					}
 					n, err := c.call(callCtx, j, l.op.method(), request())
 					if err == nil && l.op != opPut && n < l.keys.valueBytes {
-						err = fmt.Errorf("an answer of %d bytes holds no value", n)
+						err = fmt.Errorf("a response of %d bytes holds no value", n)
 					}
 					if err != nil {
 						text := err.Error()
@@ -194,7 +194,7 @@ func (l load) runWithoutErrors(
 	case r.errors > 0:
 		return r, fmt.Errorf("%d requests failed, the first with: %s", r.errors, r.firstErr)
 	case r.requests == 0:
-		return r, fmt.Errorf("no request was answered within %v", l.measure)
+		return r, fmt.Errorf("no request completed within %v", l.measure)
 	}
 	return r, nil
 }

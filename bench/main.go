@@ -64,7 +64,7 @@ func bench(ctx context.Context, args []string) error {
 		return err
 	}
 	if o.report != "" && env.dirty && !o.short {
-		return errors.New("the page names one commit, and the code differs from it: commit first")
+		return errors.New("-report records the commit, but there are uncommitted changes: commit first")
 	}
 	if err := o.build(ctx); err != nil {
 		return err

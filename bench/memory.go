@@ -126,7 +126,7 @@ func settledRevision(ctx context.Context, addrs []string) (revision int64, err e
 		if memberRevision := r.GetHeader().GetRevision(); i == 0 {
 			revision = memberRevision
 		} else if memberRevision != revision {
-			return 0, fmt.Errorf("members are at revisions %d and %d, though nothing writes", revision, memberRevision)
+			return 0, fmt.Errorf("members are at revisions %d and %d with no writes in flight", revision, memberRevision)
 		}
 	}
 	return revision, nil

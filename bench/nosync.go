@@ -59,7 +59,7 @@ func (l noSyncLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 			return nil, err
 		}
 		if !resp.Succeeded {
-			return nil, fmt.Errorf("%s was there before it was created", create.Compare[0].Key)
+			return nil, fmt.Errorf("key %s already exists", create.Compare[0].Key)
 		}
 	}
 	elapsed := time.Since(begin)

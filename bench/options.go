@@ -42,33 +42,33 @@ const defaultOps = "put,lrange,nosync,watch,lease,failover,store,kube,beats"
 // change both together.
 func parse(args []string) (o options, _ error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
-	f.StringVar(&o.detcd, "detcd", "", "detcd binary (default: built from the folder above)")
-	f.StringVar(&o.etcd, "etcd", "", "stock etcd binary (default: built from etcd.mod); none: leave it out")
-	f.StringVar(&o.baseline, "baseline", "", "another detcd binary that runs beside, to compare with")
+	f.StringVar(&o.detcd, "detcd", "", "detcd binary (default: built from the parent directory)")
+	f.StringVar(&o.etcd, "etcd", "", "stock etcd binary (default: built from etcd.mod); none skips etcd")
+	f.StringVar(&o.baseline, "baseline", "", "another detcd binary to compare with")
 	f.StringVar(&o.mixed.binary, "mixed", "",
 		"another detcd binary: adds a cluster in which one member runs it")
 	f.IntVar(&o.mixed.member, "mixed-member", 0,
 		"index of that member; in gray, 0 is the sick one, and 1 leads if 0 does not")
 	f.StringVar(&o.dir, "dir", filepath.Join("..", "tmp"), "directory for data, on a real disk")
-	f.StringVar(&o.serverFlags, "server-flags", "", "further flags for all servers, separated by spaces")
+	f.StringVar(&o.serverFlags, "server-flags", "", "additional flags for all servers, separated by spaces")
 	f.StringVar(&o.report, "report", "",
-		"measure what docs/benchmarks.md shows, and write it into the pages of the repository in this directory")
+		"measure the figures of docs/benchmarks.md, and update the docs of the repository in this directory")
 	f.StringVar(&o.profile, "profile", "", "save a CPU profile of each leader in each load to this directory")
-	f.BoolVar(&o.short, "short", false, "2 short rounds, and a hundredth of the data: a look, not a result")
+	f.BoolVar(&o.short, "short", false, "2 short rounds with a hundredth of the data, for a rough result")
 
-	f.StringVar(&o.ops, "ops", defaultOps, "kinds of load; lrange reads linearizably, srange "+
+	f.StringVar(&o.ops, "ops", defaultOps, "workloads; lrange reads linearizably, srange "+
 		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
 		"with a shadow and with a watcher; steady is a mixed load at a fixed rate; "+
 		"slowdisk is put and get at a member with slow fsyncs, and needs strace; "+
 		"idle is the CPU time without clients; gray is one sick member, runs alone, and needs root")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
-		"how often each server gets each load; nosync and failover more often, store and kube once")
+		"rounds per server and workload; nosync and failover run more, store and kube one")
 	f.DurationVar(&o.measure, "measure", 4*time.Second, "length of a round")
-	f.DurationVar(&o.warmUp, "warm", 500*time.Millisecond, "load before each round that does not count")
+	f.DurationVar(&o.warmUp, "warm", 500*time.Millisecond, "unmeasured warm-up before each round")
 	f.IntVar(&o.keys.valueBytes, "value-bytes", 256, "put, lrange, srange, watch, store: size of values")
 	f.StringVar(&o.client, "client", "raw",
-		"put, lrange, srange: raw (frames written by hand), grpc (grpc-go) or clientv3")
+		"put, lrange, srange: raw (a minimal gRPC client), grpc (grpc-go) or clientv3")
 	f.BoolVar(&o.cond.tls, "tls", false,
 		"put, lrange, srange: mutual TLS for clients and peers; needs -client=clientv3")
 	f.IntVar(&o.rate, "rate", 0, "put, lrange, srange: calls per second of all clients (0: no limit)")
@@ -80,10 +80,10 @@ func parse(args []string) (o options, _ error) {
 	f.IntVar(&o.watch.watchers, "watchers", 10000, "watch: number of watchers, all of one key range")
 	f.IntVar(&o.watch.streams, "watch-streams", 100, "watch: connections that the watchers are spread over")
 	f.IntVar(&o.watch.writers, "watch-writers", 16, "watch: clients that put into the range")
-	f.IntVar(&o.watch.maxAhead, "watch-ahead", 1000, "watch: puts that they may be ahead of the average watcher")
+	f.IntVar(&o.watch.maxAhead, "watch-ahead", 1000, "watch: puts that writers may be ahead of the average watcher")
 	f.IntVar(&o.lease.leases, "leases", 100000, "lease: number of leases")
 	f.IntVar(&o.lease.streams, "lease-streams", 100, "lease: connections that renew them")
-	f.IntVar(&o.lease.pipeline, "lease-pipeline", 16, "lease: renewals that each has under way at a time")
+	f.IntVar(&o.lease.pipeline, "lease-pipeline", 16, "lease: renewals in flight per connection")
 	f.StringVar(&o.storeKeys, "store-keys", "10000,100000,1000000", "store: numbers of keys; a load for each")
 	f.IntVar(&o.nodes, "nodes", 1000, "kube: number of Kubernetes nodes, with 30 pods each")
 	f.StringVar(&o.gray.faults, "gray-faults", grayFaultNames(), "gray: faults to inject")
@@ -232,7 +232,7 @@ func (o options) workloads(name string) (workloads []workload, _ error) {
 	case "beats":
 		return []workload{newHeartbeatLoad(o.measure)}, nil
 	}
-	return nil, fmt.Errorf("-ops: there is no load %q; want srange, backups, shadow, steady, "+
+	return nil, fmt.Errorf("-ops: unknown workload %q; want srange, backups, shadow, steady, "+
 		"slowdisk, idle, gray or some of %s", name, defaultOps)
 }
 
@@ -274,7 +274,7 @@ func parsePositiveInts(flag, list string) (values []int, _ error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("%s: %q is no positive number", flag, text)
+			return nil, fmt.Errorf("%s: %q is not a positive number", flag, text)
 		}
 		values = append(values, n)
 	}

@@ -45,7 +45,7 @@ func pageJobs(opts options) ([]job, error) {
 	o.report, o.dir, o.detcd, o.etcd = opts.report, opts.dir, opts.detcd, opts.etcd
 	if o != opts || o.etcd == noEtcd || o.detcd != "" && !o.short {
 		return nil, errors.New("-report measures this commit and etcd with fixed loads: " +
-			"give it no flags but -dir and -etcd=BINARY, or for a trial -short and -detcd")
+			"use only -dir and -etcd=BINARY, or -short and -detcd for a test run")
 	}
 	var jobs []job
 	for _, line := range pageCommandLines {
@@ -104,7 +104,7 @@ func writePages(root string, env environment, outcomes []outcome) error {
 		if l, ok := out.workload.(storeLoad); ok && out.figures != nil {
 			sizing += fmt.Sprintf("| %s | %s | %s | %s | %s |\n", formatInt(l.keys), out.cell("RSS"),
 				formatBytes(recommendedMemory(out.figures[out.figureIndex("RSS")].value)),
-				out.cell("back after a kill"), out.cell("backup"))
+				out.cell("restart time"), out.cell("backup"))
 		}
 	}
 	_, gray, err := readHeadlines(root)
@@ -148,22 +148,22 @@ func pageRows(w workload) (section string, _ []pageRow) {
 		}
 	case failoverLoad:
 		if w.freeze {
-			return "failover", []pageRow{{"failover time, leader frozen", "until the next put", false}}
+			return "failover", []pageRow{{"failover time, leader frozen", "failover time", false}}
 		}
-		return "failover", []pageRow{{"failover time, leader killed", "until the next put", true}}
+		return "failover", []pageRow{{"failover time, leader killed", "failover time", true}}
 	case storeLoad:
 		keys := formatInt(w.keys) + " keys"
 		return "store", []pageRow{
 			{"member memory, " + keys, "RSS", w.keys == 1_000_000},
-			{"restart, " + keys, "back after a kill", false},
+			{"restart, " + keys, "restart time", false},
 			{"snapshot, " + keys, "backup", false},
 		}
 	case kubeLoad:
 		return "kube", []pageRow{
 			{"anonymous memory, " + formatInt(w.nodes) + " nodes", "anonymous memory", false},
-			{"restart time", "back after a kill", false},
-			{"listing all objects", "list of all", false},
-			{"p99 heartbeat latency while listing", "heartbeats beside it, p99", false},
+			{"restart time", "restart time", false},
+			{"listing all objects", "list time", false},
+			{"p99 heartbeat latency while listing", "heartbeat p99 while listing", false},
 		}
 	case *heartbeatLoad:
 		return "kube", []pageRow{
@@ -277,7 +277,7 @@ func replaceSections(path string, texts map[string]string) error {
 		before, rest, found := strings.Cut(page, begin)
 		_, after, closed := strings.Cut(rest, end)
 		if !found || !closed {
-			missing = append(missing, fmt.Errorf("%s has no place for these figures: write %q and %q there", path, begin, end))
+			missing = append(missing, fmt.Errorf("%s has no section for these figures: add %q and %q", path, begin, end))
 			continue
 		}
 		page = before + begin + text + end + after

@@ -161,7 +161,7 @@ func (c *rawConn) call(ctx context.Context, client int, method string, request [
 		return 0, fmt.Errorf("grpc status %q: %s", call.status, call.message)
 	}
 	if call.received != call.length+messagePrefixBytes {
-		return 0, fmt.Errorf("%d bytes of answer for a message of %d", call.received, call.length)
+		return 0, fmt.Errorf("received %d bytes for a message of %d", call.received, call.length)
 	}
 	return call.length, nil
 }
@@ -329,14 +329,14 @@ func (c *rawConn) readFrame() error {
 		}
 		c.mu.Unlock()
 	case http2.FrameGoAway:
-		return fmt.Errorf("the server goes away: %q", payload)
+		return fmt.Errorf("received GOAWAY: %q", payload)
 	}
 	return nil
 }
 
 func (c *rawConn) readData(stream uint32, length int, flags http2.Flags) error {
 	if flags.Has(http2.FlagDataPadded) {
-		return errors.New("a padded frame, which gRPC does not use")
+		return errors.New("unsupported padded DATA frame")
 	}
 	call, err := c.callOf(stream)
 	if err != nil {
@@ -376,7 +376,7 @@ func (c *rawConn) readData(stream uint32, length int, flags http2.Flags) error {
 
 func (c *rawConn) readHeaders(stream uint32, length int, flags http2.Flags) error {
 	if flags.Has(http2.FlagHeadersPadded) || flags.Has(http2.FlagHeadersPriority) || !flags.Has(http2.FlagHeadersEndHeaders) {
-		return errors.New("a header frame of a form that gRPC does not use")
+		return errors.New("unsupported flags in a HEADERS frame")
 	}
 	call, err := c.callOf(stream)
 	if err != nil {
@@ -413,7 +413,7 @@ func (c *rawConn) callOf(stream uint32) (*rawCall, error) {
 	defer c.mu.Unlock()
 	client, ok := c.streams[stream]
 	if !ok {
-		return nil, fmt.Errorf("a frame for stream %d, on which no call waits", stream)
+		return nil, fmt.Errorf("frame for unknown stream %d", stream)
 	}
 	return &c.calls[client], nil
 }

@@ -111,7 +111,7 @@ func (s *rawStream) close() {
 // handle: readLoop flushes after each read.
 func (s *rawStream) send(message []byte) {
 	if messagePrefixBytes+len(message) > maxSendMessageBytes {
-		panic(fmt.Sprintf("bench: a message of %d bytes on a stream that takes %d", len(message), maxSendMessageBytes))
+		panic(fmt.Sprintf("bench: message of %d bytes exceeds the limit of %d", len(message), maxSendMessageBytes))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +196,7 @@ func (s *rawStream) handleFrame(b []byte) (used int, ended bool, err error) {
 	kind, flags := http2.FrameType(b[3]), http2.Flags(b[4])
 	if kind == http2.FrameData {
 		if flags.Has(http2.FlagDataPadded) || flags.Has(http2.FlagDataEndStream) {
-			return 0, false, errors.New("a data frame of a form that gRPC servers do not use")
+			return 0, false, errors.New("unsupported flags in a DATA frame")
 		}
 		s.dataLeft = length
 		s.received += int64(length)
@@ -208,7 +208,7 @@ func (s *rawStream) handleFrame(b []byte) (used int, ended bool, err error) {
 	}
 	frameBytes := frameHeaderBytes + length
 	if frameBytes > len(s.in) {
-		return 0, false, fmt.Errorf("a frame of %d bytes", length)
+		return 0, false, fmt.Errorf("frame of %d bytes exceeds the read buffer", length)
 	}
 	if len(b) < frameBytes {
 		return 0, false, nil
@@ -271,7 +271,7 @@ func (s *rawStream) handleControl(kind http2.FrameType, flags http2.Flags, paylo
 		}
 	case http2.FrameWindowUpdate:
 		if len(payload) != 4 {
-			return false, fmt.Errorf("a window update of %d bytes", len(payload))
+			return false, fmt.Errorf("invalid WINDOW_UPDATE of %d bytes", len(payload))
 		}
 		n := int64(binary.BigEndian.Uint32(payload) & (1<<31 - 1))
 		if stream == 0 {
@@ -282,7 +282,7 @@ func (s *rawStream) handleControl(kind http2.FrameType, flags http2.Flags, paylo
 	case http2.FrameHeaders:
 		const unused = http2.FlagHeadersPadded | http2.FlagHeadersPriority
 		if flags&unused != 0 || !flags.Has(http2.FlagHeadersEndHeaders) {
-			return false, errors.New("a header frame of a form that gRPC does not use")
+			return false, errors.New("unsupported flags in a HEADERS frame")
 		}
 		if _, err := s.decoder.Write(payload); err != nil {
 			return false, err
@@ -300,7 +300,7 @@ func (s *rawStream) handleControl(kind http2.FrameType, flags http2.Flags, paylo
 	case http2.FrameRSTStream:
 		return true, fmt.Errorf("stream reset: % x", payload)
 	case http2.FrameGoAway:
-		return true, fmt.Errorf("the server goes away: %q", payload)
+		return true, fmt.Errorf("received GOAWAY: %q", payload)
 	}
 	return false, nil
 }

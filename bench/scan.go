@@ -9,7 +9,7 @@ import (
 // with the servers, and decoding ten thousand copies of an event costs more than sending them.
 // Field numbers are from etcd's rpc.proto and kv.proto.
 
-var errMalformed = errors.New("an answer that is not a protobuf message")
+var errMalformed = errors.New("malformed protobuf response")
 
 // field is one field of an encoded message.
 type field struct {
@@ -124,7 +124,7 @@ func nextEvent(events []byte) (revision int64, value, rest []byte, err error) {
 		return 0, nil, nil, err
 	}
 	if f.number != watchEvents {
-		return 0, nil, nil, errors.New("a field after the events")
+		return 0, nil, nil, errors.New("unexpected field after the events")
 	}
 	for event := f.bytes; len(event) > 0; {
 		if f, event, err = nextField(event); err != nil {

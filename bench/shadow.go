@@ -88,7 +88,7 @@ func (c *cluster) awaitConsumer(ctx context.Context) error {
 			err = ctx.Err()
 		}
 	}
-	return fmt.Errorf("%s: the follower does not come to revision %d: %w", c.name, head, err)
+	return fmt.Errorf("%s: the shadow or watcher did not reach revision %d: %w", c.name, head, err)
 }
 
 func revisionAt(ctx context.Context, addr string) (int64, error) {

@@ -174,7 +174,7 @@ func (m *steadyRound) awaitWatches(ctx context.Context) error {
 				return nil // the failure is already recorded
 			}
 			if sleep(ctx, 10*time.Millisecond); ctx.Err() != nil {
-				return fmt.Errorf("a watch is at revision %d, and misses those to %d", m.watchRevisions[i].Load(), resp.Header.Revision)
+				return fmt.Errorf("watch is at revision %d, want %d", m.watchRevisions[i].Load(), resp.Header.Revision)
 			}
 		}
 	}
@@ -202,7 +202,7 @@ func (m *steadyRound) watch(ctx context.Context, conn *grpc.ClientConn, from int
 		}
 		for _, e := range resp.Events {
 			if revision := e.Kv.ModRevision; revision != last && revision != last+1 {
-				return fmt.Errorf("an event of revision %d after one of %d", revision, last)
+				return fmt.Errorf("got an event of revision %d after revision %d", revision, last)
 			}
 			last = e.Kv.ModRevision
 		}

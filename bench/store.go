@@ -80,7 +80,7 @@ func (l storeLoad) run(ctx context.Context, c *cluster, started func()) ([]figur
 	}
 	return []figure{
 		bytesFigure("RSS", memory, "RSS"),
-		timeFigure("back after a kill", restartTime, "start"),
+		timeFigure("restart time", restartTime, "start"),
 		timeFigure("backup", backupTime, "backup"),
 	}, l.verify(ctx, c)
 }
@@ -142,7 +142,7 @@ func (c *cluster) timeRestart(ctx context.Context) (time.Duration, error) {
 		}
 		conn.ResetConnectBackoff()
 		if sleep(ctx, 10*time.Millisecond); ctx.Err() != nil {
-			return 0, fmt.Errorf("it does not serve again: %w\n%s", err, tail(c.logs[0]))
+			return 0, fmt.Errorf("member is not serving after its restart: %w\n%s", err, tail(c.logs[0]))
 		}
 	}
 }

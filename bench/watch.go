@@ -163,7 +163,7 @@ func (w watchLoad) verify(ctx context.Context, addrs []string, streams []*watchS
 		return err
 	}
 	if revision != head {
-		return fmt.Errorf("the puts that were answered lead to revision %d, the server is at %d", head, revision)
+		return fmt.Errorf("the acknowledged puts end at revision %d, but the server is at %d", head, revision)
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()

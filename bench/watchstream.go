@@ -67,7 +67,7 @@ func (s *watchStream) awaitCreated(ctx context.Context) error {
 	case <-s.raw.done:
 		return fmt.Errorf("watch: %w", s.endErr())
 	case <-ctx.Done():
-		return fmt.Errorf("watchers are not created: %w", ctx.Err())
+		return fmt.Errorf("watchers were not created: %w", ctx.Err())
 	}
 }
 
@@ -97,7 +97,7 @@ func (s *watchStream) check(message []byte) error {
 	case resp.canceled:
 		return fmt.Errorf("watcher %d was cancelled: %s", resp.id, resp.reason)
 	case i < 0 || i >= len(s.lastRevision):
-		return fmt.Errorf("a response for watcher %d, which was not asked for", resp.id)
+		return fmt.Errorf("a response for watcher %d, which was not requested", resp.id)
 	case resp.created:
 		if s.pendingCreates--; s.pendingCreates == 0 {
 			close(s.created)
@@ -116,7 +116,7 @@ func (s *watchStream) check(message []byte) error {
 			return err
 		}
 		if revision != current+1 {
-			return fmt.Errorf("watcher %d got an event of revision %d after one of %d", resp.id, revision, current)
+			return fmt.Errorf("watcher %d got an event of revision %d after revision %d", resp.id, revision, current)
 		}
 		current = revision
 		if sampled && len(value) >= timestampBytes {

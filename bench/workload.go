@@ -88,12 +88,12 @@ type flagsOverrider interface{ serverFlags() []string }
 // workloadTitles maps each kind of workload to its table's title.
 var workloadTitles = map[string]string{
 	"calls": "Unary calls", "nosync": "One client without fsync", "watch": "Watches", "lease": "Leases",
-	"failover": "A leader that is gone", "store": "Small and large stores",
-	"kube": "Kubernetes' objects", "beats": "Heartbeats of Kubernetes nodes",
+	"failover": "Leader failover", "store": "Small and large stores",
+	"kube": "Kubernetes objects", "beats": "Heartbeats of Kubernetes nodes",
 	"slowdisk": "Latency at a member with a slow disk",
 	"gray":     "Gray failures",
 	"idle":     "Idle members",
 	"steady":   "A mixed load at a fixed rate",
-	"backups":  "Puts with backups and without",
-	"shadow":   "Puts at a source with a shadow, and with a watcher of everything",
+	"backups":  "Puts with and without continuous backup",
+	"shadow":   "Puts on a source with a shadow, and with a watcher of all keys",
 }

@@ -155,9 +155,9 @@ func TestLeaseLoad_FailsOnAWrongAnswer(t *testing.T) {
 		want   string
 	}{
 		"the lease is gone": {func(r *pb.LeaseKeepAliveResponse) *pb.LeaseKeepAliveResponse { r.TTL = 0; return r }, "0 seconds"},
-		"another lease":     {func(r *pb.LeaseKeepAliveResponse) *pb.LeaseKeepAliveResponse { r.ID += 5; return r }, "not under way"},
-		"no lease":          {func(r *pb.LeaseKeepAliveResponse) *pb.LeaseKeepAliveResponse { r.ID = 1; return r }, "not under way"},
-		"none":              {func(r *pb.LeaseKeepAliveResponse) *pb.LeaseKeepAliveResponse { return nil }, "before all answers"},
+		"another lease":     {func(r *pb.LeaseKeepAliveResponse) *pb.LeaseKeepAliveResponse { r.ID += 5; return r }, "no renewal in flight"},
+		"no lease":          {func(r *pb.LeaseKeepAliveResponse) *pb.LeaseKeepAliveResponse { r.ID = 1; return r }, "no renewal in flight"},
+		"none":              {func(r *pb.LeaseKeepAliveResponse) *pb.LeaseKeepAliveResponse { return nil }, "before all responses"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &fakeServer{}

@@ -124,7 +124,8 @@ func (l leaseLoad) runOn(ctx context.Context, addrs []string, m meter, started f
 	}
 	var latency histogram
 	for _, s := range streams {
-		if <-s.raw.done; s.err() != nil {
+		<-s.raw.done
+		if s.err() != nil {
 			return nil, fmt.Errorf("keep alive: %w", s.err())
 		}
 		latency.add(&s.latency)

@@ -112,7 +112,13 @@ func (c *rawConn) close() { c.conn.Close() }
 
 func (c *rawConn) call(ctx context.Context, client int, method string, request []byte) (int, error) {
 	call := &c.calls[client]
-	call.length, call.received, call.status, call.message, call.finished, call.err, call.responseHead = -1, 0, "", "", false, nil, call.responseHead[:0]
+	call.length = -1
+	call.received = 0
+	call.status = ""
+	call.message = ""
+	call.finished = false
+	call.err = nil
+	call.responseHead = call.responseHead[:0]
 
 	c.mu.Lock()
 	if c.err != nil {

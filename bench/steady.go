@@ -173,7 +173,8 @@ func (m *steadyRound) awaitWatches(ctx context.Context) error {
 			if m.firstErr.Load() != nil {
 				return nil // the failure is already recorded
 			}
-			if sleep(ctx, 10*time.Millisecond); ctx.Err() != nil {
+			sleep(ctx, 10*time.Millisecond)
+			if ctx.Err() != nil {
 				return fmt.Errorf("watch is at revision %d, want %d", m.watchRevisions[i].Load(), resp.Header.Revision)
 			}
 		}

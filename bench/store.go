@@ -141,7 +141,8 @@ func (c *cluster) timeRestart(ctx context.Context) (time.Duration, error) {
 			return time.Since(begin), nil
 		}
 		conn.ResetConnectBackoff()
-		if sleep(ctx, 10*time.Millisecond); ctx.Err() != nil {
+		sleep(ctx, 10*time.Millisecond)
+		if ctx.Err() != nil {
 			return 0, fmt.Errorf("member is not serving after its restart: %w\n%s", err, tail(c.logs[0]))
 		}
 	}

@@ -99,7 +99,8 @@ func (s *watchStream) check(message []byte) error {
 	case i < 0 || i >= len(s.lastRevision):
 		return fmt.Errorf("a response for watcher %d, which was not requested", resp.id)
 	case resp.created:
-		if s.pendingCreates--; s.pendingCreates == 0 {
+		s.pendingCreates--
+		if s.pendingCreates == 0 {
 			close(s.created)
 		}
 		if resp.revision != s.lastRevision[i] {
@@ -132,7 +133,8 @@ func (s *watchStream) check(message []byte) error {
 // advance updates minRevision. It scans all watchers only when the last one moves past it.
 func (s *watchStream) advance(before, current int64) {
 	if low := s.minRevision.Load(); before == low && current > low {
-		if s.numAhead++; s.numAhead == len(s.lastRevision) {
+		s.numAhead++
+		if s.numAhead == len(s.lastRevision) {
 			low = slices.Min(s.lastRevision)
 			s.minRevision.Store(low)
 			s.numAhead = 0

@@ -13,44 +13,44 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// backupsKeep is short, so that each new leader prunes, and the bucket fits on the disk.
-const backupsKeep = 2 * time.Minute
+// backupRetention is short, so that each new leader prunes, and the bucket fits on the disk.
+const backupRetention = 2 * time.Minute
 
-// weather is what happens to the bucket in one storm, beside the faults of the members.
-type weather struct {
+// bucketFaults is what happens to the bucket in one storm, beside the faults of the members.
+type bucketFaults struct {
 	*run
-	draws *rand.Rand
-	// over notes the end of the present trouble; nil: there is none.
-	over func()
+	rng *rand.Rand
+	// endFault notes the end of the present trouble; nil: there is none.
+	endFault func()
 }
 
-func (r *run) newWeather() *weather {
-	return &weather{run: r, draws: rand.New(rand.NewPCG(r.bucketRand.Uint64(), 0))}
+func (r *run) newBucketFaults() *bucketFaults {
+	return &bucketFaults{run: r, rng: rand.New(rand.NewPCG(r.bucketRand.Uint64(), 0))}
 }
 
-// change may begin or end a trouble. So that lasts while members meet some faults.
-func (w *weather) change() error {
+// step may begin or end a trouble. So that lasts while members meet some faults.
+func (b *bucketFaults) step() error {
 	switch {
-	case w.bucket == nil || w.draws.IntN(3) > 0:
+	case b.bucket == nil || b.rng.IntN(3) > 0:
 		return nil
-	case w.over != nil:
-		return w.clear()
-	case w.draws.IntN(2) == 0:
-		w.over = w.fault("the bucket is away")
-		return w.bucket.takeAway()
+	case b.endFault != nil:
+		return b.heal()
+	case b.rng.IntN(2) == 0:
+		b.endFault = b.beginFault("the bucket is away")
+		return b.bucket.unmount()
 	}
-	w.over = w.fault("the bucket can't be written")
-	return w.bucket.protect()
+	b.endFault = b.beginFault("the bucket can't be written")
+	return b.bucket.makeReadOnly()
 }
 
-func (w *weather) clear() error {
-	if w.over == nil {
+func (b *bucketFaults) heal() error {
+	if b.endFault == nil {
 		return nil
 	}
-	w.over()
-	w.over = nil
-	w.say("the bucket is back")
-	return w.bucket.mend()
+	b.endFault()
+	b.endFault = nil
+	b.logf("the bucket is back")
+	return b.bucket.heal()
 }
 
 // checkBucket takes members at their word: once they say that all is shipped, a cluster that is
@@ -59,15 +59,15 @@ func (r *run) checkBucket() error {
 	if r.bucket == nil {
 		return nil
 	}
-	defer r.span("a cluster is restored from the bucket")()
+	defer r.beginSpan("a cluster is restored from the bucket")()
 	var revision int64
-	err := r.insist("a member tells its revision", r.sound(),
+	err := r.retry("a member tells its revision", r.undamagedMember(),
 		func(ctx context.Context, conn *way.Conn) (err error) {
 			revision, err = load.Revision(ctx, conn)
 			return err
 		})
 	if err == nil {
-		err = r.eachSoon("says that all is in the bucket", allShipped)
+		err = r.awaitEachMember("says that all is in the bucket", checkUploaded)
 	}
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (r *run) checkBucket() error {
 	return os.RemoveAll(r.path("restored"))
 }
 
-func allShipped(m *cluster.Member) error {
+func checkUploaded(m *cluster.Member) error {
 	age, err := m.Unshipped()
 	if age > 0 {
 		return errors.Join(err, fmt.Errorf("an entry has waited for %v", age))

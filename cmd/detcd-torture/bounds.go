@@ -12,37 +12,37 @@ import (
 // storm. The store is as large as it was then. So these bounds do not grow with time.
 // README.md states them.
 const (
-	moreGoroutines  = 10
-	moreDescriptors = 20
-	moreHeapBytes   = 100 * mib
+	maxExtraGoroutines  = 10
+	maxExtraDescriptors = 20
+	maxExtraHeapBytes   = 100 * mib
 )
 
 // Its disk may have three times what is stored, and this: 256 MiB for files of values, as
 // docs/maintenance.md says, and the rest for the log. What --retain-log keeps comes on top.
-const moreDiskBytes = (256 + 256) * mib
+const maxExtraDiskBytes = (256 + 256) * mib
 
-// noteHoldings takes the most that any member holds: a leader holds more than a follower.
-func (r *run) noteHoldings() error {
+// recordBaseline takes the most that any member holds: a leader holds more than a follower.
+func (r *run) recordBaseline() error {
 	for _, m := range r.cluster.Members {
 		h, err := m.Holdings()
 		if err != nil {
 			return err
 		}
-		r.first.Goroutines = max(r.first.Goroutines, h.Goroutines)
-		r.first.Descriptors = max(r.first.Descriptors, h.Descriptors)
-		r.first.HeapBytes = max(r.first.HeapBytes, h.HeapBytes)
+		r.baseline.Goroutines = max(r.baseline.Goroutines, h.Goroutines)
+		r.baseline.Descriptors = max(r.baseline.Descriptors, h.Descriptors)
+		r.baseline.HeapBytes = max(r.baseline.HeapBytes, h.HeapBytes)
 	}
 	return nil
 }
 
-// eachSoon waits until each member is within one of detcd's bounds. etcd promises none.
-func (r *run) eachSoon(what string, within func(*cluster.Member) error) error {
+// awaitEachMember waits until each member is within one of detcd's bounds. etcd promises none.
+func (r *run) awaitEachMember(desc string, check func(*cluster.Member) error) error {
 	for _, m := range r.cluster.Members {
 		if !r.server.Detcd {
 			break
 		}
-		try := func(context.Context) error { return within(m) }
-		err := load.Eventually(r.ctx, m.Name+" "+what, try)
+		attempt := func(context.Context) error { return check(m) }
+		err := load.Eventually(r.ctx, m.Name+" "+desc, attempt)
 		if err != nil {
 			return err
 		}
@@ -50,35 +50,35 @@ func (r *run) eachSoon(what string, within func(*cluster.Member) error) error {
 	return nil
 }
 
-func (r *run) checkHoldings() error {
-	most := r.first
-	most.Goroutines += moreGoroutines
-	most.Descriptors += moreDescriptors
-	most.HeapBytes += moreHeapBytes
-	return r.eachSoon("gives back what its clients needed", func(m *cluster.Member) error {
+func (r *run) checkLeaks() error {
+	limit := r.baseline
+	limit.Goroutines += maxExtraGoroutines
+	limit.Descriptors += maxExtraDescriptors
+	limit.HeapBytes += maxExtraHeapBytes
+	return r.awaitEachMember("gives back what its clients needed", func(m *cluster.Member) error {
 		h, err := m.Holdings()
-		if h.Goroutines > most.Goroutines || h.Descriptors > most.Descriptors ||
-			h.HeapBytes > most.HeapBytes {
-			return fmt.Errorf("it has %s, and may have %s", tell(h), tell(most))
+		if h.Goroutines > limit.Goroutines || h.Descriptors > limit.Descriptors ||
+			h.HeapBytes > limit.HeapBytes {
+			return fmt.Errorf("it has %s, and may have %s", formatResources(h), formatResources(limit))
 		}
 		if err == nil {
-			r.say("%s has %s; its files take %d MiB", m.Name, tell(h), m.DiskBytes()/mib)
+			r.logf("%s has %s; its files take %d MiB", m.Name, formatResources(h), m.DiskBytes()/mib)
 		}
 		return err
 	})
 }
 
-func tell(h cluster.Holdings) string {
+func formatResources(h cluster.Holdings) string {
 	return fmt.Sprintf("%d goroutines, %d descriptors and a heap of %d MiB",
 		h.Goroutines, h.Descriptors, h.HeapBytes/mib)
 }
 
-func (r *run) checkDisks() error {
-	return r.eachSoon("gives back its disk", func(m *cluster.Member) error {
+func (r *run) checkDiskUsage() error {
+	return r.awaitEachMember("gives back its disk", func(m *cluster.Member) error {
 		stored := r.status(m).GetDbSizeInUse()
-		if bytes, most := m.DiskBytes(), 3*stored+moreDiskBytes+r.setup.keeps; bytes > most {
+		if bytes, limit := m.DiskBytes(), 3*stored+maxExtraDiskBytes+r.setup.retainLog; bytes > limit {
 			return fmt.Errorf("its files take %d MiB. With %d MiB stored they may take %d MiB",
-				bytes/mib, stored/mib, most/mib)
+				bytes/mib, stored/mib, limit/mib)
 		}
 		return nil
 	})
@@ -86,10 +86,10 @@ func (r *run) checkDisks() error {
 
 // checkMemory stands in for a container, which only root could make.
 func (r *run) checkMemory(m *cluster.Member) error {
-	limited := r.server.Detcd && r.setup.memory > 0
-	if _, peak := m.Memory(); limited && peak > r.setup.memory {
+	limited := r.server.Detcd && r.setup.memoryLimit > 0
+	if _, peak := m.Memory(); limited && peak > r.setup.memoryLimit {
 		return fmt.Errorf("%s has taken %d MiB of memory. With its limit of %d MiB, a container "+
-			"would have killed it", m.Name, peak/mib, r.setup.memory/mib)
+			"would have killed it", m.Name, peak/mib, r.setup.memoryLimit/mib)
 	}
 	return nil
 }

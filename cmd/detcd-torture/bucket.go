@@ -14,16 +14,16 @@ type bucket struct {
 }
 
 // newBucket makes one below a directory.
-func newBucket(below string) (*bucket, error) {
-	below, err := filepath.Abs(below)
+func newBucket(parent string) (*bucket, error) {
+	parent, err := filepath.Abs(parent)
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{link: filepath.Join(below, "mount"), dir: filepath.Join(below, "bucket")}
+	b := &bucket{link: filepath.Join(parent, "mount"), dir: filepath.Join(parent, "bucket")}
 	if err := os.MkdirAll(filepath.Join(b.dir, bucketPrefix), 0o700); err != nil {
 		return nil, err
 	}
-	return b, b.mend()
+	return b, b.heal()
 }
 
 const bucketPrefix = "backups"
@@ -33,14 +33,14 @@ func (b *bucket) path() string { return filepath.Join(b.link, bucketPrefix) }
 
 func (b *bucket) url() string { return "file://" + filepath.ToSlash(b.path()) }
 
-// takeAway has the link lead nowhere.
-func (b *bucket) takeAway() error { return b.linkTo(b.dir + ".gone") }
+// unmount has the link lead nowhere.
+func (b *bucket) unmount() error { return b.linkTo(b.dir + ".gone") }
 
-// protect forbids making and removing files. Root is not stopped by that.
-func (b *bucket) protect() error { return b.permit(0o500) }
+// makeReadOnly forbids making and removing files. Root is not stopped by that.
+func (b *bucket) makeReadOnly() error { return b.chmodDirs(0o500) }
 
-// mend undoes takeAway and protect.
-func (b *bucket) mend() error { return errors.Join(b.permit(0o700), b.linkTo(b.dir)) }
+// heal undoes unmount and protect.
+func (b *bucket) heal() error { return errors.Join(b.chmodDirs(0o700), b.linkTo(b.dir)) }
 
 func (b *bucket) linkTo(target string) error {
 	if err := os.Symlink(target, b.link+".new"); err != nil {
@@ -49,7 +49,7 @@ func (b *bucket) linkTo(target string) error {
 	return os.Rename(b.link+".new", b.link)
 }
 
-func (b *bucket) permit(mode fs.FileMode) error {
+func (b *bucket) chmodDirs(mode fs.FileMode) error {
 	return filepath.WalkDir(b.dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() {
 			err = os.Chmod(path, mode)

@@ -21,7 +21,7 @@ func TestBucket_TroublesStopWritesAndLoseNothing(t *testing.T) {
 		}
 		return os.WriteFile(filepath.Join(dir, name), nil, 0o600)
 	}
-	troubles := map[string]func() error{"away": b.takeAway, "protected": b.protect}
+	troubles := map[string]func() error{"away": b.unmount, "protected": b.makeReadOnly}
 	if os.Getuid() == 0 {
 		delete(troubles, "protected")
 	}
@@ -35,7 +35,7 @@ func TestBucket_TroublesStopWritesAndLoseNothing(t *testing.T) {
 		if write(name) == nil {
 			t.Errorf("a bucket that is %s is written", name)
 		}
-		if err := b.mend(); err != nil {
+		if err := b.heal(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,36 +15,36 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// restoreEach is in how many rounds a backup is restored once.
-const restoreEach = 3
+// restoreEveryRounds is in how many rounds a backup is restored once.
+const restoreEveryRounds = 3
 
 // calm is polite clients without faults. Then everybody leaves, and the members are examined.
 func (r *run) calm(round int) error {
-	defer r.span("calm")()
-	if err := r.mend(); err != nil {
+	defer r.beginSpan("calm")()
+	if err := r.recoverCluster(); err != nil {
 		return err
 	}
 	if r.setup.quota > 0 { // the storm may have ended just below it
-		if err := r.insist("a compaction", r.sound(), r.world.CompactAll); err != nil {
+		if err := r.retry("a compaction", r.undamagedMember(), r.world.CompactAll); err != nil {
 			return err
 		}
-		if err := r.makeRoom(); err != nil {
+		if err := r.clearAlarms(); err != nil {
 			return err
 		}
 	}
-	if err := r.serveAll(); err != nil {
+	if err := r.checkAllServe(); err != nil {
 		return err
 	}
 	// These findings harm no other check, so all of them are told.
-	var found error
-	p := r.during(r.site, calmPlan, r.rand.Uint64(), func(p *load.Phase) error {
-		r.rest(calmLength)
-		found = r.checkDisks() // under load: a busy cluster never rests
+	var failures error
+	p := r.runPhase(r.testbed, calmPlan, r.rand.Uint64(), func(p *load.Phase) error {
+		r.sleep(calmDuration)
+		failures = r.checkDiskUsage() // under load: a busy cluster never rests
 		return p.AwaitServed()
 	})
-	found = errors.Join(found, onlyKnown(p.Errors.Kinds(), r.etcdErrors))
-	checks := []func() error{r.checkLeasesEnd, r.checkHashes, r.fill, r.checkHoldings}
-	if round%restoreEach == 1 {
+	failures = errors.Join(failures, checkErrorKinds(p.Errors.Kinds(), r.etcdErrors))
+	checks := []func() error{r.checkLeasesExpire, r.checkHashes, r.fill, r.checkLeaks}
+	if round%restoreEveryRounds == 1 {
 		checks = append(checks, r.checkRestore)
 	}
 	for _, check := range checks {
@@ -52,16 +52,16 @@ func (r *run) calm(round int) error {
 			break
 		}
 		if err := check(); err != nil {
-			return errors.Join(found, err)
+			return errors.Join(failures, err)
 		}
 	}
-	return found
+	return failures
 }
 
-// serveAll has a polite client come to each member.
-func (s *site) serveAll() error {
+// checkAllServe has a polite client come to each member.
+func (s *testbed) checkAllServe() error {
 	for _, m := range s.cluster.Members {
-		err := s.at(m, func(conn *way.Conn) error { return load.Polite(s.runs, conn) })
+		err := s.withConn(m, func(conn *way.Conn) error { return load.Polite(s.runCtx, conn) })
 		if err != nil {
 			return fmt.Errorf("%s does not serve a polite client: %w", m.Name, err)
 		}
@@ -69,28 +69,28 @@ func (s *site) serveAll() error {
 	return nil
 }
 
-func (s *site) checkLeasesEnd() error {
-	const what = "leases that nobody renews end"
-	return s.insist(what, s.sound(), func(ctx context.Context, conn *way.Conn) error {
-		left, err := pb.NewLeaseClient(conn).LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
-		if n := len(left.GetLeases()); n > 0 {
-			return fmt.Errorf("%d are left, such as %x", n, left.Leases[0].ID)
+func (s *testbed) checkLeasesExpire() error {
+	const desc = "leases that nobody renews end"
+	return s.retry(desc, s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
+		resp, err := pb.NewLeaseClient(conn).LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
+		if n := len(resp.GetLeases()); n > 0 {
+			return fmt.Errorf("%d are left, such as %x", n, resp.Leases[0].ID)
 		}
 		return err
 	})
 }
 
 // checkHashes wants the same hash of all members. Nobody writes or compacts any more.
-func (s *site) checkHashes() error {
+func (s *testbed) checkHashes() error {
 	var first *pb.HashKVResponse
 	for _, m := range s.cluster.Members {
 		var hash *pb.HashKVResponse
-		ask := func(ctx context.Context, conn *way.Conn) error {
-			at, err := load.Revision(ctx, conn)
+		getHash := func(ctx context.Context, conn *way.Conn) error {
+			revision, err := load.Revision(ctx, conn)
 			if err != nil {
 				return err
 			}
-			r := &pb.HashKVRequest{Revision: cmp.Or(first.GetHashRevision(), at)}
+			r := &pb.HashKVRequest{Revision: cmp.Or(first.GetHashRevision(), revision)}
 			hash, err = pb.NewMaintenanceClient(conn).HashKV(ctx, r)
 			if err == nil && first != nil && hash.CompactRevision != first.CompactRevision {
 				return fmt.Errorf("it has compacted to %d, and m0 to %d",
@@ -98,7 +98,7 @@ func (s *site) checkHashes() error {
 			}
 			return err
 		}
-		switch err := s.insist(m.Name+" tells its hash", m, ask); {
+		switch err := s.retry(m.Name+" tells its hash", m, getHash); {
 		case err != nil:
 			return err
 		case first == nil:
@@ -113,12 +113,12 @@ func (s *site) checkHashes() error {
 
 // checkRestore makes a new cluster of a backup. It must serve, and have the same keys.
 func (r *run) checkRestore() error {
-	defer r.span("a backup is restored")()
+	defer r.beginSpan("a backup is restored")()
 	ctx, cancel := context.WithTimeout(r.ctx, 5*load.Patience)
 	defer cancel()
 	file := r.path("backup.db")
 	var revision int64
-	err := r.at(r.sound(), func(conn *way.Conn) (err error) {
+	err := r.withConn(r.undamagedMember(), func(conn *way.Conn) (err error) {
 		if revision, err = load.Revision(ctx, conn); err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ func (r *run) compareRestored(ctx context.Context, revision int64, command ...st
 	if err != nil {
 		return fmt.Errorf("the cluster that is restored from a backup: %w", err)
 	}
-	switch want, err := r.contents(ctx, revision); {
+	switch want, err := r.contentHash(ctx, revision); {
 	case err != nil:
 		return err
 	case got != want:
@@ -156,53 +156,53 @@ func (r *run) compareRestored(ctx context.Context, revision int64, command ...st
 
 // restore returns the contents of a backup at a revision.
 func (r *run) restore(ctx context.Context, command []string, revision int64) (string, error) {
-	s, err := r.newSite("restored", r.server, 1)
+	s, err := r.newTestbed("restored", r.server, 1)
 	if err != nil {
 		return "", err
 	}
 	defer s.cluster.Close()
-	if r.setup.users {
-		s.haveUsers()
+	if r.setup.auth {
+		s.setLogins()
 	}
 	if err := s.cluster.Restore(ctx, command...); err != nil {
 		return "", err
 	}
-	if err := s.mend(); err != nil {
+	if err := s.recoverCluster(); err != nil {
 		return "", err
 	}
-	r.rest(2 * time.Second) // members look at their space once a second
-	if err := s.serveAll(); err != nil {
+	r.sleep(2 * time.Second) // members look at their space once a second
+	if err := s.checkAllServe(); err != nil {
 		return "", err
 	}
-	got, err := s.contents(ctx, revision)
+	got, err := s.contentHash(ctx, revision)
 	return got, errors.Join(err, r.checkMemory(s.cluster.Members[0]))
 }
 
-func (s *site) contents(ctx context.Context, revision int64) (all string, err error) {
-	err = s.at(s.sound(), func(conn *way.Conn) error {
-		all, err = load.Contents(ctx, conn, revision)
+func (s *testbed) contentHash(ctx context.Context, revision int64) (hash string, err error) {
+	err = s.withConn(s.undamagedMember(), func(conn *way.Conn) error {
+		hash, err = load.Contents(ctx, conn, revision)
 		return err
 	})
 	if err != nil {
 		return "", fmt.Errorf("a polite client reads all keys, page by page: %w", err)
 	}
-	return all, nil
+	return hash, nil
 }
 
-// askEtcd runs the calm load on stock etcd, to learn which errors are normal.
-func (r *run) askEtcd() error {
-	defer r.span("the calm load on etcd")()
-	s, err := r.newSite("etcd", *r.etcd, r.setup.members)
+// runOnEtcd runs the calm load on stock etcd, to learn which errors are normal.
+func (r *run) runOnEtcd() error {
+	defer r.beginSpan("the calm load on etcd")()
+	s, err := r.newTestbed("etcd", *r.etcd, r.setup.members)
 	if err != nil {
 		return err
 	}
 	defer s.cluster.Close()
 	s.world.BulkKeys = min(s.world.BulkKeys, 200) // the calm load never asks for more at once
-	if err := s.found(r.setup.users); err != nil {
+	if err := s.bootstrap(r.setup.auth); err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}
-	p := r.during(s, calmPlan, 0, func(p *load.Phase) error {
-		r.rest(2 * calmLength)
+	p := r.runPhase(s, calmPlan, 0, func(p *load.Phase) error {
+		r.sleep(2 * calmDuration)
 		return p.AwaitServed()
 	})
 	if r.etcdErrors = p.Errors.Kinds(); r.ctx.Err() != nil {

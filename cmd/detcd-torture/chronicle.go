@@ -17,46 +17,46 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/report"
 )
 
-// chronicle is what a run has to tell: at once as progress, and at its end as a report.
-type chronicle struct {
+// recorder is what a run has to tell: at once as progress, and at its end as a report.
+type recorder struct {
 	progress io.Writer
-	began    time.Time
+	start    time.Time
 	spans    []report.Span
 	faults   int
-	judged   load.Judged
+	checked  load.Judged
 	errors   map[string]report.Error
 
 	// These belong to sample until it has ended.
 	rates, memory, disk []report.Series
 }
 
-func newChronicle(progress io.Writer) *chronicle {
-	return &chronicle{progress: progress, began: time.Now(), errors: map[string]report.Error{}}
+func newRecorder(progress io.Writer) *recorder {
+	return &recorder{progress: progress, start: time.Now(), errors: map[string]report.Error{}}
 }
 
-func (c *chronicle) now() time.Duration { return time.Since(c.began) }
+func (c *recorder) elapsed() time.Duration { return time.Since(c.start) }
 
-func (c *chronicle) say(format string, args ...any) {
-	fmt.Fprintf(c.progress, "%9v  %s\n", c.now().Round(time.Second), fmt.Sprintf(format, args...))
+func (c *recorder) logf(format string, args ...any) {
+	fmt.Fprintf(c.progress, "%9v  %s\n", c.elapsed().Round(time.Second), fmt.Sprintf(format, args...))
 }
 
-// span notes that something begins. What it returns is for its end.
-func (c *chronicle) span(what string) (end func()) {
-	c.say("%s", what)
+// beginSpan notes that something begins. What it returns is for its end.
+func (c *recorder) beginSpan(desc string) (end func()) {
+	c.logf("%s", desc)
 	i := len(c.spans)
-	c.spans = append(c.spans, report.Span{What: what, From: c.now()})
-	return func() { c.spans[i].Until = c.now() }
+	c.spans = append(c.spans, report.Span{What: desc, From: c.elapsed()})
+	return func() { c.spans[i].Until = c.elapsed() }
 }
 
-func (c *chronicle) fault(format string, args ...any) (end func()) {
-	end = c.span(fmt.Sprintf(format, args...))
+func (c *recorder) beginFault(format string, args ...any) (end func()) {
+	end = c.beginSpan(fmt.Sprintf(format, args...))
 	c.spans[len(c.spans)-1].Fault = true
 	c.faults++
 	return end
 }
 
-func (c *chronicle) note(judged load.Judged, calm bool, kinds map[string]int) {
-	c.judged.Add(judged)
+func (c *recorder) recordPhase(checked load.Judged, calm bool, kinds map[string]int) {
+	c.checked.Add(checked)
 	for kind, n := range kinds {
 		e := c.errors[kind]
 		if e.Kind = kind; calm {
@@ -68,16 +68,16 @@ func (c *chronicle) note(judged load.Judged, calm bool, kinds map[string]int) {
 	}
 }
 
-func (c *chronicle) summary() string {
-	j := c.judged
+func (c *recorder) summary() string {
+	j := c.checked
 	return fmt.Sprintf("%v, %d faults; porcupine has ordered %d requests (%d undecided); "+
 		"%d answers and %d events are the model's",
-		c.now().Round(time.Second), c.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
+		c.elapsed().Round(time.Second), c.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
 }
 
-// sample looks at the members' memory all the time, and notes the figures each second. What it
+// startSampling looks at the members' memory all the time, and notes the figures each second. What it
 // returns ends that.
-func (r *run) sample(s *site) (end func()) {
+func (r *run) startSampling(s *testbed) (end func()) {
 	r.rates = []report.Series{
 		{Name: "answered"},
 		{Name: "failed"},
@@ -88,27 +88,27 @@ func (r *run) sample(s *site) (end func()) {
 		r.disk = append(r.disk, report.Series{Name: m.Name})
 	}
 	ctx, cancel := context.WithCancel(r.ctx)
-	var sampling sync.WaitGroup
-	sampling.Go(func() {
-		ticks := time.NewTicker(100 * time.Millisecond)
-		defer ticks.Stop()
-		for last := r.now(); ctx.Err() == nil; <-ticks.C {
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		ticker := time.NewTicker(100 * time.Millisecond)
+		defer ticker.Stop()
+		for last := r.elapsed(); ctx.Err() == nil; <-ticker.C {
 			for _, m := range s.cluster.Members {
 				r.check(r.checkMemory(m))
 			}
-			if now := r.now(); now-last >= time.Second {
-				r.noteFigures(s, now, now-last)
+			if now := r.elapsed(); now-last >= time.Second {
+				r.recordSample(s, now, now-last)
 				last = now
 			}
 		}
 	})
-	return func() { cancel(); sampling.Wait() }
+	return func() { cancel(); wg.Wait() }
 }
 
-func (c *chronicle) noteFigures(s *site, now, since time.Duration) {
+func (c *recorder) recordSample(s *testbed, now, interval time.Duration) {
 	t := s.world.Tally
 	for i, n := range []int64{t.Answered.Swap(0), t.Failed.Swap(0), t.GivenUp.Swap(0)} {
-		c.rates[i].Add(now, float64(n)/since.Seconds())
+		c.rates[i].Add(now, float64(n)/interval.Seconds())
 	}
 	for i, m := range s.cluster.Members {
 		memory, _ := m.Memory()
@@ -119,8 +119,8 @@ func (c *chronicle) noteFigures(s *site, now, since time.Duration) {
 
 func (r *run) writeReport(path string, seed uint64, failure error) error {
 	page := report.Page{Title: fmt.Sprintf("Seed %d of %s", seed, r.server.Path),
-		Setup: r.setup.String(), Summary: r.summary(), Command: r.command(seed),
-		Length: r.now(), Spans: r.spans, Charts: []report.Chart{
+		Setup: r.setup.String(), Summary: r.summary(), Command: r.reproCommand(seed),
+		Length: r.elapsed(), Spans: r.spans, Charts: []report.Chart{
 			{Title: "Steps of clients in a second", Series: r.rates},
 			{Title: "Memory, MiB", Series: r.memory}, {Title: "Disk, MiB", Series: r.disk}}}
 	for kind, n := range r.etcdErrors {
@@ -134,12 +134,12 @@ func (r *run) writeReport(path string, seed uint64, failure error) error {
 	if failure != nil {
 		page.Failure = fmt.Sprintf("%.20000s", failure)
 	}
-	if broken, ok := errors.AsType[*load.NotLinearizable](failure); ok {
-		var picture strings.Builder
-		if err := broken.Draw(&picture); err != nil {
+	if violation, ok := errors.AsType[*load.NotLinearizable](failure); ok {
+		var diagram strings.Builder
+		if err := violation.Draw(&diagram); err != nil {
 			return err
 		}
-		page.Picture = picture.String()
+		page.Picture = diagram.String()
 	}
 	f, err := os.Create(path)
 	if err != nil {

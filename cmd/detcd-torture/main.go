@@ -35,14 +35,14 @@ Flags:
 
 // options are the command line.
 type options struct {
-	server    cluster.Program
-	old, etcd *cluster.Program // nil: none
-	seed      uint64
-	seeds     int
-	length    time.Duration // of each seed
-	dir       string
-	pressure  *regexp.Regexp // selects the loads under a memory limit; nil: none
-	out       io.Writer
+	server      cluster.Program
+	old, etcd   *cluster.Program // nil: none
+	seed        uint64
+	seeds       int
+	duration    time.Duration // of each seed
+	dir         string
+	memoryLoads *regexp.Regexp // selects the loads under a memory limit; nil: none
+	out         io.Writer
 }
 
 var errInterrupted = errors.New("interrupted")
@@ -56,18 +56,18 @@ func main() {
 }
 
 // torture returns 0 if all seeds pass, 1 if not, and 2 for a wrong command line.
-func torture(ctx context.Context, args []string, out, errs io.Writer) (code int) {
-	o, err := parseOptions(args, errs)
+func torture(ctx context.Context, args []string, out, stderr io.Writer) (code int) {
+	o, err := parseOptions(args, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
 	if err != nil {
-		fmt.Fprintln(errs, "detcd-torture:", err)
+		fmt.Fprintln(stderr, "detcd-torture:", err)
 		return 2
 	}
 	o.out = out
-	if o.pressure != nil && o.server.Detcd && !o.server.Race {
-		if err := pressure.Run(ctx, o.server.Path, o.dir, o.pressure, out); err != nil {
+	if o.memoryLoads != nil && o.server.Detcd && !o.server.Race {
+		if err := pressure.Run(ctx, o.server.Path, o.dir, o.memoryLoads, out); err != nil {
 			fmt.Fprintln(out, err)
 			code = 1
 		}
@@ -80,11 +80,11 @@ func torture(ctx context.Context, args []string, out, errs io.Writer) (code int)
 	return code
 }
 
-func parseOptions(args []string, errs io.Writer) (o options, err error) {
+func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	flags := flag.NewFlagSet("detcd-torture", flag.ContinueOnError)
-	flags.SetOutput(errs)
+	flags.SetOutput(stderr)
 	flags.Usage = func() {
-		fmt.Fprint(errs, usage)
+		fmt.Fprint(stderr, usage)
 		flags.PrintDefaults()
 	}
 	server := flags.String("server", "detcd",
@@ -96,13 +96,13 @@ func parseOptions(args []string, errs io.Writer) (o options, err error) {
 	flags.Uint64Var(&o.seed, "seed", 1, "first seed; it selects the cluster setup, faults and "+
 		"clients")
 	flags.IntVar(&o.seeds, "seeds", 1, "number of consecutive seeds to run")
-	flags.Var(parse.DurationFlag(&o.length, 10*time.Minute), "for",
+	flags.Var(parse.DurationFlag(&o.duration, 10*time.Minute), "for",
 		"total `duration`, divided among the seeds")
 	flags.StringVar(&o.dir, "dir", filepath.Join("tmp", "torture"),
 		"`directory` for data, logs and reports; needs 10 GB of free space")
 	flags.Func("memory", "first run the loads under a limit of 256 MiB that match this `regexp`; "+
 		"with -seeds=0, only those", func(s string) (err error) {
-		o.pressure, err = regexp.Compile(s)
+		o.memoryLoads, err = regexp.Compile(s)
 		return err
 	})
 	if err := flags.Parse(args); err != nil {
@@ -111,10 +111,10 @@ func parseOptions(args []string, errs io.Writer) (o options, err error) {
 	switch {
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q: see -help", flags.Arg(0))
-	case o.seeds < 0 || o.seeds == 0 && o.pressure == nil || o.length <= 0:
+	case o.seeds < 0 || o.seeds == 0 && o.memoryLoads == nil || o.duration <= 0:
 		return o, errors.New("-seeds and -for must be positive")
 	}
-	o.length /= time.Duration(max(o.seeds, 1))
+	o.duration /= time.Duration(max(o.seeds, 1))
 	if o.server, err = cluster.Identify(*server); err != nil {
 		return o, fmt.Errorf("-server: %w", err)
 	}
@@ -142,20 +142,20 @@ func identify(name, path string) (*cluster.Program, error) {
 	return &p, nil
 }
 
-// command runs one seed again.
-func (o options) command(seed uint64) string {
-	words := []string{os.Args[0], "-server", o.server.Path}
+// reproCommand runs one seed again.
+func (o options) reproCommand(seed uint64) string {
+	args := []string{os.Args[0], "-server", o.server.Path}
 	if o.old != nil {
-		words = append(words, "-old", o.old.Path)
+		args = append(args, "-old", o.old.Path)
 	}
 	if o.etcd != nil {
-		words = append(words, "-etcd", o.etcd.Path)
+		args = append(args, "-etcd", o.etcd.Path)
 	}
-	words = append(words, "-dir", o.dir, "-for", o.length.String(), "-seed", fmt.Sprint(seed))
-	for i, word := range words {
-		if strings.ContainsAny(word, " \t'\"$&;()<>|*?") {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	args = append(args, "-dir", o.dir, "-for", o.duration.String(), "-seed", fmt.Sprint(seed))
+	for i, arg := range args {
+		if strings.ContainsAny(arg, " \t'\"$&;()<>|*?") {
+			args[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
 	}
-	return strings.Join(words, " ")
+	return strings.Join(args, " ")
 }

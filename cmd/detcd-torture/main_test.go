@@ -32,27 +32,27 @@ func TestTorture_RefusesWrongCommandLines(t *testing.T) {
 }
 
 func TestOnlyKnown_FindsWhatOnlyDetcdGives(t *testing.T) {
-	ours := map[string]int{"Unavailable: both": 1, differences[0].kind + ": and more": 2}
+	ours := map[string]int{"Unavailable: both": 1, knownDifferences[0].kind + ": and more": 2}
 	etcds := map[string]int{"Unavailable: both": 5, "Unknown: etcd's": 1}
-	if err := onlyKnown(ours, etcds); err != nil {
+	if err := checkErrorKinds(ours, etcds); err != nil {
 		t.Error(err)
 	}
 	ours["Internal: new"] = 3
-	if err := onlyKnown(ours, nil); err != nil {
+	if err := checkErrorKinds(ours, nil); err != nil {
 		t.Error("etcd was not asked, but:", err)
 	}
-	err := onlyKnown(ours, etcds)
+	err := checkErrorKinds(ours, etcds)
 	if err == nil || !strings.HasSuffix(err.Error(), "none:\n     3 times: Internal: new") {
 		t.Errorf("got %v, want the new kind alone", err)
 	}
-	if onlyKnown(ours, map[string]int{}) == nil {
+	if checkErrorKinds(ours, map[string]int{}) == nil {
 		t.Error("etcd has given no errors, and ours pass")
 	}
 }
 
 // An error is forgiven only as long as users are told of it.
 func TestDifferences_AreInTheDocs(t *testing.T) {
-	for _, d := range differences {
+	for _, d := range knownDifferences {
 		_, own, _ := strings.Cut(d.kind, "detcd: ")
 		for page, words := range map[string]string{
 			"differences.md": d.line, "troubleshooting.md": "`detcd: " + own,
@@ -89,17 +89,17 @@ func TestDrawSetup_DrawsEachPartBothWays(t *testing.T) {
 	drawn := map[string]int{}
 	for seed := range uint64(seeds) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		s := drawSetup(r)
+		s := randomSetup(r)
 		p := s.stormPlan(r)
 		for part, there := range map[string]bool{
 			"1 member": s.members == 1, "3 members": s.members == 3, "5 members": s.members == 5,
-			"TLS": s.tls, "users": s.users, "tracing": s.tracing, "repairs": s.repairs,
-			"memory": s.memory > 0, "quota": s.quota > 0, "retain": s.keeps > 0, "stale": s.stale,
-			"more data than memory": s.memory > 0 && s.bulk > s.memory,
-			"less data than memory": s.bulk < s.memory,
+			"TLS": s.tls, "users": s.auth, "tracing": s.tracing, "repairs": s.repairFromPeers,
+			"memory": s.memoryLimit > 0, "quota": s.quota > 0, "retain": s.retainLog > 0, "stale": s.serializable,
+			"more data than memory": s.memoryLimit > 0 && s.bulkBytes > s.memoryLimit,
+			"less data than memory": s.bulkBytes < s.memoryLimit,
 
-			"gzip": slices.Contains(s.ways, way.Gzip), "JSON": slices.Contains(s.ways, way.JSON),
-			"websocket": slices.Contains(s.ways, way.WebSocket),
+			"gzip": slices.Contains(s.protocols, way.Gzip), "JSON": slices.Contains(s.protocols, way.JSON),
+			"websocket": slices.Contains(s.protocols, way.WebSocket),
 
 			"cancel": p.Manners.Cancel, "stall": p.Manners.Stall, "hang up": p.Manners.HangUp,
 			"bulk": p.Bulk, "steady": p.Steady, "bursts": p.Bursts, "kube": p.Kube,

@@ -13,45 +13,45 @@ import (
 )
 
 // replace does what docs/disaster-recovery.md says of a member that has lost its data.
-func (s *site) replace(m *cluster.Member) error {
+func (s *testbed) replace(m *cluster.Member) error {
 	m.Kill()
 	other := s.cluster.Members[0]
 	if other == m {
 		other = s.cluster.Members[1]
 	}
 	// change goes on until the list of members says that it is done, as any answer may get lost.
-	change := func(what string, done func(*pb.Member) bool,
-		do func(context.Context, pb.ClusterClient, *pb.Member) error) error {
-		return s.insist(m.Name+" is "+what, other, func(ctx context.Context, conn *way.Conn) error {
+	reconfigure := func(desc string, done func(*pb.Member) bool,
+		apply func(context.Context, pb.ClusterClient, *pb.Member) error) error {
+		return s.retry(m.Name+" is "+desc, other, func(ctx context.Context, conn *way.Conn) error {
 			members := pb.NewClusterClient(conn)
 			list, err := members.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
 			if err != nil {
 				return err
 			}
 			var listed *pb.Member
-			for _, one := range list.Members {
-				if slices.Contains(one.PeerURLs, m.PeerURL()) {
-					listed = one
+			for _, member := range list.Members {
+				if slices.Contains(member.PeerURLs, m.PeerURL()) {
+					listed = member
 				}
 			}
 			if done(listed) {
 				return nil
 			}
-			return do(ctx, members, listed)
+			return apply(ctx, members, listed)
 		})
 	}
-	err := change("removed", func(listed *pb.Member) bool { return listed == nil },
+	err := reconfigure("removed", func(listed *pb.Member) bool { return listed == nil },
 		func(ctx context.Context, c pb.ClusterClient, listed *pb.Member) error {
 			_, err := c.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: listed.ID})
 			return err
 		})
-	if err = errors.Join(err, context.Cause(s.runs)); err != nil {
+	if err = errors.Join(err, context.Cause(s.runCtx)); err != nil {
 		return err // with the old data, for whoever looks into it
 	}
 	if err := m.Wipe(); err != nil {
 		return err
 	}
-	err = change("added", func(listed *pb.Member) bool { return listed != nil },
+	err = reconfigure("added", func(listed *pb.Member) bool { return listed != nil },
 		func(ctx context.Context, c pb.ClusterClient, _ *pb.Member) error {
 			add := &pb.MemberAddRequest{PeerURLs: []string{m.PeerURL()}, IsLearner: true}
 			_, err := c.MemberAdd(ctx, add)
@@ -63,14 +63,14 @@ func (s *site) replace(m *cluster.Member) error {
 	// etcd's new member ends if the one that it asks has not heard of it yet.
 	for _, o := range s.cluster.Members {
 		if o != m {
-			err = errors.Join(err, load.Eventually(s.runs, o.Name+" serves",
-				func(ctx context.Context) error { return s.serves(ctx, o) }))
+			err = errors.Join(err, load.Eventually(s.runCtx, o.Name+" serves",
+				func(ctx context.Context) error { return s.checkServing(ctx, o) }))
 		}
 	}
 	if err = errors.Join(err, m.Start()); err != nil {
 		return err
 	}
-	err = change(
+	err = reconfigure(
 		"promoted",
 		func(listed *pb.Member) bool { return listed != nil && !listed.IsLearner },
 		func(ctx context.Context, c pb.ClusterClient, listed *pb.Member) error {
@@ -81,5 +81,5 @@ func (s *site) replace(m *cluster.Member) error {
 	if err != nil {
 		return err
 	}
-	return s.mend()
+	return s.recoverCluster()
 }

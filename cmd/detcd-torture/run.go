@@ -18,47 +18,47 @@ import (
 )
 
 // A round is a storm and a calm phase. These are the times in which their clients are at work.
-const stormLength, calmLength = 25 * time.Second, 10 * time.Second
+const stormDuration, calmDuration = 25 * time.Second, 10 * time.Second
 
 // Some rounds begin with so many bytes of steady updates, or with as many as fit into that time.
-const grindBytes, grindMost = 1024 * mib, 2 * time.Minute
+const steadyPhaseBytes, steadyPhaseTimeout = 1024 * mib, 2 * time.Minute
 
 // run is one seed.
 type run struct {
 	options
-	*site
-	*chronicle
-	ctx     context.Context // ends with the first failure, which is its cause
-	end     context.CancelCauseFunc
-	failing sync.Once
-	// sites are all that there have been.
-	sites atomic.Pointer[[]*site]
-	rand  *rand.Rand
-	setup setup
+	*testbed
+	*recorder
+	ctx      context.Context // ends with the first failure, which is its cause
+	cancel   context.CancelCauseFunc
+	failOnce sync.Once
+	// testbeds are all that there have been.
+	testbeds atomic.Pointer[[]*testbed]
+	rand     *rand.Rand
+	setup    setup
 	// bucketRand draws all that is about the bucket, and shifts no other draw.
 	bucketRand *rand.Rand
 	bucket     *bucket // nil: the cluster has none
 	// dir is this run's own.
-	dir, collector string
+	dir, collectorAddr string
 	// etcdErrors are the kinds that etcd has given under the calm load; nil: it was not asked.
 	etcdErrors map[string]int
-	// first is what a member held before the first storm.
-	first cluster.Holdings
+	// baseline is what a member held before the first storm.
+	baseline cluster.Holdings
 }
 
 // runSeed says whether the seed has passed.
 func runSeed(ctx context.Context, o options, seed uint64) bool {
-	r := &run{options: o, rand: rand.New(rand.NewPCG(seed, 0)), chronicle: newChronicle(o.out)}
-	if r.setup = drawSetup(r.rand); o.server.Race {
+	r := &run{options: o, rand: rand.New(rand.NewPCG(seed, 0)), recorder: newRecorder(o.out)}
+	if r.setup = randomSetup(r.rand); o.server.Race {
 		// It has many times the memory, and a new member would need many minutes for a large store.
-		r.setup.memory, r.setup.bulk = 0, smallStore
+		r.setup.memoryLimit, r.setup.bulkBytes = 0, smallStore
 	}
 	r.bucketRand = rand.New(rand.NewPCG(seed, 1))
 	// Windows lets few users make the bucket's link.
 	r.setup.backups = r.bucketRand.IntN(2) == 0 && o.server.Ships && runtime.GOOS != "windows"
-	r.ctx, r.end = context.WithCancelCause(ctx)
-	defer r.end(nil)
-	r.sites.Store(new([]*site))
+	r.ctx, r.cancel = context.WithCancelCause(ctx)
+	defer r.cancel(nil)
+	r.testbeds.Store(new([]*testbed))
 	fmt.Fprintf(o.out, "seed %d: %v\n", seed, r.setup)
 	err := os.MkdirAll(o.dir, 0o755)
 	if err == nil {
@@ -68,7 +68,7 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 		fmt.Fprintln(o.out, "can't use -dir:", err)
 		return false
 	}
-	r.live()
+	r.execute()
 	failure := context.Cause(r.ctx)
 	page := r.dir + ".html"
 	if err := r.writeReport(page, seed, failure); err != nil {
@@ -82,7 +82,7 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 		fmt.Fprintf(o.out, "seed %d was interrupted: %s\n", seed, r.summary())
 	default:
 		fmt.Fprintf(o.out, "seed %d FAILED: %.4000s\nlogs and data: %s\nreport: %s\nagain: %s\n",
-			seed, strings.TrimSpace(failure.Error()), r.dir, page, o.command(seed))
+			seed, strings.TrimSpace(failure.Error()), r.dir, page, o.reproCommand(seed))
 		return false
 	}
 	fmt.Fprintln(o.out, "report:", page)
@@ -94,17 +94,17 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 
 // fail ends the run. First it saves what the members are doing, while their clients are there.
 func (r *run) fail(err error) {
-	r.failing.Do(func() {
-		var saving sync.WaitGroup
-		for _, s := range *r.sites.Load() {
+	r.failOnce.Do(func() {
+		var wg sync.WaitGroup
+		for _, s := range *r.testbeds.Load() {
 			for _, m := range s.cluster.Members {
 				if m.Runs() && r.ctx.Err() == nil {
-					saving.Go(m.SaveProfiles)
+					wg.Go(m.SaveProfiles)
 				}
 			}
 		}
-		saving.Wait()
-		r.end(err)
+		wg.Wait()
+		r.cancel(err)
 	})
 }
 
@@ -116,22 +116,22 @@ func (r *run) check(err error) bool {
 	return r.ctx.Err() == nil
 }
 
-// live is the whole life of a cluster. All that it starts has ended when it returns.
-func (r *run) live() {
+// execute is the whole life of a cluster. All that it starts has ended when it returns.
+func (r *run) execute() {
 	var stop func()
 	var err error
-	if r.collector, stop, err = startCollector(); !r.check(err) {
+	if r.collectorAddr, stop, err = startCollector(); !r.check(err) {
 		return
 	}
 	defer stop()
-	if r.etcd != nil && !r.check(r.askEtcd()) {
+	if r.etcd != nil && !r.check(r.runOnEtcd()) {
 		return
 	}
-	first := r.server
+	initialProgram := r.server
 	if r.old != nil {
-		first = *r.old
+		initialProgram = *r.old
 	}
-	if r.site, err = r.newSite("cluster", first, r.setup.members); !r.check(err) {
+	if r.testbed, err = r.newTestbed("cluster", initialProgram, r.setup.members); !r.check(err) {
 		return
 	}
 	defer r.cluster.Close()
@@ -140,54 +140,54 @@ func (r *run) live() {
 			return
 		}
 		r.cluster.BackupFlags = []string{"--backup-to", r.bucket.url(),
-			"--backup-keep", backupsKeep.String()}
+			"--backup-keep", backupRetention.String()}
 	}
-	defer r.sample(r.site)()
-	until := time.Now().Add(r.length)
-	if !r.check(r.found(r.setup.users)) || r.old != nil && !r.check(r.upgrade()) ||
-		!r.check(r.noteHoldings()) {
+	defer r.startSampling(r.testbed)()
+	deadline := time.Now().Add(r.duration)
+	if !r.check(r.bootstrap(r.setup.auth)) || r.old != nil && !r.check(r.upgrade()) ||
+		!r.check(r.recordBaseline()) {
 		return
 	}
 	if r.rand.IntN(2) == 0 && !r.check(r.checkRestore()) { // of a store that has met no fault
 		return
 	}
 	for round := 1; ; round++ {
-		if r.rand.IntN(5) == 0 && !r.check(r.grind()) {
+		if r.rand.IntN(5) == 0 && !r.check(r.steadyPhase()) {
 			return
 		}
-		began := time.Now()
+		start := time.Now()
 		if !r.check(r.storm()) || !r.check(r.calm(round)) {
 			return
 		}
-		last := time.Until(until) < time.Since(began)/2
-		if (last || round%restoreEach == 0) && !r.check(r.checkBucket()) {
+		last := time.Until(deadline) < time.Since(start)/2
+		if (last || round%restoreEveryRounds == 0) && !r.check(r.checkBucket()) {
 			return
 		}
-		if r.say("round %d is over: %s", round, r.summary()); last {
+		if r.logf("round %d is over: %s", round, r.summary()); last {
 			return
 		}
 	}
 }
 
-// rest waits, unless the run has failed.
-func (r *run) rest(d time.Duration) {
+// sleep waits, unless the run has failed.
+func (r *run) sleep(d time.Duration) {
 	select {
 	case <-r.ctx.Done():
 	case <-time.After(d):
 	}
 }
 
-// during has clients work at a site while something happens, and judges what they have seen.
-func (r *run) during(s *site, plan load.Plan, seed uint64,
-	happen func(*load.Phase) error) *load.Phase {
+// runPhase has clients work at a site while something happens, and judges what they have seen.
+func (r *run) runPhase(s *testbed, plan load.Plan, seed uint64,
+	body func(*load.Phase) error) *load.Phase {
 	p := s.world.Begin(r.ctx, plan, seed)
-	r.check(happen(p))
+	r.check(body(p))
 	p.Stop()
-	r.check(s.makeRoom())
-	judged, err := p.Judge()
+	r.check(s.clearAlarms())
+	checked, err := p.Judge()
 	r.check(err)
-	if s == r.site {
-		r.note(judged, plan.Calm, p.Errors.Kinds())
+	if s == r.testbed {
+		r.recordPhase(checked, plan.Calm, p.Errors.Kinds())
 	}
 	return p
 }
@@ -195,65 +195,65 @@ func (r *run) during(s *site, plan load.Plan, seed uint64,
 // storm is rough clients and faults, one after the other.
 func (r *run) storm() error {
 	// However many faults fit into a storm, the next one draws the same.
-	draws := rand.New(rand.NewPCG(r.rand.Uint64(), 0))
-	r.during(r.site, r.setup.stormPlan(draws), draws.Uint64(), func(*load.Phase) error {
-		defer r.span("storm")()
-		weather := r.newWeather()
-		defer func() { r.check(weather.clear()) }()
-		for until := time.Now().Add(stormLength); time.Now().Before(until) && r.ctx.Err() == nil; {
-			if err := weather.change(); err != nil {
+	rng := rand.New(rand.NewPCG(r.rand.Uint64(), 0))
+	r.runPhase(r.testbed, r.setup.stormPlan(rng), rng.Uint64(), func(*load.Phase) error {
+		defer r.beginSpan("storm")()
+		bucketFaults := r.newBucketFaults()
+		defer func() { r.check(bucketFaults.heal()) }()
+		for deadline := time.Now().Add(stormDuration); time.Now().Before(deadline) && r.ctx.Err() == nil; {
+			if err := bucketFaults.step(); err != nil {
 				return err
 			}
-			r.rest(between(draws, 500*time.Millisecond, 3*time.Second))
-			if err := r.strike(draws); err != nil {
+			r.sleep(randomDuration(rng, 500*time.Millisecond, 3*time.Second))
+			if err := r.injectFault(rng); err != nil {
 				return err
 			}
 		}
-		if err := r.mend(); err != nil {
+		if err := r.recoverCluster(); err != nil {
 			return err
 		}
-		r.rest(4 * time.Second) // what the clients do to members now, no restart makes good
+		r.sleep(4 * time.Second) // what the clients do to members now, no restart makes good
 		return nil
 	})
 	return context.Cause(r.ctx)
 }
 
-// grind has so much written, with no fault and no rest, that garbage which is only collected at a
+// steadyPhase has so much written, with no fault and no rest, that garbage which is only collected at a
 // start or at rest shows on the disk.
-func (r *run) grind() error {
+func (r *run) steadyPhase() error {
 	plan := load.Plan{Steady: true, Haste: 3, Kube: true, Compactor: true}
-	r.during(r.site, plan, r.rand.Uint64(), func(p *load.Phase) error {
-		defer r.span("steady updates")()
-		for until := time.Now().Add(grindMost); time.Now().Before(until) && r.ctx.Err() == nil &&
-			p.Updated.Load() < grindBytes; {
-			r.rest(time.Second)
+	r.runPhase(r.testbed, plan, r.rand.Uint64(), func(p *load.Phase) error {
+		defer r.beginSpan("steady updates")()
+		for deadline := time.Now().Add(steadyPhaseTimeout); time.Now().Before(deadline) && r.ctx.Err() == nil &&
+			p.Updated.Load() < steadyPhaseBytes; {
+			r.sleep(time.Second)
 		}
-		return r.checkDisks()
+		return r.checkDiskUsage()
 	})
 	return context.Cause(r.ctx)
 }
 
-func between(r *rand.Rand, least, most time.Duration) time.Duration {
-	return least + time.Duration(r.Int64N(int64(most-least)))
+func randomDuration(r *rand.Rand, lo, hi time.Duration) time.Duration {
+	return lo + time.Duration(r.Int64N(int64(hi-lo)))
 }
 
 // upgrade takes the members to the new binary, one after the other. The clients are gentle: the
 // faults of the old one are not what is looked for.
 func (r *run) upgrade() error {
 	plan := load.Plan{Steady: true, Kube: true, Leases: true, Locks: true, Compactor: true}
-	r.during(r.site, plan, r.rand.Uint64(), func(*load.Phase) error {
-		defer r.span("upgrade")()
+	r.runPhase(r.testbed, plan, r.rand.Uint64(), func(*load.Phase) error {
+		defer r.beginSpan("upgrade")()
 		for _, m := range r.cluster.Members {
-			r.rest(3 * time.Second)
+			r.sleep(3 * time.Second)
 			if r.ctx.Err() != nil {
 				break
 			}
-			r.say("%s is upgraded", m.Name)
+			r.logf("%s is upgraded", m.Name)
 			if err := r.restart(m, r.server); err != nil {
 				return err
 			}
 		}
-		r.rest(3 * time.Second)
+		r.sleep(3 * time.Second)
 		return nil
 	})
 	return context.Cause(r.ctx)

@@ -11,40 +11,40 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// alarms returns an error if one is up.
-func alarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error) {
-	up, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{})
-	if len(up.GetAlarms()) > 0 {
-		return up.Alarms, fmt.Errorf("an alarm is up: %v", up.Alarms)
+// activeAlarms returns an error if one is up.
+func activeAlarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error) {
+	resp, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{})
+	if len(resp.GetAlarms()) > 0 {
+		return resp.Alarms, fmt.Errorf("an alarm is up: %v", resp.Alarms)
 	}
 	return nil, err
 }
 
-// makeRoom does what docs/maintenance.md says, if a storm has filled the store. detcd's alarm then ends
+// clearAlarms does what docs/maintenance.md says, if a storm has filled the store. detcd's alarm then ends
 // by itself; etcd needs more.
-func (s *site) makeRoom() error {
-	return s.insist("the alarm ends", s.sound(), func(ctx context.Context, conn *way.Conn) error {
-		up, isUp := alarms(ctx, conn)
-		if len(up) == 0 {
-			return isUp
+func (s *testbed) clearAlarms() error {
+	return s.retry("the alarm ends", s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
+		alarms, alarmErr := activeAlarms(ctx, conn)
+		if len(alarms) == 0 {
+			return alarmErr
 		}
 		if err := s.world.CompactAll(ctx, conn); err != nil || s.world.Detcd {
-			return errors.Join(err, isUp)
+			return errors.Join(err, alarmErr)
 		}
 		for _, m := range s.cluster.Members {
-			isUp = errors.Join(isUp, s.defragment(ctx, m))
+			alarmErr = errors.Join(alarmErr, s.defragment(ctx, m))
 		}
-		for _, a := range up {
+		for _, a := range alarms {
 			_, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{
 				Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm})
-			isUp = errors.Join(isUp, err)
+			alarmErr = errors.Join(alarmErr, err)
 		}
-		return isUp
+		return alarmErr
 	})
 }
 
-func (s *site) defragment(ctx context.Context, m *cluster.Member) error {
-	return s.at(m, func(conn *way.Conn) error {
+func (s *testbed) defragment(ctx context.Context, m *cluster.Member) error {
+	return s.withConn(m, func(conn *way.Conn) error {
 		_, err := pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
 		return err
 	})

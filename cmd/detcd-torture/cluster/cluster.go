@@ -43,10 +43,10 @@ type Cluster struct {
 	// BackupFlags are for members whose program ships backups, from their next start on.
 	BackupFlags []string
 
-	config      Config
-	certificate transport.TLSInfo
-	web         *http.Client
-	release     func() // gives the ports back
+	config       Config
+	certificate  transport.TLSInfo
+	httpClient   *http.Client
+	releasePorts func() // gives the ports back
 }
 
 // New makes a cluster whose members are not started yet.
@@ -56,17 +56,17 @@ func New(config Config) (*Cluster, error) {
 		return nil, err
 	}
 	if config.TLS {
-		if err := c.certify(); err != nil {
+		if err := c.createCertificate(); err != nil {
 			return nil, fmt.Errorf("make a certificate: %w", err)
 		}
 	}
-	c.web = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
+	c.httpClient = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		TLSClientConfig: c.TLS.Clone(), DisableKeepAlives: true}}
 	addresses, release, err := processtest.Reserve(3 * config.Members)
 	if err != nil {
 		return nil, err
 	}
-	c.release = release
+	c.releasePorts = release
 	for i := range config.Members {
 		name := fmt.Sprint("m", i)
 		c.Members = append(c.Members, &Member{
@@ -80,8 +80,8 @@ func New(config Config) (*Cluster, error) {
 	return c, nil
 }
 
-// certify makes one certificate for all members, which is also the authority.
-func (c *Cluster) certify() (err error) {
+// createCertificate makes one certificate for all members, which is also the authority.
+func (c *Cluster) createCertificate() (err error) {
 	c.certificate, err = transport.SelfCert(zap.NewNop(), filepath.Join(c.config.Dir, "tls"),
 		[]string{"127.0.0.1:0"}, 1, x509.ExtKeyUsageClientAuth)
 	if err != nil {
@@ -109,7 +109,7 @@ func (c *Cluster) Close() {
 		m.Kill()
 	}
 	c.Network.close()
-	c.release()
+	c.releasePorts()
 }
 
 // Addresses are those for clients.
@@ -123,7 +123,7 @@ func (c *Cluster) Addresses() (all []string) {
 // Restore makes the data directories of a new cluster, with a command of the offline tool.
 func (c *Cluster) Restore(ctx context.Context, command ...string) error {
 	for _, m := range c.Members {
-		if err := c.config.Program.RunUtl(ctx, slices.Concat(command, m.identity())...); err != nil {
+		if err := c.config.Program.RunUtl(ctx, slices.Concat(command, m.identityFlags())...); err != nil {
 			return err
 		}
 	}
@@ -137,7 +137,7 @@ func (c *Cluster) url(address string) string {
 	return "http://" + address
 }
 
-func (c *Cluster) initial() string {
+func (c *Cluster) initialCluster() string {
 	var all []string
 	for _, m := range c.Members {
 		all = append(all, m.Name+"="+m.PeerURL())

@@ -15,32 +15,32 @@ func (m *Member) Damaged() bool { return m.damaged.Load() }
 // FlipBit flips one bit in one of the member's files, and says where. It returns "" if it found
 // no place, as files come and go while the member runs.
 func (m *Member) FlipBit(r *rand.Rand) string {
-	files := filesIn(filepath.Join(m.Dir, "member"))
-	for try := 0; try < 100 && len(files) > 0; try++ {
-		one := files[r.IntN(len(files))]
-		if one.bytes == 0 {
+	files := listFiles(filepath.Join(m.Dir, "member"))
+	for attempt := 0; attempt < 100 && len(files) > 0; attempt++ {
+		f := files[r.IntN(len(files))]
+		if f.bytes == 0 {
 			continue
 		}
-		if at := r.Int64N(one.bytes); m.flip(one.path, at, 1<<r.IntN(8)) {
-			return fmt.Sprintf("%s at %d", filepath.Base(one.path), at)
+		if offset := r.Int64N(f.bytes); m.flipAt(f.path, offset, 1<<r.IntN(8)) {
+			return fmt.Sprintf("%s at %d", filepath.Base(f.path), offset)
 		}
 	}
 	return ""
 }
 
-// flip leaves zeros alone: most of them are room that is reserved for the log.
-func (m *Member) flip(path string, at int64, bit byte) bool {
+// flipAt leaves zeros alone: most of them are room that is reserved for the log.
+func (m *Member) flipAt(path string, offset int64, bit byte) bool {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
 	var b [1]byte
-	if _, err := f.ReadAt(b[:], at); err != nil || b[0] == 0 {
+	if _, err := f.ReadAt(b[:], offset); err != nil || b[0] == 0 {
 		return false
 	}
 	m.damaged.Store(true)
-	_, err = f.WriteAt([]byte{b[0] ^ bit}, at)
+	_, err = f.WriteAt([]byte{b[0] ^ bit}, offset)
 	return err == nil
 }
 
@@ -49,15 +49,15 @@ type file struct {
 	bytes int64
 }
 
-// filesIn leaves out what goes away while it looks.
-func filesIn(dir string) (all []file) {
+// listFiles leaves out what goes away while it looks.
+func listFiles(dir string) (files []file) {
 	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
 			if info, err := d.Info(); err == nil {
-				all = append(all, file{path, info.Size()})
+				files = append(files, file{path, info.Size()})
 			}
 		}
 		return nil
 	})
-	return all
+	return files
 }

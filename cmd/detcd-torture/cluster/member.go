@@ -15,8 +15,8 @@ import (
 	"github.com/detcd/detcd/netio/processtest"
 )
 
-// stopPatience is how long a member may take to end when it is asked to.
-const stopPatience = time.Minute
+// stopTimeout is how long a member may take to end when it is asked to.
+const stopTimeout = time.Minute
 
 // Member is a place in the cluster. One that is replaced keeps its name and addresses.
 type Member struct {
@@ -25,12 +25,12 @@ type Member struct {
 	// Program runs from the next start on.
 	Program Program
 
-	cluster     *Cluster
-	peer, proxy string // the others know only the proxy's address
-	joins       bool   // it is no founder
-	mayExit     bool
-	damaged     atomic.Bool
-	process     atomic.Pointer[process]
+	cluster       *Cluster
+	peer, proxy   string // the others know only the proxy's address
+	joinsExisting bool   // it is no founder
+	mayExit       bool
+	damaged       atomic.Bool
+	process       atomic.Pointer[process]
 }
 
 // Unmanaged returns a member that the caller configures and starts with StartCommand. It may exit
@@ -45,7 +45,7 @@ type process struct {
 	program Program
 	// killed and stopped say how the test has ended it.
 	killed, stopped atomic.Bool
-	judged          chan struct{} // closed when it has ended, and that is judged
+	exitChecked     chan struct{} // closed when it has ended, and that is judged
 }
 
 // PeerURL is where the other members reach this one.
@@ -54,18 +54,18 @@ func (m *Member) PeerURL() string { return m.cluster.url(m.proxy) }
 // Log is the file with all that the member's processes have printed.
 func (m *Member) Log() string { return m.Dir + ".log" }
 
-// identity are the flags that a restore needs, too.
-func (m *Member) identity() []string {
+// identityFlags are the flags that a restore needs, too.
+func (m *Member) identityFlags() []string {
 	return []string{"--name", m.Name, "--data-dir", m.Dir, "--initial-cluster-token", "torture",
-		"--initial-advertise-peer-urls", m.PeerURL(), "--initial-cluster", m.cluster.initial()}
+		"--initial-advertise-peer-urls", m.PeerURL(), "--initial-cluster", m.cluster.initialCluster()}
 }
 
 func (m *Member) flags() []string {
 	c := m.cluster
-	flags := slices.Concat(m.identity(), c.config.Flags, []string{"--enable-pprof",
+	flags := slices.Concat(m.identityFlags(), c.config.Flags, []string{"--enable-pprof",
 		"--listen-peer-urls", c.url(m.peer),
 		"--listen-client-urls", c.url(m.Client), "--advertise-client-urls", c.url(m.Client)})
-	if m.joins {
+	if m.joinsExisting {
 		flags = append(flags, "--initial-cluster-state", "existing")
 	}
 	if m.Program.Detcd {
@@ -88,7 +88,7 @@ func (m *Member) running() *process {
 		return nil
 	}
 	select {
-	case <-p.judged:
+	case <-p.exitChecked:
 		return nil
 	default:
 		return p
@@ -116,7 +116,7 @@ func (m *Member) StartCommand(cmd *exec.Cmd) error {
 	}
 	defer log.Close()
 	fmt.Fprintf(log, "=== %s: %s\n", time.Now().UTC().Format(time.RFC3339Nano), cmd)
-	begin, err := log.Seek(0, 2)
+	logOffset, err := log.Seek(0, 2)
 	if err != nil {
 		return err
 	}
@@ -124,21 +124,21 @@ func (m *Member) StartCommand(cmd *exec.Cmd) error {
 	if err != nil {
 		return err
 	}
-	p := &process{Process: started, program: m.Program, judged: make(chan struct{})}
+	p := &process{Process: started, program: m.Program, exitChecked: make(chan struct{})}
 	m.process.Store(p)
 	go func() {
-		defer close(p.judged)
+		defer close(p.exitChecked)
 		<-p.Ended
-		m.judgeEnd(p, p.State, begin)
+		m.checkExit(p, p.State, logOffset)
 	}()
 	return nil
 }
 
-// judgeEnd allows one end that the test has not made: a damaged member may refuse to go on, if
+// checkExit allows one end that the test has not made: a damaged member may refuse to go on, if
 // it says why.
-func (m *Member) judgeEnd(p *process, state *os.ProcessState, begin int64) {
-	bug, last := readLog(m.Log(), begin)
-	refused := m.damaged.Load() && state.ExitCode() == 1 && signsOfDamage.MatchString(last)
+func (m *Member) checkExit(p *process, state *os.ProcessState, logOffset int64) {
+	bug, last := readLog(m.Log(), logOffset)
+	refused := m.damaged.Load() && state.ExitCode() == 1 && corruptionPattern.MatchString(last)
 	switch {
 	case bug != "":
 		m.cluster.config.Fail(fmt.Errorf("%s has met a bug (%v):\n%s", m.Name, state, bug))
@@ -150,40 +150,40 @@ func (m *Member) judgeEnd(p *process, state *os.ProcessState, begin int64) {
 	}
 }
 
-// signsOfDamage are words for it, or the names of the small files that have errors of their own.
-var signsOfDamage = regexp.MustCompile("corrupt|damaged|is missing|IDENTITY|FORMAT")
+// corruptionPattern are words for it, or the names of the small files that have errors of their own.
+var corruptionPattern = regexp.MustCompile("corrupt|damaged|is missing|IDENTITY|FORMAT")
 
-// signsOfBugs are what a process prints when it panics or has a race, also if it goes on.
-var signsOfBugs = []string{"panic: ", "fatal error: ", "WARNING: DATA RACE",
+// bugMarkers are what a process prints when it panics or has a race, also if it goes on.
+var bugMarkers = []string{"panic: ", "fatal error: ", "WARNING: DATA RACE",
 	"a bug has ended a call", "a bug in detcd"}
 
 // readLog returns the first lines that tell of a bug, and the last ones, from an offset on.
-func readLog(path string, begin int64) (bug, last string) {
+func readLog(path string, logOffset int64) (bug, last string) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err.Error()
 	}
 	defer f.Close()
-	if _, err := f.Seek(begin, 0); err != nil {
+	if _, err := f.Seek(logOffset, 0); err != nil {
 		return "", err.Error()
 	}
-	const bugLines, lastLines, lineMost = 20, 3, 2000
-	var bugs, lasts []string
+	const maxBugLines, maxTailLines, maxLineBytes = 20, 3, 2000
+	var bugs, tail []string
 	for r := bufio.NewReader(f); ; {
 		line, err := r.ReadString('\n')
 		if line == "" && err != nil {
-			return strings.Join(bugs, ""), strings.Join(lasts, "")
+			return strings.Join(bugs, ""), strings.Join(tail, "")
 		}
-		sign := slices.ContainsFunc(signsOfBugs, func(s string) bool {
+		hasMarker := slices.ContainsFunc(bugMarkers, func(s string) bool {
 			return strings.Contains(line, s)
 		})
-		if len(line) > lineMost {
-			line = line[:lineMost] + " …\n"
+		if len(line) > maxLineBytes {
+			line = line[:maxLineBytes] + " …\n"
 		}
-		if (sign || len(bugs) > 0) && len(bugs) < bugLines {
+		if (hasMarker || len(bugs) > 0) && len(bugs) < maxBugLines {
 			bugs = append(bugs, line)
 		}
-		lasts = append(lasts[max(0, len(lasts)-lastLines+1):], line)
+		tail = append(tail[max(0, len(tail)-maxTailLines+1):], line)
 	}
 }
 
@@ -198,7 +198,7 @@ func Kill(members ...*Member) {
 		}
 	}
 	for _, p := range killed {
-		<-p.judged
+		<-p.exitChecked
 	}
 }
 
@@ -215,24 +215,24 @@ func (m *Member) Stop() error {
 	if err := p.Signal(syscall.SIGTERM); err != nil { // it has ended, or the system has no signals
 		m.Kill()
 	}
-	if !p.EndsWithin(stopPatience) {
-		return fmt.Errorf("%s still runs %v after SIGTERM", m.Name, stopPatience)
+	if !p.EndsWithin(stopTimeout) {
+		return fmt.Errorf("%s still runs %v after SIGTERM", m.Name, stopTimeout)
 	}
-	<-p.judged
+	<-p.exitChecked
 	return nil
 }
 
 // Pause has the process stand still, or go on. Windows can't.
-func (m *Member) Pause(still bool) {
+func (m *Member) Pause(paused bool) {
 	if p := m.running(); p != nil {
-		pause(p.Process.Process, still)
+		pause(p.Process.Process, paused)
 	}
 }
 
 // Wipe kills the member and removes its data. At its next start it joins as a new member.
 func (m *Member) Wipe() error {
 	m.Kill()
-	m.joins = true
+	m.joinsExisting = true
 	m.damaged.Store(false)
 	return os.RemoveAll(m.Dir)
 }

@@ -13,13 +13,13 @@ import (
 type Network struct {
 	members   []*Member
 	listeners []net.Listener
-	trouble   atomic.Pointer[Trouble]
-	work      sync.WaitGroup
+	fault     atomic.Pointer[Trouble]
+	wg        sync.WaitGroup
 
 	mu sync.Mutex
 	// The connections of now end with this context.
-	connections context.Context
-	reset       context.CancelFunc
+	connCtx     context.Context
+	cancelConns context.CancelFunc
 }
 
 // Trouble is what the network does to bytes. The zero Trouble passes them on at once.
@@ -33,7 +33,7 @@ type Trouble struct {
 func newNetwork(members []*Member) (*Network, error) {
 	n := &Network{members: members}
 	n.Set(Trouble{})
-	n.connections, n.reset = context.WithCancel(context.Background())
+	n.connCtx, n.cancelConns = context.WithCancel(context.Background())
 	for _, m := range members {
 		l, err := net.Listen("tcp", m.proxy)
 		if err != nil {
@@ -41,20 +41,20 @@ func newNetwork(members []*Member) (*Network, error) {
 			return nil, err
 		}
 		n.listeners = append(n.listeners, l)
-		n.work.Go(func() { n.accept(l, m) })
+		n.wg.Go(func() { n.accept(l, m) })
 	}
 	return n, nil
 }
 
 // Set replaces the trouble. What was held back is passed on, as TCP does when a cut ends.
-func (n *Network) Set(t Trouble) { n.trouble.Store(&t) }
+func (n *Network) Set(t Trouble) { n.fault.Store(&t) }
 
 // Reset closes all connections between members. What was held back is lost.
 func (n *Network) Reset() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.reset()
-	n.connections, n.reset = context.WithCancel(context.Background())
+	n.cancelConns()
+	n.connCtx, n.cancelConns = context.WithCancel(context.Background())
 }
 
 func (n *Network) close() {
@@ -62,9 +62,9 @@ func (n *Network) close() {
 		l.Close()
 	}
 	n.mu.Lock()
-	n.reset()
+	n.cancelConns()
 	n.mu.Unlock()
-	n.work.Wait()
+	n.wg.Wait()
 }
 
 func (n *Network) accept(l net.Listener, to *Member) {
@@ -73,11 +73,11 @@ func (n *Network) accept(l net.Listener, to *Member) {
 		if err != nil {
 			return
 		}
-		n.work.Go(func() { n.connect(in, to) })
+		n.wg.Go(func() { n.proxy(in, to) })
 	}
 }
 
-func (n *Network) connect(in net.Conn, to *Member) {
+func (n *Network) proxy(in net.Conn, to *Member) {
 	defer in.Close()
 	out, err := net.Dial("tcp", to.peer)
 	if err != nil {
@@ -85,30 +85,30 @@ func (n *Network) connect(in net.Conn, to *Member) {
 	}
 	defer out.Close()
 	n.mu.Lock()
-	ctx, end := context.WithCancel(n.connections)
+	ctx, cancel := context.WithCancel(n.connCtx)
 	n.mu.Unlock()
-	defer end()
+	defer cancel()
 	// That takes a while to find out, and only a cut needs it.
 	from := sync.OnceValue(func() *Member { return dialerOf(in, n.members) })
-	pass := func(src, dst net.Conn, cut func(*Trouble) bool) {
-		chunks := make(chan chunk, chunksUnderWay)
-		n.work.Go(func() { read(ctx, src, chunks) })
-		n.work.Go(func() { n.write(ctx, dst, chunks, cut); end() })
+	forward := func(src, dst net.Conn, cut func(*Trouble) bool) {
+		chunks := make(chan chunk, maxChunksInFlight)
+		n.wg.Go(func() { readChunks(ctx, src, chunks) })
+		n.wg.Go(func() { n.writeChunks(ctx, dst, chunks, cut); cancel() })
 	}
-	pass(in, out, func(t *Trouble) bool { return t.Cut(from(), to) })
-	pass(out, in, func(t *Trouble) bool { return t.Cut(to, from()) })
+	forward(in, out, func(t *Trouble) bool { return t.Cut(from(), to) })
+	forward(out, in, func(t *Trouble) bool { return t.Cut(to, from()) })
 	<-ctx.Done()
 }
 
 // A connection has at most 4 MiB under way in each direction, as a long line has.
-const chunkBytes, chunksUnderWay = 64 << 10, 64
+const chunkBytes, maxChunksInFlight = 64 << 10, 64
 
 type chunk struct {
-	data []byte
-	read time.Time
+	data   []byte
+	readAt time.Time
 }
 
-func read(ctx context.Context, src net.Conn, chunks chan<- chunk) {
+func readChunks(ctx context.Context, src net.Conn, chunks chan<- chunk) {
 	defer close(chunks)
 	for buffer := make([]byte, chunkBytes); ; {
 		n, err := src.Read(buffer)
@@ -123,8 +123,8 @@ func read(ctx context.Context, src net.Conn, chunks chan<- chunk) {
 	}
 }
 
-// write holds back the end of a connection, too: behind a cut nobody hears of it.
-func (n *Network) write(
+// writeChunks holds back the end of a connection, too: behind a cut nobody hears of it.
+func (n *Network) writeChunks(
 	ctx context.Context,
 	dst net.Conn,
 	in <-chan chunk,
@@ -132,12 +132,12 @@ func (n *Network) write(
 ) {
 	for {
 		c, more := <-in
-		for t := n.trouble.Load(); t.Cut != nil && cut(t) || time.Since(c.read) < t.Delay; {
+		for t := n.fault.Load(); t.Cut != nil && cut(t) || time.Since(c.readAt) < t.Delay; {
 			select {
 			case <-ctx.Done():
 				return
 			case <-time.After(5 * time.Millisecond):
-				t = n.trouble.Load()
+				t = n.fault.Load()
 			}
 		}
 		if _, err := dst.Write(c.data); err != nil || !more {

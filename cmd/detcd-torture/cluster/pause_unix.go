@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-func pause(p *os.Process, still bool) {
+func pause(p *os.Process, paused bool) {
 	signal := syscall.SIGCONT
-	if still {
+	if paused {
 		signal = syscall.SIGSTOP
 	}
 	_ = p.Signal(signal) // it may have ended just now

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-func memoryOf(pid int) (now, peak int64) {
+func memoryOf(pid int) (current, peak int64) {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return 0, 0 // it has ended
@@ -35,7 +35,7 @@ func dialerOf(conn net.Conn, members []*Member) *Member {
 			continue
 		}
 		for _, m := range members {
-			if p := m.running(); p != nil && holds(p.Pid, f[inode]) {
+			if p := m.running(); p != nil && ownsSocket(p.Pid, f[inode]) {
 				return m
 			}
 		}
@@ -43,11 +43,11 @@ func dialerOf(conn net.Conn, members []*Member) *Member {
 	return nil
 }
 
-func holds(pid int, socket string) bool {
+func ownsSocket(pid int, inode string) bool {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return false
 	}
 	open, _ := p.FileDescriptorTargets()
-	return slices.Contains(open, "socket:["+socket+"]")
+	return slices.Contains(open, "socket:["+inode+"]")
 }

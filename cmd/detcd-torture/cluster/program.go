@@ -27,23 +27,23 @@ type Program struct {
 
 // Identify asks a binary what it is.
 func Identify(path string) (Program, error) {
-	found, err := exec.LookPath(path)
+	resolved, err := exec.LookPath(path)
 	if err != nil {
 		return Program{}, fmt.Errorf("name the binary of a server: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	said, err := exec.CommandContext(ctx, found, "--version").Output()
-	if err != nil || !strings.Contains(string(said), "etcd Version") {
+	output, err := exec.CommandContext(ctx, resolved, "--version").Output()
+	if err != nil || !strings.Contains(string(output), "etcd Version") {
 		return Program{}, fmt.Errorf("%s is no server like etcd: --version says %q (%v)",
-			path, said, err)
+			path, output, err)
 	}
-	p := Program{Path: found, Detcd: strings.Contains(string(said), "detcd")}
+	p := Program{Path: resolved, Detcd: strings.Contains(string(output), "detcd")}
 	if p.Detcd {
-		help, _ := exec.CommandContext(ctx, found, "--help").Output() // what fails has no such flag
+		help, _ := exec.CommandContext(ctx, resolved, "--help").Output() // what fails has no such flag
 		p.Ships = strings.Contains(string(help), "--backup-to")
 	}
-	if info, err := buildinfo.ReadFile(found); err == nil { // a script has none
+	if info, err := buildinfo.ReadFile(resolved); err == nil { // a script has none
 		p.Race = slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 	}
 	return p, nil
@@ -70,8 +70,8 @@ func (p Program) RunUtl(ctx context.Context, args ...string) error {
 	}
 	cmd := exec.CommandContext(ctx, utl, args...)
 	processtest.EndWithUs(cmd)
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", cmd, err, said)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, output)
 	}
 	return nil
 }

@@ -33,15 +33,15 @@ func (m *Member) SlowDisk(delay time.Duration) (restore func(), _ error) {
 	}
 	output := bufio.NewReader(stderr)
 	first, _ := output.ReadString('\n') // an error leaves it without the expected word
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(done)
 		_, _ = io.Copy(io.Discard, output) // it reports each new thread
 		_ = cmd.Wait()                     // it is killed
 	}()
 	restore = func() {
 		_ = cmd.Process.Kill() // the kernel then resumes the member
-		<-ended
+		<-done
 	}
 	if !strings.Contains(first, " attached") {
 		restore()

@@ -16,7 +16,7 @@ import (
 
 // DiskBytes is what the member's data takes. What a repair has put aside does not count.
 func (m *Member) DiskBytes() (sum int64) {
-	for _, f := range filesIn(filepath.Join(m.Dir, "member")) {
+	for _, f := range listFiles(filepath.Join(m.Dir, "member")) {
 		sum += f.bytes
 	}
 	return sum
@@ -25,7 +25,7 @@ func (m *Member) DiskBytes() (sum int64) {
 // Memory is what the process takes now, and the most that it has taken. The pages of its binary do
 // not count, as the system takes them back before it kills. Both are 0 where that is not known:
 // on other systems than Linux, and with the race detector.
-func (m *Member) Memory() (now, peak int64) {
+func (m *Member) Memory() (current, peak int64) {
 	if p := m.running(); p != nil && !p.program.Race {
 		return memoryOf(p.Pid)
 	}
@@ -40,7 +40,7 @@ type Holdings struct {
 // Holdings asks the member, after it has collected its garbage.
 func (m *Member) Holdings() (Holdings, error) {
 	for range 2 { // pools are emptied by the second collection
-		if _, err := m.page("/debug/pprof/heap?gc=1"); err != nil {
+		if _, err := m.httpGet("/debug/pprof/heap?gc=1"); err != nil {
 			return Holdings{}, err
 		}
 	}
@@ -49,8 +49,8 @@ func (m *Member) Holdings() (Holdings, error) {
 		return Holdings{}, err
 	}
 	gauge := func(name string) (sum int64) {
-		for _, one := range families[name].GetMetric() {
-			sum += int64(one.GetGauge().GetValue())
+		for _, metric := range families[name].GetMetric() {
+			sum += int64(metric.GetGauge().GetValue())
 		}
 		return sum
 	}
@@ -77,7 +77,7 @@ func (m *Member) Unshipped() (time.Duration, error) {
 }
 
 func (m *Member) metrics() (map[string]*dto.MetricFamily, error) {
-	text, err := m.page("/metrics")
+	text, err := m.httpGet("/metrics")
 	if err != nil {
 		return nil, err
 	}
@@ -94,21 +94,21 @@ func (m *Member) metrics() (map[string]*dto.MetricFamily, error) {
 func (m *Member) SaveProfiles() {
 	for suffix, path := range map[string]string{".goroutines": "/debug/pprof/goroutine?debug=1",
 		".heap": "/debug/pprof/heap", ".metrics": "/metrics"} {
-		text, err := m.page(path)
+		text, err := m.httpGet(path)
 		if err != nil || os.WriteFile(m.Dir+suffix, text, 0o600) != nil {
 			return
 		}
 	}
 }
 
-func (m *Member) page(path string) ([]byte, error) {
-	answer, err := m.cluster.web.Get(m.cluster.url(m.Client) + path)
+func (m *Member) httpGet(path string) ([]byte, error) {
+	resp, err := m.cluster.httpClient.Get(m.cluster.url(m.Client) + path)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s of %s: %s", path, m.Name, answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s of %s: %s", path, m.Name, resp.Status)
 	}
-	return io.ReadAll(answer.Body)
+	return io.ReadAll(resp.Body)
 }

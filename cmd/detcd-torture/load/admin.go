@@ -19,8 +19,8 @@ import (
 
 // call is a request with its method, and an empty answer.
 type call struct {
-	method          string
-	request, answer proto.Message
+	method            string
+	request, response proto.Message
 }
 
 // startAdmin makes the calls that no other client makes, and takes backups that it throws away.
@@ -28,18 +28,18 @@ func startAdmin(p *Phase) {
 	var calls []call
 	p.spawn(p.Root, 50*time.Millisecond, func(ctx context.Context, c *client) error {
 		if len(calls) == 0 {
-			calls = slices.Concat(c.looks(), c.userChanges())
+			calls = slices.Concat(c.inspectCalls(), c.authCalls())
 		}
-		one := calls[0]
+		next := calls[0]
 		calls = calls[1:]
-		return c.conn.Invoke(ctx, one.method, one.request, one.answer)
+		return c.conn.Invoke(ctx, next.method, next.request, next.response)
 	})
 	p.spawn(p.Root, 5*time.Second, func(ctx context.Context, c *client) error {
-		defer c.hangUp() // the next one goes by another way
+		defer c.disconnect() // the next one goes by another way
 		var err error
 		if c.Calm && c.conn.Kind >= way.Gzip { // on a busy machine that takes minutes
 			address := c.conn.Address
-			c.hangUp()
+			c.disconnect()
 			if c.conn, err = c.Dial(address); err != nil {
 				return err
 			}
@@ -48,29 +48,29 @@ func startAdmin(p *Phase) {
 		if errors.Is(err, errBackupHash) {
 			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, err))
 		} else if err == nil {
-			c.reached(servedBackup)
+			c.markServed(servedBackup)
 		}
 		return err
 	})
 	// Each mistake is made at the beginning of a phase, so that a short one has all their errors.
-	made := 0
+	sent := 0
 	p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
-		all := mistakes()
-		if made >= len(all) {
-			sleep(p.stopping, time.Second)
+		all := invalidRequests()
+		if sent >= len(all) {
+			sleep(p.stopCtx, time.Second)
 		}
-		wrong := all[made%len(all)]
-		made++
-		_, err := ask(ctx, c.conn, wrong)
+		request := all[sent%len(all)]
+		sent++
+		_, err := sendKV(ctx, c.conn, request)
 		if err == nil {
 			c.Fail(fmt.Errorf("a wrong request is not refused: %T %.200s",
-				wrong, fmt.Sprint(wrong)))
+				request, fmt.Sprint(request)))
 		}
 		return err
 	})
 }
 
-func (c *client) looks() []call {
+func (c *client) inspectCalls() []call {
 	all := []call{
 		{pb.Maintenance_Status_FullMethodName, &pb.StatusRequest{}, &pb.StatusResponse{}},
 		{pb.Maintenance_Alarm_FullMethodName, &pb.AlarmRequest{}, &pb.AlarmResponse{}},
@@ -102,8 +102,8 @@ func (c *client) looks() []call {
 	}...)
 }
 
-// userChanges are the life of a user and a role. They are made also while authentication is off.
-func (c *client) userChanges() []call {
+// authCalls are the life of a user and a role. They are made also while authentication is off.
+func (c *client) authCalls() []call {
 	name := fmt.Sprint("guest", c.rand.Uint32())
 	key := []byte("guest/")
 	return []call{
@@ -147,15 +147,15 @@ func (c *client) userChanges() []call {
 	}
 }
 
-// mistakes are requests that must be refused.
-func mistakes() []proto.Message {
+// invalidRequests are requests that must be refused.
+func invalidRequests() []proto.Message {
 	key := []byte("mistake")
 	put, get := &pb.PutRequest{Key: key}, &pb.RangeRequest{Key: key}
 	return []proto.Message{
 		&pb.PutRequest{},
 		&pb.PutRequest{Key: key, Lease: 1},
 		&pb.PutRequest{Key: key, IgnoreValue: true},
-		&pb.PutRequest{Key: key, Value: filling[:1_600_000]},
+		&pb.PutRequest{Key: key, Value: filler[:1_600_000]},
 		&pb.RangeRequest{Key: key, Revision: math.MaxInt64},
 		&pb.RangeRequest{Key: key, Revision: 1}, // Fill has compacted it
 		&pb.TxnRequest{Success: ops(put, put)},

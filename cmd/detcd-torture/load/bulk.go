@@ -19,27 +19,27 @@ func startBulk(p *Phase) {
 			case 1:
 				return c.watchBulk(ctx)
 			}
-			request, keysOnly := c.onBulk()
-			answer, err := ask(ctx, c.conn, request)
+			request, keysOnly := c.randomBulkRequest()
+			resp, err := sendKV(ctx, c.conn, request)
 			if keysOnly {
 				return err
 			}
-			return c.whole(answer, err)
+			return c.checkResponse(resp, err)
 		})
 	}
 }
 
-func bulkKey(n int) []byte { return numbered("bulk/", n) }
+func bulkKey(n int) []byte { return numberedKey("bulk/", n) }
 
-// bulkSpan is mostly narrow. Only among faults it may have all keys.
-func (c *client) bulkSpan() (key, end []byte) {
-	width := int(c.spread(1, 40))
+// randomBulkRange is mostly narrow. Only among faults it may have all keys.
+func (c *client) randomBulkRange() (key, end []byte) {
+	width := int(c.logUniform(1, 40))
 	switch {
 	case c.Calm:
 	case c.oneIn(20):
 		return bulkKey(0), bulkKey(c.BulkKeys)
 	case c.oneIn(10):
-		width = int(c.spread(1, int64(c.BulkKeys)))
+		width = int(c.logUniform(1, int64(c.BulkKeys)))
 	}
 	first := c.rand.IntN(c.BulkKeys)
 	return bulkKey(first), bulkKey(first + width)
@@ -51,12 +51,12 @@ func (c *client) bulkPut() *pb.PutRequest {
 		key = bulkKey(c.rand.IntN(2)) // hot
 	}
 	return &pb.PutRequest{Key: key, PrevKv: c.oneIn(4),
-		Value: newValue(c.rand, key, int(c.spread(leastValue, mostValue)))}
+		Value: newValue(c.rand, key, int(c.logUniform(minValueBytes, maxValueBytes)))}
 }
 
-func (c *client) onBulk() (_ proto.Message, keysOnly bool) {
-	key, end := c.bulkSpan()
-	list := c.anyOptions(&pb.RangeRequest{Key: key, RangeEnd: end})
+func (c *client) randomBulkRequest() (_ proto.Message, keysOnly bool) {
+	key, end := c.randomBulkRange()
+	list := c.randomRangeOptions(&pb.RangeRequest{Key: key, RangeEnd: end})
 	switch n := c.rand.IntN(40); {
 	case n < 14:
 		return c.bulkPut(), false
@@ -67,7 +67,7 @@ func (c *client) onBulk() (_ proto.Message, keysOnly bool) {
 	case n < 32:
 		return &pb.TxnRequest{Success: ops(c.bulkPut(), list)}, list.KeysOnly
 	case n < 37:
-		return &pb.TxnRequest{Compare: c.anyCompare(key, end), Success: ops(c.bulkPut())}, false
+		return &pb.TxnRequest{Compare: c.randomCompare(key, end), Success: ops(c.bulkPut())}, false
 	case n < 38:
 		return &pb.PutRequest{Key: key, IgnoreValue: true, PrevKv: true}, false
 	}
@@ -79,7 +79,7 @@ func (c *client) onBulk() (_ proto.Message, keysOnly bool) {
 
 func (c *client) streamBulk(ctx context.Context) error {
 	r := &pb.RangeRequest{Serializable: c.serializable(), KeysOnly: c.oneIn(5)}
-	r.Key, r.RangeEnd = c.bulkSpan()
+	r.Key, r.RangeEnd = c.randomBulkRange()
 	stream, err := c.kv().RangeStream(ctx, r)
 	if err != nil {
 		return err
@@ -88,30 +88,30 @@ func (c *client) streamBulk(ctx context.Context) error {
 		if r.KeysOnly {
 			return nil
 		}
-		return c.whole(m, nil)
+		return c.checkResponse(m, nil)
 	})
 }
 
 // watchBulk watches from the past for a moment, and leaves in the middle of what comes.
 func (c *client) watchBulk(ctx context.Context) error {
 	r := &pb.WatchCreateRequest{PrevKv: c.oneIn(2), Fragment: c.oneIn(2),
-		StartRevision: max(0, c.journal.head.Load()-c.spread(10, 3000))}
+		StartRevision: max(0, c.journal.head.Load()-c.logUniform(10, 3000))}
 	prefix := pick(c, "bulk/", "steady/")
-	r.Key, r.RangeEnd = []byte(prefix), endOf(prefix)
-	watching, leave := context.WithCancel(ctx)
-	defer leave()
-	stream, err := watch(watching, c.conn, r)
+	r.Key, r.RangeEnd = []byte(prefix), prefixEnd(prefix)
+	watchCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := watch(watchCtx, c.conn, r)
 	if err != nil {
 		return err
 	}
-	defer time.AfterFunc(time.Duration(c.spread(1e7, 1e9)), leave).Stop()
+	defer time.AfterFunc(time.Duration(c.logUniform(1e7, 1e9)), cancel).Stop()
 	err = drain(stream, func(m *pb.WatchResponse) error {
 		if m.Canceled {
-			return whyCanceled(m)
+			return cancelError(m)
 		}
-		return c.whole(m, nil)
+		return c.checkResponse(m, nil)
 	})
-	if watching.Err() != nil && ctx.Err() == nil || errors.Is(err, errOvertaken) {
+	if watchCtx.Err() != nil && ctx.Err() == nil || errors.Is(err, errWatchCompacted) {
 		return nil
 	}
 	return err
@@ -121,9 +121,9 @@ func (c *client) watchBulk(ctx context.Context) error {
 func startSteady(p *Phase) {
 	const clients, keys, size = 4, 20, 100_000
 	for range clients {
-		pace := clients * size * time.Second / time.Duration(p.SteadyBytes*max(1, p.Haste))
-		p.spawn(p.App, pace, func(ctx context.Context, c *client) error {
-			key := numbered("steady/", c.rand.IntN(keys))
+		interval := clients * size * time.Second / time.Duration(p.SteadyBytes*max(1, p.Haste))
+		p.spawn(p.App, interval, func(ctx context.Context, c *client) error {
+			key := numberedKey("steady/", c.rand.IntN(keys))
 			_, err := c.kv().Put(ctx, &pb.PutRequest{Key: key, Value: newValue(c.rand, key, size)})
 			if err == nil {
 				p.Updated.Add(size)
@@ -135,19 +135,19 @@ func startSteady(p *Phase) {
 
 // startCompactor compacts to what was the newest revision at its last step, or to the newest.
 func startCompactor(p *Phase) {
-	var before int64
+	var previous int64
 	p.spawn(p.Root, 2*time.Second, func(ctx context.Context, c *client) error {
 		// A slow server may need longer for an informer's lists than there is between two steps.
-		if _, informed := p.served.Load(servedInformer); p.Calm && p.Kube && !informed {
+		if _, informerServed := p.served.Load(servedInformer); p.Calm && p.Kube && !informerServed {
 			return nil
 		}
-		now, err := Revision(ctx, c.conn)
+		current, err := Revision(ctx, c.conn)
 		if err != nil {
 			return err
 		}
-		r := &pb.CompactionRequest{Revision: before, Physical: c.oneIn(2)}
-		if before = now; r.Revision == 0 || c.oneIn(4) {
-			r.Revision = before
+		r := &pb.CompactionRequest{Revision: previous, Physical: c.oneIn(2)}
+		if previous = current; r.Revision == 0 || c.oneIn(4) {
+			r.Revision = previous
 		}
 		return c.Compact(ctx, c.conn, r)
 	})

@@ -21,18 +21,18 @@ const (
 // startBursts makes thousands of calls at once: on one connection, as a program does that starts,
 // or on many, as all nodes of a cluster do.
 func startBursts(p *Phase) {
-	turn := int(p.seeds.Uint32())
+	round := int(p.seeds.Uint32())
 	p.spawn(p.App, 1500*time.Millisecond, func(ctx context.Context, c *client) error {
-		defer c.hangUp() // the next one goes by another way
-		turn++
-		calls, call := c.burst(turn)
+		defer c.disconnect() // the next one goes by another way
+		round++
+		calls, call := c.burst(round)
 		conns := []*way.Conn{c.conn}
 		if c.conn.Kind >= way.Gzip { // the client itself would need all processors
 			calls /= 20
 		} else if c.oneIn(3) {
-			to := way.Target{Address: c.conn.Address, TLS: c.TLS, Login: c.login}
+			target := way.Target{Address: c.conn.Address, TLS: c.TLS, Login: c.login}
 			for len(conns) < 40 {
-				conn, err := way.Dial(c.conn.Kind, to)
+				conn, err := way.Dial(c.conn.Kind, target)
 				if err != nil {
 					return err
 				}
@@ -40,22 +40,22 @@ func startBursts(p *Phase) {
 				conns = append(conns, conn)
 			}
 		}
-		began := time.Now()
-		var all sync.WaitGroup
+		start := time.Now()
+		var wg sync.WaitGroup
 		var failed atomic.Bool
 		for i := range calls {
-			all.Go(func() {
+			wg.Go(func() {
 				err := call(ctx, conns[i%len(conns)], i)
-				c.count(err)
+				c.recordResult(err)
 				failed.CompareAndSwap(false, err != nil)
 			})
 		}
-		if all.Wait(); !failed.Load() {
-			c.reached(servedBurst)
+		if wg.Wait(); !failed.Load() {
+			c.markServed(servedBurst)
 		}
 		// Other clients are the same user, and wait behind its bursts. Without a pause that grows
 		// with them, a slow server would have no time for those between two compactions.
-		sleep(p.stopping, time.Since(began))
+		sleep(p.stopCtx, time.Since(start))
 		return nil
 	})
 }
@@ -63,17 +63,17 @@ func startBursts(p *Phase) {
 // burstCall is the call of a burst that has a number.
 type burstCall func(ctx context.Context, conn *way.Conn, number int) error
 
-func (c *client) burst(turn int) (calls int, _ burstCall) {
+func (c *client) burst(round int) (calls int, _ burstCall) {
 	repeat := func(request proto.Message) burstCall {
 		return func(ctx context.Context, conn *way.Conn, _ int) error {
-			return c.whole(ask(ctx, conn, request))
+			return c.checkResponse(sendKV(ctx, conn, request))
 		}
 	}
-	switch turn % 4 {
+	switch round % 4 {
 	case 0:
 		return 3000, repeat(&pb.RangeRequest{Key: []byte(burstKey)})
 	case 1:
-		key, size := []byte("burst/hot"), int(c.spread(leastValue, 4000))
+		key, size := []byte("burst/hot"), int(c.logUniform(minValueBytes, 4000))
 		return 3000, repeat(&pb.PutRequest{Key: key, Value: newValue(c.rand, key, size)})
 	case 2:
 		list := listAll(burstList)
@@ -81,15 +81,15 @@ func (c *client) burst(turn int) (calls int, _ burstCall) {
 		return 600, repeat(list)
 	}
 	return 1000, func(ctx context.Context, conn *way.Conn, i int) error {
-		ctx, leave := context.WithCancel(ctx)
-		defer leave()
-		stream, err := watch(ctx, conn, &pb.WatchCreateRequest{Key: numbered(burstList, i)})
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		stream, err := watch(ctx, conn, &pb.WatchCreateRequest{Key: numberedKey(burstList, i)})
 		if err != nil {
 			return err
 		}
 		m, err := stream.Recv()
 		if err == nil && m.Canceled {
-			return whyCanceled(m)
+			return cancelError(m)
 		}
 		return err
 	}

@@ -17,8 +17,8 @@ import (
 // even on a busy machine.
 const Patience = time.Minute
 
-// stormPatience is how long a step waits among faults. It is longer than a member's own timeout.
-const stormPatience = 8 * time.Second
+// stormStepTimeout is how long a step waits among faults. It is longer than a member's own timeout.
+const stormStepTimeout = 8 * time.Second
 
 // Manners are the ways in which clients are rude, at any moment of a step.
 type Manners struct {
@@ -33,8 +33,8 @@ type client struct {
 	rand  *rand.Rand
 	login *way.Login
 	conn  *way.Conn // nil: the next step dials
-	// rude says that the client has disturbed the present step. What comes of it is no error.
-	rude bool
+	// disrupted says that the client has disturbed the present step. What comes of it is no error.
+	disrupted bool
 }
 
 func (p *Phase) newClient(login *way.Login) *client {
@@ -45,47 +45,47 @@ func (p *Phase) newClient(login *way.Login) *client {
 type step func(ctx context.Context, c *client) error
 
 // spawn starts a client that rests between its steps, for pace on average.
-func (p *Phase) spawn(login *way.Login, pace time.Duration, do step) {
+func (p *Phase) spawn(login *way.Login, interval time.Duration, do step) {
 	c := p.newClient(login)
 	p.clients.Go(func() {
-		defer c.hangUp()
-		for p.stopping.Err() == nil {
-			rest := time.Duration(c.rand.Int64N(int64(2 * pace)))
-			if c.try(c.Manners, do) != nil {
-				rest += 20 * time.Millisecond
+		defer c.disconnect()
+		for p.stopCtx.Err() == nil {
+			pause := time.Duration(c.rand.Int64N(int64(2 * interval)))
+			if c.runStep(c.Manners, do) != nil {
+				pause += 20 * time.Millisecond
 			}
-			sleep(p.stopping, rest)
+			sleep(p.stopCtx, pause)
 		}
 	})
 }
 
-// try does one step, and counts what came of it.
-func (c *client) try(m Manners, do step) error {
-	patience := stormPatience
+// runStep does one step, and counts what came of it.
+func (c *client) runStep(m Manners, do step) error {
+	timeout := stormStepTimeout
 	if c.Calm {
-		patience = Patience
+		timeout = Patience
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, patience)
+	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
 	if err := c.connect(); err != nil {
 		return err
 	}
-	ctx, leaves, undo := c.misbehave(ctx, m)
+	ctx, disconnect, cleanup := c.misbehave(ctx, m)
 	err := do(ctx, c)
-	undo()
-	c.count(err)
-	if leaves || err != nil && c.oneIn(2) || c.oneIn(100) {
-		c.hangUp()
+	cleanup()
+	c.recordResult(err)
+	if disconnect || err != nil && c.oneIn(2) || c.oneIn(100) {
+		c.disconnect()
 	}
 	return err
 }
 
-func (c *client) count(err error) {
+func (c *client) recordResult(err error) {
 	switch {
 	case err == nil:
 		c.Tally.Answered.Add(1)
 	case errors.Is(err, way.ErrNoRoute), c.ctx.Err() != nil:
-	case c.rude:
+	case c.disrupted:
 		c.Tally.GivenUp.Add(1)
 	default:
 		c.Tally.Failed.Add(1)
@@ -97,71 +97,71 @@ func (c *client) count(err error) {
 func (c *client) misbehave(
 	ctx context.Context,
 	m Manners,
-) (_ context.Context, leaves bool, undo func()) {
+) (_ context.Context, disconnect bool, cleanup func()) {
 	conn := c.conn
 	ctx, cancel := context.WithCancel(ctx)
-	after := time.Duration(c.spread(50_000, 500_000_000))
-	act := func() {}
-	c.rude = true
+	delay := time.Duration(c.logUniform(50_000, 500_000_000))
+	action := func() {}
+	c.disrupted = true
 	switch n := c.rand.IntN(40); {
 	case m.Cancel && n < 3:
-		act = cancel
+		action = cancel
 	case m.Cancel && n < 6:
-		var expire context.CancelFunc
-		ctx, expire = context.WithTimeout(ctx, after)
-		return ctx, false, func() { expire(); cancel() }
+		var cancelTimeout context.CancelFunc
+		ctx, cancelTimeout = context.WithTimeout(ctx, delay)
+		return ctx, false, func() { cancelTimeout(); cancel() }
 	case m.HangUp && n == 6:
-		act, leaves = func() { conn.Close(); cancel() }, true
+		action, disconnect = func() { conn.Close(); cancel() }, true
 	case m.Stall && n == 7:
-		stall := time.Duration(c.spread(10_000_000, 3_000_000_000))
-		gone := m.HangUp && c.oneIn(2) // it never reads what waits for it
-		act, leaves = func() {
-			if conn.Stall(stall); gone {
+		stall := time.Duration(c.logUniform(10_000_000, 3_000_000_000))
+		abandon := m.HangUp && c.oneIn(2) // it never reads what waits for it
+		action, disconnect = func() {
+			if conn.Stall(stall); abandon {
 				time.AfterFunc(stall*9/10, func() { conn.Close(); cancel() })
 			}
 		}, true
 	default:
-		c.rude = false
+		c.disrupted = false
 	}
-	timer := time.AfterFunc(after, act)
-	return ctx, leaves, func() { timer.Stop(); cancel() }
+	timer := time.AfterFunc(delay, action)
+	return ctx, disconnect, func() { timer.Stop(); cancel() }
 }
 
 func (c *client) connect() (err error) {
 	if c.conn == nil {
-		to := way.Target{Address: pick(c, c.Addresses...), TLS: c.TLS, Login: c.login}
-		c.conn, err = way.Dial(pick(c, c.Ways...), to)
+		target := way.Target{Address: pick(c, c.Addresses...), TLS: c.TLS, Login: c.login}
+		c.conn, err = way.Dial(pick(c, c.Ways...), target)
 	}
 	return err
 }
 
-func (c *client) hangUp() {
+func (c *client) disconnect() {
 	if c.conn != nil {
 		c.conn.Close()
 		c.conn = nil
 	}
 }
 
-// insist does a step politely until it succeeds.
-func (c *client) insist(what string, do func(context.Context) error) error {
-	return Eventually(c.ctx, what, func(context.Context) error {
-		return c.try(Manners{}, func(ctx context.Context, _ *client) error { return do(ctx) })
+// retry does a step politely until it succeeds.
+func (c *client) retry(desc string, do func(context.Context) error) error {
+	return Eventually(c.ctx, desc, func(context.Context) error {
+		return c.runStep(Manners{}, func(ctx context.Context, _ *client) error { return do(ctx) })
 	})
 }
 
 // Eventually calls try until it returns nil, for twice Patience.
-func Eventually(ctx context.Context, what string, try func(context.Context) error) error {
-	for until := time.Now().Add(2 * Patience); ; sleep(ctx, 100*time.Millisecond) {
-		one, cancel := context.WithTimeout(ctx, Patience)
-		err := try(one)
+func Eventually(ctx context.Context, desc string, attempt func(context.Context) error) error {
+	for deadline := time.Now().Add(2 * Patience); ; sleep(ctx, 100*time.Millisecond) {
+		attemptCtx, cancel := context.WithTimeout(ctx, Patience)
+		err := attempt(attemptCtx)
 		cancel()
 		switch {
 		case err == nil:
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case time.Now().After(until):
-			return fmt.Errorf("%s: still not after %v: %w", what, 2*Patience, err)
+		case time.Now().After(deadline):
+			return fmt.Errorf("%s: still not after %v: %w", desc, 2*Patience, err)
 		}
 	}
 }
@@ -179,9 +179,9 @@ func (c *client) oneIn(n int) bool { return c.rand.IntN(n) == 0 }
 
 func (c *client) serializable() bool { return c.oneIn(2) && c.Stale }
 
-// spread draws a number so that each order of magnitude is as likely as the others.
-func (c *client) spread(least, most int64) int64 {
-	return int64(float64(least) * math.Pow(float64(most)/float64(least), c.rand.Float64()))
+// logUniform draws a number so that each order of magnitude is as likely as the others.
+func (c *client) logUniform(lo, hi int64) int64 {
+	return int64(float64(lo) * math.Pow(float64(hi)/float64(lo), c.rand.Float64()))
 }
 
-func pick[T any](c *client, among ...T) T { return among[c.rand.IntN(len(among))] }
+func pick[T any](c *client, choices ...T) T { return choices[c.rand.IntN(len(choices))] }

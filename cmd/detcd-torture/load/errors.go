@@ -41,7 +41,7 @@ func (e *Errors) Kinds() map[string]int {
 	return maps.Clone(e.kinds)
 }
 
-var particulars = regexp.MustCompile(`"[a-z]+/[^"]*"|[0-9a-f]*[0-9]([0-9a-f.:]*[0-9a-f])?`)
+var variableParts = regexp.MustCompile(`"[a-z]+/[^"]*"|[0-9a-f]*[0-9]([0-9a-f.:]*[0-9a-f])?`)
 
 // KindOf is an error's code and message, without keys and numbers. It is the same by every way.
 func KindOf(err error) string {
@@ -49,5 +49,5 @@ func KindOf(err error) string {
 	if e, ok := errors.AsType[rpctypes.EtcdError](err); ok {
 		s = status.New(e.Code(), e.Error())
 	}
-	return s.Code().String() + ": " + particulars.ReplaceAllString(s.Message(), "…")
+	return s.Code().String() + ": " + variableParts.ReplaceAllString(s.Message(), "…")
 }

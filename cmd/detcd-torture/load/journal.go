@@ -36,17 +36,17 @@ type journal struct {
 // writer counts its writes in a key of its own. Each write is made only if that count is right.
 // So it can be sent again and again, happens once, and the key tells at which revision.
 type writer struct {
-	number  int
-	counter []byte
-	written int64
-	next    *pb.TxnRequest // nil: the last one is known to have happened
-	call    uint64         // when next was first sent
+	id       int
+	counter  []byte
+	written  int64
+	pending  *pb.TxnRequest // nil: the last one is known to have happened
+	callTime uint64         // when next was first sent
 }
 
 func startJournal(p *Phase) *journal {
 	j := &journal{Phase: p}
 	for i := range journalWriters {
-		w := &writer{number: i, counter: numbered(p.prefix("journal")+"writer", i)}
+		w := &writer{id: i, counter: numberedKey(p.prefix("journal")+"writer", i)}
 		j.writers = append(j.writers, w)
 		p.spawn(p.App, 20*time.Millisecond, func(ctx context.Context, c *client) error {
 			return j.write(ctx, c, w)
@@ -54,9 +54,9 @@ func startJournal(p *Phase) *journal {
 	}
 	for i := range journalReaders {
 		p.spawn(p.App, 30*time.Millisecond, func(ctx context.Context, c *client) error {
-			r := c.anyOptions(new(pb.RangeRequest))
-			if r.Key, r.RangeEnd = j.anySpan(c); c.oneIn(3) {
-				r.Revision = max(0, j.head.Load()-c.spread(1, 1000))
+			r := c.randomRangeOptions(new(pb.RangeRequest))
+			if r.Key, r.RangeEnd = j.randomRange(c); c.oneIn(3) {
+				r.Revision = max(0, j.head.Load()-c.logUniform(1, 1000))
 			}
 			return j.read(ctx, c, journalWriters+i, r)
 		})
@@ -64,25 +64,25 @@ func startJournal(p *Phase) *journal {
 	return j
 }
 
-func (j *journal) key(n int) []byte { return numbered(j.prefix("journal"), n) }
+func (j *journal) key(n int) []byte { return numberedKey(j.prefix("journal"), n) }
 
-// anySpan is one key, some, or all with the writers' counters.
-func (j *journal) anySpan(c *client) (key, end []byte) {
+// randomRange is one key, some, or all with the writers' counters.
+func (j *journal) randomRange(c *client) (key, end []byte) {
 	switch first := c.rand.IntN(journalKeys); c.rand.IntN(3) {
 	case 0:
 		return j.key(first), nil
 	case 1:
 		return j.key(first), j.key(first + 1 + c.rand.IntN(journalKeys))
 	}
-	return []byte(j.prefix("journal")), endOf(j.prefix("journal"))
+	return []byte(j.prefix("journal")), prefixEnd(j.prefix("journal"))
 }
 
-// anyChange is about keys from one number up to another.
-func (j *journal) anyChange(c *client, from, to int) proto.Message {
+// randomOp is about keys from one number up to another.
+func (j *journal) randomOp(c *client, from, to int) proto.Message {
 	key := j.key(from + c.rand.IntN(to-from))
-	size := c.spread(leastValue, 4000)
+	size := c.logUniform(minValueBytes, 4000)
 	if c.oneIn(60) {
-		size = c.spread(4000, 300_000)
+		size = c.logUniform(4000, 300_000)
 	}
 	put := &pb.PutRequest{Key: key, Value: newValue(c.rand, key, int(size)), PrevKv: c.oneIn(3)}
 	switch c.rand.IntN(12) {
@@ -93,7 +93,7 @@ func (j *journal) anyChange(c *client, from, to int) proto.Message {
 	case 2:
 		return &pb.RangeRequest{Key: j.key(0), RangeEnd: j.key(to)}
 	case 3, 4:
-		return &pb.TxnRequest{Compare: c.anyCompare(key, pick(c, nil, j.key(journalKeys))),
+		return &pb.TxnRequest{Compare: c.randomCompare(key, pick(c, nil, j.key(journalKeys))),
 			Success: ops(put), Failure: ops(&pb.RangeRequest{Key: key})}
 	case 5:
 		return &pb.TxnRequest{Compare: versionIs(key, 0), Success: ops(put),
@@ -103,33 +103,33 @@ func (j *journal) anyChange(c *client, from, to int) proto.Message {
 }
 
 func (j *journal) write(ctx context.Context, c *client, w *writer) error {
-	if w.next == nil {
+	if w.pending == nil {
 		var changes []proto.Message
 		for parts, i := 1+c.rand.IntN(3), 0; i < parts; i++ { // no key may be written twice
-			changes = append(changes, j.anyChange(c, i*journalKeys/parts, (i+1)*journalKeys/parts))
+			changes = append(changes, j.randomOp(c, i*journalKeys/parts, (i+1)*journalKeys/parts))
 		}
 		// With the value before it, this is a revision that a watch is told in fragments.
 		switch key := j.key(journalKeys); {
-		case w.number > 0:
+		case w.id > 0:
 		case w.written%200 == 10, w.written%200 == 11:
 			changes = []proto.Message{
-				&pb.PutRequest{Key: key, Value: newValue(c.rand, key, mostValue)},
+				&pb.PutRequest{Key: key, Value: newValue(c.rand, key, maxValueBytes)},
 			}
 		case w.written%200 == 12:
 			changes = []proto.Message{&pb.DeleteRangeRequest{Key: key}}
 		}
 		count := &pb.PutRequest{Key: w.counter}
-		w.call, w.next = j.stamp(), &pb.TxnRequest{Compare: versionIs(w.counter, w.written),
+		w.callTime, w.pending = j.timestamp(), &pb.TxnRequest{Compare: versionIs(w.counter, w.written),
 			Success: ops(append(changes, count)...), Failure: ops(&pb.RangeRequest{Key: w.counter})}
 	}
-	answer, err := c.kv().Txn(ctx, w.next)
+	resp, err := c.kv().Txn(ctx, w.pending)
 	if err != nil {
 		return err
 	}
-	revision := answer.Header.Revision
-	if answer.Succeeded {
-		j.history.add(j.World, w.number, w.call, w.next, answer)
-	} else if kvs := answer.Responses[0].GetResponseRange().GetKvs(); len(kvs) == 1 &&
+	revision := resp.Header.Revision
+	if resp.Succeeded {
+		j.history.add(j.World, w.id, w.callTime, w.pending, resp)
+	} else if kvs := resp.Responses[0].GetResponseRange().GetKvs(); len(kvs) == 1 &&
 		kvs[0].Version == w.written+1 {
 		revision = kvs[0].ModRevision // an earlier try has done it
 	} else {
@@ -139,64 +139,64 @@ func (j *journal) write(ctx context.Context, c *client, w *writer) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.log = append(j.log, linearizability.Applied{Index: uint64(revision), After: revision - 1,
-		Request: &pb.InternalRaftRequest{Txn: shorten(proto.CloneOf(w.next))}})
+		Request: &pb.InternalRaftRequest{Txn: abbreviateValues(proto.CloneOf(w.pending))}})
 	j.head.Store(max(j.head.Load(), revision))
-	w.next, w.written = nil, w.written+1
+	w.pending, w.written = nil, w.written+1
 	return nil
 }
 
-func (j *journal) read(ctx context.Context, c *client, number int, r *pb.RangeRequest) error {
-	call := j.stamp()
-	answer, err := c.kv().Range(ctx, r)
+func (j *journal) read(ctx context.Context, c *client, clientID int, r *pb.RangeRequest) error {
+	call := j.timestamp()
+	resp, err := c.kv().Range(ctx, r)
 	if err == nil {
-		j.history.add(j.World, number, call, r, answer)
+		j.history.add(j.World, clientID, call, r, resp)
 	}
 	return err
 }
 
-// settle finishes the writes that are open, and reads what has come of all.
-func (j *journal) settle() error {
+// finishWrites finishes the writes that are open, and reads what has come of all.
+func (j *journal) finishWrites() error {
 	c := j.newClient(j.App)
-	defer c.hangUp()
+	defer c.disconnect()
 	for _, w := range j.writers {
 		write := func(ctx context.Context) error { return j.write(ctx, c, w) }
-		if err := c.insist("a write is answered", write); err != nil {
+		if err := c.retry("a write is answered", write); err != nil {
 			return err
 		}
 	}
-	return c.insist("a list is answered", func(ctx context.Context) error {
+	return c.retry("a list is answered", func(ctx context.Context) error {
 		return j.read(ctx, c, journalWriters, listAll(j.prefix("journal")))
 	})
 }
 
-// judge has the model replay the writes. It must give each answer, at the revision that this
+// check has the model replay the writes. It must give each answer, at the revision that this
 // names. And these revisions must follow real time, together with those of other requests.
-func (j *journal) judge(others linearizability.History) ([]linearizability.Applied, error) {
+func (j *journal) check(others linearizability.History) ([]linearizability.Applied, error) {
 	if v := requests.CheckRevisions(slices.Concat(j.history.ops, others)); v != nil {
 		return nil, v
 	}
 	slices.SortFunc(j.log, func(a, b linearizability.Applied) int {
 		return cmp.Compare(a.Index, b.Index)
 	})
-	answered := slices.Clone(j.history.ops)
-	slices.SortFunc(answered, func(a, b linearizability.Operation) int {
+	completed := slices.Clone(j.history.ops)
+	slices.SortFunc(completed, func(a, b linearizability.Operation) int {
 		return cmp.Compare(revisionOf(a.Response), revisionOf(b.Response))
 	})
 	state, log := model.New(), j.log
-	var written proto.Message // the answer to the last write
-	for _, o := range answered {
+	var writeResp proto.Message // the answer to the last write
+	for _, o := range completed {
 		revision := revisionOf(o.Response)
 		for ; len(log) > 0 && int64(log[0].Index) <= revision; log = log[1:] {
 			state.SkipTo(log[0].After)
 			var err error
-			if written, err = state.Apply(log[0].Request); err != nil ||
-				!written.(*pb.TxnResponse).Succeeded || state.Revision() != int64(log[0].Index) {
+			if writeResp, err = state.Apply(log[0].Request); err != nil ||
+				!writeResp.(*pb.TxnResponse).Succeeded || state.Revision() != int64(log[0].Index) {
 				return nil, fmt.Errorf("this write can't have made revision %d (%v): %s",
 					log[0].Index, err, linearizability.Text(log[0].Request))
 			}
 		}
-		want := written
-		if r, reads := o.Request.(*pb.RangeRequest); reads {
+		want := writeResp
+		if r, isRead := o.Request.(*pb.RangeRequest); isRead {
 			state.SkipTo(revision)
 			var err error
 			if want, err = state.Range(r); err != nil {
@@ -204,7 +204,7 @@ func (j *journal) judge(others linearizability.History) ([]linearizability.Appli
 					linearizability.Text(r), revision, err)
 			}
 		}
-		if got, want := headless(o.Response), headless(want); !proto.Equal(got, want) {
+		if got, want := withoutHeaders(o.Response), withoutHeaders(want); !proto.Equal(got, want) {
 			v := linearizability.Broken("linearizability", nil, "the answer at revision %d to %s "+
 				"is wrong", revision, linearizability.Text(o.Request))
 			v.Differences = linearizability.Differences(got, want)
@@ -214,13 +214,13 @@ func (j *journal) judge(others linearizability.History) ([]linearizability.Appli
 	return j.log, nil
 }
 
-// headless is an answer without what says who has given it.
-func headless(answer proto.Message) proto.Message {
-	answer = proto.Clone(answer)
-	walk(answer.ProtoReflect(), func(m protoreflect.Message) {
+// withoutHeaders is an answer without what says who has given it.
+func withoutHeaders(resp proto.Message) proto.Message {
+	resp = proto.Clone(resp)
+	walk(resp.ProtoReflect(), func(m protoreflect.Message) {
 		if f := m.Descriptor().Fields().ByName("header"); f != nil {
 			m.Clear(f)
 		}
 	})
-	return answer
+	return resp
 }

@@ -12,38 +12,38 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-const kubePrefix, kubeObjects, kubePage = "kube/", 200, 50
+const kubePrefix, kubeObjects, kubePageSize = "kube/", 200, 50
 
 // startKube does what kube-apiserver does, through all layers of etcd's client. That client finds
 // its members by itself, and is not made to stall or hang up.
 func startKube(p *Phase) {
 	type kubeStep func(context.Context, *client, *clientv3.Client) error
-	withClient := func(pace time.Duration, do kubeStep) {
+	withClient := func(interval time.Duration, do kubeStep) {
 		var etcd *clientv3.Client
-		p.spawn(p.App, pace, func(ctx context.Context, c *client) (err error) {
+		p.spawn(p.App, interval, func(ctx context.Context, c *client) (err error) {
 			if etcd == nil {
 				if etcd, err = way.NewClient(p.Addresses, p.TLS, p.App); err != nil {
 					return err
 				}
-				context.AfterFunc(p.watchers.ending, func() { etcd.Close() })
+				context.AfterFunc(p.watchers.watchCtx, func() { etcd.Close() })
 			}
 			return do(ctx, c, etcd)
 		})
 	}
 	withClient(15*time.Millisecond, updateObject)
 	withClient(15*time.Millisecond, updateObject)
-	withClient(100*time.Millisecond, inform)
+	withClient(100*time.Millisecond, runInformer)
 }
 
 // updateObject creates, changes or deletes an object, if nobody else has done so meanwhile.
 func updateObject(ctx context.Context, c *client, etcd *clientv3.Client) error {
-	key := numbered(kubePrefix, int(c.spread(1, kubeObjects)))
+	key := numberedKey(kubePrefix, int(c.logUniform(1, kubeObjects)))
 	got, err := etcd.Get(ctx, string(key))
-	if err := c.whole((*pb.RangeResponse)(got), err); err != nil {
+	if err := c.checkResponse((*pb.RangeResponse)(got), err); err != nil {
 		return err
 	}
 	var revision int64
-	change := clientv3.OpPut(string(key), string(newValue(c.rand, key, int(c.spread(500, 20_000)))))
+	change := clientv3.OpPut(string(key), string(newValue(c.rand, key, int(c.logUniform(500, 20_000)))))
 	if len(got.Kvs) > 0 {
 		if revision = got.Kvs[0].ModRevision; c.oneIn(8) {
 			change = clientv3.OpDelete(string(key))
@@ -54,19 +54,19 @@ func updateObject(ctx context.Context, c *client, etcd *clientv3.Client) error {
 	return err
 }
 
-// inform lists, and keeps that list up to date by a watch. Then it must equal a new one.
-func inform(ctx context.Context, c *client, etcd *clientv3.Client) error {
+// runInformer lists, and keeps that list up to date by a watch. Then it must equal a new one.
+func runInformer(ctx context.Context, c *client, etcd *clientv3.Client) error {
 	cache, revision, err := listObjects(ctx, etcd, 0)
 	if err != nil {
 		return err
 	}
-	listed := revision
-	watching, leave := context.WithCancel(clientv3.WithRequireLeader(ctx))
-	defer leave()
-	defer time.AfterFunc(time.Duration(c.spread(1e8, 2e9)), leave).Stop()
-	for m := range etcd.Watch(watching, kubePrefix, clientv3.WithPrefix(), clientv3.WithPrevKV(),
+	listRevision := revision
+	watchCtx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
+	defer cancel()
+	defer time.AfterFunc(time.Duration(c.logUniform(1e8, 2e9)), cancel).Stop()
+	for m := range etcd.Watch(watchCtx, kubePrefix, clientv3.WithPrefix(), clientv3.WithPrevKV(),
 		clientv3.WithRev(revision+1), clientv3.WithProgressNotify()) {
-		if err := m.Err(); err != nil && watching.Err() == nil {
+		if err := m.Err(); err != nil && watchCtx.Err() == nil {
 			return err
 		}
 		for _, e := range m.Events {
@@ -79,16 +79,16 @@ func inform(ctx context.Context, c *client, etcd *clientv3.Client) error {
 		if m.IsProgressNotify() {
 			revision = max(revision, m.Header.Revision)
 		} else if c.oneIn(10) {
-			_ = etcd.RequestProgress(watching) // the watch tells of what goes wrong
+			_ = etcd.RequestProgress(watchCtx) // the watch tells of what goes wrong
 		}
 	}
 	want, _, err := listObjects(ctx, etcd, revision)
 	if err == nil && !maps.Equal(cache, want) {
 		c.Fail(fmt.Errorf("a list at revision %d and its watch up to %d give these keys and "+
-			"revisions:\n%v\nbut a list there has:\n%v", listed, revision, cache, want))
+			"revisions:\n%v\nbut a list there has:\n%v", listRevision, revision, cache, want))
 	}
 	if err == nil {
-		c.reached(servedInformer)
+		c.markServed(servedInformer)
 	}
 	return err
 }
@@ -97,23 +97,23 @@ func inform(ctx context.Context, c *client, etcd *clientv3.Client) error {
 func listObjects(
 	ctx context.Context,
 	etcd *clientv3.Client,
-	at int64,
+	revision int64,
 ) (map[string]int64, int64, error) {
 	all := map[string]int64{}
 	for from := kubePrefix; ; {
-		page, err := etcd.Get(ctx, from, clientv3.WithRange(string(endOf(kubePrefix))),
-			clientv3.WithRev(at), clientv3.WithLimit(kubePage))
+		page, err := etcd.Get(ctx, from, clientv3.WithRange(string(prefixEnd(kubePrefix))),
+			clientv3.WithRev(revision), clientv3.WithLimit(kubePageSize))
 		if err != nil {
 			return nil, 0, err
 		}
-		if at == 0 {
-			at = page.Header.Revision
+		if revision == 0 {
+			revision = page.Header.Revision
 		}
 		for _, kv := range page.Kvs {
 			all[string(kv.Key)], from = kv.ModRevision, string(kv.Key)+"\x00"
 		}
 		if !page.More {
-			return all, at, nil
+			return all, revision, nil
 		}
 	}
 }

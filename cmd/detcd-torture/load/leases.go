@@ -26,21 +26,21 @@ func holdLease(ctx context.Context, c *client) error {
 	}
 	key := fmt.Appendf(nil, "lease/%x", lease.ID)
 	put := &pb.PutRequest{Key: key, Lease: lease.ID,
-		Value: newValue(c.rand, key, int(c.spread(leastValue, 5000)))}
+		Value: newValue(c.rand, key, int(c.logUniform(minValueBytes, 5000)))}
 	if _, err := c.kv().Put(ctx, put); err != nil {
 		return err
 	}
 	for range c.rand.IntN(4) {
-		sleep(ctx, time.Duration(c.spread(1e7, 2e9)))
+		sleep(ctx, time.Duration(c.logUniform(1e7, 2e9)))
 		got, err := c.kv().Range(ctx, &pb.RangeRequest{Key: key})
-		if err := c.whole(got, err); err != nil {
+		if err := c.checkResponse(got, err); err != nil {
 			return err
 		}
 		if since := time.Since(renewed); got.Count == 0 && since < leaseTTL*time.Second {
 			c.Fail(fmt.Errorf("lease %x has a TTL of %d s. Its key is gone %v after a renewal",
 				lease.ID, leaseTTL, since))
 		}
-		asked := time.Now()
+		sentAt := time.Now()
 		alive, err := renew(ctx, leases, lease.ID)
 		if since := time.Since(renewed); err == nil && !alive && since < leaseTTL*time.Second {
 			c.Fail(fmt.Errorf("lease %x has a TTL of %d s. It can't be renewed %v after a renewal",
@@ -49,8 +49,8 @@ func holdLease(ctx context.Context, c *client) error {
 		if !alive {
 			return err
 		}
-		renewed = asked
-		c.reached(servedLease)
+		renewed = sentAt
+		c.markServed(servedLease)
 	}
 	switch c.rand.IntN(3) {
 	case 0:
@@ -62,13 +62,13 @@ func holdLease(ctx context.Context, c *client) error {
 }
 
 func renew(ctx context.Context, leases pb.LeaseClient, id int64) (alive bool, _ error) {
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	stream, err := leases.LeaseKeepAlive(ctx)
 	if err != nil {
 		return false, err
 	}
 	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: id}) // Recv says what went wrong
-	answer, err := stream.Recv()
-	return answer.GetTTL() > 0, err
+	resp, err := stream.Recv()
+	return resp.GetTTL() > 0, err
 }

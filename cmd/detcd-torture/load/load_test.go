@@ -166,7 +166,7 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 			l := startLiar(t, c.lie)
 			w := newWorld(l.address, way.Plain)
 			if c.plan.Admin { // one of its mistakes is a read of what is compacted
-				must(ask(t.Context(), l.member, &pb.PutRequest{Key: []byte("k")}))
+				must(sendKV(t.Context(), l.member, &pb.PutRequest{Key: []byte("k")}))
 				if err := w.CompactAll(t.Context(), l.member); err != nil {
 					t.Fatal(err)
 				}
@@ -231,9 +231,9 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 		}
 		p := &Phase{World: &World{Detcd: true}, ctx: context.Background(), journal: new(journal)}
 		p.journal.head.Store(9)
-		w := &watchers{Phase: p, cancel: func() {}, standing: watchClients,
+		w := &watchers{Phase: p, cancel: func() {}, finalStreams: watchClients,
 			records: []*watches.Record{r}}
-		_, err := w.judge(log)
+		_, err := w.check(log)
 		return err
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -251,9 +251,9 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 func TestAwaitServed_FailsIfAKindOfClientNeverIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &Phase{Plan: Plan{Locks: true}, ctx: t.Context()}
-		p.reached(servedLock)
+		p.markServed(servedLock)
 		wantError(t, p.AwaitServed(), "not once "+servedElection)
-		p.reached(servedElection)
+		p.markServed(servedElection)
 		if err := p.AwaitServed(); err != nil {
 			t.Error(err)
 		}
@@ -297,7 +297,7 @@ func TestKindOf_IsTheSameByEveryWay(t *testing.T) {
 	errs := map[string]error{}
 	_, errs["all layers of etcd's client"] = etcd.Put(t.Context(), "", "")
 	for kind := range way.WebSocket + 1 {
-		_, errs[kind.String()] = ask(t.Context(), dial(t, kind, address), &pb.PutRequest{})
+		_, errs[kind.String()] = sendKV(t.Context(), dial(t, kind, address), &pb.PutRequest{})
 	}
 	for by, err := range errs {
 		if got := KindOf(err); got != "InvalidArgument: etcdserver: key is not provided" {

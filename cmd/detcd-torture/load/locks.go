@@ -14,7 +14,7 @@ import (
 func startLocks(p *Phase) {
 	for range 2 {
 		p.spawn(p.App, 30*time.Millisecond, withLease(holdLock))
-		p.spawn(p.App, 30*time.Millisecond, withLease(lead))
+		p.spawn(p.App, 30*time.Millisecond, withLease(winElection))
 	}
 }
 
@@ -27,10 +27,10 @@ func withLease(do func(context.Context, *client, int64) error) step {
 			return err
 		}
 		// A calm phase begins with the places of clients that have gone. It may outlast this lease.
-		waiting, leave := context.WithCancel(ctx)
-		defer leave()
-		defer time.AfterFunc(leaseTTL*time.Second/2, leave).Stop()
-		if err := do(waiting, c, lease.ID); err != nil && waiting.Err() == nil {
+		waitCtx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer time.AfterFunc(leaseTTL*time.Second/2, cancel).Stop()
+		if err := do(waitCtx, c, lease.ID); err != nil && waitCtx.Err() == nil {
 			return err
 		}
 		_, err = leases.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: lease.ID})
@@ -44,20 +44,20 @@ func holdLock(ctx context.Context, c *client, lease int64) error {
 	if err != nil {
 		return err
 	}
-	if err := c.alone(ctx, held.Key, servedLock); err != nil {
+	if err := c.checkExclusive(ctx, held.Key, servedLock); err != nil {
 		return err
 	}
 	_, err = locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: held.Key})
 	return err
 }
 
-func lead(ctx context.Context, c *client, lease int64) error {
+func winElection(ctx context.Context, c *client, lease int64) error {
 	name, elections := []byte("lock/election"), v3electionpb.NewElectionClient(c.conn)
 	won, err := elections.Campaign(ctx, &v3electionpb.CampaignRequest{Name: name, Lease: lease})
 	if err != nil {
 		return err
 	}
-	if err := c.alone(ctx, won.Leader.Key, servedElection); err != nil {
+	if err := c.checkExclusive(ctx, won.Leader.Key, servedElection); err != nil {
 		return err
 	}
 	_, err = elections.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: won.Leader, Value: name})
@@ -77,27 +77,27 @@ func lead(ctx context.Context, c *client, lease int64) error {
 	return err
 }
 
-// alone writes a counter twice, each time only if the client's place is still there. So it was
+// checkExclusive writes a counter twice, each time only if the client's place is still there. So it was
 // there all the time, and nobody else may have written in between.
-func (c *client) alone(ctx context.Context, place []byte, what string) error {
-	counter := "lock/counted while " + what
-	var mine []byte
+func (c *client) checkExclusive(ctx context.Context, ownerKey []byte, desc string) error {
+	counter := "lock/counted while " + desc
+	var written []byte
 	for range 2 {
 		put := &pb.PutRequest{Key: []byte(counter), Value: newValue(c.rand, nil, 16), PrevKv: true}
-		there := versionIs(place, 0)
-		there[0].Result = pb.Compare_GREATER
-		answer, err := c.kv().Txn(ctx, &pb.TxnRequest{Compare: there, Success: ops(put)})
-		if err != nil || !answer.Succeeded {
+		exists := versionIs(ownerKey, 0)
+		exists[0].Result = pb.Compare_GREATER
+		resp, err := c.kv().Txn(ctx, &pb.TxnRequest{Compare: exists, Success: ops(put)})
+		if err != nil || !resp.Succeeded {
 			return err
 		}
-		before := answer.Responses[0].GetResponsePut().GetPrevKv()
-		if mine != nil && !bytes.Equal(before.GetValue(), mine) {
+		prev := resp.Responses[0].GetResponsePut().GetPrevKv()
+		if written != nil && !bytes.Equal(prev.GetValue(), written) {
 			c.Fail(fmt.Errorf("two hold a lock: while %s did, another wrote %q at revision %d",
-				place, counter, before.GetModRevision()))
+				ownerKey, counter, prev.GetModRevision()))
 		}
-		mine = put.Value
-		sleep(ctx, time.Duration(c.spread(1e6, 5e7)))
+		written = put.Value
+		sleep(ctx, time.Duration(c.logUniform(1e6, 5e7)))
 	}
-	c.reached(what)
+	c.markServed(desc)
 	return nil
 }

@@ -18,20 +18,20 @@ import (
 // Fill puts the keys that clients expect to find, unless they are there. It compacts.
 func (w *World) Fill(ctx context.Context, conn *way.Conn) error {
 	kv, c := pb.NewKVClient(conn), &client{rand: rand.New(rand.NewPCG(uint64(w.phases), 0))}
-	there, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("bulk/"), RangeEnd: endOf("burst/"),
+	existing, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("bulk/"), RangeEnd: prefixEnd("burst/"),
 		KeysOnly: true})
 	if err != nil {
 		return err
 	}
 	sizes := map[string]int{burstKey: burstKeyBytes}
 	for i := range burstListKeys {
-		sizes[string(numbered(burstList, i))] = burstListBytes
+		sizes[string(numberedKey(burstList, i))] = burstListBytes
 	}
 	for i := range w.BulkKeys {
-		sizes[string(bulkKey(i))] = int(c.spread(leastValue, mostValue))
+		sizes[string(bulkKey(i))] = int(c.logUniform(minValueBytes, maxValueBytes))
 	}
-	for _, one := range there.Kvs {
-		delete(sizes, string(one.Key))
+	for _, item := range existing.Kvs {
+		delete(sizes, string(item.Key))
 	}
 	for key, size := range sizes {
 		put := &pb.PutRequest{Key: []byte(key), Value: newValue(c.rand, []byte(key), size)}
@@ -44,17 +44,17 @@ func (w *World) Fill(ctx context.Context, conn *way.Conn) error {
 
 // Revision is the newest one, by a linearizable read.
 func Revision(ctx context.Context, conn *way.Conn) (int64, error) {
-	answer, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")})
-	return answer.GetHeader().GetRevision(), err
+	resp, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")})
+	return resp.GetHeader().GetRevision(), err
 }
 
 // CompactAll forgets all history.
 func (w *World) CompactAll(ctx context.Context, conn *way.Conn) error {
-	now, err := Revision(ctx, conn)
+	current, err := Revision(ctx, conn)
 	if err != nil {
 		return err
 	}
-	err = w.Compact(ctx, conn, &pb.CompactionRequest{Revision: now, Physical: true})
+	err = w.Compact(ctx, conn, &pb.CompactionRequest{Revision: current, Physical: true})
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted) {
 		return nil
 	}
@@ -68,12 +68,12 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	kv, r := pb.NewKVClient(conn), rand.New(rand.NewPCG(0, 0))
-	gone, err := kv.DeleteRange(ctx, deleteAll(prefix))
+	deleted, err := kv.DeleteRange(ctx, deleteAll(prefix))
 	if err != nil {
 		return fmt.Errorf("a delete: %w", err)
 	}
 	for i := range keys {
-		key := numbered(prefix, i)
+		key := numberedKey(prefix, i)
 		put := &pb.PutRequest{Key: key, Value: newValue(r, key, size)}
 		if _, err := kv.Put(ctx, put); err != nil {
 			return fmt.Errorf("a put of a new key: %w", err)
@@ -90,7 +90,7 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 		return fmt.Errorf("a large list: %w", err)
 	}
 	stream, err := watch(ctx, conn, &pb.WatchCreateRequest{Key: []byte(prefix),
-		RangeEnd: endOf(prefix), StartRevision: gone.Header.Revision + 1})
+		RangeEnd: prefixEnd(prefix), StartRevision: deleted.Header.Revision + 1})
 	if err == nil {
 		err = awaitEvents(stream, keys)
 	}
@@ -106,7 +106,7 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 var errBackupHash = errors.New("the backup does not end with its hash")
 
 // Backup writes a backup, and checks the hash at its end.
-func Backup(ctx context.Context, conn *way.Conn, to io.Writer) error {
+func Backup(ctx context.Context, conn *way.Conn, w io.Writer) error {
 	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func Backup(ctx context.Context, conn *way.Conn, to io.Writer) error {
 	err = drain(stream, func(m *pb.SnapshotResponse) error {
 		sum.Write(last)
 		last = m.Blob
-		_, err := to.Write(m.Blob)
+		_, err := w.Write(m.Blob)
 		return err
 	})
 	if err == nil && !bytes.Equal(sum.Sum(nil), last) {

@@ -21,8 +21,8 @@ const registerClients, registerRequests = 5, 30
 
 // registers are single keys whose clients never repeat a request.
 type registers struct {
-	history history
-	asked   atomic.Int64
+	history  history
+	requests atomic.Int64
 }
 
 func startRegisters(p *Phase) *registers {
@@ -30,26 +30,26 @@ func startRegisters(p *Phase) *registers {
 	for number := range registerClients {
 		var version int64 // that the client has seen last
 		p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
-			key := numbered(p.prefix("reg"), int(r.asked.Add(1)/registerRequests))
-			request := c.onRegister(key, version)
-			call := p.stamp()
-			answer, err := ask(ctx, c.conn, request)
+			key := numberedKey(p.prefix("reg"), int(r.requests.Add(1)/registerRequests))
+			request := c.randomRegisterRequest(key, version)
+			call := p.timestamp()
+			resp, err := sendKV(ctx, c.conn, request)
 			if err != nil {
-				answer = nil
+				resp = nil
 			}
-			if got, ok := answer.(*pb.RangeResponse); ok && len(got.Kvs) > 0 {
+			if got, ok := resp.(*pb.RangeResponse); ok && len(got.Kvs) > 0 {
 				version = got.Kvs[0].Version
 			}
-			r.history.add(p.World, number, call, request, answer)
+			r.history.add(p.World, number, call, request, resp)
 			return err
 		})
 	}
 	return r
 }
 
-func (c *client) onRegister(key []byte, version int64) proto.Message {
+func (c *client) randomRegisterRequest(key []byte, version int64) proto.Message {
 	get := &pb.RangeRequest{Key: key}
-	put := &pb.PutRequest{Key: key, Value: newValue(c.rand, key, int(c.spread(leastValue, 5000))),
+	put := &pb.PutRequest{Key: key, Value: newValue(c.rand, key, int(c.logUniform(minValueBytes, 5000))),
 		PrevKv: c.oneIn(2)}
 	switch n := c.rand.IntN(10); {
 	case n < 2:
@@ -73,7 +73,7 @@ type NotLinearizable struct {
 	Draw func(io.Writer) error
 }
 
-func (r *registers) judge() (ordered, undecided int, _ error) {
+func (r *registers) check() (ordered, undecided int, _ error) {
 	h := r.history.ops
 	slices.SortFunc(h, func(a, b linearizability.Operation) int {
 		return cmp.Compare(a.Call, b.Call)

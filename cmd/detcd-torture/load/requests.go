@@ -14,14 +14,14 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-func endOf(prefix string) []byte { return []byte(clientv3.GetPrefixRangeEnd(prefix)) }
+func prefixEnd(prefix string) []byte { return []byte(clientv3.GetPrefixRangeEnd(prefix)) }
 
 func listAll(prefix string) *pb.RangeRequest {
-	return &pb.RangeRequest{Key: []byte(prefix), RangeEnd: endOf(prefix)}
+	return &pb.RangeRequest{Key: []byte(prefix), RangeEnd: prefixEnd(prefix)}
 }
 
 func deleteAll(prefix string) *pb.DeleteRangeRequest {
-	return &pb.DeleteRangeRequest{Key: []byte(prefix), RangeEnd: endOf(prefix)}
+	return &pb.DeleteRangeRequest{Key: []byte(prefix), RangeEnd: prefixEnd(prefix)}
 }
 
 // op makes a request a part of a transaction.
@@ -49,8 +49,8 @@ func versionIs(key []byte, version int64) []*pb.Compare {
 		TargetUnion: &pb.Compare_Version{Version: version}}}
 }
 
-// ask sends a request about keys.
-func ask(
+// sendKV sends a request about keys.
+func sendKV(
 	ctx context.Context,
 	conn grpc.ClientConnInterface,
 	m proto.Message,
@@ -67,19 +67,19 @@ func ask(
 	return kv.Txn(ctx, m.(*pb.TxnRequest))
 }
 
-func revisionOf(answer proto.Message) int64 {
-	return answer.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader().GetRevision()
+func revisionOf(resp proto.Message) int64 {
+	return resp.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader().GetRevision()
 }
 
 // drain reads a stream to its end.
-func drain[M any](stream interface{ Recv() (M, error) }, each func(M) error) error {
+func drain[M any](stream interface{ Recv() (M, error) }, handle func(M) error) error {
 	for {
 		m, err := stream.Recv()
 		if err == io.EOF {
 			return nil
 		}
 		if err == nil {
-			err = each(m)
+			err = handle(m)
 		}
 		if err != nil {
 			return err
@@ -87,11 +87,11 @@ func drain[M any](stream interface{ Recv() (M, error) }, each func(M) error) err
 	}
 }
 
-// anyOptions draws what a range can ask for, but for revisions.
-func (c *client) anyOptions(r *pb.RangeRequest) *pb.RangeRequest {
+// randomRangeOptions draws what a range can ask for, but for revisions.
+func (c *client) randomRangeOptions(r *pb.RangeRequest) *pb.RangeRequest {
 	r.Serializable, r.KeysOnly, r.CountOnly = c.serializable(), c.oneIn(5), c.oneIn(10)
 	if c.oneIn(4) {
-		r.Limit = c.spread(1, 500)
+		r.Limit = c.logUniform(1, 500)
 	}
 	if c.oneIn(5) {
 		r.SortTarget = pb.RangeRequest_SortTarget(c.rand.IntN(len(pb.RangeRequest_SortTarget_name)))
@@ -100,8 +100,8 @@ func (c *client) anyOptions(r *pb.RangeRequest) *pb.RangeRequest {
 	return r
 }
 
-// anyCompare compares values with one that is too short to be there.
-func (c *client) anyCompare(key, end []byte) []*pb.Compare {
+// randomCompare compares values with one that is too short to be there.
+func (c *client) randomCompare(key, end []byte) []*pb.Compare {
 	return []*pb.Compare{{Key: key, RangeEnd: end, Target: pb.Compare_VALUE,
 		Result:      pb.Compare_CompareResult(c.rand.IntN(len(pb.Compare_CompareResult_name))),
 		TargetUnion: &pb.Compare_Value{Value: []byte{pick[byte](c, 0, 128, 255)}}}}
@@ -114,17 +114,17 @@ type history struct {
 }
 
 // add notes a request that was first sent at a stamp. answer is nil if there was none.
-func (h *history) add(w *World, client int, call uint64, request, answer proto.Message) {
+func (h *history) add(w *World, client int, call uint64, request, resp proto.Message) {
 	// Nobody knows which life of a member has answered. So each answer has one of its own.
 	o := linearizability.Operation{Client: client, Call: call, Incarnation: call,
 		Return: linearizability.Never}
-	if answer != nil {
-		o.Return, o.Outcome, o.Response = w.stamp(), linearizability.Answered, shorten(answer)
+	if resp != nil {
+		o.Return, o.Outcome, o.Response = w.timestamp(), linearizability.Answered, abbreviateValues(resp)
 	}
-	o.Request = shorten(proto.Clone(request))
+	o.Request = abbreviateValues(proto.Clone(request))
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ops = append(h.ops, o)
 }
 
-func numbered(prefix string, n int) []byte { return fmt.Appendf(nil, "%s%05d", prefix, n) }
+func numberedKey(prefix string, n int) []byte { return fmt.Appendf(nil, "%s%05d", prefix, n) }

@@ -16,16 +16,16 @@ const (
 	servedBackup   = "a backup is taken"
 )
 
-func (p *Phase) reached(what string) { p.served.Store(what, true) }
+func (p *Phase) markServed(desc string) { p.served.Store(desc, true) }
 
 // AwaitServed waits until each kind of client in the plan has come to its check once.
 func (p *Phase) AwaitServed() error {
-	wanted := map[string]bool{servedBurst: p.Bursts, servedInformer: p.Kube, servedLease: p.Leases,
+	required := map[string]bool{servedBurst: p.Bursts, servedInformer: p.Kube, servedLease: p.Leases,
 		servedLock: p.Locks, servedElection: p.Locks, servedBackup: p.Admin}
 	return Eventually(p.ctx, "each kind of client is served", func(context.Context) error {
-		for what, planned := range wanted {
-			if _, done := p.served.Load(what); planned && !done {
-				return fmt.Errorf("not once %s; clients were told: %v", what, p.Errors.Kinds())
+		for desc, planned := range required {
+			if _, done := p.served.Load(desc); planned && !done {
+				return fmt.Errorf("not once %s; clients were told: %v", desc, p.Errors.Kinds())
 			}
 		}
 		return nil

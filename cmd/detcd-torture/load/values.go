@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	leastValue, mostValue = 10, 1_400_000
+	minValueBytes, maxValueBytes = 10, 1_400_000
 	// BulkValueBytes is the mean of sizes that are spread between these.
 	BulkValueBytes = 118_000
 	// A value begins with bytes that no other has, and ends with a checksum of itself and its key.
-	ownBytes, sumBytes = 6, 4
+	uniqueBytes, checksumBytes = 6, 4
 )
 
-// filling is what values are cut from. The first part can't be compressed; the second one well.
-var filling = func() []byte {
-	b := make([]byte, 4*mostValue)
+// filler is what values are cut from. The first part can't be compressed; the second one well.
+var filler = func() []byte {
+	b := make([]byte, 4*maxValueBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
-	for i := 3 * mostValue; i < len(b); i++ {
+	for i := 3 * maxValueBytes; i < len(b); i++ {
 		b[i] = 'a' + b[i]%4
 	}
 	return b
 }()
 
 func newValue(r *rand.Rand, key []byte, size int) []byte {
-	v := make([]byte, size-sumBytes, size)
-	copy(v, filling[r.IntN(len(filling)-size):])
-	copy(v[:ownBytes], binary.BigEndian.AppendUint64(nil, r.Uint64()))
+	v := make([]byte, size-checksumBytes, size)
+	copy(v, filler[r.IntN(len(filler)-size):])
+	copy(v[:uniqueBytes], binary.BigEndian.AppendUint64(nil, r.Uint64()))
 	return binary.BigEndian.AppendUint32(v, checksum(key, v))
 }
 
@@ -41,13 +41,13 @@ func checksum(key, body []byte) uint32 { return uint32(xxhash.Sum64(key) ^ xxhas
 
 // checkValues finds a value in an answer that was never written to its key. A client that has
 // asked for keys only does not call it.
-func checkValues(answer proto.Message) (err error) {
-	walk(answer.ProtoReflect(), func(m protoreflect.Message) {
+func checkValues(resp proto.Message) (err error) {
+	walk(resp.ProtoReflect(), func(m protoreflect.Message) {
 		kv, ok := m.Interface().(*mvccpb.KeyValue)
 		if !ok || kv.Version == 0 { // a deletion
 			return
 		}
-		end := len(kv.Value) - sumBytes
+		end := len(kv.Value) - checksumBytes
 		if end < 0 || binary.BigEndian.Uint32(kv.Value[end:]) != checksum(kv.Key, kv.Value[:end]) {
 			err = fmt.Errorf("a client was told a value that nobody has put to %s: %d bytes "+
 				"at revision %d, beginning with %.16x",
@@ -57,19 +57,19 @@ func checkValues(answer proto.Message) (err error) {
 	return err
 }
 
-// whole passes on what came of a call, and fails the run if an answer has a wrong value.
-func (c *client) whole(answer proto.Message, err error) error {
+// checkResponse passes on what came of a call, and fails the run if an answer has a wrong value.
+func (c *client) checkResponse(resp proto.Message, err error) error {
 	if err == nil {
-		if wrong := checkValues(answer); wrong != nil {
-			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, wrong))
+		if valueErr := checkValues(resp); valueErr != nil {
+			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, valueErr))
 		}
 	}
 	return err
 }
 
-// shorten replaces long values in a message by their beginning and a hash, so that a history fits
+// abbreviateValues replaces long values in a message by their beginning and a hash, so that a history fits
 // into memory. They are equal, and ordered, as they were before.
-func shorten[M proto.Message](message M) M {
+func abbreviateValues[M proto.Message](message M) M {
 	const kept = 16
 	walk(message.ProtoReflect(), func(m protoreflect.Message) {
 		f := m.Descriptor().Fields().ByName("value")

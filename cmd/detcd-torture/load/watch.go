@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-var errOvertaken = errors.New("a compaction has ended a watch")
+var errWatchCompacted = errors.New("a compaction has ended a watch")
 
 // watch opens a stream with one watch.
 func watch(ctx context.Context, conn grpc.ClientConnInterface,
@@ -19,20 +19,20 @@ func watch(ctx context.Context, conn grpc.ClientConnInterface,
 	if err != nil {
 		return nil, err
 	}
-	err = stream.Send(creating(r))
+	err = stream.Send(createRequest(r))
 	if err == io.EOF { // Recv says why
 		err = nil
 	}
 	return stream, err
 }
 
-func creating(r *pb.WatchCreateRequest) *pb.WatchRequest {
+func createRequest(r *pb.WatchCreateRequest) *pb.WatchRequest {
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}
 }
 
-func whyCanceled(m *pb.WatchResponse) error {
+func cancelError(m *pb.WatchResponse) error {
 	if m.CompactRevision > 0 {
-		return errOvertaken
+		return errWatchCompacted
 	}
 	return fmt.Errorf("a watch is canceled: %s", m.CancelReason)
 }
@@ -45,7 +45,7 @@ func awaitEvents(stream pb.Watch_WatchClient, n int) error {
 		case err != nil:
 			return err
 		case m.Canceled:
-			return whyCanceled(m)
+			return cancelError(m)
 		}
 		n -= len(m.Events)
 	}

@@ -46,20 +46,20 @@ type World struct {
 	Fail  func(error)
 	Tally *Tally
 
-	began     time.Time
-	lastStamp atomic.Uint64
-	phases    int
+	start         time.Time
+	lastTimestamp atomic.Uint64
+	phases        int
 	// compactions are the revisions that were asked for, ascending. Only a phase's compactor, and
 	// Compact between phases, add to it.
 	compactions []int64
 }
 
-// stamp is the time since the first phase in nanoseconds, or a little more: no two are equal.
-func (w *World) stamp() uint64 {
+// timestamp is the time since the first phase in nanoseconds, or a little more: no two are equal.
+func (w *World) timestamp() uint64 {
 	for {
-		last := w.lastStamp.Load()
-		next := max(last+1, uint64(time.Since(w.began)))
-		if w.lastStamp.CompareAndSwap(last, next) {
+		last := w.lastTimestamp.Load()
+		next := max(last+1, uint64(time.Since(w.start)))
+		if w.lastTimestamp.CompareAndSwap(last, next) {
 			return next
 		}
 	}
@@ -104,7 +104,7 @@ type Phase struct {
 	number    int
 	seeds     *rand.Rand
 	ctx       context.Context
-	stopping  context.Context // ends when no further step is to begin
+	stopCtx   context.Context // ends when no further step is to begin
 	stop      context.CancelFunc
 	clients   sync.WaitGroup
 	served    sync.Map // see AwaitServed
@@ -116,7 +116,7 @@ type Phase struct {
 // Begin starts clients. The end of ctx ends them at once; Finish does it in order.
 func (w *World) Begin(ctx context.Context, plan Plan, seed uint64) *Phase {
 	if w.phases++; w.phases == 1 {
-		w.began = time.Now()
+		w.start = time.Now()
 	}
 	p := &Phase{
 		World:  w,
@@ -125,7 +125,7 @@ func (w *World) Begin(ctx context.Context, plan Plan, seed uint64) *Phase {
 		seeds:  rand.New(rand.NewPCG(seed, 0)),
 		ctx:    ctx,
 	}
-	p.stopping, p.stop = context.WithCancel(ctx)
+	p.stopCtx, p.stop = context.WithCancel(ctx)
 	p.registers = startRegisters(p)
 	p.journal = startJournal(p)
 	p.watchers = startWatchers(p)
@@ -169,28 +169,28 @@ func (j *Judged) Add(o Judged) {
 
 // Judge holds all that clients have seen to the promises. It comes after Stop, when the cluster
 // takes writes again. It removes the phase's keys.
-func (p *Phase) Judge() (judged Judged, err error) {
-	defer p.watchers.end()
-	if judged.Ordered, judged.Undecided, err = p.registers.judge(); err != nil {
-		return judged, err
+func (p *Phase) Judge() (checked Judged, err error) {
+	defer p.watchers.close()
+	if checked.Ordered, checked.Undecided, err = p.registers.check(); err != nil {
+		return checked, err
 	}
-	if judged.Undecided > judged.Ordered {
-		return judged, fmt.Errorf("porcupine has given up on %d requests, and ordered only %d: "+
-			"too many were never answered", judged.Undecided, judged.Ordered)
+	if checked.Undecided > checked.Ordered {
+		return checked, fmt.Errorf("porcupine has given up on %d requests, and ordered only %d: "+
+			"too many were never answered", checked.Undecided, checked.Ordered)
 	}
-	if err := p.journal.settle(); err != nil {
-		return judged, err
+	if err := p.journal.finishWrites(); err != nil {
+		return checked, err
 	}
-	log, err := p.journal.judge(p.registers.history.ops)
-	if judged.Answers = len(p.journal.history.ops); err != nil {
-		return judged, err
+	log, err := p.journal.check(p.registers.history.ops)
+	if checked.Answers = len(p.journal.history.ops); err != nil {
+		return checked, err
 	}
-	if judged.Events, err = p.watchers.judge(log); err != nil {
-		return judged, err
+	if checked.Events, err = p.watchers.check(log); err != nil {
+		return checked, err
 	}
 	c := p.newClient(p.App)
-	defer c.hangUp()
-	return judged, c.insist("remove the keys of a phase", func(ctx context.Context) error {
+	defer c.disconnect()
+	return checked, c.retry("remove the keys of a phase", func(ctx context.Context) error {
 		_, err := c.kv().Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{
 			op(deleteAll(p.prefix("reg"))), op(deleteAll(p.prefix("journal")))}})
 		return err

@@ -82,22 +82,22 @@ func (p Page) Width(s Span) float64 { return max(1, p.X(s.Until-s.From)) }
 
 // Top is a round figure that no point exceeds.
 func (c Chart) Top() float64 {
-	most := 1.0
+	highest := 1.0
 	for _, s := range c.Series {
-		for _, one := range s.points {
-			most = max(most, one.value)
+		for _, pt := range s.points {
+			highest = max(highest, pt.value)
 		}
 	}
-	unit := math.Pow(10, math.Floor(math.Log10(most)))
-	return math.Ceil(most/unit) * unit
+	unit := math.Pow(10, math.Floor(math.Log10(highest)))
+	return math.Ceil(highest/unit) * unit
 }
 
 // Line is the points of a series, as SVG has them.
 func (p Page) Line(c Chart, s Series) string {
 	var line strings.Builder
 	top := c.Top()
-	for _, one := range s.points {
-		fmt.Fprintf(&line, "%g,%.1f ", p.X(one.at), height*(1-one.value/top))
+	for _, pt := range s.points {
+		fmt.Fprintf(&line, "%g,%.1f ", p.X(pt.at), height*(1-pt.value/top))
 	}
 	return line.String()
 }

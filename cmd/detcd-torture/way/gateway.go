@@ -28,16 +28,16 @@ var ErrNoRoute = errors.New("the gateway has no route for this call")
 
 // gateway turns calls into JSON.
 type gateway struct {
-	url        string // without http or ws at its beginning
-	web        *http.Transport
+	urlSuffix  string // without http or ws at its beginning
+	transport  *http.Transport
 	websockets *websocket.Dialer // nil: streams go as POST
 }
 
 func newGateway(t Target, s *sockets, websockets bool) *gateway {
-	g := &gateway{url: "://" + t.Address, web: &http.Transport{
+	g := &gateway{urlSuffix: "://" + t.Address, transport: &http.Transport{
 		DialContext: s.dial, TLSClientConfig: t.TLS.Clone(), MaxIdleConnsPerHost: 100}}
 	if t.TLS != nil {
-		g.url = "s" + g.url
+		g.urlSuffix = "s" + g.urlSuffix
 	}
 	if websockets {
 		g.websockets = &websocket.Dialer{NetDialContext: s.dial, TLSClientConfig: t.TLS.Clone()}
@@ -46,13 +46,13 @@ func newGateway(t Target, s *sockets, websockets bool) *gateway {
 }
 
 func (g *gateway) close() error {
-	g.web.CloseIdleConnections()
+	g.transport.CloseIdleConnections()
 	return nil
 }
 
 // route finds the path of a method such as /etcdserverpb.KV/Range.
 func route(method string) (string, error) {
-	if name, ours := strings.CutPrefix(method, "/detcd.v1.Inspect/"); ours {
+	if name, isInspect := strings.CutPrefix(method, "/detcd.v1.Inspect/"); isInspect {
 		return "/v3/detcd/" + strings.ToLower(name), nil
 	}
 	name := protoreflect.FullName(strings.ReplaceAll(method[1:], "/", "."))
@@ -74,30 +74,30 @@ func tokenOf(ctx context.Context) string {
 
 // post returns the body of a good answer.
 func (g *gateway) post(ctx context.Context, path string, body []byte) (io.ReadCloser, error) {
-	r, err := http.NewRequestWithContext(ctx, "POST", "http"+g.url+path, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, "POST", "http"+g.urlSuffix+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	if token := tokenOf(ctx); token != "" {
 		r.Header.Set("Authorization", token)
 	}
-	answer, err := g.web.RoundTrip(r)
+	resp, err := g.transport.RoundTrip(r)
 	if err == io.EOF { // a stream would take it for its good end
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
 		return nil, err
 	}
-	if answer.StatusCode == http.StatusOK {
-		return answer.Body, nil
+	if resp.StatusCode == http.StatusOK {
+		return resp.Body, nil
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	return nil, cmp.Or(err, errorIn(text))
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	return nil, cmp.Or(err, parseError(text))
 }
 
-// errorIn reads an error of the gateway, which may be wrapped as in a stream.
-func errorIn(text []byte) error {
+// parseError reads an error of the gateway, which may be wrapped as in a stream.
+func parseError(text []byte) error {
 	var e struct {
 		Code    codes.Code
 		Message string
@@ -107,7 +107,7 @@ func errorIn(text []byte) error {
 	case err == nil && e.Code != codes.OK:
 		return status.Error(e.Code, e.Message)
 	case err == nil && len(e.Error) > 0:
-		return errorIn(e.Error)
+		return parseError(e.Error)
 	}
 	return status.Errorf(codes.Unknown, "the gateway says: %.200s", text)
 }
@@ -140,16 +140,16 @@ func (g *gateway) NewStream(ctx context.Context, desc *grpc.StreamDesc, method s
 		return nil, err
 	}
 	if g.websockets == nil || !desc.ClientStreams {
-		return &stream{ctx, &posted{ctx: ctx, gateway: g, path: path}}, nil
+		return &stream{ctx, &postStream{ctx: ctx, gateway: g, path: path}}, nil
 	}
 	header := http.Header{}
 	if token := tokenOf(ctx); token != "" {
 		header.Set("Sec-WebSocket-Protocol", "Bearer,"+token)
 	}
-	conn, _, err := g.websockets.DialContext(ctx, "ws"+g.url+path, header)
+	conn, _, err := g.websockets.DialContext(ctx, "ws"+g.urlSuffix+path, header)
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { conn.Close() })
-	return &stream{ctx, framed{conn}}, nil
+	return &stream{ctx, websocketStream{conn}}, nil
 }

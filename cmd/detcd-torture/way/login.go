@@ -15,44 +15,44 @@ import (
 type Login struct {
 	User, Password string
 	token          atomic.Pointer[string]
-	turn           chan struct{} // one logs in at a time
+	sem            chan struct{} // one logs in at a time
 }
 
 // NewLogin returns a user that has no token yet.
 func NewLogin(user, password string) *Login {
-	return &Login{User: user, Password: password, turn: make(chan struct{}, 1)}
+	return &Login{User: user, Password: password, sem: make(chan struct{}, 1)}
 }
 
-func (l *Login) tokenFrom(ctx context.Context, conn grpc.ClientConnInterface) (*string, error) {
+func (l *Login) getToken(ctx context.Context, conn grpc.ClientConnInterface) (*string, error) {
 	if token := l.token.Load(); token != nil {
 		return token, nil
 	}
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case l.sem <- struct{}{}:
+		defer func() { <-l.sem }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	if token := l.token.Load(); token != nil {
 		return token, nil
 	}
-	answer, err := pb.NewAuthClient(conn).Authenticate(ctx,
+	resp, err := pb.NewAuthClient(conn).Authenticate(ctx,
 		&pb.AuthenticateRequest{Name: l.User, Password: l.Password})
 	if err != nil {
 		return nil, err
 	}
-	l.token.Store(&answer.Token)
-	return &answer.Token, nil
+	l.token.Store(&resp.Token)
+	return &resp.Token, nil
 }
 
-// loggedIn sends a token with each call.
-type loggedIn struct {
+// authConn sends a token with each call.
+type authConn struct {
 	next  grpc.ClientConnInterface
 	login *Login
 }
 
-func (l loggedIn) withToken(ctx context.Context) (context.Context, *string, error) {
-	token, err := l.login.tokenFrom(ctx, l.next)
+func (l authConn) withToken(ctx context.Context) (context.Context, *string, error) {
+	token, err := l.login.getToken(ctx, l.next)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -60,29 +60,29 @@ func (l loggedIn) withToken(ctx context.Context) (context.Context, *string, erro
 }
 
 // Invoke tries once more if the token has run out: such a call has had no effect.
-func (l loggedIn) Invoke(ctx context.Context, method string, in, out any,
+func (l authConn) Invoke(ctx context.Context, method string, in, out any,
 	options ...grpc.CallOption) error {
-	for again := true; ; again = false {
-		with, token, err := l.withToken(ctx)
+	for mayRetry := true; ; mayRetry = false {
+		authCtx, token, err := l.withToken(ctx)
 		if err != nil {
 			return err
 		}
-		err = l.next.Invoke(with, method, in, out, options...)
+		err = l.next.Invoke(authCtx, method, in, out, options...)
 		if err == nil || !strings.Contains(err.Error(), rpctypes.ErrInvalidAuthToken.Error()) {
 			return err
 		}
-		if l.login.token.CompareAndSwap(token, nil); !again {
+		if l.login.token.CompareAndSwap(token, nil); !mayRetry {
 			return err
 		}
 	}
 }
 
 // NewStream leaves it to other calls to notice that the token has run out.
-func (l loggedIn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string,
+func (l authConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string,
 	options ...grpc.CallOption) (grpc.ClientStream, error) {
-	with, _, err := l.withToken(ctx)
+	authCtx, _, err := l.withToken(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return l.next.NewStream(with, desc, method, options...)
+	return l.next.NewStream(authCtx, desc, method, options...)
 }

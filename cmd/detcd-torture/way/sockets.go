@@ -9,14 +9,14 @@ import (
 
 // sockets are those of one client. They lie beneath its library, which would never be rude.
 type sockets struct {
-	open         context.Context
+	ctx          context.Context
 	close        context.CancelFunc
 	stalledUntil atomic.Pointer[time.Time]
 }
 
 func newSockets() *sockets {
 	s := new(sockets)
-	s.open, s.close = context.WithCancel(context.Background())
+	s.ctx, s.close = context.WithCancel(context.Background())
 	return s
 }
 
@@ -25,30 +25,30 @@ func (s *sockets) dial(ctx context.Context, network, address string) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	return &socket{conn, s, context.AfterFunc(s.open, func() { conn.Close() })}, nil
+	return &socket{conn, s, context.AfterFunc(s.ctx, func() { conn.Close() })}, nil
 }
 
 func (s *sockets) stall(d time.Duration) { s.stalledUntil.Store(new(time.Now().Add(d))) }
 
 type socket struct {
 	net.Conn
-	of     *sockets
-	forget func() bool
+	owner         *sockets
+	stopAfterFunc func() bool
 }
 
 // Read waits afterwards: a library is mostly in a read already when its client stalls.
 func (s *socket) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
-	if until := s.of.stalledUntil.Load(); until != nil && err == nil && time.Now().Before(*until) {
+	if until := s.owner.stalledUntil.Load(); until != nil && err == nil && time.Now().Before(*until) {
 		select {
 		case <-time.After(time.Until(*until)):
-		case <-s.of.open.Done():
+		case <-s.owner.ctx.Done():
 		}
 	}
 	return n, err
 }
 
 func (s *socket) Close() error {
-	s.forget()
+	s.stopAfterFunc()
 	return s.Conn.Close()
 }

@@ -46,24 +46,24 @@ func (s *stream) RecvMsg(m any) error {
 	}
 	var line struct{ Result json.RawMessage }
 	if err := json.Unmarshal(text, &line); err != nil || line.Result == nil {
-		return errorIn(text)
+		return parseError(text)
 	}
 	return protojson.Unmarshal(line.Result, m.(proto.Message))
 }
 
-// posted sends all requests as one body, as curl does, and reads a line for each answer.
-type posted struct {
-	ctx     context.Context
-	gateway *gateway
-	path    string
-	answers *bufio.Reader
+// postStream sends all requests as one body, as curl does, and reads a line for each answer.
+type postStream struct {
+	ctx       context.Context
+	gateway   *gateway
+	path      string
+	responses *bufio.Reader
 
 	mu   sync.Mutex
 	body []byte
 	sent bool
 }
 
-func (p *posted) send(text []byte) error {
+func (p *postStream) send(text []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.sent {
@@ -73,8 +73,8 @@ func (p *posted) send(text []byte) error {
 	return nil
 }
 
-func (p *posted) receive() ([]byte, error) {
-	if p.answers == nil {
+func (p *postStream) receive() ([]byte, error) {
+	if p.responses == nil {
 		p.mu.Lock()
 		p.sent = true
 		p.mu.Unlock()
@@ -83,9 +83,9 @@ func (p *posted) receive() ([]byte, error) {
 			return nil, err
 		}
 		context.AfterFunc(p.ctx, func() { body.Close() })
-		p.answers = bufio.NewReader(body)
+		p.responses = bufio.NewReader(body)
 	}
-	line, err := p.answers.ReadBytes('\n')
+	line, err := p.responses.ReadBytes('\n')
 	if err == io.EOF && len(line) > 0 {
 		if json.Valid(line) {
 			return line, nil
@@ -95,12 +95,14 @@ func (p *posted) receive() ([]byte, error) {
 	return line, err
 }
 
-// framed has a frame of a websocket for each message.
-type framed struct{ conn *websocket.Conn }
+// websocketStream has a frame of a websocket for each message.
+type websocketStream struct{ conn *websocket.Conn }
 
-func (f framed) send(text []byte) error { return f.conn.WriteMessage(websocket.TextMessage, text) }
+func (f websocketStream) send(text []byte) error {
+	return f.conn.WriteMessage(websocket.TextMessage, text)
+}
 
-func (f framed) receive() ([]byte, error) {
+func (f websocketStream) receive() ([]byte, error) {
 	_, text, err := f.conn.ReadMessage()
 	return text, err
 }

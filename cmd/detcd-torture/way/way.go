@@ -61,7 +61,7 @@ func Dial(kind Kind, t Target) (*Conn, error) {
 			return c.sockets.dial(ctx, "tcp", address)
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
-		reconnectSoon,
+		fastReconnect,
 	}
 	switch kind {
 	case JSON, WebSocket:
@@ -75,20 +75,20 @@ func Dial(kind Kind, t Target) (*Conn, error) {
 		}
 		c.ClientConnInterface, c.close = client.ActiveConnection(), client.Close
 	default:
-		conn, err := grpc.NewClient("passthrough:///"+t.Address, plain(kind, t, options)...)
+		conn, err := grpc.NewClient("passthrough:///"+t.Address, grpcOptions(kind, t, options)...)
 		if err != nil {
 			return nil, err
 		}
 		c.ClientConnInterface, c.close = conn, conn.Close
 	}
 	if t.Login != nil {
-		c.ClientConnInterface = loggedIn{c.ClientConnInterface, t.Login}
+		c.ClientConnInterface = authConn{c.ClientConnInterface, t.Login}
 	}
 	return c, nil
 }
 
-// reconnectSoon keeps a client from waiting minutes for a member that is back.
-var reconnectSoon = grpc.WithConnectParams(grpc.ConnectParams{
+// fastReconnect keeps a client from waiting minutes for a member that is back.
+var fastReconnect = grpc.WithConnectParams(grpc.ConnectParams{
 	Backoff: backoff.Config{
 		BaseDelay:  100 * time.Millisecond,
 		MaxDelay:   time.Second,
@@ -97,10 +97,10 @@ var reconnectSoon = grpc.WithConnectParams(grpc.ConnectParams{
 	MinConnectTimeout: 20 * time.Second,
 })
 
-func plain(kind Kind, t Target, options []grpc.DialOption) []grpc.DialOption {
-	security := insecure.NewCredentials()
+func grpcOptions(kind Kind, t Target, options []grpc.DialOption) []grpc.DialOption {
+	creds := insecure.NewCredentials()
 	if t.TLS != nil {
-		security = credentials.NewTLS(t.TLS)
+		creds = credentials.NewTLS(t.TLS)
 	}
 	switch kind {
 	case Odd:
@@ -109,7 +109,7 @@ func plain(kind Kind, t Target, options []grpc.DialOption) []grpc.DialOption {
 	case Gzip:
 		options = append(options, grpc.WithDefaultCallOptions(grpc.UseCompressor(gzip.Name)))
 	}
-	return append(options, grpc.WithTransportCredentials(security))
+	return append(options, grpc.WithTransportCredentials(creds))
 }
 
 // Stall has the client read nothing from its sockets for a while, as a stopped process does.
@@ -124,7 +124,7 @@ func (c *Conn) Close() {
 // NewClient returns etcd's client with all its layers, for all members. It logs in by itself.
 func NewClient(addresses []string, t *tls.Config, login *Login) (*clientv3.Client, error) {
 	config := clientv3.Config{Endpoints: addresses, TLS: t, Logger: zap.NewNop(),
-		DialTimeout: 10 * time.Second, DialOptions: []grpc.DialOption{reconnectSoon}}
+		DialTimeout: 10 * time.Second, DialOptions: []grpc.DialOption{fastReconnect}}
 	if login != nil {
 		config.Username, config.Password = login.User, login.Password
 	}

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// newGroup creates a cgroup with the memory limit, below that of this process. It returns an empty
+// newCgroup creates a cgroup with the memory limit, below that of this process. It returns an empty
 // string if that is not possible: it takes Linux, and root or a delegated group.
-func newGroup() string {
+func newCgroup() string {
 	own, _ := os.ReadFile("/proc/self/cgroup")
 	for line := range strings.Lines(string(own)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -19,7 +19,7 @@ func newGroup() string {
 			continue
 		case fields[1] == "memory": // version 1
 			root += "/memory"
-			file, swap, swapLimit = "memory.limit_in_bytes", "memory.memsw.limit_in_bytes", limit
+			file, swap, swapLimit = "memory.limit_in_bytes", "memory.memsw.limit_in_bytes", memoryLimit
 		case fields[1] != "":
 			continue
 		}
@@ -31,7 +31,7 @@ func newGroup() string {
 		if err != nil {
 			continue
 		}
-		if os.WriteFile(filepath.Join(dir, file), []byte(strconv.Itoa(limit)), 0) == nil {
+		if os.WriteFile(filepath.Join(dir, file), []byte(strconv.Itoa(memoryLimit)), 0) == nil {
 			// The file is absent without swap accounting.
 			_ = os.WriteFile(filepath.Join(dir, swap), []byte(strconv.Itoa(swapLimit)), 0)
 			return dir

@@ -30,7 +30,7 @@ var loads = []load{
 	{"three members, mixed, with a snapshot", 3, (*member).mixed},
 	{"three members import 600 MiB", 3, func(m *member) error { return m.grpcPuts(600, 4, 200) }},
 	{"200 JSON puts of 1 MiB", 1, (*member).jsonPuts},
-	{"200 websocket puts of 1 MiB", 1, (*member).socketPuts},
+	{"200 websocket puts of 1 MiB", 1, (*member).websocketPuts},
 	{"20 unread RangeStreams", 1, (*member).unreadStreams},
 	{"300 watchers resume", 1, (*member).resumingWatchers},
 	{"1,000 connections stop reading", 1, (*member).stalledConnections},
@@ -50,15 +50,15 @@ func (m *member) post(path, body string, response any) error {
 		return err
 	}
 	r.Close = true
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return errors.New(answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return errors.New(resp.Status)
 	}
-	return json.NewDecoder(answer.Body).Decode(response)
+	return json.NewDecoder(resp.Body).Decode(response)
 }
 
 func (m *member) jsonLists() error {
@@ -78,7 +78,7 @@ func (m *member) jsonLists() error {
 
 // puts stores n values of 1 MiB at once, and reads each back.
 func (m *member) puts(n int, put func(i int, key, value string) error) error {
-	value := random(1 << 20)
+	value := randomValue(1 << 20)
 	if err := parallel(n, func(i int) error { return put(i, key(i), value) }); err != nil {
 		return err
 	}
@@ -95,8 +95,8 @@ func (m *member) puts(n int, put func(i int, key, value string) error) error {
 }
 
 // grpcPuts makes n puts, so many at a time.
-func (m *member) grpcPuts(n, connections, atOnce int) error {
-	conns, permits := m.dial(connections), make(chan struct{}, atOnce)
+func (m *member) grpcPuts(n, connections, concurrency int) error {
+	conns, permits := m.dial(connections), make(chan struct{}, concurrency)
 	return m.puts(n, func(i int, key, value string) error {
 		permits <- struct{}{}
 		defer func() { <-permits }()
@@ -113,7 +113,7 @@ func (m *member) mixed() error {
 	if err := m.fill(keys, size); err != nil {
 		return err
 	}
-	late, value := m.members[2], []byte(random(1<<20))
+	lagging, value := m.members[2], []byte(randomValue(1<<20))
 	conns := append(m.dial(clients/2), m.members[1].dial(clients/2)...)
 	round := func() error {
 		// The WAL is kept for followers up to the size of the state, so that must stay small.
@@ -133,23 +133,23 @@ func (m *member) mixed() error {
 			return err
 		})
 	}
-	err := errors.Join(round(), late.check())
-	late.process.Kill()
+	err := errors.Join(round(), lagging.check())
+	lagging.process.Kill()
 	for i := 0; i < 7 && err == nil; i++ {
 		err = round()
 	}
 	started := make(chan error, 1)
-	go func() { started <- startAll([]*member{late}) }()
+	go func() { started <- startAll([]*member{lagging}) }()
 	for i := 0; i < 6 && len(started) == 0 && err == nil; i++ {
 		err = round()
 	}
 	if err = errors.Join(err, <-started); err != nil {
 		return err
 	}
-	if log, _ := os.ReadFile(late.process.Log()); !bytes.Contains(log, []byte("installed snapshot")) {
+	if log, _ := os.ReadFile(lagging.process.Log()); !bytes.Contains(log, []byte("installed snapshot")) {
 		return errors.New("the third member has caught up without a snapshot")
 	}
-	return list(m.ctx, late.dial(1)[0], page, size)
+	return list(m.ctx, lagging.dial(1)[0], page, size)
 }
 
 func (m *member) jsonPuts() error {
@@ -159,7 +159,7 @@ func (m *member) jsonPuts() error {
 	})
 }
 
-func (m *member) socketPuts() error {
+func (m *member) websocketPuts() error {
 	return m.puts(200, func(_ int, key, value string) error {
 		c, _, err := websocket.DefaultDialer.DialContext(m.ctx, "ws://"+m.address+"/v3/kv/put", nil)
 		if err != nil {
@@ -181,15 +181,15 @@ func (m *member) unreadStreams() error {
 	}
 	kv := pb.NewKVClient(m.dial(1, grpc.WithInitialWindowSize(64<<10))[0])
 	for range 20 {
-		if _, err := kv.RangeStream(m.ctx, everything); err != nil {
+		if _, err := kv.RangeStream(m.ctx, allKeys); err != nil {
 			return err
 		}
 	}
-	return m.served(kv, []byte(key(0)))
+	return m.checkServing(kv, []byte(key(0)))
 }
 
-// served checks for a while that gets, and puts that return a value, are answered.
-func (m *member) served(kv pb.KVClient, large []byte) error {
+// checkServing checks for a while that gets, and puts that return a value, are answered.
+func (m *member) checkServing(kv pb.KVClient, largeKey []byte) error {
 	for range 10 {
 		time.Sleep(200 * time.Millisecond)
 		put := &pb.PutRequest{Key: []byte("small"), Value: make([]byte, 8<<10), PrevKv: true}
@@ -200,7 +200,7 @@ func (m *member) served(kv pb.KVClient, large []byte) error {
 			return fmt.Errorf("get: %w", err)
 		}
 	}
-	if _, err := kv.Range(m.ctx, &pb.RangeRequest{Key: large}); err != nil {
+	if _, err := kv.Range(m.ctx, &pb.RangeRequest{Key: largeKey}); err != nil {
 		return fmt.Errorf("large get: %w", err)
 	}
 	return nil
@@ -211,7 +211,7 @@ func (m *member) resumingWatchers() error {
 	if err := m.fill(keys, 900); err != nil {
 		return err
 	}
-	create := &pb.WatchCreateRequest{Key: everything.Key, RangeEnd: everything.RangeEnd,
+	create := &pb.WatchCreateRequest{Key: allKeys.Key, RangeEnd: allKeys.RangeEnd,
 		StartRevision: 1}
 	conns := m.dial(300)
 	return parallel(len(conns), func(i int) error {
@@ -243,18 +243,18 @@ func (m *member) stalledConnections() error {
 	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
 	events := m.client.Watch(ctx, "small", clientv3.WithRev(1))
-	conns := append(m.dial(500, grpc.WithInitialWindowSize(64<<10)), m.dial(500, deaf(ctx)...)...)
+	conns := append(m.dial(500, grpc.WithInitialWindowSize(64<<10)), m.dial(500, stalledDialOptions(ctx)...)...)
 	err := parallel(len(conns), func(i int) error {
 		unread := &grpc.StreamDesc{ServerStreams: true}
 		s, err := conns[i].NewStream(ctx, unread, pb.KV_Range_FullMethodName)
 		if err != nil {
 			return err
 		}
-		return s.SendMsg(everything)
+		return s.SendMsg(allKeys)
 	})
 	other := m.dial(1)[0]
 	if err == nil {
-		err = m.served(pb.NewKVClient(other), []byte(key(0)))
+		err = m.checkServing(pb.NewKVClient(other), []byte(key(0)))
 	}
 	if err != nil {
 		return err

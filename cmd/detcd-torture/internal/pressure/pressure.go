@@ -27,16 +27,16 @@ import (
 )
 
 const (
-	limit = 256 << 20
+	memoryLimit = 256 << 20
 	// loadTimeout bounds one load, including its setup.
 	loadTimeout = 5 * time.Minute
 )
 
 // Run runs the loads whose names match, each against a new cluster in a directory under dir. The
 // directory of a failed load is kept.
-func Run(ctx context.Context, server, dir string, only *regexp.Regexp, out io.Writer) (err error) {
+func Run(ctx context.Context, server, dir string, filter *regexp.Regexp, out io.Writer) (err error) {
 	for _, l := range loads {
-		if ctx.Err() != nil || !only.MatchString(l.name) {
+		if ctx.Err() != nil || !filter.MatchString(l.name) {
 			continue
 		}
 		result, failure := runLoad(ctx, server, dir, l)
@@ -63,7 +63,7 @@ func runLoad(ctx context.Context, server, parent string, l load) (result string,
 	if err != nil {
 		return "", err
 	}
-	m, began := members[0], time.Now()
+	m, start := members[0], time.Now()
 	if err = startAll(members); err == nil {
 		err = l.run(m)
 	}
@@ -76,12 +76,12 @@ func runLoad(ctx context.Context, server, parent string, l load) (result string,
 	if err != nil {
 		return "", fmt.Errorf("%w (log in %s)", err, dir)
 	}
-	by := "in a cgroup"
-	if m.group == "" {
-		by = "with --memory-limit, as no cgroup could be created"
+	method := "in a cgroup"
+	if m.cgroup == "" {
+		method = "with --memory-limit, as no cgroup could be created"
 	}
-	took := time.Since(began).Round(100 * time.Millisecond)
-	return fmt.Sprintf("passed in %v, peak %d MiB, %s", took, peak>>20, by), os.RemoveAll(dir)
+	elapsed := time.Since(start).Round(100 * time.Millisecond)
+	return fmt.Sprintf("passed in %v, peak %d MiB, %s", elapsed, peak>>20, method), os.RemoveAll(dir)
 }
 
 // member is a server of one load, with its clients.
@@ -92,7 +92,7 @@ type member struct {
 	command []string
 	peak    int64
 	address string
-	group   string // the directory of its cgroup, or empty
+	cgroup  string // the directory of its cgroup, or empty
 	client  *clientv3.Client
 	closers []io.Closer
 	bug     atomic.Pointer[error]
@@ -113,12 +113,12 @@ func newCluster(ctx context.Context, server, dir string, size int) ([]*member, e
 	}
 	members := make([]*member, size)
 	for i := range members {
-		m := &member{ctx: ctx, members: members, address: addresses[size+i], group: newGroup()}
+		m := &member{ctx: ctx, members: members, address: addresses[size+i], cgroup: newCgroup()}
 		name, peer, _ := strings.Cut(initial[i], "=")
 		data := filepath.Join(dir, name)
-		m.command = []string{server, "--memory-limit", strconv.Itoa(limit)}
-		if m.group != "" {
-			m.command = []string{"sh", "-c", `echo $$ > "$0"/cgroup.procs && exec "$@"`, m.group, server}
+		m.command = []string{server, "--memory-limit", strconv.Itoa(memoryLimit)}
+		if m.cgroup != "" {
+			m.command = []string{"sh", "-c", `echo $$ > "$0"/cgroup.procs && exec "$@"`, m.cgroup, server}
 		}
 		m.command = append(m.command, "--name", name, "--data-dir", data,
 			"--initial-cluster", strings.Join(initial, ","), "--snapshot-catchup-entries", "10",
@@ -157,7 +157,7 @@ func (m *member) check() error {
 		return *bug
 	case !m.process.Runs():
 		return errors.New("a member has died")
-	case m.group == "" && peak > limit:
+	case m.cgroup == "" && peak > memoryLimit:
 		return fmt.Errorf("a member has taken %d MiB", peak>>20)
 	}
 	return nil
@@ -175,7 +175,7 @@ func (m *member) closeClients() {
 func (m *member) close() {
 	m.process.Kill()
 	m.closeClients()
-	if m.group != "" {
-		_ = os.Remove(m.group)
+	if m.cgroup != "" {
+		_ = os.Remove(m.cgroup)
 	}
 }

@@ -16,11 +16,11 @@ import (
 // backupRetention is short, so that each new leader prunes, and the bucket fits on the disk.
 const backupRetention = 2 * time.Minute
 
-// bucketFaults is what happens to the bucket in one storm, beside the faults of the members.
+// bucketFaults injects faults into the bucket during one storm, concurrently with member faults.
 type bucketFaults struct {
 	*run
 	rng *rand.Rand
-	// endFault notes the end of the present trouble; nil: there is none.
+	// endFault records the end of the active fault. It is nil if there is none.
 	endFault func()
 }
 
@@ -28,7 +28,7 @@ func (r *run) newBucketFaults() *bucketFaults {
 	return &bucketFaults{run: r, rng: rand.New(rand.NewPCG(r.bucketRand.Uint64(), 0))}
 }
 
-// step may begin or end a trouble. So that lasts while members meet some faults.
+// step may inject or heal a bucket fault, so that one spans several member faults.
 func (b *bucketFaults) step() error {
 	switch {
 	case b.bucket == nil || b.rng.IntN(3) > 0:
@@ -53,8 +53,8 @@ func (b *bucketFaults) heal() error {
 	return b.bucket.heal()
 }
 
-// checkBucket takes members at their word: once they say that all is shipped, a cluster that is
-// restored from the bucket has all that this one has. Nobody writes any more.
+// checkBucket waits until the members report all entries as uploaded, and checks that a cluster
+// restored from the bucket has the same keys. No client may be writing.
 func (r *run) checkBucket() error {
 	if r.bucket == nil {
 		return nil

@@ -8,20 +8,20 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
 )
 
-// What a member of detcd may hold when its clients have gone, beyond what one held before the first
-// storm. The store is as large as it was then. So these bounds do not grow with time.
-// README.md states them.
+// These limit how far a detcd member may exceed the baseline after its clients have disconnected.
+// The store is as large as at the baseline, so the limits do not grow with time. README.md states
+// them.
 const (
 	maxExtraGoroutines  = 10
 	maxExtraDescriptors = 20
 	maxExtraHeapBytes   = 100 * mib
 )
 
-// Its disk may have three times what is stored, and this: 256 MiB for files of values, as
-// docs/maintenance.md says, and the rest for the log. What --retain-log keeps comes on top.
+// maxExtraDiskBytes is allowed on top of three times the stored data and --retain-log: 256 MiB for
+// value files (see docs/maintenance.md), and the rest for the WAL.
 const maxExtraDiskBytes = (256 + 256) * mib
 
-// recordBaseline takes the most that any member holds: a leader holds more than a follower.
+// recordBaseline records the maximum over all members, as a leader uses more than a follower.
 func (r *run) recordBaseline() error {
 	for _, m := range r.cluster.Members {
 		h, err := m.Holdings()
@@ -35,7 +35,8 @@ func (r *run) recordBaseline() error {
 	return nil
 }
 
-// awaitEachMember waits until each member is within one of detcd's bounds. etcd promises none.
+// awaitEachMember retries check on each member until it passes. It skips etcd, which has no such
+// guarantees.
 func (r *run) awaitEachMember(desc string, check func(*cluster.Member) error) error {
 	for _, m := range r.cluster.Members {
 		if !r.server.Detcd {
@@ -84,7 +85,7 @@ func (r *run) checkDiskUsage() error {
 	})
 }
 
-// checkMemory stands in for a container, which only root could make.
+// checkMemory emulates a container's memory limit, as creating a container needs root.
 func (r *run) checkMemory(m *cluster.Member) error {
 	limited := r.server.Detcd && r.setup.memoryLimit > 0
 	if _, peak := m.Memory(); limited && peak > r.setup.memoryLimit {

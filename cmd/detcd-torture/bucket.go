@@ -7,13 +7,13 @@ import (
 	"path/filepath"
 )
 
-// bucket is a directory for backups. Members reach it through a link, which stands for a mount: it
-// can be taken away in one step, while they write.
+// bucket is a directory for backups. Members reach it through a symlink, which simulates a mount:
+// it can be removed atomically while they write.
 type bucket struct {
 	link, dir string
 }
 
-// newBucket makes one below a directory.
+// newBucket creates a bucket under parent.
 func newBucket(parent string) (*bucket, error) {
 	parent, err := filepath.Abs(parent)
 	if err != nil {
@@ -28,18 +28,18 @@ func newBucket(parent string) (*bucket, error) {
 
 const bucketPrefix = "backups"
 
-// path is where members write.
+// path returns the directory that members write to.
 func (b *bucket) path() string { return filepath.Join(b.link, bucketPrefix) }
 
 func (b *bucket) url() string { return "file://" + filepath.ToSlash(b.path()) }
 
-// unmount has the link lead nowhere.
+// unmount makes the symlink dangle.
 func (b *bucket) unmount() error { return b.linkTo(b.dir + ".gone") }
 
-// makeReadOnly forbids making and removing files. Root is not stopped by that.
+// makeReadOnly forbids creating and removing files. It does not affect root.
 func (b *bucket) makeReadOnly() error { return b.chmodDirs(0o500) }
 
-// heal undoes unmount and protect.
+// heal undoes unmount and makeReadOnly.
 func (b *bucket) heal() error { return errors.Join(b.chmodDirs(0o700), b.linkTo(b.dir)) }
 
 func (b *bucket) linkTo(target string) error {
@@ -54,7 +54,7 @@ func (b *bucket) chmodDirs(mode fs.FileMode) error {
 		if err == nil && d.IsDir() {
 			err = os.Chmod(path, mode)
 		}
-		if errors.Is(err, fs.ErrNotExist) { // a member has pruned it just now
+		if errors.Is(err, fs.ErrNotExist) { // a member just pruned it
 			return nil
 		}
 		return err

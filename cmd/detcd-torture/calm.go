@@ -15,16 +15,17 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// restoreEveryRounds is in how many rounds a backup is restored once.
+// restoreEveryRounds is the interval between restore checks.
 const restoreEveryRounds = 3
 
-// calm is polite clients without faults. Then everybody leaves, and the members are examined.
+// calm runs well-behaved clients without faults, and checks the members after the clients
+// disconnect.
 func (r *run) calm(round int) error {
 	defer r.beginSpan("calm")()
 	if err := r.recoverCluster(); err != nil {
 		return err
 	}
-	if r.setup.quota > 0 { // the storm may have ended just below it
+	if r.setup.quota > 0 { // the storm may have ended just below the quota
 		if err := r.retry("a compaction", r.undamagedMember(), r.world.CompactAll); err != nil {
 			return err
 		}
@@ -35,11 +36,11 @@ func (r *run) calm(round int) error {
 	if err := r.checkAllServe(); err != nil {
 		return err
 	}
-	// These findings harm no other check, so all of them are told.
+	// These failures do not affect other checks, so all are reported.
 	var failures error
 	p := r.runPhase(r.testbed, calmPlan, r.rand.Uint64(), func(p *load.Phase) error {
 		r.sleep(calmDuration)
-		failures = r.checkDiskUsage() // under load: a busy cluster never rests
+		failures = r.checkDiskUsage() // under load, as a busy cluster is never idle
 		return p.AwaitServed()
 	})
 	failures = errors.Join(failures, checkErrorKinds(p.Errors.Kinds(), r.etcdErrors))
@@ -58,7 +59,7 @@ func (r *run) calm(round int) error {
 	return failures
 }
 
-// checkAllServe has a polite client come to each member.
+// checkAllServe runs load.Polite against each member.
 func (s *testbed) checkAllServe() error {
 	for _, m := range s.cluster.Members {
 		err := s.withConn(m, func(conn *way.Conn) error { return load.Polite(s.runCtx, conn) })
@@ -80,7 +81,8 @@ func (s *testbed) checkLeasesExpire() error {
 	})
 }
 
-// checkHashes wants the same hash of all members. Nobody writes or compacts any more.
+// checkHashes checks that all members have the same KV hash. No client may be writing or
+// compacting.
 func (s *testbed) checkHashes() error {
 	var first *pb.HashKVResponse
 	for _, m := range s.cluster.Members {
@@ -111,7 +113,7 @@ func (s *testbed) checkHashes() error {
 	return nil
 }
 
-// checkRestore makes a new cluster of a backup. It must serve, and have the same keys.
+// checkRestore restores a snapshot into a new cluster, which must serve and have the same keys.
 func (r *run) checkRestore() error {
 	defer r.beginSpan("a backup is restored")()
 	ctx, cancel := context.WithTimeout(r.ctx, 5*load.Patience)
@@ -137,8 +139,8 @@ func (r *run) checkRestore() error {
 	return errors.Join(os.Remove(file), os.RemoveAll(r.path("restored")))
 }
 
-// compareRestored wants the cluster's keys at a revision of the one that a command of the offline
-// tool makes.
+// compareRestored restores a cluster with a command of the offline tool, and compares its keys at a
+// revision with the original's.
 func (r *run) compareRestored(ctx context.Context, revision int64, command ...string) error {
 	got, err := r.restore(ctx, command, revision)
 	if err != nil {
@@ -154,7 +156,7 @@ func (r *run) compareRestored(ctx context.Context, revision int64, command ...st
 	return nil
 }
 
-// restore returns the contents of a backup at a revision.
+// restore starts a restored cluster, and returns its content hash at a revision.
 func (r *run) restore(ctx context.Context, command []string, revision int64) (string, error) {
 	s, err := r.newTestbed("restored", r.server, 1)
 	if err != nil {
@@ -170,7 +172,7 @@ func (r *run) restore(ctx context.Context, command []string, revision int64) (st
 	if err := s.recoverCluster(); err != nil {
 		return "", err
 	}
-	r.sleep(2 * time.Second) // members look at their space once a second
+	r.sleep(2 * time.Second) // members check their space once a second
 	if err := s.checkAllServe(); err != nil {
 		return "", err
 	}
@@ -197,7 +199,7 @@ func (r *run) runOnEtcd() error {
 		return err
 	}
 	defer s.cluster.Close()
-	s.world.BulkKeys = min(s.world.BulkKeys, 200) // the calm load never asks for more at once
+	s.world.BulkKeys = min(s.world.BulkKeys, 200) // the calm load never reads more at once
 	if err := s.bootstrap(r.setup.auth); err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}

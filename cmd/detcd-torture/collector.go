@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// collector takes the members' spans, and forgets them.
+// collector is an OTLP trace collector that discards all spans.
 type collector struct {
 	otlp.UnimplementedTraceServiceServer
 }
@@ -25,6 +25,6 @@ func startCollector() (address string, stop func(), _ error) {
 	}
 	server := grpc.NewServer()
 	otlp.RegisterTraceServiceServer(server, collector{})
-	go func() { _ = server.Serve(l) }() // it ends with Stop
+	go func() { _ = server.Serve(l) }() // returns after Stop
 	return l.Addr().String(), server.Stop, nil
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// knownDifferences are the errors that detcd may give under the calm load where etcd gives none. Each
-// has the words of its line in docs/differences.md.
+// knownDifferences are the errors that only detcd may return under the calm load. Each quotes its
+// line in docs/differences.md.
 var knownDifferences = []struct{ kind, line string }{
 	{"ResourceExhausted: detcd: this member is short of memory", "When memory is short"},
 	{"Unavailable: detcd: this member has no memory for another stream", "When memory is short"},
@@ -16,7 +16,7 @@ var knownDifferences = []struct{ kind, line string }{
 		"Over JSON, websockets or gzip"},
 }
 
-// checkErrorKinds finds the kinds of errors that only detcd gives. Without etcd's there are none.
+// checkErrorKinds reports the error kinds that only detcd returned. It passes if etcdKinds is nil.
 func checkErrorKinds(kinds, etcdKinds map[string]int) error {
 	var unexpected []string
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {

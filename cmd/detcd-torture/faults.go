@@ -13,19 +13,20 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// injection is what was drawn for one fault.
+// injection holds the random parameters of one fault.
 type injection struct {
 	*run
 	rng *rand.Rand
-	// victims are a minority, but one at least. Half of the time the leader is the first of them.
+	// victims are a minority, but at least one member. Half of the time the leader is moved to the
+	// front.
 	victims  []*cluster.Member
 	duration time.Duration
 }
 
-// fault is over when it returns. It does not wait for the members to recover.
+// fault is a kind of fault. inject returns when it is healed, without waiting for recovery.
 type fault struct {
 	weight     int
-	minMembers int // that it needs
+	minMembers int
 	inject     func(injection) error
 }
 
@@ -41,7 +42,7 @@ func (r *run) injectFault(rng *rand.Rand) error {
 	b := injection{run: r, rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
 	b.duration = randomDuration(b.rng, 100*time.Millisecond, 4*time.Second)
 	if b.rng.IntN(6) == 0 {
-		b.duration *= 4 // long enough to need a snapshot, and for leases to run out
+		b.duration *= 4 // long enough to need a snapshot, and for leases to expire
 	}
 	all := slices.Clone(r.cluster.Members)
 	b.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
@@ -95,8 +96,8 @@ func (b injection) pause() error {
 	return nil
 }
 
-// slowDisk lets a member run ahead of its disk, or stall. Half of the time all members are then
-// killed, so that it loses entries that it has applied.
+// slowDisk delays a member's fsyncs, so that it runs ahead of its WAL or stalls. Half of the time
+// all members are then killed, so that it loses entries that it has applied.
 func (b injection) slowDisk() error {
 	m := b.victims[0]
 	delay := randomDuration(b.rng, 20*time.Millisecond, 1200*time.Millisecond).Round(time.Millisecond)
@@ -157,7 +158,7 @@ func (b injection) resetConnections() error {
 	return nil
 }
 
-// damageTarget is the damaged member, if there is one: with two of them, a majority may be gone.
+// damageTarget prefers the already damaged member, as a second one could cause quorum loss.
 func (b injection) damageTarget() *cluster.Member {
 	if m := b.damagedMember(); m != nil {
 		return m
@@ -165,7 +166,7 @@ func (b injection) damageTarget() *cluster.Member {
 	return b.victims[0]
 }
 
-// flipBits damages a member at work, or one at rest. Only detcd promises to notice that.
+// flipBits corrupts the files of a running or stopped member. Only detcd guarantees to detect that.
 func (b injection) flipBits() error {
 	if !b.server.Detcd {
 		return nil
@@ -207,7 +208,7 @@ func (b injection) replaceMember() error {
 	return b.replace(m)
 }
 
-// moveLeader and defragmentMember may be refused: another fault may have left its traces.
+// moveLeader and defragmentMember ignore errors, as an earlier fault may still have effects.
 func (b injection) moveLeader() error {
 	leader, to := b.leader(), b.status(b.cluster.Members[b.rng.IntN(len(b.cluster.Members))])
 	if leader == nil || to == nil {

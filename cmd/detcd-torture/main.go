@@ -1,8 +1,9 @@
-// Command detcd-torture runs a cluster of real processes under rough clients and faults, and
-// checks what they do. It takes any server with etcd's flags. README.md tells how to use it.
+// Command detcd-torture runs a cluster of real processes under misbehaving clients and faults, and
+// checks its guarantees. It tests any server with etcd's flags. See README.md for usage.
 //
-// Package cluster has the processes, way the protocols, load the clients and their judges, and
-// report the page. This package draws the set-up, makes the faults, and is the operator.
+// Package cluster has the processes, way the client protocols, load the clients and their checks,
+// and report the HTML report. This package chooses the setup, injects the faults, and acts as the
+// operator.
 package main
 
 import (
@@ -33,15 +34,15 @@ The exit code is 0 if all seeds pass, 1 if one fails, and 2 for a usage error.
 Flags:
 `
 
-// options are the command line.
+// options are the flags.
 type options struct {
 	server      cluster.Program
-	old, etcd   *cluster.Program // nil: none
+	old, etcd   *cluster.Program // optional
 	seed        uint64
 	seeds       int
 	duration    time.Duration // of each seed
 	dir         string
-	memoryLoads *regexp.Regexp // selects the loads under a memory limit; nil: none
+	memoryLoads *regexp.Regexp // selects the loads under a memory limit, or is nil
 	out         io.Writer
 }
 
@@ -55,7 +56,7 @@ func main() {
 	os.Exit(torture(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// torture returns 0 if all seeds pass, 1 if not, and 2 for a wrong command line.
+// torture returns 0 if all seeds pass, 1 if not, and 2 for a usage error.
 func torture(ctx context.Context, args []string, out, stderr io.Writer) (code int) {
 	o, err := parseOptions(args, stderr)
 	if errors.Is(err, flag.ErrHelp) {
@@ -142,7 +143,7 @@ func identify(name, path string) (*cluster.Program, error) {
 	return &p, nil
 }
 
-// reproCommand runs one seed again.
+// reproCommand returns the command line that reruns one seed.
 func (o options) reproCommand(seed uint64) string {
 	args := []string{os.Args[0], "-server", o.server.Path}
 	if o.old != nil {

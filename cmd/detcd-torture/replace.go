@@ -12,14 +12,14 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// replace does what docs/disaster-recovery.md says of a member that has lost its data.
+// replace replaces a member that has lost its data, following docs/disaster-recovery.md.
 func (s *testbed) replace(m *cluster.Member) error {
 	m.Kill()
 	other := s.cluster.Members[0]
 	if other == m {
 		other = s.cluster.Members[1]
 	}
-	// change goes on until the list of members says that it is done, as any answer may get lost.
+	// reconfigure retries a change, and checks the member list first, as a response may be lost.
 	reconfigure := func(desc string, done func(*pb.Member) bool,
 		apply func(context.Context, pb.ClusterClient, *pb.Member) error) error {
 		return s.retry(m.Name+" is "+desc, other, func(ctx context.Context, conn *way.Conn) error {
@@ -46,7 +46,7 @@ func (s *testbed) replace(m *cluster.Member) error {
 			return err
 		})
 	if err = errors.Join(err, context.Cause(s.runCtx)); err != nil {
-		return err // with the old data, for whoever looks into it
+		return err // keep the old data for debugging
 	}
 	if err := m.Wipe(); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (s *testbed) replace(m *cluster.Member) error {
 	if err != nil {
 		return err
 	}
-	// etcd's new member ends if the one that it asks has not heard of it yet.
+	// A new etcd member exits if the peer that it contacts has not applied its addition yet.
 	for _, o := range s.cluster.Members {
 		if o != m {
 			err = errors.Join(err, load.Eventually(s.runCtx, o.Name+" serves",

@@ -17,44 +17,45 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
 )
 
-// A round is a storm and a calm phase. These are the times in which their clients are at work.
+// A round is a storm (a phase with faults) and a calm phase. Their clients run for these durations.
 const stormDuration, calmDuration = 25 * time.Second, 10 * time.Second
 
-// Some rounds begin with so many bytes of steady updates, or with as many as fit into that time.
+// Some rounds begin with steady updates, until steadyPhaseBytes or steadyPhaseTimeout is reached.
 const steadyPhaseBytes, steadyPhaseTimeout = 1024 * mib, 2 * time.Minute
 
-// run is one seed.
+// run is the state of one seed.
 type run struct {
 	options
 	*testbed
 	*recorder
-	ctx      context.Context // ends with the first failure, which is its cause
+	ctx      context.Context // canceled with the first failure as its cause
 	cancel   context.CancelCauseFunc
 	failOnce sync.Once
-	// testbeds are all that there have been.
+	// testbeds lists all testbeds created so far.
 	testbeds atomic.Pointer[[]*testbed]
 	rand     *rand.Rand
 	setup    setup
-	// bucketRand draws all that is about the bucket, and shifts no other draw.
+	// bucketRand is a separate stream, so that bucket faults shift no other draw.
 	bucketRand *rand.Rand
-	bucket     *bucket // nil: the cluster has none
-	// dir is this run's own.
+	bucket     *bucket // nil without continuous backup
+	// dir is this run's subdirectory of options.dir.
 	dir, collectorAddr string
-	// etcdErrors are the kinds that etcd has given under the calm load; nil: it was not asked.
+	// etcdErrors counts etcd's errors under the calm load by kind. It is nil without -etcd.
 	etcdErrors map[string]int
-	// baseline is what a member held before the first storm.
+	// baseline is the members' resource usage before the first storm.
 	baseline cluster.Holdings
 }
 
-// runSeed says whether the seed has passed.
+// runSeed runs one seed, and reports whether it passed.
 func runSeed(ctx context.Context, o options, seed uint64) bool {
 	r := &run{options: o, rand: rand.New(rand.NewPCG(seed, 0)), recorder: newRecorder(o.out)}
 	if r.setup = randomSetup(r.rand); o.server.Race {
-		// It has many times the memory, and a new member would need many minutes for a large store.
+		// The race detector multiplies memory use, and a new member would need many minutes for a
+		// large store.
 		r.setup.memoryLimit, r.setup.bulkBytes = 0, smallStore
 	}
 	r.bucketRand = rand.New(rand.NewPCG(seed, 1))
-	// Windows lets few users make the bucket's link.
+	// Windows lets few users create the bucket's symlink.
 	r.setup.backups = r.bucketRand.IntN(2) == 0 && o.server.Ships && runtime.GOOS != "windows"
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	defer r.cancel(nil)
@@ -92,7 +93,8 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 	return failure == nil
 }
 
-// fail ends the run. First it saves what the members are doing, while their clients are there.
+// fail cancels the run. It first saves the members' profiles, while the clients are still
+// connected.
 func (r *run) fail(err error) {
 	r.failOnce.Do(func() {
 		var wg sync.WaitGroup
@@ -108,7 +110,7 @@ func (r *run) fail(err error) {
 	})
 }
 
-// check makes an error the run's failure, unless there is one. It says whether the run goes on.
+// check fails the run if err is not nil. It reports whether the run continues.
 func (r *run) check(err error) bool {
 	if err != nil {
 		r.fail(err)
@@ -116,7 +118,8 @@ func (r *run) check(err error) bool {
 	return r.ctx.Err() == nil
 }
 
-// execute is the whole life of a cluster. All that it starts has ended when it returns.
+// execute creates the cluster and runs all rounds. Everything that it starts has stopped when it
+// returns.
 func (r *run) execute() {
 	var stop func()
 	var err error
@@ -148,7 +151,7 @@ func (r *run) execute() {
 		!r.check(r.recordBaseline()) {
 		return
 	}
-	if r.rand.IntN(2) == 0 && !r.check(r.checkRestore()) { // of a store that has met no fault
+	if r.rand.IntN(2) == 0 && !r.check(r.checkRestore()) { // before any fault
 		return
 	}
 	for round := 1; ; round++ {
@@ -169,7 +172,7 @@ func (r *run) execute() {
 	}
 }
 
-// sleep waits, unless the run has failed.
+// sleep waits for d, or until the run fails.
 func (r *run) sleep(d time.Duration) {
 	select {
 	case <-r.ctx.Done():
@@ -177,7 +180,7 @@ func (r *run) sleep(d time.Duration) {
 	}
 }
 
-// runPhase has clients work at a site while something happens, and judges what they have seen.
+// runPhase runs clients against a testbed while body runs, and then checks their operation history.
 func (r *run) runPhase(s *testbed, plan load.Plan, seed uint64,
 	body func(*load.Phase) error) *load.Phase {
 	p := s.world.Begin(r.ctx, plan, seed)
@@ -192,9 +195,9 @@ func (r *run) runPhase(s *testbed, plan load.Plan, seed uint64,
 	return p
 }
 
-// storm is rough clients and faults, one after the other.
+// storm runs misbehaving clients and a sequence of faults.
 func (r *run) storm() error {
-	// However many faults fit into a storm, the next one draws the same.
+	// A separate stream keeps later storms independent of how many faults fit into this one.
 	rng := rand.New(rand.NewPCG(r.rand.Uint64(), 0))
 	r.runPhase(r.testbed, r.setup.stormPlan(rng), rng.Uint64(), func(*load.Phase) error {
 		defer r.beginSpan("storm")()
@@ -212,14 +215,14 @@ func (r *run) storm() error {
 		if err := r.recoverCluster(); err != nil {
 			return err
 		}
-		r.sleep(4 * time.Second) // what the clients do to members now, no restart makes good
+		r.sleep(4 * time.Second) // no restart can hide the damage that clients do now
 		return nil
 	})
 	return context.Cause(r.ctx)
 }
 
-// steadyPhase has so much written, with no fault and no rest, that garbage which is only collected at a
-// start or at rest shows on the disk.
+// steadyPhase writes continuously without faults. That exposes disk garbage which is only collected
+// at startup or when idle.
 func (r *run) steadyPhase() error {
 	plan := load.Plan{Steady: true, Haste: 3, Kube: true, Compactor: true}
 	r.runPhase(r.testbed, plan, r.rand.Uint64(), func(p *load.Phase) error {
@@ -237,8 +240,8 @@ func randomDuration(r *rand.Rand, lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(r.Int64N(int64(hi-lo)))
 }
 
-// upgrade takes the members to the new binary, one after the other. The clients are gentle: the
-// faults of the old one are not what is looked for.
+// upgrade performs a rolling upgrade to the new binary. Clients are well-behaved, as the old
+// binary's bugs are not under test.
 func (r *run) upgrade() error {
 	plan := load.Plan{Steady: true, Kube: true, Leases: true, Locks: true, Compactor: true}
 	r.runPhase(r.testbed, plan, r.rand.Uint64(), func(*load.Phase) error {

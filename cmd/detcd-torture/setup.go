@@ -15,15 +15,15 @@ const (
 	smallStore, largeStore = 20 * mib, 350 * mib
 )
 
-// setup is what a seed draws once. Each seed leaves some things out, so that one fault does not
-// hide all others.
+// setup is the configuration that a seed selects. Each seed omits some features, so that one bug
+// does not hide all others.
 type setup struct {
 	members                       int
 	tls, auth, tracing            bool
-	repairFromPeers               bool  // damaged members replace themselves
-	backups                       bool  // go to a bucket; runSeed draws that
-	memoryLimit, quota, retainLog int64 // bytes: the limit, the quota, --retain-log; 0: none
-	bulkBytes                     int64 // bytes that are stored to begin with
+	repairFromPeers               bool
+	backups                       bool  // continuous backup; chosen by runSeed
+	memoryLimit, quota, retainLog int64 // in bytes; 0 if unset
+	bulkBytes                     int64 // initial size of the store
 	misbehavior                   load.Manners
 	protocols                     []way.Kind
 	serializable                  bool // some reads are serializable
@@ -38,7 +38,7 @@ func randomSetup(r *rand.Rand) setup {
 	}
 	switch r.IntN(5) {
 	case 0, 1:
-		// The least that docs/sizing.md advises, and mostly a store that does not fit into it.
+		// The minimum that docs/sizing.md recommends, usually with a store larger than that.
 		if s.memoryLimit = 256 * mib; !oneIn(4) {
 			s.bulkBytes = largeStore
 		}
@@ -58,8 +58,8 @@ func randomSetup(r *rand.Rand) setup {
 	return s
 }
 
-// flags are those that etcd has, too, and detcd's own. No limit of a member is made smaller than
-// it is in production.
+// flags returns the flags that etcd shares, and detcd's own. No internal limit is set below its
+// production value.
 func (s setup) flags(collector string) (common, detcdOnly []string) {
 	common = []string{"--watch-progress-notify-interval", "2s"}
 	if s.quota > 0 {
@@ -108,11 +108,11 @@ func (s setup) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// calmPlan is the load that etcd is compared under: all kinds of clients, and all polite.
+// calmPlan is the load for the comparison with etcd: all kinds of clients, all well-behaved.
 var calmPlan = load.Plan{Calm: true, Bulk: true, Steady: true, Bursts: true, Kube: true,
 	Leases: true, Locks: true, Admin: true, Compactor: true}
 
-// stormPlan draws the clients of a storm.
+// stormPlan chooses the clients of a storm.
 func (s setup) stormPlan(r *rand.Rand) load.Plan {
 	usually := func() bool { return r.IntN(4) > 0 }
 	return load.Plan{Manners: s.misbehavior, Bulk: usually(), Steady: usually(), Bursts: r.IntN(2) == 0,

@@ -1,7 +1,7 @@
-// Package cluster runs members as real processes on the loopback interface, and does to them what
-// machines and networks do. It reports each process that ends, or complains of a bug, by itself.
+// Package cluster runs members as real processes on the loopback interface, and injects process,
+// disk and network faults. It reports each process that exits unexpectedly or logs a bug.
 //
-// Concurrency: one goroutine starts, stops and damages members. Any may look at them.
+// Concurrency: one goroutine starts, stops and damages members. Any goroutine may inspect them.
 package cluster
 
 import (
@@ -28,28 +28,28 @@ type Config struct {
 	Dir     string // for data, logs and certificates
 	Members int
 	TLS     bool
-	// Flags are for each member; OwnFlags only for those that run detcd.
+	// Flags are for all members, and OwnFlags only for those that run detcd.
 	Flags, OwnFlags []string
-	// Fail is told of what a member must never do.
+	// Fail is called when a member exits unexpectedly or logs a bug.
 	Fail func(error)
 }
 
-// Cluster is members and the network between them.
+// Cluster is a set of members and the network between them.
 type Cluster struct {
 	Members []*Member
 	Network *Network
-	// TLS is what clients need; nil without TLS.
+	// TLS is the client configuration, or nil without TLS.
 	TLS *tls.Config
-	// BackupFlags are for members whose program ships backups, from their next start on.
+	// BackupFlags apply to members that support continuous backup, from their next start.
 	BackupFlags []string
 
 	config       Config
 	certificate  transport.TLSInfo
 	httpClient   *http.Client
-	releasePorts func() // gives the ports back
+	releasePorts func()
 }
 
-// New makes a cluster whose members are not started yet.
+// New returns a cluster whose members are not started yet.
 func New(config Config) (*Cluster, error) {
 	c := &Cluster{config: config}
 	if err := os.MkdirAll(config.Dir, 0o700); err != nil {
@@ -80,7 +80,7 @@ func New(config Config) (*Cluster, error) {
 	return c, nil
 }
 
-// createCertificate makes one certificate for all members, which is also the authority.
+// createCertificate creates one self-signed certificate for all members, which is also the CA.
 func (c *Cluster) createCertificate() (err error) {
 	c.certificate, err = transport.SelfCert(zap.NewNop(), filepath.Join(c.config.Dir, "tls"),
 		[]string{"127.0.0.1:0"}, 1, x509.ExtKeyUsageClientAuth)
@@ -93,7 +93,7 @@ func (c *Cluster) createCertificate() (err error) {
 	return err
 }
 
-// Start starts all members that do not run.
+// Start starts all members that are not running.
 func (c *Cluster) Start() error {
 	for _, m := range c.Members {
 		if err := m.Start(); err != nil {
@@ -103,7 +103,7 @@ func (c *Cluster) Start() error {
 	return nil
 }
 
-// Close ends all processes. Their files stay.
+// Close kills all processes, and keeps their files.
 func (c *Cluster) Close() {
 	for _, m := range c.Members {
 		m.Kill()
@@ -112,7 +112,7 @@ func (c *Cluster) Close() {
 	c.releasePorts()
 }
 
-// Addresses are those for clients.
+// Addresses returns the members' client addresses.
 func (c *Cluster) Addresses() (all []string) {
 	for _, m := range c.Members {
 		all = append(all, m.Client)
@@ -120,7 +120,7 @@ func (c *Cluster) Addresses() (all []string) {
 	return all
 }
 
-// Restore makes the data directories of a new cluster, with a command of the offline tool.
+// Restore creates the data directories of a new cluster, with a command of the offline tool.
 func (c *Cluster) Restore(ctx context.Context, command ...string) error {
 	for _, m := range c.Members {
 		if err := c.config.Program.RunUtl(ctx, slices.Concat(command, m.identityFlags())...); err != nil {

@@ -8,12 +8,12 @@ import (
 	"path/filepath"
 )
 
-// Damaged says whether bits were flipped in the member's files since it was last wiped. Such a
-// member may end with exit code 1, however much later it finds the damage.
+// Damaged reports whether bits were flipped in the member's files since it was last wiped. Such a
+// member may exit with code 1 whenever it detects the corruption.
 func (m *Member) Damaged() bool { return m.damaged.Load() }
 
-// FlipBit flips one bit in one of the member's files, and says where. It returns "" if it found
-// no place, as files come and go while the member runs.
+// FlipBit flips one bit in one of the member's files, and returns the location. It returns "" if it
+// found none, as a running member creates and removes files.
 func (m *Member) FlipBit(r *rand.Rand) string {
 	files := listFiles(filepath.Join(m.Dir, "member"))
 	for attempt := 0; attempt < 100 && len(files) > 0; attempt++ {
@@ -28,7 +28,7 @@ func (m *Member) FlipBit(r *rand.Rand) string {
 	return ""
 }
 
-// flipAt leaves zeros alone: most of them are room that is reserved for the log.
+// flipAt skips zero bytes, as most of them are preallocated WAL space.
 func (m *Member) flipAt(path string, offset int64, bit byte) bool {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -49,7 +49,7 @@ type file struct {
 	bytes int64
 }
 
-// listFiles leaves out what goes away while it looks.
+// listFiles returns the regular files under dir, except those removed during the walk.
 func listFiles(dir string) (files []file) {
 	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {

@@ -15,46 +15,46 @@ import (
 	"github.com/detcd/detcd/netio/processtest"
 )
 
-// stopTimeout is how long a member may take to end when it is asked to.
+// stopTimeout is how long a member may take to exit after SIGTERM.
 const stopTimeout = time.Minute
 
-// Member is a place in the cluster. One that is replaced keeps its name and addresses.
+// Member is a server in the cluster. A replacement keeps its name and addresses.
 type Member struct {
 	Name, Dir string
 	Client    string // host:port
-	// Program runs from the next start on.
+	// Program is used from the next start.
 	Program Program
 
 	cluster       *Cluster
-	peer, proxy   string // the others know only the proxy's address
-	joinsExisting bool   // it is no founder
+	peer, proxy   string // peers know only the proxy's address
+	joinsExisting bool   // --initial-cluster-state=existing
 	mayExit       bool
 	damaged       atomic.Bool
 	process       atomic.Pointer[process]
 }
 
 // Unmanaged returns a member that the caller configures and starts with StartCommand. It may exit
-// by itself, as after its removal; fail hears only of panics and other bugs.
+// by itself, as after its removal; fail is called only for panics and other bugs.
 func Unmanaged(name, dir string, fail func(error)) *Member {
 	return &Member{Name: name, Dir: dir, mayExit: true, cluster: &Cluster{config: Config{Fail: fail}}}
 }
 
-// process is one life of a member.
+// process is one run of a member.
 type process struct {
 	*processtest.Process
 	program Program
-	// killed and stopped say how the test has ended it.
+	// killed and stopped record that the test sent SIGKILL or SIGTERM.
 	killed, stopped atomic.Bool
-	exitChecked     chan struct{} // closed when it has ended, and that is judged
+	exitChecked     chan struct{} // closed after checkExit
 }
 
-// PeerURL is where the other members reach this one.
+// PeerURL returns the URL at which peers reach the member.
 func (m *Member) PeerURL() string { return m.cluster.url(m.proxy) }
 
-// Log is the file with all that the member's processes have printed.
+// Log returns the path of the server log, which all the member's processes share.
 func (m *Member) Log() string { return m.Dir + ".log" }
 
-// identityFlags are the flags that a restore needs, too.
+// identityFlags returns the flags that a restore also needs.
 func (m *Member) identityFlags() []string {
 	return []string{"--name", m.Name, "--data-dir", m.Dir, "--initial-cluster-token", "torture",
 		"--initial-advertise-peer-urls", m.PeerURL(), "--initial-cluster", m.cluster.initialCluster()}
@@ -81,7 +81,7 @@ func (m *Member) flags() []string {
 	return flags
 }
 
-// running returns the process; nil if there is none.
+// running returns the running process, or nil.
 func (m *Member) running() *process {
 	p := m.process.Load()
 	if p == nil {
@@ -95,10 +95,10 @@ func (m *Member) running() *process {
 	}
 }
 
-// Runs says whether the member has a process.
+// Runs reports whether the member's process is running.
 func (m *Member) Runs() bool { return m.running() != nil }
 
-// Start starts the member, unless it runs.
+// Start starts the member, unless it is running.
 func (m *Member) Start() error {
 	cmd := exec.Command(m.Program.Path, m.flags()...)
 	cmd.Env = append(processtest.Environ(), "GORACE=halt_on_error=1")
@@ -134,8 +134,8 @@ func (m *Member) StartCommand(cmd *exec.Cmd) error {
 	return nil
 }
 
-// checkExit allows one end that the test has not made: a damaged member may refuse to go on, if
-// it says why.
+// checkExit fails the test for a logged bug or an unexpected exit. A damaged member may exit with
+// code 1, if it logs the corruption.
 func (m *Member) checkExit(p *process, state *os.ProcessState, logOffset int64) {
 	bug, last := readLog(m.Log(), logOffset)
 	refused := m.damaged.Load() && state.ExitCode() == 1 && corruptionPattern.MatchString(last)
@@ -150,14 +150,16 @@ func (m *Member) checkExit(p *process, state *os.ProcessState, logOffset int64) 
 	}
 }
 
-// corruptionPattern are words for it, or the names of the small files that have errors of their own.
+// corruptionPattern matches corruption errors, and the names of the small files that have their own
+// errors.
 var corruptionPattern = regexp.MustCompile("corrupt|damaged|is missing|IDENTITY|FORMAT")
 
-// bugMarkers are what a process prints when it panics or has a race, also if it goes on.
+// bugMarkers appear in the log after a panic or data race, even if the process survives.
 var bugMarkers = []string{"panic: ", "fatal error: ", "WARNING: DATA RACE",
 	"a bug has ended a call", "a bug in detcd"}
 
-// readLog returns the first lines that tell of a bug, and the last ones, from an offset on.
+// readLog returns the first lines of a bug report, and the last lines of the log, from logOffset
+// on.
 func readLog(path string, logOffset int64) (bug, last string) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -187,13 +189,13 @@ func readLog(path string, logOffset int64) (bug, last string) {
 	}
 }
 
-// Kill ends members at the same moment, as kill -9 does.
+// Kill sends SIGKILL to the members simultaneously, and waits for them.
 func Kill(members ...*Member) {
 	var killed []*process
 	for _, m := range members {
 		if p := m.running(); p != nil {
 			p.killed.Store(true)
-			_ = p.Kill() // it may have ended just now
+			_ = p.Kill() // it may have just exited
 			killed = append(killed, p)
 		}
 	}
@@ -202,17 +204,17 @@ func Kill(members ...*Member) {
 	}
 }
 
-// Kill ends the member as kill -9 does.
+// Kill sends SIGKILL to the member, and waits for it.
 func (m *Member) Kill() { Kill(m) }
 
-// Stop asks the member to end, and waits for that.
+// Stop sends SIGTERM to the member, and waits for it to exit.
 func (m *Member) Stop() error {
 	p := m.running()
 	if p == nil {
 		return nil
 	}
 	p.stopped.Store(true)
-	if err := p.Signal(syscall.SIGTERM); err != nil { // it has ended, or the system has no signals
+	if err := p.Signal(syscall.SIGTERM); err != nil { // it has exited, or the system has no signals
 		m.Kill()
 	}
 	if !p.EndsWithin(stopTimeout) {
@@ -222,7 +224,7 @@ func (m *Member) Stop() error {
 	return nil
 }
 
-// Pause has the process stand still, or go on. Windows can't.
+// Pause suspends or resumes the process. It does nothing on Windows.
 func (m *Member) Pause(paused bool) {
 	if p := m.running(); p != nil {
 		pause(p.Process.Process, paused)

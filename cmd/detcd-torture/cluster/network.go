@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Network is a proxy before each member's peer port.
+// Network is a TCP proxy in front of each member's peer port.
 type Network struct {
 	members   []*Member
 	listeners []net.Listener
@@ -17,15 +17,15 @@ type Network struct {
 	wg        sync.WaitGroup
 
 	mu sync.Mutex
-	// The connections of now end with this context.
+	// Canceling connCtx closes the current connections.
 	connCtx     context.Context
 	cancelConns context.CancelFunc
 }
 
-// Trouble is what the network does to bytes. The zero Trouble passes them on at once.
+// Trouble is a network fault: a partition or a delay. The zero value is a healthy network.
 type Trouble struct {
-	// Cut says whether bytes from one member to another are held back. A member that is not known
-	// is nil.
+	// Cut reports whether traffic from one member to another is blocked. An unidentified member is
+	// nil.
 	Cut   func(from, to *Member) bool
 	Delay time.Duration
 }
@@ -46,10 +46,10 @@ func newNetwork(members []*Member) (*Network, error) {
 	return n, nil
 }
 
-// Set replaces the trouble. What was held back is passed on, as TCP does when a cut ends.
+// Set replaces the fault. Blocked data is then delivered, as TCP does after a partition.
 func (n *Network) Set(t Trouble) { n.fault.Store(&t) }
 
-// Reset closes all connections between members. What was held back is lost.
+// Reset closes all connections between members. Blocked data is lost.
 func (n *Network) Reset() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -88,7 +88,7 @@ func (n *Network) proxy(in net.Conn, to *Member) {
 	ctx, cancel := context.WithCancel(n.connCtx)
 	n.mu.Unlock()
 	defer cancel()
-	// That takes a while to find out, and only a cut needs it.
+	// The lookup is slow, and only a partition needs it.
 	from := sync.OnceValue(func() *Member { return dialerOf(in, n.members) })
 	forward := func(src, dst net.Conn, cut func(*Trouble) bool) {
 		chunks := make(chan chunk, maxChunksInFlight)
@@ -100,7 +100,7 @@ func (n *Network) proxy(in net.Conn, to *Member) {
 	<-ctx.Done()
 }
 
-// A connection has at most 4 MiB under way in each direction, as a long line has.
+// A connection has at most 4 MiB in flight in each direction, like a long-distance link.
 const chunkBytes, maxChunksInFlight = 64 << 10, 64
 
 type chunk struct {
@@ -123,7 +123,7 @@ func readChunks(ctx context.Context, src net.Conn, chunks chan<- chunk) {
 	}
 }
 
-// writeChunks holds back the end of a connection, too: behind a cut nobody hears of it.
+// writeChunks also delays the close of a connection, as a partition hides that too.
 func (n *Network) writeChunks(
 	ctx context.Context,
 	dst net.Conn,

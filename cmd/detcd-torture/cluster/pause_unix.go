@@ -12,5 +12,5 @@ func pause(p *os.Process, paused bool) {
 	if paused {
 		signal = syscall.SIGSTOP
 	}
-	_ = p.Signal(signal) // it may have ended just now
+	_ = p.Signal(signal) // it may have just exited
 }

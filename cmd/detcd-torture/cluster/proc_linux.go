@@ -13,7 +13,7 @@ import (
 func memoryOf(pid int) (current, peak int64) {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
-		return 0, 0 // it has ended
+		return 0, 0 // it has exited
 	}
 	s, err := p.NewStatus()
 	if err != nil {
@@ -22,11 +22,11 @@ func memoryOf(pid int) (current, peak int64) {
 	return int64(s.RssAnon), int64(s.VmHWM) - int64(s.RssFile)
 }
 
-// dialerOf finds the member at the other end of a connection; nil if it has gone.
+// dialerOf returns the member that dialed conn, or nil if it is gone.
 func dialerOf(conn net.Conn, members []*Member) *Member {
 	from := fmt.Sprintf(":%04X", conn.RemoteAddr().(*net.TCPAddr).Port)
 	to := fmt.Sprintf(":%04X", conn.LocalAddr().(*net.TCPAddr).Port)
-	sockets, _ := os.ReadFile("/proc/net/tcp") // without it nobody is found
+	sockets, _ := os.ReadFile("/proc/net/tcp") // on an error nothing matches
 	for line := range strings.Lines(string(sockets)) {
 		const local, remote, inode = 1, 2, 9
 		f := strings.Fields(line)

@@ -6,5 +6,5 @@ import "net"
 
 func memoryOf(int) (current, peak int64) { return 0, 0 }
 
-// dialerOf can't tell here. So only the connections to a member are cut, and not those from it.
+// dialerOf works only on Linux. Elsewhere a partition blocks only a member's incoming connections.
 func dialerOf(net.Conn, []*Member) *Member { return nil }

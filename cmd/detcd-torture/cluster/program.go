@@ -17,15 +17,15 @@ import (
 // Program is a server binary that takes etcd's flags.
 type Program struct {
 	Path string
-	// Detcd says that it has detcd's own flags and calls, and makes detcd's own promises.
+	// Detcd is set if it has detcd's flags, calls and guarantees.
 	Detcd bool
-	// Ships says that it has --backup-to, as earlier builds of detcd have not.
+	// Ships is set if it supports continuous backup (--backup-to), unlike early builds of detcd.
 	Ships bool
-	// Race says that it was built with the race detector, which multiplies its memory.
+	// Race is set if it was built with the race detector, which multiplies its memory.
 	Race bool
 }
 
-// Identify asks a binary what it is.
+// Identify runs a server binary to detect its features.
 func Identify(path string) (Program, error) {
 	resolved, err := exec.LookPath(path)
 	if err != nil {
@@ -40,16 +40,17 @@ func Identify(path string) (Program, error) {
 	}
 	p := Program{Path: resolved, Detcd: strings.Contains(string(output), "detcd")}
 	if p.Detcd {
-		help, _ := exec.CommandContext(ctx, resolved, "--help").Output() // what fails has no such flag
+		// on an error the flag is not found
+		help, _ := exec.CommandContext(ctx, resolved, "--help").Output()
 		p.Ships = strings.Contains(string(help), "--backup-to")
 	}
-	if info, err := buildinfo.ReadFile(resolved); err == nil { // a script has none
+	if info, err := buildinfo.ReadFile(resolved); err == nil { // a script has no build info
 		p.Race = slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 	}
 	return p, nil
 }
 
-// Utl finds the tool that restores this server's backups. It lies beside the server.
+// Utl returns the path of the offline tool, detcdutl or etcdutl, in the server's directory.
 func (p Program) Utl() (string, error) {
 	name := "etcdutl"
 	if p.Detcd {
@@ -62,7 +63,7 @@ func (p Program) Utl() (string, error) {
 	return path, nil
 }
 
-// RunUtl runs that tool. An error has all that it has said.
+// RunUtl runs the offline tool. An error includes its output.
 func (p Program) RunUtl(ctx context.Context, args ...string) error {
 	utl, err := p.Utl()
 	if err != nil {

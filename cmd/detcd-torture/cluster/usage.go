@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// DiskBytes is what the member's data takes. What a repair has put aside does not count.
+// DiskBytes returns the size of the member's files, except those that a repair has set aside.
 func (m *Member) DiskBytes() (sum int64) {
 	for _, f := range listFiles(filepath.Join(m.Dir, "member")) {
 		sum += f.bytes
@@ -22,9 +22,8 @@ func (m *Member) DiskBytes() (sum int64) {
 	return sum
 }
 
-// Memory is what the process takes now, and the most that it has taken. The pages of its binary do
-// not count, as the system takes them back before it kills. Both are 0 where that is not known:
-// on other systems than Linux, and with the race detector.
+// Memory returns the process's current and peak RSS. File-backed pages are excluded, as the kernel
+// reclaims them before an OOM kill. Both are 0 outside Linux, and with the race detector.
 func (m *Member) Memory() (current, peak int64) {
 	if p := m.running(); p != nil && !p.program.Race {
 		return memoryOf(p.Pid)
@@ -32,12 +31,12 @@ func (m *Member) Memory() (current, peak int64) {
 	return 0, 0
 }
 
-// Holdings are what a process holds on to.
+// Holdings is the resource usage of a process.
 type Holdings struct {
 	Goroutines, Descriptors, HeapBytes int64
 }
 
-// Holdings asks the member, after it has collected its garbage.
+// Holdings forces a garbage collection, and returns the member's resource usage.
 func (m *Member) Holdings() (Holdings, error) {
 	for range 2 { // pools are emptied by the second collection
 		if _, err := m.httpGet("/debug/pprof/heap?gc=1"); err != nil {
@@ -62,7 +61,7 @@ func (m *Member) Holdings() (Holdings, error) {
 	return h, nil
 }
 
-// Unshipped is the age of the oldest entry that the member does not know to be in its bucket.
+// Unshipped returns the backup lag: the age of the oldest entry that is not known to be uploaded.
 func (m *Member) Unshipped() (time.Duration, error) {
 	const name = "detcd_backup_unshipped_age_seconds"
 	families, err := m.metrics()
@@ -89,8 +88,8 @@ func (m *Member) metrics() (map[string]*dto.MetricFamily, error) {
 	return families, nil
 }
 
-// SaveProfiles writes what the member is doing, and what it holds, beside its log. One that does
-// not answer has none.
+// SaveProfiles saves the member's goroutines, heap profile and metrics next to its log. It gives up
+// at the first error.
 func (m *Member) SaveProfiles() {
 	for suffix, path := range map[string]string{".goroutines": "/debug/pprof/goroutine?debug=1",
 		".heap": "/debug/pprof/heap", ".metrics": "/metrics"} {

@@ -17,13 +17,14 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// call is a request with its method, and an empty answer.
+// call is a request with its method, and an empty response.
 type call struct {
 	method            string
 	request, response proto.Message
 }
 
-// startAdmin makes the calls that no other client makes, and takes backups that it throws away.
+// startAdmin starts the clients that make maintenance and auth calls, stream snapshots, and send
+// invalid requests.
 func startAdmin(p *Phase) {
 	var calls []call
 	p.spawn(p.Root, 50*time.Millisecond, func(ctx context.Context, c *client) error {
@@ -35,9 +36,9 @@ func startAdmin(p *Phase) {
 		return c.conn.Invoke(ctx, next.method, next.request, next.response)
 	})
 	p.spawn(p.Root, 5*time.Second, func(ctx context.Context, c *client) error {
-		defer c.disconnect() // the next one goes by another way
+		defer c.disconnect() // the next step picks another protocol
 		var err error
-		if c.Calm && c.conn.Kind >= way.Gzip { // on a busy machine that takes minutes
+		if c.Calm && c.conn.Kind >= way.Gzip { // these protocols take minutes on a busy machine
 			address := c.conn.Address
 			c.disconnect()
 			if c.conn, err = c.Dial(address); err != nil {
@@ -52,7 +53,8 @@ func startAdmin(p *Phase) {
 		}
 		return err
 	})
-	// Each mistake is made at the beginning of a phase, so that a short one has all their errors.
+	// Each invalid request is sent at the start of a phase, so that a short phase sees all their
+	// errors.
 	sent := 0
 	p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
 		all := invalidRequests()
@@ -77,7 +79,7 @@ func (c *client) inspectCalls() []call {
 		{pb.Maintenance_Hash_FullMethodName, &pb.HashRequest{}, &pb.HashResponse{}},
 		{pb.Maintenance_HashKV_FullMethodName, &pb.HashKVRequest{}, &pb.HashKVResponse{}},
 		{pb.Maintenance_Downgrade_FullMethodName, &pb.DowngradeRequest{Version: "3.0"},
-			&pb.DowngradeResponse{}}, // is refused
+			&pb.DowngradeResponse{}}, // is rejected
 		{pb.Cluster_MemberList_FullMethodName, &pb.MemberListRequest{Linearizable: c.oneIn(2)},
 			&pb.MemberListResponse{}},
 		{pb.Lease_LeaseLeases_FullMethodName, &pb.LeaseLeasesRequest{}, &pb.LeaseLeasesResponse{}},
@@ -102,7 +104,7 @@ func (c *client) inspectCalls() []call {
 	}...)
 }
 
-// authCalls are the life of a user and a role. They are made also while authentication is off.
+// authCalls creates, changes and deletes a user and a role, even if authentication is disabled.
 func (c *client) authCalls() []call {
 	name := fmt.Sprint("guest", c.rand.Uint32())
 	key := []byte("guest/")
@@ -147,7 +149,7 @@ func (c *client) authCalls() []call {
 	}
 }
 
-// invalidRequests are requests that must be refused.
+// invalidRequests returns requests that must be rejected.
 func invalidRequests() []proto.Message {
 	key := []byte("mistake")
 	put, get := &pb.PutRequest{Key: key}, &pb.RangeRequest{Key: key}

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// startBulk has clients ask for much: all kinds of requests, over any number of large values.
+// startBulk starts clients that send all kinds of requests over many large values.
 func startBulk(p *Phase) {
 	for range 3 {
 		p.spawn(p.App, 60*time.Millisecond, func(ctx context.Context, c *client) error {
@@ -31,7 +31,7 @@ func startBulk(p *Phase) {
 
 func bulkKey(n int) []byte { return numberedKey("bulk/", n) }
 
-// randomBulkRange is mostly narrow. Only among faults it may have all keys.
+// randomBulkRange usually returns a narrow range. Only in a storm may it cover all keys.
 func (c *client) randomBulkRange() (key, end []byte) {
 	width := int(c.logUniform(1, 40))
 	switch {
@@ -92,7 +92,7 @@ func (c *client) streamBulk(ctx context.Context) error {
 	})
 }
 
-// watchBulk watches from the past for a moment, and leaves in the middle of what comes.
+// watchBulk briefly watches from an old revision, and cancels while events are arriving.
 func (c *client) watchBulk(ctx context.Context) error {
 	r := &pb.WatchCreateRequest{PrevKv: c.oneIn(2), Fragment: c.oneIn(2),
 		StartRevision: max(0, c.journal.head.Load()-c.logUniform(10, 3000))}
@@ -117,7 +117,7 @@ func (c *client) watchBulk(ctx context.Context) error {
 	return err
 }
 
-// startSteady updates a few keys without a rest, as a busy Kubernetes does.
+// startSteady updates a few keys continuously, as a busy Kubernetes cluster does.
 func startSteady(p *Phase) {
 	const clients, keys, size = 4, 20, 100_000
 	for range clients {
@@ -133,11 +133,11 @@ func startSteady(p *Phase) {
 	}
 }
 
-// startCompactor compacts to what was the newest revision at its last step, or to the newest.
+// startCompactor compacts periodically, to the revision of its previous step or to the current one.
 func startCompactor(p *Phase) {
 	var previous int64
 	p.spawn(p.Root, 2*time.Second, func(ctx context.Context, c *client) error {
-		// A slow server may need longer for an informer's lists than there is between two steps.
+		// On a slow server, an informer's lists may take longer than the compaction interval.
 		if _, informerServed := p.served.Load(servedInformer); p.Calm && p.Kube && !informerServed {
 			return nil
 		}

@@ -12,22 +12,22 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// What Fill puts for bursts to read: a list of small values, and one larger value.
+// Fill writes these keys for bursts to read: a list of small values, and one larger value.
 const (
 	burstList, burstListKeys, burstListBytes = "burst/list/", 300, 1000
 	burstKey, burstKeyBytes                  = "burst/value", 60_000
 )
 
-// startBursts makes thousands of calls at once: on one connection, as a program does that starts,
-// or on many, as all nodes of a cluster do.
+// startBursts makes thousands of concurrent calls: on one connection, like a starting program, or
+// on many, like all nodes of a cluster.
 func startBursts(p *Phase) {
 	round := int(p.seeds.Uint32())
 	p.spawn(p.App, 1500*time.Millisecond, func(ctx context.Context, c *client) error {
-		defer c.disconnect() // the next one goes by another way
+		defer c.disconnect() // the next step picks another protocol
 		round++
 		calls, call := c.burst(round)
 		conns := []*way.Conn{c.conn}
-		if c.conn.Kind >= way.Gzip { // the client itself would need all processors
+		if c.conn.Kind >= way.Gzip { // the client itself would need all CPUs
 			calls /= 20
 		} else if c.oneIn(3) {
 			target := way.Target{Address: c.conn.Address, TLS: c.TLS, Login: c.login}
@@ -53,14 +53,14 @@ func startBursts(p *Phase) {
 		if wg.Wait(); !failed.Load() {
 			c.markServed(servedBurst)
 		}
-		// Other clients are the same user, and wait behind its bursts. Without a pause that grows
-		// with them, a slow server would have no time for those between two compactions.
+		// Other clients share this user, and queue behind its bursts. The pause grows with the
+		// burst, so that a slow server can still serve them between two compactions.
 		sleep(p.stopCtx, time.Since(start))
 		return nil
 	})
 }
 
-// burstCall is the call of a burst that has a number.
+// burstCall makes one numbered call of a burst.
 type burstCall func(ctx context.Context, conn *way.Conn, number int) error
 
 func (c *client) burst(round int) (calls int, _ burstCall) {

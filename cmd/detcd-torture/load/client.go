@@ -13,27 +13,27 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// Patience is how long anything may take while there are no faults. No sound server needs that,
-// even on a busy machine.
+// Patience is the timeout of any operation while there are no faults. A healthy server never
+// reaches it, even on a busy machine.
 const Patience = time.Minute
 
-// stormStepTimeout is how long a step waits among faults. It is longer than a member's own timeout.
+// stormStepTimeout is a step's timeout in a storm. It exceeds a member's own request timeout.
 const stormStepTimeout = 8 * time.Second
 
-// Manners are the ways in which clients are rude, at any moment of a step.
+// Manners selects client misbehavior, which may occur at any moment of a step.
 type Manners struct {
-	Cancel bool // by a cancel or a deadline
-	Stall  bool // they stop reading
+	Cancel bool // by cancellation or a deadline
+	Stall  bool // stop reading
 	HangUp bool
 }
 
-// client does one step after the other, at any member and by any way.
+// client runs steps sequentially, with a random member and protocol.
 type client struct {
 	*Phase
 	rand  *rand.Rand
 	login *way.Login
-	conn  *way.Conn // nil: the next step dials
-	// disrupted says that the client has disturbed the present step. What comes of it is no error.
+	conn  *way.Conn // if nil, the next step dials
+	// disrupted is set if the client misbehaves in the current step, whose error is then expected.
 	disrupted bool
 }
 
@@ -41,10 +41,10 @@ func (p *Phase) newClient(login *way.Login) *client {
 	return &client{Phase: p, rand: rand.New(rand.NewPCG(p.seeds.Uint64(), 0)), login: login}
 }
 
-// step is what a client does again and again.
+// step is one iteration of a client.
 type step func(ctx context.Context, c *client) error
 
-// spawn starts a client that rests between its steps, for pace on average.
+// spawn starts a client that pauses between steps, for interval on average.
 func (p *Phase) spawn(login *way.Login, interval time.Duration, do step) {
 	c := p.newClient(login)
 	p.clients.Go(func() {
@@ -59,7 +59,7 @@ func (p *Phase) spawn(login *way.Login, interval time.Duration, do step) {
 	})
 }
 
-// runStep does one step, and counts what came of it.
+// runStep runs one step, and records its result.
 func (c *client) runStep(m Manners, do step) error {
 	timeout := stormStepTimeout
 	if c.Calm {
@@ -93,7 +93,7 @@ func (c *client) recordResult(err error) {
 	}
 }
 
-// misbehave draws what the client does to a step, and when. undo is for the end of the step.
+// misbehave chooses a random disruption for a step, and its time. Call cleanup after the step.
 func (c *client) misbehave(
 	ctx context.Context,
 	m Manners,
@@ -114,7 +114,7 @@ func (c *client) misbehave(
 		action, disconnect = func() { conn.Close(); cancel() }, true
 	case m.Stall && n == 7:
 		stall := time.Duration(c.logUniform(10_000_000, 3_000_000_000))
-		abandon := m.HangUp && c.oneIn(2) // it never reads what waits for it
+		abandon := m.HangUp && c.oneIn(2) // disconnect without reading the pending data
 		action, disconnect = func() {
 			if conn.Stall(stall); abandon {
 				time.AfterFunc(stall*9/10, func() { conn.Close(); cancel() })
@@ -142,14 +142,14 @@ func (c *client) disconnect() {
 	}
 }
 
-// retry does a step politely until it succeeds.
+// retry repeats a step without misbehavior until it succeeds.
 func (c *client) retry(desc string, do func(context.Context) error) error {
 	return Eventually(c.ctx, desc, func(context.Context) error {
 		return c.runStep(Manners{}, func(ctx context.Context, _ *client) error { return do(ctx) })
 	})
 }
 
-// Eventually calls try until it returns nil, for twice Patience.
+// Eventually calls attempt until it returns nil, for up to twice Patience.
 func Eventually(ctx context.Context, desc string, attempt func(context.Context) error) error {
 	for deadline := time.Now().Add(2 * Patience); ; sleep(ctx, 100*time.Millisecond) {
 		attemptCtx, cancel := context.WithTimeout(ctx, Patience)
@@ -179,7 +179,7 @@ func (c *client) oneIn(n int) bool { return c.rand.IntN(n) == 0 }
 
 func (c *client) serializable() bool { return c.oneIn(2) && c.Stale }
 
-// logUniform draws a number so that each order of magnitude is as likely as the others.
+// logUniform returns a random number from lo to hi, with each order of magnitude equally likely.
 func (c *client) logUniform(lo, hi int64) int64 {
 	return int64(float64(lo) * math.Pow(float64(hi)/float64(lo), c.rand.Float64()))
 }

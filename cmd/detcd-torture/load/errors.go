@@ -14,7 +14,7 @@ import (
 // Tally counts the steps of all clients.
 type Tally struct {
 	Answered, Failed atomic.Int64
-	// GivenUp are steps that failed after their own client had disturbed them.
+	// GivenUp counts steps that failed after their own client disrupted them.
 	GivenUp atomic.Int64
 }
 
@@ -34,7 +34,7 @@ func (e *Errors) add(err error) {
 	e.kinds[kind]++
 }
 
-// Kinds says how often each has come.
+// Kinds returns the count of each kind.
 func (e *Errors) Kinds() map[string]int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -43,7 +43,8 @@ func (e *Errors) Kinds() map[string]int {
 
 var variableParts = regexp.MustCompile(`"[a-z]+/[^"]*"|[0-9a-f]*[0-9]([0-9a-f.:]*[0-9a-f])?`)
 
-// KindOf is an error's code and message, without keys and numbers. It is the same by every way.
+// KindOf returns an error's code and message, without keys and numbers. It is the same for every
+// protocol.
 func KindOf(err error) string {
 	s := status.Convert(err)
 	if e, ok := errors.AsType[rpctypes.EtcdError](err); ok {

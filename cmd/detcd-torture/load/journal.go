@@ -20,27 +20,27 @@ import (
 
 const journalWriters, journalReaders, journalKeys = 3, 2, 24
 
-// journal is keys of which every change is known, with its revision. That stands in for the
-// members' log, which the simulator can read and a client can't.
+// journal is a set of keys for which every change and its revision are known. It replaces the Raft
+// log, which the simulator can read but a client cannot.
 type journal struct {
 	*Phase
 	writers []*writer
-	history history // answered requests only
-	// head is the newest revision that a writer has been told of.
+	history history // completed requests only
+	// head is the latest revision that a writer has received.
 	head atomic.Int64
 
 	mu  sync.Mutex
 	log []linearizability.Applied // Index is the revision
 }
 
-// writer counts its writes in a key of its own. Each write is made only if that count is right.
-// So it can be sent again and again, happens once, and the key tells at which revision.
+// writer counts its writes in the version of its own key, which each write compares. A write can
+// thus be retried, is applied once, and leaves its revision in that key.
 type writer struct {
 	id       int
 	counter  []byte
 	written  int64
-	pending  *pb.TxnRequest // nil: the last one is known to have happened
-	callTime uint64         // when next was first sent
+	pending  *pb.TxnRequest // nil once the last write is confirmed
+	callTime uint64         // when pending was first sent
 }
 
 func startJournal(p *Phase) *journal {
@@ -66,7 +66,7 @@ func startJournal(p *Phase) *journal {
 
 func (j *journal) key(n int) []byte { return numberedKey(j.prefix("journal"), n) }
 
-// randomRange is one key, some, or all with the writers' counters.
+// randomRange returns one key, several, or all including the writers' counters.
 func (j *journal) randomRange(c *client) (key, end []byte) {
 	switch first := c.rand.IntN(journalKeys); c.rand.IntN(3) {
 	case 0:
@@ -77,7 +77,7 @@ func (j *journal) randomRange(c *client) (key, end []byte) {
 	return []byte(j.prefix("journal")), prefixEnd(j.prefix("journal"))
 }
 
-// randomOp is about keys from one number up to another.
+// randomOp returns a transaction operation that writes only keys in [from, to).
 func (j *journal) randomOp(c *client, from, to int) proto.Message {
 	key := j.key(from + c.rand.IntN(to-from))
 	size := c.logUniform(minValueBytes, 4000)
@@ -108,7 +108,7 @@ func (j *journal) write(ctx context.Context, c *client, w *writer) error {
 		for parts, i := 1+c.rand.IntN(3), 0; i < parts; i++ { // no key may be written twice
 			changes = append(changes, j.randomOp(c, i*journalKeys/parts, (i+1)*journalKeys/parts))
 		}
-		// With the value before it, this is a revision that a watch is told in fragments.
+		// With prev_kv, this revision is large enough for a fragmented watch response.
 		switch key := j.key(journalKeys); {
 		case w.id > 0:
 		case w.written%200 == 10, w.written%200 == 11:
@@ -131,7 +131,7 @@ func (j *journal) write(ctx context.Context, c *client, w *writer) error {
 		j.history.add(j.World, w.id, w.callTime, w.pending, resp)
 	} else if kvs := resp.Responses[0].GetResponseRange().GetKvs(); len(kvs) == 1 &&
 		kvs[0].Version == w.written+1 {
-		revision = kvs[0].ModRevision // an earlier try has done it
+		revision = kvs[0].ModRevision // an earlier attempt was applied
 	} else {
 		j.Fail(fmt.Errorf("a write is lost, or was made twice: %d to %s were acknowledged, "+
 			"and now there is %v", w.written, w.counter, kvs))
@@ -154,7 +154,7 @@ func (j *journal) read(ctx context.Context, c *client, clientID int, r *pb.Range
 	return err
 }
 
-// finishWrites finishes the writes that are open, and reads what has come of all.
+// finishWrites completes the pending writes, and reads the final state.
 func (j *journal) finishWrites() error {
 	c := j.newClient(j.App)
 	defer c.disconnect()
@@ -169,8 +169,8 @@ func (j *journal) finishWrites() error {
 	})
 }
 
-// check has the model replay the writes. It must give each answer, at the revision that this
-// names. And these revisions must follow real time, together with those of other requests.
+// check replays the writes on the model, which must reproduce each response at its revision. Those
+// revisions, and those in others, must be consistent with real time.
 func (j *journal) check(others linearizability.History) ([]linearizability.Applied, error) {
 	if v := requests.CheckRevisions(slices.Concat(j.history.ops, others)); v != nil {
 		return nil, v
@@ -183,7 +183,7 @@ func (j *journal) check(others linearizability.History) ([]linearizability.Appli
 		return cmp.Compare(revisionOf(a.Response), revisionOf(b.Response))
 	})
 	state, log := model.New(), j.log
-	var writeResp proto.Message // the answer to the last write
+	var writeResp proto.Message // of the last write
 	for _, o := range completed {
 		revision := revisionOf(o.Response)
 		for ; len(log) > 0 && int64(log[0].Index) <= revision; log = log[1:] {
@@ -214,7 +214,7 @@ func (j *journal) check(others linearizability.History) ([]linearizability.Appli
 	return j.log, nil
 }
 
-// withoutHeaders is an answer without what says who has given it.
+// withoutHeaders returns a copy of a response with all headers cleared.
 func withoutHeaders(resp proto.Message) proto.Message {
 	resp = proto.Clone(resp)
 	walk(resp.ProtoReflect(), func(m protoreflect.Message) {

@@ -14,8 +14,8 @@ import (
 
 const kubePrefix, kubeObjects, kubePageSize = "kube/", 200, 50
 
-// startKube does what kube-apiserver does, through all layers of etcd's client. That client finds
-// its members by itself, and is not made to stall or hang up.
+// startKube imitates kube-apiserver with the full clientv3. That client picks its own endpoints,
+// and is never stalled or disconnected.
 func startKube(p *Phase) {
 	type kubeStep func(context.Context, *client, *clientv3.Client) error
 	withClient := func(interval time.Duration, do kubeStep) {
@@ -35,7 +35,7 @@ func startKube(p *Phase) {
 	withClient(100*time.Millisecond, runInformer)
 }
 
-// updateObject creates, changes or deletes an object, if nobody else has done so meanwhile.
+// updateObject creates, updates or deletes an object, by compare-and-swap on its mod revision.
 func updateObject(ctx context.Context, c *client, etcd *clientv3.Client) error {
 	key := numberedKey(kubePrefix, int(c.logUniform(1, kubeObjects)))
 	got, err := etcd.Get(ctx, string(key))
@@ -54,7 +54,8 @@ func updateObject(ctx context.Context, c *client, etcd *clientv3.Client) error {
 	return err
 }
 
-// runInformer lists, and keeps that list up to date by a watch. Then it must equal a new one.
+// runInformer lists the objects, and updates that cache from a watch. The cache must then equal a
+// new list.
 func runInformer(ctx context.Context, c *client, etcd *clientv3.Client) error {
 	cache, revision, err := listObjects(ctx, etcd, 0)
 	if err != nil {
@@ -79,7 +80,7 @@ func runInformer(ctx context.Context, c *client, etcd *clientv3.Client) error {
 		if m.IsProgressNotify() {
 			revision = max(revision, m.Header.Revision)
 		} else if c.oneIn(10) {
-			_ = etcd.RequestProgress(watchCtx) // the watch tells of what goes wrong
+			_ = etcd.RequestProgress(watchCtx) // the watch reports any failure
 		}
 	}
 	want, _, err := listObjects(ctx, etcd, revision)

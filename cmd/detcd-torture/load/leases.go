@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// leaseTTL, in seconds, is short, so that all leases run out in a calm phase.
+// leaseTTL, in seconds, is short, so that all leases expire within a calm phase.
 const leaseTTL = 3
 
 func startLeases(p *Phase) {
@@ -17,7 +17,7 @@ func startLeases(p *Phase) {
 	}
 }
 
-// holdLease keeps a key alive for a while. It must be there for the TTL after each renewal.
+// holdLease keeps a key alive for a while. The key must exist for the TTL after each renewal.
 func holdLease(ctx context.Context, c *client) error {
 	leases, renewed := pb.NewLeaseClient(c.conn), time.Now()
 	lease, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: leaseTTL})
@@ -68,7 +68,7 @@ func renew(ctx context.Context, leases pb.LeaseClient, id int64) (alive bool, _ 
 	if err != nil {
 		return false, err
 	}
-	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: id}) // Recv says what went wrong
+	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: id}) // Recv returns the error
 	resp, err := stream.Recv()
 	return resp.GetTTL() > 0, err
 }

@@ -18,7 +18,7 @@ func startLocks(p *Phase) {
 	}
 }
 
-// withLease gives a step a lease of its own. One that is given up leaves it to run out.
+// withLease gives a step its own lease. A failed step lets it expire.
 func withLease(do func(context.Context, *client, int64) error) step {
 	return func(ctx context.Context, c *client) error {
 		leases := pb.NewLeaseClient(c.conn)
@@ -26,7 +26,8 @@ func withLease(do func(context.Context, *client, int64) error) step {
 		if err != nil {
 			return err
 		}
-		// A calm phase begins with the places of clients that have gone. It may outlast this lease.
+		// A calm phase begins with the lock keys of disconnected clients. Waiting for them may
+		// outlast this lease.
 		waitCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer time.AfterFunc(leaseTTL*time.Second/2, cancel).Stop()
@@ -77,8 +78,8 @@ func winElection(ctx context.Context, c *client, lease int64) error {
 	return err
 }
 
-// checkExclusive writes a counter twice, each time only if the client's place is still there. So it was
-// there all the time, and nobody else may have written in between.
+// checkExclusive writes a counter twice, each time only if ownerKey exists. The client then held
+// the lock throughout, so no other may have written in between.
 func (c *client) checkExclusive(ctx context.Context, ownerKey []byte, desc string) error {
 	counter := "lock/counted while " + desc
 	var written []byte

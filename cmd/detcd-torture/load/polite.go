@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// Fill puts the keys that clients expect to find, unless they are there. It compacts.
+// Fill puts any missing keys that clients expect, and compacts.
 func (w *World) Fill(ctx context.Context, conn *way.Conn) error {
 	kv, c := pb.NewKVClient(conn), &client{rand: rand.New(rand.NewPCG(uint64(w.phases), 0))}
 	existing, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("bulk/"), RangeEnd: prefixEnd("burst/"),
@@ -42,13 +42,13 @@ func (w *World) Fill(ctx context.Context, conn *way.Conn) error {
 	return w.CompactAll(ctx, conn)
 }
 
-// Revision is the newest one, by a linearizable read.
+// Revision returns the current revision, by a linearizable read.
 func Revision(ctx context.Context, conn *way.Conn) (int64, error) {
 	resp, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")})
 	return resp.GetHeader().GetRevision(), err
 }
 
-// CompactAll forgets all history.
+// CompactAll compacts to the current revision.
 func (w *World) CompactAll(ctx context.Context, conn *way.Conn) error {
 	current, err := Revision(ctx, conn)
 	if err != nil {
@@ -61,8 +61,8 @@ func (w *World) CompactAll(ctx context.Context, conn *way.Conn) error {
 	return err
 }
 
-// Polite is a client that asks for nothing unusual, and tries nothing twice: puts, a large list,
-// a watch from the past, and a backup. Nobody may compact meanwhile.
+// Polite is a smoke test without retries: puts, a large list, a watch from an old revision, and a
+// snapshot. No compaction may run meanwhile.
 func Polite(ctx context.Context, conn *way.Conn) error {
 	const prefix, keys, size = "polite/", 40, 100_000
 	ctx, cancel := context.WithTimeout(ctx, Patience)
@@ -105,14 +105,14 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 
 var errBackupHash = errors.New("the backup does not end with its hash")
 
-// Backup writes a backup, and checks the hash at its end.
+// Backup streams a snapshot to w, and verifies its trailing hash.
 func Backup(ctx context.Context, conn *way.Conn, w io.Writer) error {
 	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
 	if err != nil {
 		return err
 	}
 	sum := sha256.New()
-	var last []byte // the hash has a message of its own
+	var last []byte // the hash is the last message
 	err = drain(stream, func(m *pb.SnapshotResponse) error {
 		sum.Write(last)
 		last = m.Blob
@@ -125,8 +125,8 @@ func Backup(ctx context.Context, conn *way.Conn, w io.Writer) error {
 	return err
 }
 
-// Contents is a hash of all keys and values that a member has at a revision. Unlike HashKV, it is
-// made of what clients get.
+// Contents returns a hash of a member's keys and values at a revision. Unlike HashKV, it is
+// computed from Range responses.
 func Contents(ctx context.Context, conn *way.Conn, revision int64) (string, error) {
 	sum, keys := sha256.New(), 0
 	r := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision, Limit: 20}

@@ -15,11 +15,11 @@ import (
 	"github.com/detcd/detcd/linearizability/requests"
 )
 
-// All clients fight over one register, and go on to the next after some requests: each write
-// whose outcome is unknown doubles porcupine's search.
+// All clients contend for one register, and move to the next after registerRequests: each write
+// with an unknown outcome doubles Porcupine's search.
 const registerClients, registerRequests = 5, 30
 
-// registers are single keys whose clients never repeat a request.
+// registers are single keys whose clients never retry a request.
 type registers struct {
 	history  history
 	requests atomic.Int64
@@ -28,7 +28,7 @@ type registers struct {
 func startRegisters(p *Phase) *registers {
 	r := new(registers)
 	for number := range registerClients {
-		var version int64 // that the client has seen last
+		var version int64 // the last that the client has read
 		p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
 			key := numberedKey(p.prefix("reg"), int(r.requests.Add(1)/registerRequests))
 			request := c.randomRegisterRequest(key, version)
@@ -66,10 +66,10 @@ func (c *client) randomRegisterRequest(key []byte, version int64) proto.Message 
 	return get
 }
 
-// NotLinearizable is a history for which porcupine has found no order.
+// NotLinearizable is the error for an operation history that Porcupine cannot linearize.
 type NotLinearizable struct {
 	*linearizability.Violation
-	// Draw writes porcupine's picture of it, as a page of HTML.
+	// Draw writes Porcupine's visualization as HTML.
 	Draw func(io.Writer) error
 }
 

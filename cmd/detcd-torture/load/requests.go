@@ -24,7 +24,7 @@ func deleteAll(prefix string) *pb.DeleteRangeRequest {
 	return &pb.DeleteRangeRequest{Key: []byte(prefix), RangeEnd: prefixEnd(prefix)}
 }
 
-// op makes a request a part of a transaction.
+// op wraps a request as a transaction operation.
 func op(request proto.Message) *pb.RequestOp {
 	switch r := request.(type) {
 	case *pb.RangeRequest:
@@ -49,7 +49,7 @@ func versionIs(key []byte, version int64) []*pb.Compare {
 		TargetUnion: &pb.Compare_Version{Version: version}}}
 }
 
-// sendKV sends a request about keys.
+// sendKV sends a Range, Put, DeleteRange or Txn request.
 func sendKV(
 	ctx context.Context,
 	conn grpc.ClientConnInterface,
@@ -87,7 +87,7 @@ func drain[M any](stream interface{ Recv() (M, error) }, handle func(M) error) e
 	}
 }
 
-// randomRangeOptions draws what a range can ask for, but for revisions.
+// randomRangeOptions sets random options of r, except for revisions.
 func (c *client) randomRangeOptions(r *pb.RangeRequest) *pb.RangeRequest {
 	r.Serializable, r.KeysOnly, r.CountOnly = c.serializable(), c.oneIn(5), c.oneIn(10)
 	if c.oneIn(4) {
@@ -100,22 +100,23 @@ func (c *client) randomRangeOptions(r *pb.RangeRequest) *pb.RangeRequest {
 	return r
 }
 
-// randomCompare compares values with one that is too short to be there.
+// randomCompare compares values with a single byte, which no stored value equals.
 func (c *client) randomCompare(key, end []byte) []*pb.Compare {
 	return []*pb.Compare{{Key: key, RangeEnd: end, Target: pb.Compare_VALUE,
 		Result:      pb.Compare_CompareResult(c.rand.IntN(len(pb.Compare_CompareResult_name))),
 		TargetUnion: &pb.Compare_Value{Value: []byte{pick[byte](c, 0, 128, 255)}}}}
 }
 
-// history is what clients have asked, and were told, with short values.
+// history is an operation history with abbreviated values.
 type history struct {
 	mu  sync.Mutex
 	ops linearizability.History
 }
 
-// add notes a request that was first sent at a stamp. answer is nil if there was none.
+// add records a request that was first sent at timestamp call. resp is nil if there was no
+// response.
 func (h *history) add(w *World, client int, call uint64, request, resp proto.Message) {
-	// Nobody knows which life of a member has answered. So each answer has one of its own.
+	// The responding process is unknown, so each operation gets its own incarnation.
 	o := linearizability.Operation{Client: client, Call: call, Incarnation: call,
 		Return: linearizability.Never}
 	if resp != nil {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// What clients come to when they are served. Their checks say nothing of a server that refuses
-// them all the time, or never answers.
+// Each kind of client must reach its milestone. Otherwise its checks would pass on a server that
+// always fails or never responds.
 const (
 	servedBurst    = "a burst is answered in full"
 	servedInformer = "an informer is compared with a list"
@@ -18,7 +18,7 @@ const (
 
 func (p *Phase) markServed(desc string) { p.served.Store(desc, true) }
 
-// AwaitServed waits until each kind of client in the plan has come to its check once.
+// AwaitServed waits until each kind of client in the plan has reached its milestone.
 func (p *Phase) AwaitServed() error {
 	required := map[string]bool{servedBurst: p.Bursts, servedInformer: p.Kube, servedLease: p.Leases,
 		servedLock: p.Locks, servedElection: p.Locks, servedBackup: p.Admin}

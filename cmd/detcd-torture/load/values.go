@@ -14,13 +14,14 @@ import (
 
 const (
 	minValueBytes, maxValueBytes = 10, 1_400_000
-	// BulkValueBytes is the mean of sizes that are spread between these.
+	// BulkValueBytes is the mean of the log-uniform sizes in that range.
 	BulkValueBytes = 118_000
-	// A value begins with bytes that no other has, and ends with a checksum of itself and its key.
+	// A value begins with unique bytes, and ends with a checksum of itself and its key.
 	uniqueBytes, checksumBytes = 6, 4
 )
 
-// filler is what values are cut from. The first part can't be compressed; the second one well.
+// filler is the source of value bytes. The first three quarters are incompressible; the last
+// compresses well.
 var filler = func() []byte {
 	b := make([]byte, 4*maxValueBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
@@ -39,8 +40,8 @@ func newValue(r *rand.Rand, key []byte, size int) []byte {
 
 func checksum(key, body []byte) uint32 { return uint32(xxhash.Sum64(key) ^ xxhash.Sum64(body)) }
 
-// checkValues finds a value in an answer that was never written to its key. A client that has
-// asked for keys only does not call it.
+// checkValues fails if a response has a value that was never written to its key. It does not apply
+// to keys-only responses.
 func checkValues(resp proto.Message) (err error) {
 	walk(resp.ProtoReflect(), func(m protoreflect.Message) {
 		kv, ok := m.Interface().(*mvccpb.KeyValue)
@@ -57,7 +58,7 @@ func checkValues(resp proto.Message) (err error) {
 	return err
 }
 
-// checkResponse passes on what came of a call, and fails the run if an answer has a wrong value.
+// checkResponse returns err, and fails the run if the response has a corrupt value.
 func (c *client) checkResponse(resp proto.Message, err error) error {
 	if err == nil {
 		if valueErr := checkValues(resp); valueErr != nil {
@@ -67,8 +68,8 @@ func (c *client) checkResponse(resp proto.Message, err error) error {
 	return err
 }
 
-// abbreviateValues replaces long values in a message by their beginning and a hash, so that a history fits
-// into memory. They are equal, and ordered, as they were before.
+// abbreviateValues replaces long values in a message by a prefix and a hash, so that an operation
+// history fits in memory. Equality and order are preserved.
 func abbreviateValues[M proto.Message](message M) M {
 	const kept = 16
 	walk(message.ProtoReflect(), func(m protoreflect.Message) {
@@ -85,7 +86,7 @@ func abbreviateValues[M proto.Message](message M) M {
 	return message
 }
 
-// walk visits a message and all that it holds.
+// walk visits a message and all nested messages.
 func walk(m protoreflect.Message, visit func(protoreflect.Message)) {
 	visit(m)
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {

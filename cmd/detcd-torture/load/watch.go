@@ -20,7 +20,7 @@ func watch(ctx context.Context, conn grpc.ClientConnInterface,
 		return nil, err
 	}
 	err = stream.Send(createRequest(r))
-	if err == io.EOF { // Recv says why
+	if err == io.EOF { // Recv returns the error
 		err = nil
 	}
 	return stream, err
@@ -37,7 +37,7 @@ func cancelError(m *pb.WatchResponse) error {
 	return fmt.Errorf("a watch is canceled: %s", m.CancelReason)
 }
 
-// awaitEvents reads until so many events have come.
+// awaitEvents reads until n events have arrived.
 func awaitEvents(stream pb.Watch_WatchClient, n int) error {
 	for n > 0 {
 		m, err := stream.Recv()

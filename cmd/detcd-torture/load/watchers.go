@@ -19,8 +19,8 @@ import (
 
 const watchClients, watchesPerClient = 4, 4
 
-// watchers watch the journal: on one stream for a while, then on another, at any member, where
-// they go on from what they were told.
+// watchers watch the journal. Each client periodically reconnects to a random member, and resumes
+// after the last event that it received.
 type watchers struct {
 	*Phase
 	watchCtx context.Context
@@ -29,7 +29,7 @@ type watchers struct {
 
 	mu           sync.Mutex
 	records      []*watches.Record
-	finalStreams int // streams that stay until the end
+	finalStreams int // streams that stay open until the end
 }
 
 func startWatchers(p *Phase) *watchers {
@@ -60,16 +60,16 @@ func (w *watchers) close() {
 	w.wg.Wait()
 }
 
-// watchStream is one stream. Its watch with the id n has the record n-1.
+// watchStream is one stream. Watch id n has record n-1.
 type watchStream struct {
 	*watchers
 	clientID int
 	stream   pb.Watch_WatchClient
 	records  [watchesPerClient]*watches.Record
-	created  int // watches whose request has been answered
+	created  int // create responses received
 }
 
-// run is the stream's life. Once the phase has stopped, a polite stream stays.
+// run drives the stream until it ends. After the phase stops, an undisrupted stream stays open.
 func (s *watchStream) run(c *client) (err error) {
 	misbehavior := s.Manners
 	if s.stopCtx.Err() != nil {
@@ -77,7 +77,7 @@ func (s *watchStream) run(c *client) (err error) {
 	}
 	ctx, _, cleanup := c.misbehave(s.watchCtx, misbehavior)
 	defer cleanup()
-	// To open it must not take for ever, at a member that stands still.
+	// Opening the stream must not hang on a paused member.
 	openTimer := time.AfterFunc(Patience, c.conn.Close)
 	s.stream, err = pb.NewWatchClient(c.conn).Watch(ctx)
 	if openTimer.Stop(); err != nil {
@@ -86,7 +86,7 @@ func (s *watchStream) run(c *client) (err error) {
 	s.create(c)
 	recvErr := make(chan error, 1)
 	go func() { recvErr <- s.receive() }()
-	// The first client keeps its stream, so that a watch that hangs is noticed.
+	// The first client keeps its stream, so that a stuck watch is detected.
 	deadline := time.Now().Add(time.Duration(c.logUniform(1e8, 3e9)))
 	for s.stopCtx.Err() == nil && len(recvErr) == 0 && (s.clientID == 0 || time.Now().Before(deadline)) {
 		s.maybeSendRequests(c)
@@ -112,12 +112,12 @@ func (s *watchStream) addFinalStreams(n int) {
 	s.finalStreams += n
 }
 
-// create asks for watches that go on from those of the last stream, or for new ones.
+// create resumes the watches of the previous stream, or creates new ones.
 func (s *watchStream) create(c *client) {
 	stream := new(watches.Stream)
 	for i, previous := range s.records {
 		r := &watches.Record{Client: s.clientID, Stream: stream, Live: true,
-			Unsure: true} // whether the member was sent a snapshot
+			Unsure: true} // the member may have installed a snapshot
 		if previous != nil && !canceled(previous) && !c.oneIn(10) {
 			r.Resumes, r.Request = previous, proto.CloneOf(previous.Request)
 			r.Request.StartRevision = previous.Next()
@@ -128,7 +128,7 @@ func (s *watchStream) create(c *client) {
 		r.Call = s.timestamp()
 		s.mu.Lock()
 		if i == 0 {
-			r.Incarnation = r.Call // a stream meets one life of one member
+			r.Incarnation = r.Call // a stream reaches only one process
 		} else {
 			r.Incarnation = s.records[0].Incarnation
 		}
@@ -162,7 +162,7 @@ func (s *watchStream) randomWatch(c *client) *pb.WatchCreateRequest {
 	return r
 }
 
-// send leaves it to receive to notice that the stream has ended.
+// send ignores errors, as receive notices the end of the stream.
 func (s *watchStream) send(r *pb.WatchRequest) { _ = s.stream.Send(r) }
 
 func (s *watchStream) maybeSendRequests(c *client) {
@@ -179,7 +179,7 @@ func (s *watchStream) maybeSendRequests(c *client) {
 	}
 }
 
-// receive notes what comes until the stream ends.
+// receive records responses until the stream ends.
 func (s *watchStream) receive() error {
 	for {
 		m, err := s.stream.Recv()
@@ -202,7 +202,7 @@ func (s *watchStream) record(received watches.Told) {
 	for i, r := range s.records {
 		matches := m.WatchId == r.Request.WatchId
 		switch {
-		case m.Created: // one that is refused has no id
+		case m.Created: // a rejected watch has no id
 			matches = i == s.created
 		case m.WatchId == -1:
 			matches = len(r.Told) > 0 && !canceled(r)
@@ -219,11 +219,11 @@ func (s *watchStream) record(received watches.Told) {
 	}
 }
 
-// check waits until all streams stand and have told of everything. Then it holds each watch that
-// there was to the promises of package watches.
+// check waits until all final streams are open and caught up. Then it checks every watch against
+// the invariants of package watches.
 func (w *watchers) check(log []linearizability.Applied) (events int, _ error) {
 	head := w.journal.head.Load()
-	// Of other keys' revisions nothing is known, nor when anything has happened.
+	// The revisions of other keys, and the times of all changes, are unknown.
 	log = append(slices.Clip(log), linearizability.Applied{After: math.MaxInt64})
 	for _, revision := range w.compactions {
 		log = append(log, linearizability.Applied{
@@ -260,8 +260,8 @@ func (w *watchers) check(log []linearizability.Applied) (events int, _ error) {
 	return events, lagErr
 }
 
-// excuseMissingPrevKV makes a watch one that has not asked for prev_kv, if a response came without any.
-// etcd begins to read events for a watch before it notes that prev_kv was asked for.
+// excuseMissingPrevKV treats a watch as not requesting prev_kv, if a response came without any.
+// etcd starts reading a watch's events before it records that option.
 func excuseMissingPrevKV(r *watches.Record) {
 	needsPrev := func(e *mvccpb.Event) bool { return e.Kv.Version != 1 }
 	hasPrev := func(e *mvccpb.Event) bool { return e.PrevKv != nil }

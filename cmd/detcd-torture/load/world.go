@@ -1,16 +1,16 @@
-// Package load has the clients of a torture run, and judges what they see.
+// Package load runs the clients of a torture run, and checks their responses.
 //
-// Each kind of client has its own keys, so that it can be judged without knowing of the others:
+// Each kind of client has its own keys, so that it can be checked independently:
 //
-//	reg/      registers: any call may fail, and porcupine searches for an order
-//	journal/  each write is repeated until it is known to have happened once; so the model knows
-//	          every revision, and judges each read and each watch
+//	reg/      registers: any call may fail, and Porcupine searches for a linearization
+//	journal/  each write is retried until it is confirmed, and applied once; so the model knows
+//	          every revision, and checks each read and each watch
 //	kube/     as kube-apiserver: an informer's cache must equal a list
-//	lease/    a key lives as long as its lease was promised
+//	lease/    a key lives at least as long as its lease's TTL
 //	lock/     only the holder of a lock, or the leader of an election, writes a counter
-//	bulk/, steady/, burst/  much data; each value shows whether it is whole, and of its key
+//	bulk/, steady/, burst/  large data; each value has a checksum of itself and its key
 //
-// Concurrency: one goroutine begins and ends phases. Each client has a goroutine of its own.
+// Concurrency: one goroutine begins and ends phases. Each client has its own goroutine.
 package load
 
 import (
@@ -27,34 +27,36 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// World is a cluster as its clients know it.
+// World is the clients' configuration and shared state for one cluster.
 type World struct {
 	Addresses []string
 	TLS       *tls.Config
-	// Root may do everything, App may read and write all keys. Nil: there are no users.
+	// Root has all permissions, and App may read and write all keys. Both are nil without
+	// authentication.
 	Root, App *way.Login
-	// Detcd says that the members have detcd's own calls. Stock etcd is forgiven two known slips.
+	// Detcd is set if the members support detcd's own calls. Otherwise a known prev_kv bug of etcd
+	// is tolerated.
 	Detcd bool
-	// Ways are those by which clients come. Stale says that some reads are serializable.
+	// Ways are the client protocols. Stale makes some reads serializable.
 	Ways  []way.Kind
 	Stale bool
 	// BulkKeys is how many keys bulk/ has, each with BulkValueBytes on average.
 	BulkKeys int
-	// SteadyBytes is how much the steady updates write in a second.
+	// SteadyBytes is the write rate of the steady updates, per second.
 	SteadyBytes int
-	// Fail is told of a broken promise.
+	// Fail is called when an invariant is violated.
 	Fail  func(error)
 	Tally *Tally
 
 	start         time.Time
 	lastTimestamp atomic.Uint64
 	phases        int
-	// compactions are the revisions that were asked for, ascending. Only a phase's compactor, and
-	// Compact between phases, add to it.
+	// compactions are the requested revisions, ascending. Only a phase's compactor, and Compact
+	// between phases, add to it.
 	compactions []int64
 }
 
-// timestamp is the time since the first phase in nanoseconds, or a little more: no two are equal.
+// timestamp returns the nanoseconds since the first phase, increased if needed to be unique.
 func (w *World) timestamp() uint64 {
 	for {
 		last := w.lastTimestamp.Load()
@@ -65,12 +67,13 @@ func (w *World) timestamp() uint64 {
 	}
 }
 
-// Dial connects root to a member.
+// Dial connects to a member as root.
 func (w *World) Dial(address string) (*way.Conn, error) {
 	return way.Dial(way.Plain, way.Target{Address: address, TLS: w.TLS, Login: w.Root})
 }
 
-// Compact is the only way to compact, so that each watch that is ended by it can be judged.
+// Compact records and sends a compaction. All compactions must use it, so that canceled watches can
+// be checked.
 func (w *World) Compact(ctx context.Context, conn *way.Conn, r *pb.CompactionRequest) error {
 	if n := len(w.compactions); n > 0 && r.Revision < w.compactions[n-1] {
 		return nil
@@ -80,23 +83,23 @@ func (w *World) Compact(ctx context.Context, conn *way.Conn, r *pb.CompactionReq
 	return err
 }
 
-// Plan says what clients do in a phase. Registers and the journal are always among them.
+// Plan selects the clients of a phase. Registers and the journal always run.
 type Plan struct {
-	// Calm says that there are no faults. Clients wait long, and no answer is larger than a client
-	// would want it to be.
+	// Calm is set if there are no faults. Clients then use long timeouts, and avoid unusually large
+	// responses.
 	Calm    bool
 	Manners Manners
-	// Haste multiplies the steady updates; 0: it does not.
+	// Haste multiplies the rate of the steady updates; 0 means 1.
 	Haste int
 	// The kinds of clients.
 	Bulk, Steady, Bursts, Kube, Leases, Locks, Admin, Compactor bool
 }
 
-// Phase is a time in which clients are at work.
+// Phase is one period of client load.
 type Phase struct {
 	*World
 	Plan
-	// Errors are the kinds of errors that clients were told. It is complete after Stop.
+	// Errors counts the errors that clients received. It is complete after Stop.
 	Errors Errors
 	// Updated is how many bytes the steady updates have written.
 	Updated atomic.Int64
@@ -104,7 +107,7 @@ type Phase struct {
 	number    int
 	seeds     *rand.Rand
 	ctx       context.Context
-	stopCtx   context.Context // ends when no further step is to begin
+	stopCtx   context.Context // done when no further step may start
 	stop      context.CancelFunc
 	clients   sync.WaitGroup
 	served    sync.Map // see AwaitServed
@@ -113,7 +116,7 @@ type Phase struct {
 	watchers  *watchers
 }
 
-// Begin starts clients. The end of ctx ends them at once; Finish does it in order.
+// Begin starts a phase. Canceling ctx aborts its clients; Stop ends them gracefully.
 func (w *World) Begin(ctx context.Context, plan Plan, seed uint64) *Phase {
 	if w.phases++; w.phases == 1 {
 		w.start = time.Now()
@@ -144,31 +147,31 @@ func (w *World) Begin(ctx context.Context, plan Plan, seed uint64) *Phase {
 	return p
 }
 
-// prefix is for keys that are of this phase alone.
+// prefix returns a key prefix that is unique to this phase.
 func (p *Phase) prefix(kind string) string { return fmt.Sprintf("%s/%d/", kind, p.number) }
 
-// Stop has each client end its step, and waits for that. Watchers go on until Judge.
+// Stop waits for each client to finish its step. Watchers continue until Judge.
 func (p *Phase) Stop() {
 	p.stop()
 	p.clients.Wait()
 }
 
-// Judged says how much of a phase was checked.
+// Judged counts the checked operations of a phase.
 type Judged struct {
-	// Porcupine has found an order for so many requests, and given up on so many.
+	// Ordered counts the requests that Porcupine linearized, and Undecided those it gave up on.
 	Ordered, Undecided int
-	// The model has given the same for so many answers and events.
+	// Answers and Events count the responses and events that match the model.
 	Answers, Events int
 }
 
-// Add adds what was checked of another phase.
+// Add adds the counts of another phase.
 func (j *Judged) Add(o Judged) {
 	j.Ordered, j.Undecided = j.Ordered+o.Ordered, j.Undecided+o.Undecided
 	j.Answers, j.Events = j.Answers+o.Answers, j.Events+o.Events
 }
 
-// Judge holds all that clients have seen to the promises. It comes after Stop, when the cluster
-// takes writes again. It removes the phase's keys.
+// Judge checks the phase's operation history and watches, and removes its keys. Call it after Stop,
+// once the cluster accepts writes.
 func (p *Phase) Judge() (checked Judged, err error) {
 	defer p.watchers.close()
 	if checked.Ordered, checked.Undecided, err = p.registers.check(); err != nil {

@@ -1,4 +1,4 @@
-// Package report writes one page of HTML about a torture run. It loads nothing from elsewhere.
+// Package report writes the report of a torture run, as one self-contained HTML page.
 package report
 
 import (
@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// Page is all that is told of a run.
+// Page is the content of a report.
 type Page struct {
 	Title, Setup, Summary, Command string
 	// Failure is empty if the run has passed.
 	Failure string
-	// Picture is porcupine's page about a history that has no order; empty: there is none.
+	// Picture is Porcupine's visualization of a non-linearizable history, or empty.
 	Picture string
 	Length  time.Duration
 	Spans   []Span
@@ -31,13 +31,13 @@ type Span struct {
 	Fault       bool
 }
 
-// Error says how often a kind has come in storms, under the calm load, and under that at etcd.
+// Error counts one kind of error in storms, under the calm load, and on etcd.
 type Error struct {
 	Kind              string
 	Storm, Calm, Etcd int
 }
 
-// Chart is figures over time.
+// Chart is a set of time series.
 type Chart struct {
 	Title  string
 	Series []Series
@@ -54,12 +54,12 @@ type point struct {
 	value float64
 }
 
-// Add notes a figure. Times must ascend.
+// Add appends a point. Times must ascend.
 func (s *Series) Add(at time.Duration, value float64) {
 	s.points = append(s.points, point{at, value})
 }
 
-// The size of a chart's area, as page.html has it.
+// The size of a chart's area, as in page.html.
 const width, height = 1000, 160
 
 //go:embed page.html
@@ -72,15 +72,15 @@ var pageTemplate = template.Must(template.New("").Funcs(template.FuncMap{
 // Write writes the page.
 func (p Page) Write(w io.Writer) error { return pageTemplate.Execute(w, p) }
 
-// X is the place of a time in a chart.
+// X returns the x coordinate of a time in a chart.
 func (p Page) X(at time.Duration) float64 {
 	return math.Round(10*width*at.Seconds()/p.Length.Seconds()) / 10
 }
 
-// Width is that of a span in a chart. The shortest can still be seen.
+// Width returns a span's width in a chart, at least 1.
 func (p Page) Width(s Span) float64 { return max(1, p.X(s.Until-s.From)) }
 
-// Top is a round figure that no point exceeds.
+// Top returns a round number that no point exceeds.
 func (c Chart) Top() float64 {
 	highest := 1.0
 	for _, s := range c.Series {
@@ -92,7 +92,7 @@ func (c Chart) Top() float64 {
 	return math.Ceil(highest/unit) * unit
 }
 
-// Line is the points of a series, as SVG has them.
+// Line returns a series as the points of an SVG polyline.
 func (p Page) Line(c Chart, s Series) string {
 	var line strings.Builder
 	top := c.Top()

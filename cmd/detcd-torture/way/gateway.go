@@ -23,14 +23,14 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// ErrNoRoute says that a call can't go by the gateway.
+// ErrNoRoute is returned for a call that the gateway does not serve.
 var ErrNoRoute = errors.New("the gateway has no route for this call")
 
-// gateway turns calls into JSON.
+// gateway sends calls through the JSON gateway.
 type gateway struct {
-	urlSuffix  string // without http or ws at its beginning
+	urlSuffix  string // the base URL after "http" or "ws"
 	transport  *http.Transport
-	websockets *websocket.Dialer // nil: streams go as POST
+	websockets *websocket.Dialer // if nil, streams use POST
 }
 
 func newGateway(t Target, s *sockets, websockets bool) *gateway {
@@ -50,7 +50,7 @@ func (g *gateway) close() error {
 	return nil
 }
 
-// route finds the path of a method such as /etcdserverpb.KV/Range.
+// route returns the HTTP path of a method such as /etcdserverpb.KV/Range.
 func route(method string) (string, error) {
 	if name, isInspect := strings.CutPrefix(method, "/detcd.v1.Inspect/"); isInspect {
 		return "/v3/detcd/" + strings.ToLower(name), nil
@@ -72,7 +72,7 @@ func tokenOf(ctx context.Context) string {
 	return strings.Join(md.Get(rpctypes.TokenFieldNameGRPC), "")
 }
 
-// post returns the body of a good answer.
+// post returns the body of a successful response.
 func (g *gateway) post(ctx context.Context, path string, body []byte) (io.ReadCloser, error) {
 	r, err := http.NewRequestWithContext(ctx, "POST", "http"+g.urlSuffix+path, bytes.NewReader(body))
 	if err != nil {
@@ -82,7 +82,7 @@ func (g *gateway) post(ctx context.Context, path string, body []byte) (io.ReadCl
 		r.Header.Set("Authorization", token)
 	}
 	resp, err := g.transport.RoundTrip(r)
-	if err == io.EOF { // a stream would take it for its good end
+	if err == io.EOF { // a stream would mistake it for a clean end
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
@@ -96,7 +96,7 @@ func (g *gateway) post(ctx context.Context, path string, body []byte) (io.ReadCl
 	return nil, cmp.Or(err, parseError(text))
 }
 
-// parseError reads an error of the gateway, which may be wrapped as in a stream.
+// parseError decodes a gateway error, which may be wrapped as in a stream.
 func parseError(text []byte) error {
 	var e struct {
 		Code    codes.Code

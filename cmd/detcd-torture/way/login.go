@@ -11,14 +11,14 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Login is a user. Its connections share a token, as each check of a password takes a member long.
+// Login holds a user's credentials. Its connections share a token, as password checks are slow.
 type Login struct {
 	User, Password string
 	token          atomic.Pointer[string]
-	sem            chan struct{} // one logs in at a time
+	sem            chan struct{} // serializes Authenticate calls
 }
 
-// NewLogin returns a user that has no token yet.
+// NewLogin returns a Login that has no token yet.
 func NewLogin(user, password string) *Login {
 	return &Login{User: user, Password: password, sem: make(chan struct{}, 1)}
 }
@@ -59,7 +59,7 @@ func (l authConn) withToken(ctx context.Context) (context.Context, *string, erro
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, *token), token, nil
 }
 
-// Invoke tries once more if the token has run out: such a call has had no effect.
+// Invoke retries once if the token is invalid, as such a call had no effect.
 func (l authConn) Invoke(ctx context.Context, method string, in, out any,
 	options ...grpc.CallOption) error {
 	for mayRetry := true; ; mayRetry = false {
@@ -77,7 +77,7 @@ func (l authConn) Invoke(ctx context.Context, method string, in, out any,
 	}
 }
 
-// NewStream leaves it to other calls to notice that the token has run out.
+// NewStream relies on other calls to refresh an expired token.
 func (l authConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string,
 	options ...grpc.CallOption) (grpc.ClientStream, error) {
 	authCtx, _, err := l.withToken(ctx)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// sockets are those of one client. They lie beneath its library, which would never be rude.
+// sockets wraps one client's TCP connections, to stall or close them underneath its library.
 type sockets struct {
 	ctx          context.Context
 	close        context.CancelFunc
@@ -36,7 +36,7 @@ type socket struct {
 	stopAfterFunc func() bool
 }
 
-// Read waits afterwards: a library is mostly in a read already when its client stalls.
+// Read stalls after reading, as the library is usually already in a read when the stall begins.
 func (s *socket) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
 	if until := s.owner.stalledUntil.Load(); until != nil && err == nil && time.Now().Before(*until) {

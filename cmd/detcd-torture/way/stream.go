@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// ErrHalfDuplex says that a stream of JSON takes requests only until its first answer is read.
+// ErrHalfDuplex is returned for a send on a JSON stream after its first receive.
 var ErrHalfDuplex = errors.New("the body of this stream has been sent")
 
 // stream is a grpc.ClientStream of JSON messages. It ends with its context.
@@ -51,7 +51,7 @@ func (s *stream) RecvMsg(m any) error {
 	return protojson.Unmarshal(line.Result, m.(proto.Message))
 }
 
-// postStream sends all requests as one body, as curl does, and reads a line for each answer.
+// postStream sends all requests in one POST body, as curl does, and reads one line per response.
 type postStream struct {
 	ctx       context.Context
 	gateway   *gateway
@@ -95,7 +95,7 @@ func (p *postStream) receive() ([]byte, error) {
 	return line, err
 }
 
-// websocketStream has a frame of a websocket for each message.
+// websocketStream uses one websocket message per request or response.
 type websocketStream struct{ conn *websocket.Conn }
 
 func (f websocketStream) send(text []byte) error {

@@ -1,5 +1,5 @@
-// Package way has the ways in which clients reach a member. Each is a grpc.ClientConnInterface, so
-// any call of the API can go by any way, through the generated clients.
+// Package way implements the client protocols. Each is a grpc.ClientConnInterface, so the generated
+// clients can make any API call over any protocol.
 //
 // Concurrency: a Conn and a Login may be used by many goroutines.
 package way
@@ -20,28 +20,28 @@ import (
 	"google.golang.org/grpc/encoding/gzip"
 )
 
-// Kind is a way.
+// Kind is a client protocol.
 type Kind int
 
-// The ways.
+// The protocols.
 const (
-	Etcd      Kind = iota // etcd's Go client, which tries some calls again
-	Plain                 // the gRPC library as it comes
-	Odd                   // gRPC with small windows of odd sizes that never grow
+	Etcd      Kind = iota // clientv3, which retries some calls
+	Plain                 // grpc-go with its defaults
+	Odd                   // gRPC with small, static windows of odd sizes
 	Gzip                  // gRPC with compression
 	JSON                  // the gateway, over HTTP/1.1
-	WebSocket             // the gateway, with websockets for streams in both directions
+	WebSocket             // the gateway, with websockets for bidirectional streams
 )
 
 func (k Kind) String() string {
 	return [...]string{"etcd's client", "gRPC", "odd windows", "gzip", "JSON", "websocket"}[k]
 }
 
-// Target is a member, and who comes to it.
+// Target is a member's address, and the credentials for it.
 type Target struct {
 	Address string
-	TLS     *tls.Config // nil: none
-	Login   *Login      // nil: nobody
+	TLS     *tls.Config // nil for plain text
+	Login   *Login      // nil without authentication
 }
 
 // Conn is a client's connection to one member.
@@ -53,7 +53,7 @@ type Conn struct {
 	close   func() error
 }
 
-// Dial does not wait: the first call connects.
+// Dial returns a connection without waiting: the first call connects.
 func Dial(kind Kind, t Target) (*Conn, error) {
 	c := &Conn{Kind: kind, Address: t.Address, sockets: newSockets()}
 	options := []grpc.DialOption{
@@ -87,7 +87,7 @@ func Dial(kind Kind, t Target) (*Conn, error) {
 	return c, nil
 }
 
-// fastReconnect keeps a client from waiting minutes for a member that is back.
+// fastReconnect limits the backoff, so that a client does not wait minutes for a restarted member.
 var fastReconnect = grpc.WithConnectParams(grpc.ConnectParams{
 	Backoff: backoff.Config{
 		BaseDelay:  100 * time.Millisecond,
@@ -112,16 +112,16 @@ func grpcOptions(kind Kind, t Target, options []grpc.DialOption) []grpc.DialOpti
 	return append(options, grpc.WithTransportCredentials(creds))
 }
 
-// Stall has the client read nothing from its sockets for a while, as a stopped process does.
+// Stall stops reading the client's sockets for d, like a paused process.
 func (c *Conn) Stall(d time.Duration) { c.sockets.stall(d) }
 
-// Close hangs up, without a word to the member. It may be called again.
+// Close closes the sockets abruptly. It may be called more than once.
 func (c *Conn) Close() {
 	c.sockets.close()
-	_ = c.close() // it complains of the sockets
+	_ = c.close() // it reports the closed sockets
 }
 
-// NewClient returns etcd's client with all its layers, for all members. It logs in by itself.
+// NewClient returns a full clientv3 client for all members, which handles authentication itself.
 func NewClient(addresses []string, t *tls.Config, login *Login) (*clientv3.Client, error) {
 	config := clientv3.Config{Endpoints: addresses, TLS: t, Logger: zap.NewNop(),
 		DialTimeout: 10 * time.Second, DialOptions: []grpc.DialOption{fastReconnect}}

@@ -44,7 +44,7 @@ func (m *member) fill(keys, size int) error {
 	return nil
 }
 
-// dial returns connections of the gRPC library, which does not retry.
+// dial returns n plain grpc-go connections, which do not retry.
 func (m *member) dial(n int, options ...grpc.DialOption) (conns []*grpc.ClientConn) {
 	options = append(options, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
@@ -59,7 +59,7 @@ func (m *member) dial(n int, options ...grpc.DialOption) (conns []*grpc.ClientCo
 	return conns
 }
 
-// parallel calls f n times at once, and sums up the failures.
+// parallel calls f n times concurrently, and summarizes the failures.
 func parallel(n int, f func(i int) error) error {
 	var wg sync.WaitGroup
 	var failed atomic.Int64
@@ -94,7 +94,8 @@ func (sizeCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// list reads so many keys, each with a value of at least valueSize.
+// list reads the given number of keys, and checks that the response is large enough for their
+// values.
 func list(ctx context.Context, c *grpc.ClientConn, keys, valueSize int) error {
 	size, minSize := 0, keys*valueSize
 	r := &pb.RangeRequest{Key: allKeys.Key, RangeEnd: allKeys.RangeEnd, Limit: int64(keys)}
@@ -122,7 +123,7 @@ func (c *stalledConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// stalledDialOptions makes connections whose windows are open, and whose TCP buffers fill up.
+// stalledDialOptions creates connections with open HTTP/2 windows, whose TCP buffers fill up.
 func stalledDialOptions(ctx context.Context) []grpc.DialOption {
 	dial := func(dialCtx context.Context, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(dialCtx, "tcp", address)

@@ -94,7 +94,7 @@ func (m *member) puts(n int, put func(i int, key, value string) error) error {
 	return nil
 }
 
-// grpcPuts makes n puts, so many at a time.
+// grpcPuts makes n puts, with limited concurrency.
 func (m *member) grpcPuts(n, connections, concurrency int) error {
 	conns, permits := m.dial(connections), make(chan struct{}, concurrency)
 	return m.puts(n, func(i int, key, value string) error {
@@ -188,7 +188,7 @@ func (m *member) unreadStreams() error {
 	return m.checkServing(kv, []byte(key(0)))
 }
 
-// checkServing checks for a while that gets, and puts that return a value, are answered.
+// checkServing checks for two seconds that gets, and puts with prev_kv, succeed.
 func (m *member) checkServing(kv pb.KVClient, largeKey []byte) error {
 	for range 10 {
 		time.Sleep(200 * time.Millisecond)
@@ -234,7 +234,7 @@ func (m *member) resumingWatchers() error {
 	})
 }
 
-// stalledConnections has half of its clients stop at their HTTP/2 window, and half at TCP's.
+// stalledConnections stalls half of its clients at the HTTP/2 window, and half at the TCP window.
 func (m *member) stalledConnections() error {
 	const keys, size = 30_000, 280
 	if err := m.fill(keys, size); err != nil {

@@ -1,5 +1,5 @@
 // Package pressure runs members under a memory limit of 256 MiB, with loads that need far more.
-// Every client that reads its responses must succeed, without retries, and all members must survive.
+// Every client that reads its responses must succeed without retries, and all members must survive.
 //
 // Concurrency: Run is for one caller at a time.
 package pressure
@@ -148,7 +148,7 @@ func startAll(members []*member) error {
 	})
 }
 
-// check reports whether the member has survived within its limit.
+// check returns an error unless the member has survived within its limit.
 func (m *member) check() error {
 	_, peak := m.process.Memory()
 	m.peak = max(m.peak, peak)

@@ -17,7 +17,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/report"
 )
 
-// recorder is what a run has to tell: at once as progress, and at its end as a report.
+// recorder prints a run's progress, and collects the data for its report.
 type recorder struct {
 	progress io.Writer
 	start    time.Time
@@ -26,7 +26,7 @@ type recorder struct {
 	checked  load.Judged
 	errors   map[string]report.Error
 
-	// These belong to sample until it has ended.
+	// The sampling goroutine owns these until it exits.
 	rates, memory, disk []report.Series
 }
 
@@ -40,7 +40,7 @@ func (c *recorder) logf(format string, args ...any) {
 	fmt.Fprintf(c.progress, "%9v  %s\n", c.elapsed().Round(time.Second), fmt.Sprintf(format, args...))
 }
 
-// beginSpan notes that something begins. What it returns is for its end.
+// beginSpan logs the start of a phase or fault. The returned function records its end.
 func (c *recorder) beginSpan(desc string) (end func()) {
 	c.logf("%s", desc)
 	i := len(c.spans)
@@ -75,8 +75,8 @@ func (c *recorder) summary() string {
 		c.elapsed().Round(time.Second), c.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
 }
 
-// startSampling looks at the members' memory all the time, and notes the figures each second. What it
-// returns ends that.
+// startSampling checks the members' memory every 100 ms, and records a sample each second. The
+// returned function stops it.
 func (r *run) startSampling(s *testbed) (end func()) {
 	r.rates = []report.Series{
 		{Name: "answered"},

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// activeAlarms returns an error if one is up.
+// activeAlarms returns the active alarms, with an error if there are any.
 func activeAlarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error) {
 	resp, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{})
 	if len(resp.GetAlarms()) > 0 {
@@ -20,8 +20,8 @@ func activeAlarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error
 	return nil, err
 }
 
-// clearAlarms does what docs/maintenance.md says, if a storm has filled the store. detcd's alarm then ends
-// by itself; etcd needs more.
+// clearAlarms follows docs/maintenance.md if a storm has exceeded the quota. detcd clears its alarm
+// after the compaction; etcd must also be defragmented and disarmed.
 func (s *testbed) clearAlarms() error {
 	return s.retry("the alarm ends", s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
 		alarms, alarmErr := activeAlarms(ctx, conn)

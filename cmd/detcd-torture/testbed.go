@@ -15,11 +15,11 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// steadyBytesPerSecond is what the steady updates of a second bring to the disks of all members together.
+// steadyBytesPerSecond is the write rate of the steady updates, summed over all members' disks.
 const steadyBytesPerSecond = 20 * mib
 
-// testbed is a cluster with its operator. A run has one for its storms, and others for a while: stock
-// etcd's, and those that are restored from backups.
+// testbed is a cluster with its clients and operator actions. A run has a main one, and temporary
+// ones for stock etcd and for restored backups.
 type testbed struct {
 	runCtx  context.Context
 	cluster *cluster.Cluster
@@ -43,7 +43,7 @@ func (r *run) newTestbed(name string, program cluster.Program, members int) (*te
 	w := &load.World{Addresses: c.Addresses(), TLS: c.TLS, Detcd: program.Detcd, Fail: config.Fail,
 		BulkKeys: int(r.setup.bulkBytes / load.BulkValueBytes), SteadyBytes: steadyBytesPerSecond / members,
 		Ways: r.setup.protocols, Stale: r.setup.serializable, Tally: new(load.Tally)}
-	if r.setup.quota > 0 { // the history between two compactions of the calm load must fit
+	if r.setup.quota > 0 { // the calm load's revision history between two compactions must fit
 		w.SteadyBytes = min(w.SteadyBytes, int(r.setup.quota/24))
 	}
 	s := &testbed{r.ctx, c, w, r.recorder}
@@ -51,7 +51,7 @@ func (r *run) newTestbed(name string, program cluster.Program, members int) (*te
 	return s, nil
 }
 
-// withConn does something as root at one member, on a connection of its own.
+// withConn calls do with a new connection to m, as root.
 func (s *testbed) withConn(m *cluster.Member, do func(*way.Conn) error) error {
 	conn, err := s.world.Dial(m.Client)
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *testbed) withConn(m *cluster.Member, do func(*way.Conn) error) error {
 	return do(conn)
 }
 
-// retry does it again and again, until it succeeds.
+// retry repeats withConn until it succeeds, or load.Eventually times out.
 func (s *testbed) retry(
 	desc string,
 	m *cluster.Member,
@@ -96,7 +96,7 @@ func (s *testbed) fill() error {
 	})
 }
 
-// setLogins makes clients log in.
+// setLogins makes clients authenticate.
 func (s *testbed) setLogins() {
 	s.world.Root = way.NewLogin("root", "root")
 	s.world.App = way.NewLogin("app", "app")
@@ -126,7 +126,7 @@ func (s *testbed) enableAuth() error {
 	})
 }
 
-// checkServing says whether a member votes, and answers a linearizable read.
+// checkServing checks that a member is a voter, and serves a linearizable read.
 func (s *testbed) checkServing(ctx context.Context, m *cluster.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -142,8 +142,8 @@ func (s *testbed) checkServing(ctx context.Context, m *cluster.Member) error {
 	})
 }
 
-// recoverCluster starts the members that are down, and waits until all serve. It replaces a damaged one that
-// refuses to run.
+// recoverCluster starts stopped members, and waits until all serve. It replaces a damaged member
+// that refuses to run.
 func (s *testbed) recoverCluster() error {
 	if err := s.cluster.Start(); err != nil {
 		return err
@@ -166,7 +166,7 @@ func (s *testbed) recoverCluster() error {
 	return s.replace(failed)
 }
 
-// restart stops a member in good order, and starts it with a program.
+// restart stops a member gracefully, and starts it with program.
 func (s *testbed) restart(m *cluster.Member, program cluster.Program) error {
 	if err := m.Stop(); err != nil {
 		return err
@@ -175,7 +175,7 @@ func (s *testbed) restart(m *cluster.Member, program cluster.Program) error {
 	return s.recoverCluster()
 }
 
-// damagedMember is the member whose files were damaged; nil: none. There is one at most.
+// damagedMember returns the member with corrupted files, or nil. There is at most one.
 func (s *testbed) damagedMember() *cluster.Member {
 	for _, m := range s.cluster.Members {
 		if m.Damaged() {
@@ -185,7 +185,7 @@ func (s *testbed) damagedMember() *cluster.Member {
 	return nil
 }
 
-// undamagedMember is a member that will not end by itself.
+// undamagedMember returns a member that will not exit because of corruption.
 func (s *testbed) undamagedMember() *cluster.Member {
 	if first := s.cluster.Members[0]; !first.Damaged() {
 		return first
@@ -193,7 +193,7 @@ func (s *testbed) undamagedMember() *cluster.Member {
 	return s.cluster.Members[1]
 }
 
-// status asks one member; nil if it does not answer soon.
+// status returns a member's status, or nil if the call fails or times out.
 func (s *testbed) status(m *cluster.Member) (status *pb.StatusResponse) {
 	ctx, cancel := context.WithTimeout(s.runCtx, 5*time.Second)
 	defer cancel()
@@ -204,7 +204,7 @@ func (s *testbed) status(m *cluster.Member) (status *pb.StatusResponse) {
 	return status
 }
 
-// leader is the member that says it leads; nil: none does.
+// leader returns a member that reports itself as the leader, or nil.
 func (s *testbed) leader() *cluster.Member {
 	for _, m := range s.cluster.Members {
 		if status := s.status(m); status != nil && status.Leader == status.Header.MemberId {

@@ -72,7 +72,7 @@ func (p *Prefetcher) find(name string) (int, bool) {
 	return 0, false
 }
 
-// Stop discards what was prefetched. It does not wait for requests in flight.
+// Stop discards the prefetched data. It does not wait for requests in flight.
 func (p *Prefetcher) Stop() {
 	if p.queue == nil {
 		return

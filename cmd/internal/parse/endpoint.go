@@ -2,7 +2,7 @@ package parse
 
 import "strings"
 
-// Endpoint turns what etcdctl's --endpoints takes into a URL. As there, HOST:PORT means TLS if the
+// Endpoint converts a value of --endpoints into a URL. As in etcdctl, HOST:PORT means TLS if the
 // client has certificates (secure). The code that dials the URL validates it.
 func Endpoint(text string, secure bool) string {
 	text = strings.TrimSuffix(strings.TrimSpace(text), "/")

@@ -11,11 +11,11 @@ import (
 
 var errSize = errors.New("expected a size with a unit, such as 512MiB, 2Gi or 2GB")
 
-// bareSizeMin is the least number that Size takes for bytes without being told so.
+// bareSizeMin is the smallest number that Size accepts without a unit.
 const bareSizeMin = 1 << 20
 
 // Bytes reads an integer, or a size with a unit: 2G and 2GB are decimal, 2Gi and 2GiB binary. It is
-// for settings whose name says that they count bytes.
+// for settings whose name implies a count of bytes.
 func Bytes(text string) (int64, error) {
 	text = strings.TrimSpace(text)
 	if n, err := strconv.ParseInt(text, 0, 64); err == nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TimeForms has examples of what Time reads, for help texts.
+// TimeForms has examples of the formats that Time parses, for help texts.
 const TimeForms = "10m or 1d (that long ago), 2026-12-31T23:59:59Z, or '2026-12-31 23:59' in " +
 	"this machine's time zone"
 

@@ -213,7 +213,7 @@ func checkAuth(c Cluster) error {
 	return errors.Join(c.each("", refused), c.each("app", refused))
 }
 
-// addMember adds an empty member on another one's machine, whose program and certificates it shares.
+// addMember adds an empty member that shares another's machine, program and certificates.
 func (s *Site) addMember(beside *Service) (*Service, error) {
 	added := beside.Machine.Service("added")
 	added.program = beside.program

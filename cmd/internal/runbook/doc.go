@@ -9,21 +9,21 @@
 // # Writing a runbook
 //
 // A runbook is the numbered list under a heading. A test opens it as "page.md#anchor", and fails
-// unless it completes every step, in order. A runbook must work on what any other leaves behind:
+// unless it completes every step, in order. A runbook must work after any other:
 // TestChain runs them in sequence on one cluster.
 //
 //   - A step's commands are indented by seven spaces, and run in bash with -e and pipefail. A
-//     backslash continues a line. A command that starts with "! " must fail. Inline code is not run.
-//   - A fenced block in a step is its expected output. Each line must be part of a different line of
-//     the output, in any order. "…" matches anything; a number or an ID matches any number or ID.
+//     backslash continues a line. A command starting with "! " must fail. Inline code is not run.
+//   - A fenced block in a step is its expected output. Each line must be part of a different output
+//     line, in any order. "…" matches anything; a number or an ID matches any number or ID.
 //   - A step without commands is carried out by the test, with [Step.Do].
 //   - Placeholders are whole words. NAME and ADDRESS are the machine's; see [Runbook.Fill].
 //
 // # Machines
 //
 // The machines m1, m2, … have the addresses 10.0.0.1, 10.0.0.2, …, which are mapped to loopback
-// addresses of the run. 127.0.0.1 is the machine itself. Paths such as /etc and /var are mapped to a
-// directory per machine, and /mnt to a shared one. This is text substitution, not a sandbox.
+// addresses of the run. 127.0.0.1 is the machine itself. Paths such as /etc and /var are mapped to
+// a directory per machine, and /mnt to a shared one. This is text substitution, not a sandbox.
 //
 // Each machine has one shell session, in which the ETCDCTL_ variables name the cluster and the user
 // root. /etc/detcd holds ca.pem, and a .pem and a .key for member, client (no user) and root.

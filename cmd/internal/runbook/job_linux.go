@@ -56,7 +56,7 @@ func (m *Machine) start(script string) *Job {
 	return j
 }
 
-// Output returns what the job has printed so far, to stdout and stderr.
+// Output returns the job's stdout and stderr so far.
 func (j *Job) Output() string {
 	text, err := os.ReadFile(j.log)
 	j.machine.site.must(err)
@@ -143,7 +143,7 @@ func (j *Job) signal(signal syscall.Signal) {
 	_ = syscall.Kill(-j.process.Pid, signal) // the whole group may have exited
 }
 
-// close kills the job and what it has left in the background.
+// close kills the job and its background processes.
 func (j *Job) close() {
 	reused := !j.process.Runs() && syscall.Kill(j.process.Pid, 0) == nil
 	if !reused {

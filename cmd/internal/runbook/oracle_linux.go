@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// Oracle runs an operator's actions on detcd, and lets stock etcd judge where they get stuck.
+// Oracle runs an operator's actions on detcd, and compares with stock etcd if they get stuck.
 //
-// A stale linearizable read or a lost write fails the test, whatever etcd does. After each action
+// A stale linearizable read or a lost write fails the test, regardless of etcd. After each action
 // the members that an operator of etcd expects to serve must do so, and etcd's procedures must lead
 // to one cluster in the end. If not, the same actions run on etcd. If etcd does better, the test
 // fails, unless a documented refusal was the cause and its advice recovers the cluster.
@@ -94,7 +94,7 @@ func (o *operator) doAll(actions ...action) error {
 type refusal struct {
 	// message is in the server log, and in the table of refusals in docs/differences.md.
 	message string
-	// advice is in the same log line, and followAdvice does what it says.
+	// advice is in the same log line, and followAdvice carries it out.
 	advice       string
 	followAdvice func(o *operator, refused action, before expectation) error
 	// verbs are the actions that may meet it.

@@ -299,7 +299,7 @@ func (o *operator) saveSnapshot() error {
 	return err
 }
 
-// changeMembers asks another member for a change, unless an earlier attempt has made it.
+// changeMembers requests a change from another member, unless an earlier attempt has made it.
 func (o *operator) changeMembers(a action, before *expectation) error {
 	others := slices.DeleteFunc(before.where(expectedMachine.serves),
 		func(i int) bool { return i == a.machine })

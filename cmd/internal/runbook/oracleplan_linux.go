@@ -12,7 +12,7 @@ import (
 //	bootstrap static|grown    three members at once, or m1 alone, as kubeadm does
 //	stop, kill, restart mN    a killed member is restarted automatically
 //	upgrade mN                a machine that is upgraded begins with the previous release
-//	wipe mN FORM              see wipes; a running member is restarted on what is left
+//	wipe mN FORM              see wipes; a running member is restarted on the remaining data
 //	remove, promote mN
 //	add mN voter|learner|late a late voter is not started yet
 //	snapshot
@@ -64,7 +64,7 @@ func parseSequence(text string) (s sequence) {
 
 const oracleMachines = 4
 
-// diskState is what a machine's data directory holds.
+// diskState describes a machine's data directory.
 type diskState int
 
 const (
@@ -74,7 +74,7 @@ const (
 	foreign // the data of a removed member, or from before a restore
 )
 
-// expectedMachine is what an operator of etcd expects of a machine.
+// expectedMachine is a machine's state as an etcd operator expects it.
 type expectedMachine struct {
 	member, learner bool
 	enabled         bool // systemd keeps it running

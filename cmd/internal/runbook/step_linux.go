@@ -146,7 +146,7 @@ func (s *Step) On(machines ...*Machine) (output string) {
 	return output
 }
 
-// Until repeats the step until it succeeds. It is for steps that tell the reader to do so.
+// Until repeats the step until it succeeds. It is for steps that instruct the reader to retry.
 func (s *Step) Until(m *Machine) (output string) {
 	m.site.T.Helper()
 	m.site.Eventually(s.String(), func() (err error) {

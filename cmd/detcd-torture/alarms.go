@@ -15,7 +15,7 @@ import (
 func activeAlarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error) {
 	resp, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{})
 	if len(resp.GetAlarms()) > 0 {
-		return resp.Alarms, fmt.Errorf("an alarm is up: %v", resp.Alarms)
+		return resp.Alarms, fmt.Errorf("active alarms: %v", resp.Alarms)
 	}
 	return nil, err
 }
@@ -23,7 +23,7 @@ func activeAlarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error
 // clearAlarms follows docs/maintenance.md if a storm has exceeded the quota. detcd clears its alarm
 // after the compaction; etcd must also be defragmented and disarmed.
 func (s *testbed) clearAlarms() error {
-	return s.retry("the alarm ends", s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
+	return s.retry("clear the alarms", s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
 		alarms, alarmErr := activeAlarms(ctx, conn)
 		if len(alarms) == 0 {
 			return alarmErr

@@ -36,10 +36,10 @@ func (b *bucketFaults) step() error {
 	case b.endFault != nil:
 		return b.heal()
 	case b.rng.IntN(2) == 0:
-		b.endFault = b.beginFault("the bucket is away")
+		b.endFault = b.beginFault("bucket unmounted")
 		return b.bucket.unmount()
 	}
-	b.endFault = b.beginFault("the bucket can't be written")
+	b.endFault = b.beginFault("bucket read-only")
 	return b.bucket.makeReadOnly()
 }
 
@@ -49,7 +49,7 @@ func (b *bucketFaults) heal() error {
 	}
 	b.endFault()
 	b.endFault = nil
-	b.logf("the bucket is back")
+	b.logf("bucket healed")
 	return b.bucket.heal()
 }
 
@@ -59,15 +59,15 @@ func (r *run) checkBucket() error {
 	if r.bucket == nil {
 		return nil
 	}
-	defer r.beginSpan("a cluster is restored from the bucket")()
+	defer r.beginSpan("restore from the bucket")()
 	var revision int64
-	err := r.retry("a member tells its revision", r.undamagedMember(),
+	err := r.retry("read the revision", r.undamagedMember(),
 		func(ctx context.Context, conn *way.Conn) (err error) {
 			revision, err = load.Revision(ctx, conn)
 			return err
 		})
 	if err == nil {
-		err = r.awaitEachMember("says that all is in the bucket", checkUploaded)
+		err = r.awaitEachMember("uploads all entries", checkUploaded)
 	}
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (r *run) checkBucket() error {
 	ctx, cancel := context.WithTimeout(r.ctx, 20*load.Patience)
 	defer cancel()
 	if err := r.server.RunUtl(ctx, "backup", "verify", r.bucket.url()); err != nil {
-		return fmt.Errorf("the backups in the bucket: %w", err)
+		return fmt.Errorf("verify the bucket: %w", err)
 	}
 	if err := r.compareRestored(ctx, revision, "restore", "--from", r.bucket.url()); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (r *run) checkBucket() error {
 func checkUploaded(m *cluster.Member) error {
 	age, err := m.Unshipped()
 	if age > 0 {
-		return errors.Join(err, fmt.Errorf("an entry has waited for %v", age))
+		return errors.Join(err, fmt.Errorf("the oldest entry not uploaded is %v old", age))
 	}
 	return err
 }

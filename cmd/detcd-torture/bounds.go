@@ -56,11 +56,11 @@ func (r *run) checkLeaks() error {
 	limit.Goroutines += maxExtraGoroutines
 	limit.Descriptors += maxExtraDescriptors
 	limit.HeapBytes += maxExtraHeapBytes
-	return r.awaitEachMember("gives back what its clients needed", func(m *cluster.Member) error {
+	return r.awaitEachMember("releases its clients' resources", func(m *cluster.Member) error {
 		h, err := m.Holdings()
 		if h.Goroutines > limit.Goroutines || h.Descriptors > limit.Descriptors ||
 			h.HeapBytes > limit.HeapBytes {
-			return fmt.Errorf("it has %s, and may have %s", formatResources(h), formatResources(limit))
+			return fmt.Errorf("it has %s; the limit is %s", formatResources(h), formatResources(limit))
 		}
 		if err == nil {
 			r.logf("%s has %s; its files take %d MiB", m.Name, formatResources(h), m.DiskBytes()/mib)
@@ -75,10 +75,10 @@ func formatResources(h cluster.Holdings) string {
 }
 
 func (r *run) checkDiskUsage() error {
-	return r.awaitEachMember("gives back its disk", func(m *cluster.Member) error {
+	return r.awaitEachMember("reclaims disk space", func(m *cluster.Member) error {
 		stored := r.status(m).GetDbSizeInUse()
 		if bytes, limit := m.DiskBytes(), 3*stored+maxExtraDiskBytes+r.setup.retainLog; bytes > limit {
-			return fmt.Errorf("its files take %d MiB. With %d MiB stored they may take %d MiB",
+			return fmt.Errorf("its files take %d MiB. With %d MiB stored the limit is %d MiB",
 				bytes/mib, stored/mib, limit/mib)
 		}
 		return nil
@@ -89,7 +89,7 @@ func (r *run) checkDiskUsage() error {
 func (r *run) checkMemory(m *cluster.Member) error {
 	limited := r.server.Detcd && r.setup.memoryLimit > 0
 	if _, peak := m.Memory(); limited && peak > r.setup.memoryLimit {
-		return fmt.Errorf("%s has taken %d MiB of memory. With its limit of %d MiB, a container "+
+		return fmt.Errorf("%s used %d MiB of memory. With its limit of %d MiB, a container "+
 			"would have killed it", m.Name, peak/mib, r.setup.memoryLimit/mib)
 	}
 	return nil

@@ -26,7 +26,7 @@ func (r *run) calm(round int) error {
 		return err
 	}
 	if r.setup.quota > 0 { // the storm may have ended just below the quota
-		if err := r.retry("a compaction", r.undamagedMember(), r.world.CompactAll); err != nil {
+		if err := r.retry("compact", r.undamagedMember(), r.world.CompactAll); err != nil {
 			return err
 		}
 		if err := r.clearAlarms(); err != nil {
@@ -64,14 +64,14 @@ func (s *testbed) checkAllServe() error {
 	for _, m := range s.cluster.Members {
 		err := s.withConn(m, func(conn *way.Conn) error { return load.Polite(s.runCtx, conn) })
 		if err != nil {
-			return fmt.Errorf("%s does not serve a polite client: %w", m.Name, err)
+			return fmt.Errorf("%s failed the smoke test: %w", m.Name, err)
 		}
 	}
 	return nil
 }
 
 func (s *testbed) checkLeasesExpire() error {
-	const desc = "leases that nobody renews end"
+	const desc = "all leases expire"
 	return s.retry(desc, s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
 		resp, err := pb.NewLeaseClient(conn).LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
 		if n := len(resp.GetLeases()); n > 0 {
@@ -100,7 +100,7 @@ func (s *testbed) checkHashes() error {
 			}
 			return err
 		}
-		switch err := s.retry(m.Name+" tells its hash", m, getHash); {
+		switch err := s.retry(m.Name+" returns its hash", m, getHash); {
 		case err != nil:
 			return err
 		case first == nil:
@@ -115,7 +115,7 @@ func (s *testbed) checkHashes() error {
 
 // checkRestore restores a snapshot into a new cluster, which must serve and have the same keys.
 func (r *run) checkRestore() error {
-	defer r.beginSpan("a backup is restored")()
+	defer r.beginSpan("restore from a snapshot")()
 	ctx, cancel := context.WithTimeout(r.ctx, 5*load.Patience)
 	defer cancel()
 	file := r.path("backup.db")
@@ -131,7 +131,7 @@ func (r *run) checkRestore() error {
 		return errors.Join(load.Backup(ctx, conn, f), f.Close())
 	})
 	if err != nil {
-		return fmt.Errorf("a polite client takes a backup: %w", err)
+		return fmt.Errorf("save a snapshot: %w", err)
 	}
 	if err := r.compareRestored(ctx, revision, "snapshot", "restore", file); err != nil {
 		return err
@@ -144,13 +144,13 @@ func (r *run) checkRestore() error {
 func (r *run) compareRestored(ctx context.Context, revision int64, command ...string) error {
 	got, err := r.restore(ctx, command, revision)
 	if err != nil {
-		return fmt.Errorf("the cluster that is restored from a backup: %w", err)
+		return fmt.Errorf("restored cluster: %w", err)
 	}
 	switch want, err := r.contentHash(ctx, revision); {
 	case err != nil:
 		return err
 	case got != want:
-		return fmt.Errorf("at revision %d a restored backup has %s, and not %s",
+		return fmt.Errorf("at revision %d the restored cluster has %s, want %s",
 			revision, got, want)
 	}
 	return nil
@@ -186,14 +186,14 @@ func (s *testbed) contentHash(ctx context.Context, revision int64) (hash string,
 		return err
 	})
 	if err != nil {
-		return "", fmt.Errorf("a polite client reads all keys, page by page: %w", err)
+		return "", fmt.Errorf("list all keys: %w", err)
 	}
 	return hash, nil
 }
 
 // runOnEtcd runs the calm load on stock etcd, to learn which errors are normal.
 func (r *run) runOnEtcd() error {
-	defer r.beginSpan("the calm load on etcd")()
+	defer r.beginSpan("calm load on etcd")()
 	s, err := r.newTestbed("etcd", *r.etcd, r.setup.members)
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func checkErrorKinds(kinds, etcdKinds map[string]int) error {
 		}
 	}
 	if len(unexpected) > 0 {
-		return fmt.Errorf("under the calm load, clients were told what etcd has told none:\n%s",
+		return fmt.Errorf("under the calm load, clients got errors that etcd did not return:\n%s",
 			strings.Join(unexpected, "\n"))
 	}
 	return nil

@@ -131,8 +131,8 @@ func (b injection) partition() error {
 		cut  func(from, to *cluster.Member) bool
 	}{
 		{"around", func(from, to *cluster.Member) bool { return isVictim(from) != isVictim(to) }},
-		{"of all that goes to", func(_, to *cluster.Member) bool { return isVictim(to) }},
-		{"of all that comes from", func(from, _ *cluster.Member) bool { return isVictim(from) }},
+		{"of traffic to", func(_, to *cluster.Member) bool { return isVictim(to) }},
+		{"of traffic from", func(from, _ *cluster.Member) bool { return isVictim(from) }},
 		{"between m0 and", func(from, to *cluster.Member) bool {
 			m0 := b.cluster.Members[0]
 			return from == m0 && isVictim(to) || to == m0 && isVictim(from)
@@ -142,13 +142,13 @@ func (b injection) partition() error {
 		partitions = partitions[:len(partitions)-1]
 	}
 	chosen := partitions[b.rng.IntN(len(partitions))]
-	defer b.beginFault("a cut %s %s", chosen.what, b.victimNames())()
+	defer b.beginFault("partition %s %s", chosen.what, b.victimNames())()
 	return b.applyNetworkFault(cluster.Trouble{Cut: chosen.cut})
 }
 
 func (b injection) delay() error {
 	delay := randomDuration(b.rng, 10*time.Millisecond, 700*time.Millisecond).Round(time.Millisecond)
-	defer b.beginFault("a delay of %v between members", delay)()
+	defer b.beginFault("delay of %v between members", delay)()
 	return b.applyNetworkFault(cluster.Trouble{Delay: delay})
 }
 
@@ -182,14 +182,14 @@ func (b injection) flipBits() error {
 	}
 	for range 1 + b.rng.IntN(3) {
 		if location := m.FlipBit(b.rng); location != "" {
-			b.beginFault("a bit flips at %s in %s", m.Name, location)()
+			b.beginFault("bit flip on %s in %s", m.Name, location)()
 		}
 	}
 	return m.Start()
 }
 
 func (b injection) rollingRestart() error {
-	defer b.beginFault("a rolling restart")()
+	defer b.beginFault("rolling restart")()
 	err := b.recoverCluster()
 	for _, m := range b.cluster.Members {
 		if err == nil {
@@ -214,7 +214,7 @@ func (b injection) moveLeader() error {
 	if leader == nil || to == nil {
 		return nil
 	}
-	defer b.beginFault("%s is asked to hand over the lead", leader.Name)()
+	defer b.beginFault("leadership transfer from %s", leader.Name)()
 	ctx, cancel := context.WithTimeout(b.ctx, 5*time.Second)
 	defer cancel()
 	return b.withConn(leader, func(conn *way.Conn) error {

@@ -18,11 +18,11 @@ func TestTorture_RefusesWrongBinaries(t *testing.T) {
 	}
 	detcd, etcd := script("detcd", "etcd Version: 3 detcd"), script("etcd", "etcd Version: 3")
 	other := script("other", "hello")
-	refused(t, "is no server like etcd", "-server", other)
+	refused(t, "is not an etcd-compatible server", "-server", other)
 	refused(t, "put detcdutl beside", "-server", detcd)
 	script("detcdutl", "")
 	refused(t, "put etcdutl beside", "-server", etcd)
 	refused(t, "can't be members of one cluster", "-server", detcd, "-old", etcd)
-	refused(t, "-old: "+other+" is no server", "-server", detcd, "-old", other)
-	refused(t, "-etcd: "+other+" is no server", "-server", detcd, "-etcd", other)
+	refused(t, "-old: "+other+" is not an etcd-compatible server", "-server", detcd, "-old", other)
+	refused(t, "-etcd: "+other+" is not an etcd-compatible server", "-server", detcd, "-etcd", other)
 }

@@ -42,7 +42,7 @@ func TestOnlyKnown_FindsWhatOnlyDetcdGives(t *testing.T) {
 		t.Error("etcd was not asked, but:", err)
 	}
 	err := checkErrorKinds(ours, etcds)
-	if err == nil || !strings.HasSuffix(err.Error(), "none:\n     3 times: Internal: new") {
+	if err == nil || !strings.HasSuffix(err.Error(), "did not return:\n     3 times: Internal: new") {
 		t.Errorf("got %v, want the new kind alone", err)
 	}
 	if checkErrorKinds(ours, map[string]int{}) == nil {
@@ -76,7 +76,7 @@ func TestSeedOfMakeTest_DrawsWhatTheMakefileSays(t *testing.T) {
 		t.Error("a run without a directory has passed")
 	}
 	for _, want := range []string{"3 members", "TLS", "users", "gzip", "JSON", "clients cancel",
-		"clients stop reading", "clients hang up", "can't use -dir"} {
+		"clients stop reading", "clients disconnect", "can't use -dir"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in: %s", want, &out)
 		}

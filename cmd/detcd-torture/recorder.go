@@ -70,8 +70,8 @@ func (c *recorder) recordPhase(checked load.Judged, calm bool, kinds map[string]
 
 func (c *recorder) summary() string {
 	j := c.checked
-	return fmt.Sprintf("%v, %d faults; porcupine has ordered %d requests (%d undecided); "+
-		"%d answers and %d events are the model's",
+	return fmt.Sprintf("%v, %d faults; Porcupine linearized %d requests (%d undecided); "+
+		"%d responses and %d events match the model",
 		c.elapsed().Round(time.Second), c.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
 }
 
@@ -79,9 +79,9 @@ func (c *recorder) summary() string {
 // returned function stops it.
 func (r *run) startSampling(s *testbed) (end func()) {
 	r.rates = []report.Series{
-		{Name: "answered"},
+		{Name: "succeeded"},
 		{Name: "failed"},
-		{Name: "given up by the client"},
+		{Name: "aborted by the client"},
 	}
 	for _, m := range s.cluster.Members {
 		r.memory = append(r.memory, report.Series{Name: m.Name})
@@ -121,7 +121,7 @@ func (r *run) writeReport(path string, seed uint64, failure error) error {
 	page := report.Page{Title: fmt.Sprintf("Seed %d of %s", seed, r.server.Path),
 		Setup: r.setup.String(), Summary: r.summary(), Command: r.reproCommand(seed),
 		Length: r.elapsed(), Spans: r.spans, Charts: []report.Chart{
-			{Title: "Steps of clients in a second", Series: r.rates},
+			{Title: "Client steps per second", Series: r.rates},
 			{Title: "Memory, MiB", Series: r.memory}, {Title: "Disk, MiB", Series: r.disk}}}
 	for kind, n := range r.etcdErrors {
 		e := r.errors[kind]

@@ -82,7 +82,7 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 	case errors.Is(failure, errInterrupted):
 		fmt.Fprintf(o.out, "seed %d was interrupted: %s\n", seed, r.summary())
 	default:
-		fmt.Fprintf(o.out, "seed %d FAILED: %.4000s\nlogs and data: %s\nreport: %s\nagain: %s\n",
+		fmt.Fprintf(o.out, "seed %d FAILED: %.4000s\nlogs and data: %s\nreport: %s\nreproduce: %s\n",
 			seed, strings.TrimSpace(failure.Error()), r.dir, page, o.reproCommand(seed))
 		return false
 	}
@@ -166,7 +166,7 @@ func (r *run) execute() {
 		if (last || round%restoreEveryRounds == 0) && !r.check(r.checkBucket()) {
 			return
 		}
-		if r.logf("round %d is over: %s", round, r.summary()); last {
+		if r.logf("round %d finished: %s", round, r.summary()); last {
 			return
 		}
 	}

@@ -99,7 +99,7 @@ func (s setup) String() string {
 		{slices.Contains(s.protocols, way.Gzip), "gzip"}, {slices.Contains(s.protocols, way.JSON), "JSON"},
 		{s.serializable, "serializable reads"},
 		{s.misbehavior.Cancel, "clients cancel"}, {s.misbehavior.Stall, "clients stop reading"},
-		{s.misbehavior.HangUp, "clients hang up"},
+		{s.misbehavior.HangUp, "clients disconnect"},
 	} {
 		if part.there {
 			parts = append(parts, part.text)

@@ -79,7 +79,7 @@ func (s *testbed) bootstrap(auth bool) error {
 	}
 	if auth {
 		if err := s.enableAuth(); err != nil {
-			return fmt.Errorf("switch authentication on: %w", err)
+			return fmt.Errorf("enable authentication: %w", err)
 		}
 	}
 	return s.fill()
@@ -90,7 +90,7 @@ func (s *testbed) fill() error {
 		ctx, cancel := context.WithTimeout(s.runCtx, 10*load.Patience)
 		defer cancel()
 		if err := s.world.Fill(ctx, conn); err != nil {
-			return fmt.Errorf("a polite client fills the store: %w", err)
+			return fmt.Errorf("fill the store: %w", err)
 		}
 		return nil
 	})

@@ -1,8 +1,8 @@
-# The targets of detcd-torture; included by the root Makefile. README.md tells how to use them.
+# The targets of detcd-torture; included by the root Makefile. See README.md for usage.
 
 TORTURE := $(BIN)/torture
 
-# `go run` keeps what it has linked, as `go build` does not. The race detector needs cgo.
+# `go run` caches the linked binary, unlike `go build`. The race detector needs cgo.
 $(TORTURE): FORCE
 	@mkdir -p $@
 	$(GO) run -exec cp ./cmd/detcd-torture $@/detcd-torture
@@ -17,7 +17,7 @@ torture: $(TORTURE) ## inject faults into real processes under load (FOR=1h SEED
 	  $(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS)) \
 	  $(if $(OLD),-old="$(OLD)") $(if $(ETCD),-etcd="$(ETCD)") $(if $(DIR),-dir="$(DIR)")
 
-# This seed has three members, TLS, users, all ways in and all that is rude, and begins with a storm.
+# This seed has three members, TLS, users, all protocols and all client misbehavior, and begins with a storm.
 torture-test: $(TORTURE) ## run the torture test for one minute
 	$(TORTURE)/detcd-torture -server=$(TORTURE)/detcd -for=1m -seed=1183
 

@@ -57,7 +57,7 @@ func New(config Config) (*Cluster, error) {
 	}
 	if config.TLS {
 		if err := c.createCertificate(); err != nil {
-			return nil, fmt.Errorf("make a certificate: %w", err)
+			return nil, fmt.Errorf("create a certificate: %w", err)
 		}
 	}
 	c.httpClient = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{

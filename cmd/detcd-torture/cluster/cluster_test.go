@@ -108,17 +108,17 @@ func TestMember_ReportsWhatNoServerMayDo(t *testing.T) {
 		before, end      func(*testing.T, *Member)
 		want             string // empty: nothing is reported
 	}{
-		{"it ends well", "exit", "0", nil, nil, "m0 has ended by itself"},
-		{"it ends with 1", "exit", "1", nil, nil, "by itself (exit status 1):\nlast words"},
+		{"it ends well", "exit", "0", nil, nil, "m0 exited unexpectedly"},
+		{"it ends with 1", "exit", "1", nil, nil, "unexpectedly (exit status 1):\nlast words"},
 		{"it is killed", "say", "all is well", nil, kill, ""},
 		{"it is stopped", "say", "all is well", nil, stop, ""},
-		{"it fails when stopped", "stop badly", "", nil, stop, "fails at SIGTERM"},
-		{"it panics and goes on", "say", "panic: oh", nil, kill, "has met a bug"},
+		{"it fails when stopped", "stop badly", "", nil, stop, "failed after SIGTERM"},
+		{"it panics and goes on", "say", "panic: oh", nil, kill, "logged a bug"},
 		{"it has a race", "say", "WARNING: DATA RACE", nil, stop, "DATA RACE"},
 		{"damaged, it ends with 1", "refuse", "1", damage, nil, ""},
-		{"damaged, it does not say so", "exit", "1", damage, nil, "by itself (exit status 1)"},
-		{"damaged, it ends with 2", "refuse", "2", damage, nil, "by itself (exit status 2)"},
-		{"replaced, it ends with 1", "refuse", "1", replace, nil, "by itself (exit status 1)"},
+		{"damaged, it does not say so", "exit", "1", damage, nil, "unexpectedly (exit status 1)"},
+		{"damaged, it ends with 2", "refuse", "2", damage, nil, "unexpectedly (exit status 2)"},
+		{"replaced, it ends with 1", "refuse", "1", replace, nil, "unexpectedly (exit status 1)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cluster, failures := newFakes(t, c.what, c.with)

@@ -141,12 +141,12 @@ func (m *Member) checkExit(p *process, state *os.ProcessState, logOffset int64) 
 	refused := m.damaged.Load() && state.ExitCode() == 1 && corruptionPattern.MatchString(last)
 	switch {
 	case bug != "":
-		m.cluster.config.Fail(fmt.Errorf("%s has met a bug (%v):\n%s", m.Name, state, bug))
+		m.cluster.config.Fail(fmt.Errorf("%s logged a bug (%v):\n%s", m.Name, state, bug))
 	case p.killed.Load(), refused, m.mayExit:
 	case p.stopped.Load() && state.ExitCode() > 0:
-		m.cluster.config.Fail(fmt.Errorf("%s fails at SIGTERM (%v):\n%s", m.Name, state, last))
+		m.cluster.config.Fail(fmt.Errorf("%s failed after SIGTERM (%v):\n%s", m.Name, state, last))
 	case !p.stopped.Load():
-		m.cluster.config.Fail(fmt.Errorf("%s has ended by itself (%v):\n%s", m.Name, state, last))
+		m.cluster.config.Fail(fmt.Errorf("%s exited unexpectedly (%v):\n%s", m.Name, state, last))
 	}
 }
 
@@ -218,7 +218,7 @@ func (m *Member) Stop() error {
 		m.Kill()
 	}
 	if !p.EndsWithin(stopTimeout) {
-		return fmt.Errorf("%s still runs %v after SIGTERM", m.Name, stopTimeout)
+		return fmt.Errorf("%s is still running %v after SIGTERM", m.Name, stopTimeout)
 	}
 	<-p.exitChecked
 	return nil

@@ -35,7 +35,7 @@ func Identify(path string) (Program, error) {
 	defer cancel()
 	output, err := exec.CommandContext(ctx, resolved, "--version").Output()
 	if err != nil || !strings.Contains(string(output), "etcd Version") {
-		return Program{}, fmt.Errorf("%s is no server like etcd: --version says %q (%v)",
+		return Program{}, fmt.Errorf("%s is not an etcd-compatible server: --version prints %q (%v)",
 			path, output, err)
 	}
 	p := Program{Path: resolved, Detcd: strings.Contains(string(output), "detcd")}

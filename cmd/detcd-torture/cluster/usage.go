@@ -56,7 +56,7 @@ func (m *Member) Holdings() (Holdings, error) {
 	h := Holdings{gauge("go_goroutines"), gauge("process_open_fds"),
 		gauge("go_memstats_heap_alloc_bytes")}
 	if h.Goroutines == 0 || h.HeapBytes == 0 {
-		return h, fmt.Errorf("the metrics of %s tell of no goroutines, or no heap", m.Name)
+		return h, fmt.Errorf("the metrics of %s lack the goroutine count or the heap size", m.Name)
 	}
 	return h, nil
 }

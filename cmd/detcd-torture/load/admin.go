@@ -47,7 +47,7 @@ func startAdmin(p *Phase) {
 		}
 		err = Backup(ctx, c.conn, io.Discard)
 		if errors.Is(err, errBackupHash) {
-			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, err))
+			c.Fail(fmt.Errorf("at %s, over %v: %w", c.conn.Address, c.conn.Kind, err))
 		} else if err == nil {
 			c.markServed(servedBackup)
 		}
@@ -65,7 +65,7 @@ func startAdmin(p *Phase) {
 		sent++
 		_, err := sendKV(ctx, c.conn, request)
 		if err == nil {
-			c.Fail(fmt.Errorf("a wrong request is not refused: %T %.200s",
+			c.Fail(fmt.Errorf("an invalid request was not rejected: %T %.200s",
 				request, fmt.Sprint(request)))
 		}
 		return err

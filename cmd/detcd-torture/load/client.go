@@ -161,7 +161,7 @@ func Eventually(ctx context.Context, desc string, attempt func(context.Context) 
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case time.Now().After(deadline):
-			return fmt.Errorf("%s: still not after %v: %w", desc, 2*Patience, err)
+			return fmt.Errorf("%s: timed out after %v: %w", desc, 2*Patience, err)
 		}
 	}
 }

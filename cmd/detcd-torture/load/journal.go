@@ -133,8 +133,8 @@ func (j *journal) write(ctx context.Context, c *client, w *writer) error {
 		kvs[0].Version == w.written+1 {
 		revision = kvs[0].ModRevision // an earlier attempt was applied
 	} else {
-		j.Fail(fmt.Errorf("a write is lost, or was made twice: %d to %s were acknowledged, "+
-			"and now there is %v", w.written, w.counter, kvs))
+		j.Fail(fmt.Errorf("a write is lost or duplicated: %d writes to %s were acknowledged, "+
+			"but the key is %v", w.written, w.counter, kvs))
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -160,11 +160,11 @@ func (j *journal) finishWrites() error {
 	defer c.disconnect()
 	for _, w := range j.writers {
 		write := func(ctx context.Context) error { return j.write(ctx, c, w) }
-		if err := c.retry("a write is answered", write); err != nil {
+		if err := c.retry("finish a journal write", write); err != nil {
 			return err
 		}
 	}
-	return c.retry("a list is answered", func(ctx context.Context) error {
+	return c.retry("list the journal", func(ctx context.Context) error {
 		return j.read(ctx, c, journalWriters, listAll(j.prefix("journal")))
 	})
 }
@@ -191,7 +191,7 @@ func (j *journal) check(others linearizability.History) ([]linearizability.Appli
 			var err error
 			if writeResp, err = state.Apply(log[0].Request); err != nil ||
 				!writeResp.(*pb.TxnResponse).Succeeded || state.Revision() != int64(log[0].Index) {
-				return nil, fmt.Errorf("this write can't have made revision %d (%v): %s",
+				return nil, fmt.Errorf("this write can't have created revision %d (%v): %s",
 					log[0].Index, err, linearizability.Text(log[0].Request))
 			}
 		}
@@ -200,12 +200,12 @@ func (j *journal) check(others linearizability.History) ([]linearizability.Appli
 			state.SkipTo(revision)
 			var err error
 			if want, err = state.Range(r); err != nil {
-				return nil, fmt.Errorf("%s was answered at revision %d, and not with: %w",
+				return nil, fmt.Errorf("%s succeeded at revision %d, but should have failed: %w",
 					linearizability.Text(r), revision, err)
 			}
 		}
 		if got, want := withoutHeaders(o.Response), withoutHeaders(want); !proto.Equal(got, want) {
-			v := linearizability.Broken("linearizability", nil, "the answer at revision %d to %s "+
+			v := linearizability.Broken("linearizability", nil, "the response at revision %d to %s "+
 				"is wrong", revision, linearizability.Text(o.Request))
 			v.Differences = linearizability.Differences(got, want)
 			return nil, v

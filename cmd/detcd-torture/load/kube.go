@@ -86,7 +86,7 @@ func runInformer(ctx context.Context, c *client, etcd *clientv3.Client) error {
 	want, _, err := listObjects(ctx, etcd, revision)
 	if err == nil && !maps.Equal(cache, want) {
 		c.Fail(fmt.Errorf("a list at revision %d and its watch up to %d give these keys and "+
-			"revisions:\n%v\nbut a list there has:\n%v", listRevision, revision, cache, want))
+			"revisions:\n%v\nbut a new list has:\n%v", listRevision, revision, cache, want))
 	}
 	if err == nil {
 		c.markServed(servedInformer)

@@ -129,20 +129,20 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 			aboutLists("journal/", func(r *pb.RangeResponse) { r.Kvs[0].Version++ })},
 		{"a value of the journal is changed", "is wrong", Plan{}, 10,
 			aboutLists("journal/", flipValue)},
-		{"a large value is changed", "a value that nobody has put", Plan{Bulk: true}, untilFound,
+		{"a large value is changed", "a value that was never written", Plan{Bulk: true}, untilFound,
 			aboutLists("bulk/", flipValue)},
-		{"a large value is emptied", "a value that nobody has put", Plan{Bulk: true}, untilFound,
+		{"a large value is emptied", "a value that was never written", Plan{Bulk: true}, untilFound,
 			aboutLists("bulk/", func(r *pb.RangeResponse) { r.Kvs[0].Value = nil })},
 		{"a lease can't be renewed", "can't be renewed", Plan{Leases: true}, untilFound,
 			about(func(r *pb.LeaseKeepAliveResponse) bool { r.TTL = 0; return true })},
 		{"a lease's key goes early", "Its key is gone", Plan{Leases: true}, untilFound,
 			aboutLists("lease/", func(r *pb.RangeResponse) { r.Kvs, r.Count = nil, 0 })},
-		{"everybody gets the lock", "two hold a lock", Plan{Locks: true}, untilFound,
+		{"everybody gets the lock", "two clients hold a lock", Plan{Locks: true}, untilFound,
 			about(func(r *v3lockpb.LockRequest) bool {
 				r.Name = fmt.Append(r.Name, r.Lease)
 				return true
 			})},
-		{"an informer misses changes", "but a list there has", Plan{Kube: true}, untilFound,
+		{"an informer misses changes", "but a new list has", Plan{Kube: true}, untilFound,
 			about(func(r *pb.WatchResponse) bool {
 				before := len(r.Events)
 				r.Events = slices.DeleteFunc(r.Events, func(e *mvccpb.Event) bool {
@@ -152,7 +152,7 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 			})},
 		{"a backup is changed", "does not end with its hash", Plan{Admin: true}, untilFound,
 			about(func(r *pb.SnapshotResponse) bool { r.Blob[0] ^= 1; return true })},
-		{"a put without a key is taken", "is not refused", Plan{Admin: true}, untilFound,
+		{"a put without a key is taken", "was not rejected", Plan{Admin: true}, untilFound,
 			about(func(r *pb.PutRequest) bool {
 				none := len(r.Key) == 0
 				if none {
@@ -240,7 +240,7 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 		if err := errors.Join(judge(lives, first, second), judge(ended, first)); err != nil {
 			t.Fatal("a sound watch is blamed:", err)
 		}
-		wantError(t, judge(lives, first), "all watches have told of everything: still not")
+		wantError(t, judge(lives, first), "all watches catch up: timed out")
 		wantError(t, judge(lives, second), "nothing missed")
 		wantError(t, judge(ended, second), "nothing missed")
 		wantError(t, judge(ended, first, event(9, 2, "changed")), "got changed, had to be v")
@@ -252,7 +252,7 @@ func TestAwaitServed_FailsIfAKindOfClientNeverIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &Phase{Plan: Plan{Locks: true}, ctx: t.Context()}
 		p.markServed(servedLock)
-		wantError(t, p.AwaitServed(), "not once "+servedElection)
+		wantError(t, p.AwaitServed(), "never reached: "+servedElection)
 		p.markServed(servedElection)
 		if err := p.AwaitServed(); err != nil {
 			t.Error(err)
@@ -280,7 +280,7 @@ func TestBackup_FailsWithAWrongHash(t *testing.T) {
 func TestPolite_FailsWithAWrongList(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*pb.RangeResponse){
-		"a value that nobody has put": flipValue,
+		"a value that was never written": flipValue,
 		"it has 39 of 40 keys":        func(r *pb.RangeResponse) { r.Kvs = r.Kvs[1:] },
 	} {
 		l := startLiar(t, aboutLists("polite/", change))

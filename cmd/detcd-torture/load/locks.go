@@ -93,7 +93,7 @@ func (c *client) checkExclusive(ctx context.Context, ownerKey []byte, desc strin
 		}
 		prev := resp.Responses[0].GetResponsePut().GetPrevKv()
 		if written != nil && !bytes.Equal(prev.GetValue(), written) {
-			c.Fail(fmt.Errorf("two hold a lock: while %s did, another wrote %q at revision %d",
+			c.Fail(fmt.Errorf("two clients hold a lock: while %s did, another wrote %q at revision %d",
 				ownerKey, counter, prev.GetModRevision()))
 		}
 		written = put.Value

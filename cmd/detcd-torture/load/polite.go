@@ -70,13 +70,13 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 	kv, r := pb.NewKVClient(conn), rand.New(rand.NewPCG(0, 0))
 	deleted, err := kv.DeleteRange(ctx, deleteAll(prefix))
 	if err != nil {
-		return fmt.Errorf("a delete: %w", err)
+		return fmt.Errorf("delete: %w", err)
 	}
 	for i := range keys {
 		key := numberedKey(prefix, i)
 		put := &pb.PutRequest{Key: key, Value: newValue(r, key, size)}
 		if _, err := kv.Put(ctx, put); err != nil {
-			return fmt.Errorf("a put of a new key: %w", err)
+			return fmt.Errorf("put: %w", err)
 		}
 	}
 	list, err := kv.Range(ctx, listAll(prefix))
@@ -87,7 +87,7 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 		err = checkValues(list)
 	}
 	if err != nil {
-		return fmt.Errorf("a large list: %w", err)
+		return fmt.Errorf("large list: %w", err)
 	}
 	stream, err := watch(ctx, conn, &pb.WatchCreateRequest{Key: []byte(prefix),
 		RangeEnd: prefixEnd(prefix), StartRevision: deleted.Header.Revision + 1})
@@ -95,10 +95,10 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 		err = awaitEvents(stream, keys)
 	}
 	if err != nil {
-		return fmt.Errorf("a watch from the past: %w", err)
+		return fmt.Errorf("watch from an old revision: %w", err)
 	}
 	if err := Backup(ctx, conn, io.Discard); err != nil {
-		return fmt.Errorf("a backup: %w", err)
+		return fmt.Errorf("snapshot: %w", err)
 	}
 	return nil
 }

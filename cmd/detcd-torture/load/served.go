@@ -8,7 +8,7 @@ import (
 // Each kind of client must reach its milestone. Otherwise its checks would pass on a server that
 // always fails or never responds.
 const (
-	servedBurst    = "a burst is answered in full"
+	servedBurst    = "a burst succeeds in full"
 	servedInformer = "an informer is compared with a list"
 	servedLease    = "a lease is renewed"
 	servedLock     = "a lock is held"
@@ -25,7 +25,7 @@ func (p *Phase) AwaitServed() error {
 	return Eventually(p.ctx, "each kind of client is served", func(context.Context) error {
 		for desc, planned := range required {
 			if _, done := p.served.Load(desc); planned && !done {
-				return fmt.Errorf("not once %s; clients were told: %v", desc, p.Errors.Kinds())
+				return fmt.Errorf("never reached: %s; client errors: %v", desc, p.Errors.Kinds())
 			}
 		}
 		return nil

@@ -50,7 +50,7 @@ func checkValues(resp proto.Message) (err error) {
 		}
 		end := len(kv.Value) - checksumBytes
 		if end < 0 || binary.BigEndian.Uint32(kv.Value[end:]) != checksum(kv.Key, kv.Value[:end]) {
-			err = fmt.Errorf("a client was told a value that nobody has put to %s: %d bytes "+
+			err = fmt.Errorf("got a value that was never written to %s: %d bytes "+
 				"at revision %d, beginning with %.16x",
 				kv.Key, len(kv.Value), kv.ModRevision, kv.Value)
 		}
@@ -62,7 +62,7 @@ func checkValues(resp proto.Message) (err error) {
 func (c *client) checkResponse(resp proto.Message, err error) error {
 	if err == nil {
 		if valueErr := checkValues(resp); valueErr != nil {
-			c.Fail(fmt.Errorf("at %s, by %v: %w", c.conn.Address, c.conn.Kind, valueErr))
+			c.Fail(fmt.Errorf("at %s, over %v: %w", c.conn.Address, c.conn.Kind, valueErr))
 		}
 	}
 	return err

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-var errWatchCompacted = errors.New("a compaction has ended a watch")
+var errWatchCompacted = errors.New("a watch was canceled by a compaction")
 
 // watch opens a stream with one watch.
 func watch(ctx context.Context, conn grpc.ClientConnInterface,

@@ -232,11 +232,11 @@ func (w *watchers) check(log []linearizability.Applied) (events int, _ error) {
 			}})
 	}
 	truth := linearizability.NewTruth(log, func(uint64) (m linearizability.Moment) { return m })
-	lagErr := Eventually(w.ctx, "all watches have told of everything", func(context.Context) error {
+	lagErr := Eventually(w.ctx, "all watches catch up", func(context.Context) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.finalStreams < watchClients {
-			return fmt.Errorf("%d of %d streams stand", w.finalStreams, watchClients)
+			return fmt.Errorf("%d of %d streams are open", w.finalStreams, watchClients)
 		}
 		closed := func(r *watches.Record) bool { return !r.Live }
 		live := slices.DeleteFunc(slices.Clone(w.records), closed)

@@ -178,8 +178,8 @@ func (p *Phase) Judge() (checked Judged, err error) {
 		return checked, err
 	}
 	if checked.Undecided > checked.Ordered {
-		return checked, fmt.Errorf("porcupine has given up on %d requests, and ordered only %d: "+
-			"too many were never answered", checked.Undecided, checked.Ordered)
+		return checked, fmt.Errorf("porcupine gave up on %d requests, and linearized only %d: "+
+			"too many got no response", checked.Undecided, checked.Ordered)
 	}
 	if err := p.journal.finishWrites(); err != nil {
 		return checked, err

@@ -109,7 +109,7 @@ func parseError(text []byte) error {
 	case err == nil && len(e.Error) > 0:
 		return parseError(e.Error)
 	}
-	return status.Errorf(codes.Unknown, "the gateway says: %.200s", text)
+	return status.Errorf(codes.Unknown, "unexpected gateway response: %.200s", text)
 }
 
 func (g *gateway) Invoke(ctx context.Context, method string, in, out any,

@@ -156,9 +156,9 @@ func (m *member) check() error {
 	case bug != nil:
 		return *bug
 	case !m.process.Runs():
-		return errors.New("a member has died")
+		return errors.New("a member exited")
 	case m.cgroup == "" && peak > memoryLimit:
-		return fmt.Errorf("a member has taken %d MiB", peak>>20)
+		return fmt.Errorf("a member used %d MiB", peak>>20)
 	}
 	return nil
 }

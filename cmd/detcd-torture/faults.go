@@ -75,7 +75,8 @@ func (b injection) victimNames() string {
 func (b injection) kill() error {
 	defer b.beginFault("kill -9 of %s", b.victimNames())()
 	cluster.Kill(b.victims...)
-	if b.sleep(b.duration); b.ctx.Err() != nil {
+	b.sleep(b.duration)
+	if b.ctx.Err() != nil {
 		return nil
 	}
 	return b.cluster.Start()
@@ -108,7 +109,8 @@ func (b injection) slowDisk() error {
 	}
 	defer restore()
 	defer b.beginFault("each fsync of %s takes %v", m.Name, delay)()
-	if b.sleep(2 * b.duration); b.rng.IntN(2) == 0 || b.ctx.Err() != nil {
+	b.sleep(2 * b.duration)
+	if b.rng.IntN(2) == 0 || b.ctx.Err() != nil {
 		return nil
 	}
 	return b.killAll()

@@ -166,7 +166,8 @@ func (r *run) execute() {
 		if (last || round%restoreEveryRounds == 0) && !r.check(r.checkBucket()) {
 			return
 		}
-		if r.logf("round %d finished: %s", round, r.summary()); last {
+		r.logf("round %d finished: %s", round, r.summary())
+		if last {
 			return
 		}
 	}

@@ -50,7 +50,8 @@ func startBursts(p *Phase) {
 				failed.CompareAndSwap(false, err != nil)
 			})
 		}
-		if wg.Wait(); !failed.Load() {
+		wg.Wait()
+		if !failed.Load() {
 			c.markServed(servedBurst)
 		}
 		// Other clients share this user, and queue behind its bursts. The pause grows with the

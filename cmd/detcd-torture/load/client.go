@@ -116,7 +116,8 @@ func (c *client) misbehave(
 		stall := time.Duration(c.logUniform(10_000_000, 3_000_000_000))
 		abandon := m.HangUp && c.oneIn(2) // disconnect without reading the pending data
 		action, disconnect = func() {
-			if conn.Stall(stall); abandon {
+			conn.Stall(stall)
+			if abandon {
 				time.AfterFunc(stall*9/10, func() { conn.Close(); cancel() })
 			}
 		}, true

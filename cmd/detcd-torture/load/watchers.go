@@ -80,7 +80,8 @@ func (s *watchStream) run(c *client) (err error) {
 	// Opening the stream must not hang on a paused member.
 	openTimer := time.AfterFunc(Patience, c.conn.Close)
 	s.stream, err = pb.NewWatchClient(c.conn).Watch(ctx)
-	if openTimer.Stop(); err != nil {
+	openTimer.Stop()
+	if err != nil {
 		return err
 	}
 	s.create(c)

@@ -118,7 +118,8 @@ type Phase struct {
 
 // Begin starts a phase. Canceling ctx aborts its clients; Stop ends them gracefully.
 func (w *World) Begin(ctx context.Context, plan Plan, seed uint64) *Phase {
-	if w.phases++; w.phases == 1 {
+	w.phases++
+	if w.phases == 1 {
 		w.start = time.Now()
 	}
 	p := &Phase{

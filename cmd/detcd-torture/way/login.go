@@ -71,7 +71,8 @@ func (l authConn) Invoke(ctx context.Context, method string, in, out any,
 		if err == nil || !strings.Contains(err.Error(), rpctypes.ErrInvalidAuthToken.Error()) {
 			return err
 		}
-		if l.login.token.CompareAndSwap(token, nil); !mayRetry {
+		l.login.token.CompareAndSwap(token, nil)
+		if !mayRetry {
 			return err
 		}
 	}

@@ -39,19 +39,19 @@ var faults = []fault{
 }
 
 func (r *run) injectFault(rng *rand.Rand) error {
-	b := injection{run: r, rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
-	b.duration = randomDuration(b.rng, 100*time.Millisecond, 4*time.Second)
-	if b.rng.IntN(6) == 0 {
-		b.duration *= 4 // long enough to need a snapshot, and for leases to expire
+	in := injection{run: r, rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
+	in.duration = randomDuration(in.rng, 100*time.Millisecond, 4*time.Second)
+	if in.rng.IntN(6) == 0 {
+		in.duration *= 4 // long enough to need a snapshot, and for leases to expire
 	}
 	all := slices.Clone(r.cluster.Members)
-	b.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	if b.rng.IntN(2) == 0 {
+	in.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if in.rng.IntN(2) == 0 {
 		if i := slices.Index(all, r.leader()); i > 0 {
 			all[0], all[i] = all[i], all[0]
 		}
 	}
-	b.victims = all[:1+b.rng.IntN(max(1, len(all)/2))]
+	in.victims = all[:1+in.rng.IntN(max(1, len(all)/2))]
 	var weighted []fault
 	for _, f := range faults {
 		if f.minMembers <= len(all) {
@@ -61,175 +61,175 @@ func (r *run) injectFault(rng *rand.Rand) error {
 	if r.ctx.Err() != nil {
 		return nil
 	}
-	return weighted[b.rng.IntN(len(weighted))].inject(b)
+	return weighted[in.rng.IntN(len(weighted))].inject(in)
 }
 
-func (b injection) victimNames() string {
+func (in injection) victimNames() string {
 	var names []string
-	for _, m := range b.victims {
+	for _, m := range in.victims {
 		names = append(names, m.Name)
 	}
 	return strings.Join(names, " and ")
 }
 
-func (b injection) kill() error {
-	defer b.beginFault("kill -9 of %s", b.victimNames())()
-	cluster.Kill(b.victims...)
-	b.sleep(b.duration)
-	if b.ctx.Err() != nil {
+func (in injection) kill() error {
+	defer in.beginFault("kill -9 of %s", in.victimNames())()
+	cluster.Kill(in.victims...)
+	in.sleep(in.duration)
+	if in.ctx.Err() != nil {
 		return nil
 	}
-	return b.cluster.Start()
+	return in.cluster.Start()
 }
 
-func (b injection) killAll() error {
-	b.victims, b.duration = b.cluster.Members, b.duration/4
-	return b.kill()
+func (in injection) killAll() error {
+	in.victims, in.duration = in.cluster.Members, in.duration/4
+	return in.kill()
 }
 
-func (b injection) pause() error {
-	defer b.beginFault("SIGSTOP for %s", b.victimNames())()
-	for _, m := range b.victims {
+func (in injection) pause() error {
+	defer in.beginFault("SIGSTOP for %s", in.victimNames())()
+	for _, m := range in.victims {
 		m.Pause(true)
 		defer m.Pause(false)
 	}
-	b.sleep(b.duration)
+	in.sleep(in.duration)
 	return nil
 }
 
 // slowDisk delays a member's fsyncs, so that it runs ahead of its WAL or stalls. Half of the time
 // all members are then killed, so that it loses entries that it has applied.
-func (b injection) slowDisk() error {
-	m := b.victims[0]
-	delay := randomDuration(b.rng, 20*time.Millisecond, 1200*time.Millisecond).Round(time.Millisecond)
+func (in injection) slowDisk() error {
+	m := in.victims[0]
+	delay := randomDuration(in.rng, 20*time.Millisecond, 1200*time.Millisecond).Round(time.Millisecond)
 	restore, err := m.SlowDisk(delay)
 	if err != nil {
-		b.beginFault("no slow disk at %s: %v", m.Name, err)()
+		in.beginFault("no slow disk at %s: %v", m.Name, err)()
 		return nil
 	}
 	defer restore()
-	defer b.beginFault("each fsync of %s takes %v", m.Name, delay)()
-	b.sleep(2 * b.duration)
-	if b.rng.IntN(2) == 0 || b.ctx.Err() != nil {
+	defer in.beginFault("each fsync of %s takes %v", m.Name, delay)()
+	in.sleep(2 * in.duration)
+	if in.rng.IntN(2) == 0 || in.ctx.Err() != nil {
 		return nil
 	}
-	return b.killAll()
+	return in.killAll()
 }
 
-func (b injection) applyNetworkFault(t cluster.Trouble) error {
-	b.cluster.Network.Set(t)
-	b.sleep(b.duration)
-	if b.rng.IntN(2) == 0 {
-		b.cluster.Network.Reset()
+func (in injection) applyNetworkFault(t cluster.Trouble) error {
+	in.cluster.Network.Set(t)
+	in.sleep(in.duration)
+	if in.rng.IntN(2) == 0 {
+		in.cluster.Network.Reset()
 	}
-	b.cluster.Network.Set(cluster.Trouble{})
+	in.cluster.Network.Set(cluster.Trouble{})
 	return nil
 }
 
-func (b injection) partition() error {
-	isVictim := func(m *cluster.Member) bool { return slices.Contains(b.victims, m) }
+func (in injection) partition() error {
+	isVictim := func(m *cluster.Member) bool { return slices.Contains(in.victims, m) }
 	partitions := []struct {
-		what string
+		desc string
 		cut  func(from, to *cluster.Member) bool
 	}{
 		{"around", func(from, to *cluster.Member) bool { return isVictim(from) != isVictim(to) }},
 		{"of traffic to", func(_, to *cluster.Member) bool { return isVictim(to) }},
 		{"of traffic from", func(from, _ *cluster.Member) bool { return isVictim(from) }},
 		{"between m0 and", func(from, to *cluster.Member) bool {
-			m0 := b.cluster.Members[0]
+			m0 := in.cluster.Members[0]
 			return from == m0 && isVictim(to) || to == m0 && isVictim(from)
 		}},
 	}
-	if isVictim(b.cluster.Members[0]) {
+	if isVictim(in.cluster.Members[0]) {
 		partitions = partitions[:len(partitions)-1]
 	}
-	chosen := partitions[b.rng.IntN(len(partitions))]
-	defer b.beginFault("partition %s %s", chosen.what, b.victimNames())()
-	return b.applyNetworkFault(cluster.Trouble{Cut: chosen.cut})
+	chosen := partitions[in.rng.IntN(len(partitions))]
+	defer in.beginFault("partition %s %s", chosen.desc, in.victimNames())()
+	return in.applyNetworkFault(cluster.Trouble{Cut: chosen.cut})
 }
 
-func (b injection) delay() error {
-	delay := randomDuration(b.rng, 10*time.Millisecond, 700*time.Millisecond).Round(time.Millisecond)
-	defer b.beginFault("delay of %v between members", delay)()
-	return b.applyNetworkFault(cluster.Trouble{Delay: delay})
+func (in injection) delay() error {
+	delay := randomDuration(in.rng, 10*time.Millisecond, 700*time.Millisecond).Round(time.Millisecond)
+	defer in.beginFault("delay of %v between members", delay)()
+	return in.applyNetworkFault(cluster.Trouble{Delay: delay})
 }
 
-func (b injection) resetConnections() error {
-	defer b.beginFault("all connections between members are closed")()
-	b.cluster.Network.Reset()
+func (in injection) resetConnections() error {
+	defer in.beginFault("all connections between members are closed")()
+	in.cluster.Network.Reset()
 	return nil
 }
 
 // damageTarget prefers the already damaged member, as a second one could cause quorum loss.
-func (b injection) damageTarget() *cluster.Member {
-	if m := b.damagedMember(); m != nil {
+func (in injection) damageTarget() *cluster.Member {
+	if m := in.damagedMember(); m != nil {
 		return m
 	}
-	return b.victims[0]
+	return in.victims[0]
 }
 
 // flipBits corrupts the files of a running or stopped member. Only detcd guarantees to detect that.
-func (b injection) flipBits() error {
-	if !b.server.Detcd {
+func (in injection) flipBits() error {
+	if !in.server.Detcd {
 		return nil
 	}
-	if err := b.recoverCluster(); err != nil {
+	if err := in.recoverCluster(); err != nil {
 		return err
 	}
-	m := b.damageTarget()
-	if b.rng.IntN(2) == 0 {
+	m := in.damageTarget()
+	if in.rng.IntN(2) == 0 {
 		if err := m.Stop(); err != nil {
 			return err
 		}
 	}
-	for range 1 + b.rng.IntN(3) {
-		if location := m.FlipBit(b.rng); location != "" {
-			b.beginFault("bit flip on %s in %s", m.Name, location)()
+	for range 1 + in.rng.IntN(3) {
+		if location := m.FlipBit(in.rng); location != "" {
+			in.beginFault("bit flip on %s in %s", m.Name, location)()
 		}
 	}
 	return m.Start()
 }
 
-func (b injection) rollingRestart() error {
-	defer b.beginFault("rolling restart")()
-	err := b.recoverCluster()
-	for _, m := range b.cluster.Members {
+func (in injection) rollingRestart() error {
+	defer in.beginFault("rolling restart")()
+	err := in.recoverCluster()
+	for _, m := range in.cluster.Members {
 		if err == nil {
-			err = b.restart(m, m.Program)
+			err = in.restart(m, m.Program)
 		}
 	}
 	return err
 }
 
-func (b injection) replaceMember() error {
-	if err := b.recoverCluster(); err != nil {
+func (in injection) replaceMember() error {
+	if err := in.recoverCluster(); err != nil {
 		return err
 	}
-	m := b.damageTarget()
-	defer b.beginFault("%s is replaced", m.Name)()
-	return b.replace(m)
+	m := in.damageTarget()
+	defer in.beginFault("%s is replaced", m.Name)()
+	return in.replace(m)
 }
 
 // moveLeader and defragmentMember ignore errors, as an earlier fault may still have effects.
-func (b injection) moveLeader() error {
-	leader, to := b.leader(), b.status(b.cluster.Members[b.rng.IntN(len(b.cluster.Members))])
+func (in injection) moveLeader() error {
+	leader, to := in.leader(), in.status(in.cluster.Members[in.rng.IntN(len(in.cluster.Members))])
 	if leader == nil || to == nil {
 		return nil
 	}
-	defer b.beginFault("leadership transfer from %s", leader.Name)()
-	ctx, cancel := context.WithTimeout(b.ctx, 5*time.Second)
+	defer in.beginFault("leadership transfer from %s", leader.Name)()
+	ctx, cancel := context.WithTimeout(in.ctx, 5*time.Second)
 	defer cancel()
-	return b.withConn(leader, func(conn *way.Conn) error {
+	return in.withConn(leader, func(conn *way.Conn) error {
 		_, _ = pb.NewMaintenanceClient(conn).MoveLeader(ctx,
 			&pb.MoveLeaderRequest{TargetID: to.Header.MemberId})
 		return nil
 	})
 }
 
-func (b injection) defragmentMember() error {
-	defer b.beginFault("%s is defragmented", b.victims[0].Name)()
-	ctx, cancel := context.WithTimeout(b.ctx, 10*time.Second)
+func (in injection) defragmentMember() error {
+	defer in.beginFault("%s is defragmented", in.victims[0].Name)()
+	ctx, cancel := context.WithTimeout(in.ctx, 10*time.Second)
 	defer cancel()
-	_ = b.defragment(ctx, b.victims[0])
+	_ = in.defragment(ctx, in.victims[0])
 	return nil
 }

@@ -36,14 +36,14 @@ Flags:
 
 // options are the flags.
 type options struct {
-	server      cluster.Program
-	old, etcd   *cluster.Program // optional
-	seed        uint64
-	seeds       int
-	duration    time.Duration // of each seed
-	dir         string
-	memoryLoads *regexp.Regexp // selects the loads under a memory limit, or is nil
-	out         io.Writer
+	server       cluster.Program
+	old, etcd    *cluster.Program // optional
+	seed         uint64
+	seeds        int
+	seedDuration time.Duration // of each seed
+	dir          string
+	memoryLoads  *regexp.Regexp // selects the loads under a memory limit, or is nil
+	out          io.Writer
 }
 
 var errInterrupted = errors.New("interrupted")
@@ -97,7 +97,7 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	flags.Uint64Var(&o.seed, "seed", 1, "first seed; it selects the cluster setup, faults and "+
 		"clients")
 	flags.IntVar(&o.seeds, "seeds", 1, "number of consecutive seeds to run")
-	flags.Var(parse.DurationFlag(&o.duration, 10*time.Minute), "for",
+	flags.Var(parse.DurationFlag(&o.seedDuration, 10*time.Minute), "for",
 		"total `duration`, divided among the seeds")
 	flags.StringVar(&o.dir, "dir", filepath.Join("tmp", "torture"),
 		"`directory` for data, logs and reports; needs 10 GB of free space")
@@ -112,10 +112,10 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	switch {
 	case flags.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q: see -help", flags.Arg(0))
-	case o.seeds < 0 || o.seeds == 0 && o.memoryLoads == nil || o.duration <= 0:
+	case o.seeds < 0 || o.seeds == 0 && o.memoryLoads == nil || o.seedDuration <= 0:
 		return o, errors.New("-seeds and -for must be positive")
 	}
-	o.duration /= time.Duration(max(o.seeds, 1))
+	o.seedDuration /= time.Duration(max(o.seeds, 1))
 	if o.server, err = cluster.Identify(*server); err != nil {
 		return o, fmt.Errorf("-server: %w", err)
 	}
@@ -152,7 +152,7 @@ func (o options) reproCommand(seed uint64) string {
 	if o.etcd != nil {
 		args = append(args, "-etcd", o.etcd.Path)
 	}
-	args = append(args, "-dir", o.dir, "-for", o.duration.String(), "-seed", fmt.Sprint(seed))
+	args = append(args, "-dir", o.dir, "-for", o.seedDuration.String(), "-seed", fmt.Sprint(seed))
 	for i, arg := range args {
 		if strings.ContainsAny(arg, " \t'\"$&;()<>|*?") {
 			args[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"

@@ -146,7 +146,7 @@ func (r *run) execute() {
 			"--backup-keep", backupRetention.String()}
 	}
 	defer r.startSampling(r.testbed)()
-	deadline := time.Now().Add(r.duration)
+	deadline := time.Now().Add(r.seedDuration)
 	if !r.check(r.bootstrap(r.setup.auth)) || r.old != nil && !r.check(r.upgrade()) ||
 		!r.check(r.recordBaseline()) {
 		return

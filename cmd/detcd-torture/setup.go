@@ -88,8 +88,8 @@ func (s setup) String() string {
 		parts[0] = "1 member"
 	}
 	for _, part := range []struct {
-		there bool
-		text  string
+		enabled bool
+		text    string
 	}{
 		{s.tls, "TLS"}, {s.auth, "users"}, {s.tracing, "tracing"},
 		{s.repairFromPeers, "--repair-from-peers"}, {s.backups, "--backup-to"},
@@ -101,7 +101,7 @@ func (s setup) String() string {
 		{s.misbehavior.Cancel, "clients cancel"}, {s.misbehavior.Stall, "clients stop reading"},
 		{s.misbehavior.HangUp, "clients disconnect"},
 	} {
-		if part.there {
+		if part.enabled {
 			parts = append(parts, part.text)
 		}
 	}

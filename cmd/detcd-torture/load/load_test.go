@@ -281,7 +281,7 @@ func TestPolite_FailsWithAWrongList(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*pb.RangeResponse){
 		"a value that was never written": flipValue,
-		"it has 39 of 40 keys":        func(r *pb.RangeResponse) { r.Kvs = r.Kvs[1:] },
+		"it has 39 of 40 keys":           func(r *pb.RangeResponse) { r.Kvs = r.Kvs[1:] },
 	} {
 		l := startLiar(t, aboutLists("polite/", change))
 		wantError(t, Polite(t.Context(), dial(t, way.Plain, l.address)), want)

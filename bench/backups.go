@@ -10,18 +10,18 @@ import (
 	"strings"
 )
 
-// backupsLoad is puts on detcd with backups and without, in the place of the usual contenders. Each
-// round has fresh servers: else those with backups would ship during the round of the others.
+// backupsLoad compares puts on detcd with and without continuous backup. Each round uses new
+// servers, so that uploads do not run during the other contender's round.
 type backupsLoad struct{ callsLoad }
 
-// backupsLonger is how many times longer than others its rounds are. The log is shipped every five
-// seconds, and a round must have its share of that.
-const backupsLonger = 4
+// backupsRoundFactor lengthens the rounds of backupsLoad. The log is uploaded every five seconds,
+// and each round must include its share of uploads.
+const backupsRoundFactor = 4
 
 func (backupsLoad) kind() string { return "backups" }
 
 func (l backupsLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
-	before, err := bytesIn(c.bucket)
+	before, err := dirSize(c.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -29,20 +29,20 @@ func (l backupsLoad) run(ctx context.Context, c *cluster, started func()) ([]fig
 	if err != nil {
 		return nil, err
 	}
-	after, err := bytesIn(c.bucket)
+	after, err := dirSize(c.bucket)
 	if err == nil && c.bucket != "" && after == 0 {
-		err = fmt.Errorf("nothing was shipped:\n%s", tail(c.logs[c.leader]))
+		err = fmt.Errorf("nothing was uploaded:\n%s", tail(c.logs[c.leader]))
 	}
-	return append(figures, bytesFigure("shipped", after-min(before, after), "")), err
+	return append(figures, bytesFigure("uploaded", after-min(before, after), "")), err
 }
 
-// bucketURL names a directory for --backup-to.
+// bucketURL returns the --backup-to URL of a directory.
 func bucketURL(dir string) string {
 	return "file:///" + strings.TrimPrefix(filepath.ToSlash(dir), "/")
 }
 
-// bytesIn is the size of the files below a directory; 0 for one without a name.
-func bytesIn(dir string) (sum uint64, _ error) {
+// dirSize returns the total size of the files under dir, or 0 if dir is "".
+func dirSize(dir string) (sum uint64, _ error) {
 	if dir == "" {
 		return 0, nil
 	}
@@ -53,7 +53,7 @@ func bytesIn(dir string) (sum uint64, _ error) {
 				sum += uint64(info.Size())
 			}
 		}
-		if errors.Is(err, fs.ErrNotExist) { // an upload has just got its name
+		if errors.Is(err, fs.ErrNotExist) { // a finished upload was just renamed
 			return nil
 		}
 		return err

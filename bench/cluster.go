@@ -15,66 +15,68 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// cluster is the running processes of one contender, one a member.
+// cluster holds the running member processes of one contender.
 type cluster struct {
 	name     string
 	procs    []*exec.Cmd
-	exited   []chan error // by member; closed after the process has ended and its error was sent
-	logs     []string     // by member, the file that holds what it printed
+	exited   []chan error // by member; receives the result of Wait, and is then closed
+	logs     []string     // by member, the path of the server log
 	addrs    []string     // by member, host:port for clients
-	argv     [][]string   // by member, what it was started with
-	leader   int          // index of the member that led when the cluster was last asked
-	bucket   string       // the directory of its backups; empty: it has none
-	follower *follower    // nil: it has none
-	// tls is what clients need for tlsAddrs, or nil. addrs are always in plain text, for the setup.
+	argv     [][]string   // by member, the command line
+	leader   int          // index of the leader at the last awaitLeader
+	bucket   string       // backup directory, or empty
+	consumer *consumer    // nil except in shadowLoad
+	// tls is the client configuration for tlsAddrs, or nil. addrs are always plain text, for the
+	// setup.
 	tls      *tls.Config
 	tlsAddrs []string
 }
 
-// startCluster starts members processes of the server binary, with the flags that detcd and etcd share, and waits until they serve.
+// startCluster starts a cluster with the flags that detcd and etcd share, and waits until it has a
+// leader.
 func startCluster(
-	ctx context.Context, name, binary, dir string, members int, extra []string, under conditions,
+	ctx context.Context, name, binary, dir string, members int, extraFlags []string, cond conditions,
 ) (*cluster, error) {
 	ports, err := freePorts(3 * members)
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{name: name}
-	addr := under.address
+	addr := cond.address
 	peerScheme := "http://"
-	if under.tls {
+	if cond.tls {
 		var flags []string
 		if flags, c.tls, err = mutualTLS(dir); err != nil {
 			return nil, err
 		}
-		extra, peerScheme = append(flags, extra...), "https://"
+		extraFlags, peerScheme = append(flags, extraFlags...), "https://"
 	}
-	var initial []string
+	var initialCluster []string
 	for i := range members {
-		initial = append(initial, fmt.Sprintf("m%d=%s", i, peerScheme+addr(i, ports[3*i])))
+		initialCluster = append(initialCluster, fmt.Sprintf("m%d=%s", i, peerScheme+addr(i, ports[3*i])))
 	}
 	for i := range members {
 		peer := peerScheme + addr(i, ports[3*i])
-		plain := addr(i, ports[3*i+1])
-		client := "http://" + plain
-		if under.tls {
+		plainAddr := addr(i, ports[3*i+1])
+		client := "http://" + plainAddr
+		if cond.tls {
 			c.tlsAddrs = append(c.tlsAddrs, addr(i, ports[3*i+2]))
 			client += ",https://" + c.tlsAddrs[i]
 		}
 		id := fmt.Sprintf("%s-%d-%d", name, members, i)
-		argv := under.command(i, append([]string{
+		argv := cond.command(i, append([]string{
 			binary, "--name", fmt.Sprintf("m%d", i), "--data-dir", filepath.Join(dir, id),
 			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 			"--listen-client-urls", client, "--advertise-client-urls", client,
-			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-token", name,
+			"--initial-cluster", strings.Join(initialCluster, ","), "--initial-cluster-token", name,
 			"--initial-cluster-state", "new", "--quota-backend-bytes", "34359738368", "--log-level", "warn",
-		}, extra...))
+		}, extraFlags...))
 		log := filepath.Join(dir, id+".log")
-		if under.hosts != nil {
-			argv, err = under.hosts.install(i, argv, filepath.Join(dir, id), log)
+		if cond.hosts != nil {
+			argv, err = cond.hosts.install(i, argv, filepath.Join(dir, id), log)
 		}
 		if err == nil {
-			err = c.start(argv[0], argv[1:], log, plain)
+			err = c.start(argv[0], argv[1:], log, plainAddr)
 		}
 		if err != nil {
 			c.stop()
@@ -96,7 +98,7 @@ func (c *cluster) start(binary string, args []string, log, addr string) error {
 	defer out.Close()
 	cmd := exec.Command(binary, args...)
 	cmd.Stdout, cmd.Stderr = out, out
-	cmd.SysProcAttr = endWithParent()
+	cmd.SysProcAttr = killWithParent()
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", c.name, err)
 	}
@@ -113,21 +115,21 @@ func (c *cluster) start(binary string, args []string, log, addr string) error {
 	return nil
 }
 
-// revive starts a member again that has been killed, on the data it has.
-func (c *cluster) revive(i int) error {
+// restart starts a killed member on its existing data.
+func (c *cluster) restart(i int) error {
 	<-c.exited[i]
-	one := cluster{name: c.name}
-	if err := one.start(c.argv[i][0], c.argv[i][1:], c.logs[i], c.addrs[i]); err != nil {
+	fresh := cluster{name: c.name}
+	if err := fresh.start(c.argv[i][0], c.argv[i][1:], c.logs[i], c.addrs[i]); err != nil {
 		return err
 	}
-	c.procs[i], c.exited[i] = one.procs[0], one.exited[0]
+	c.procs[i], c.exited[i] = fresh.procs[0], fresh.exited[0]
 	return nil
 }
 
-// stop ends the processes and waits for them.
+// stop kills the processes and waits for them.
 func (c *cluster) stop() {
-	if c.follower != nil {
-		c.follower.stop()
+	if c.consumer != nil {
+		c.consumer.stop()
 	}
 	for _, p := range c.procs {
 		p.Process.Kill()
@@ -137,24 +139,24 @@ func (c *cluster) stop() {
 	}
 }
 
-// awaitLeader waits until every member knows a leader and notes which it is.
+// awaitLeader waits until every member knows a leader, and sets c.leader.
 func (c *cluster) awaitLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for i := range c.procs {
 		for {
-			leads, err := c.status(ctx, i)
+			isLeader, err := c.isLeader(ctx, i)
 			if err == nil {
-				if leads {
+				if isLeader {
 					c.leader = i
 				}
 				break
 			}
 			select {
 			case exit := <-c.exited[i]:
-				return fmt.Errorf("%s, member %d, ended: %v\n%s", c.name, i, exit, tail(c.logs[i]))
+				return fmt.Errorf("%s, member %d, exited: %v\n%s", c.name, i, exit, tail(c.logs[i]))
 			case <-ctx.Done():
-				return fmt.Errorf("%s, member %d, does not serve: %w\n%s", c.name, i, err, tail(c.logs[i]))
+				return fmt.Errorf("%s, member %d, is not ready: %w\n%s", c.name, i, err, tail(c.logs[i]))
 			case <-time.After(50 * time.Millisecond):
 			}
 		}
@@ -162,8 +164,8 @@ func (c *cluster) awaitLeader(ctx context.Context) error {
 	return nil
 }
 
-// status asks a member whether it leads; an error when it knows no leader.
-func (c *cluster) status(ctx context.Context, i int) (leads bool, err error) {
+// isLeader reports whether member i is the leader. It fails if the member knows no leader.
+func (c *cluster) isLeader(ctx context.Context, i int) (leader bool, err error) {
 	conn, err := connect(c.addrs[i])
 	if err != nil {
 		return false, err
@@ -181,7 +183,7 @@ func (c *cluster) status(ctx context.Context, i int) (leads bool, err error) {
 	return s.Leader == s.Header.MemberId, nil
 }
 
-// usage returns CPU time and memory of all members together.
+// usage returns the total CPU time and RSS of the members.
 func (c *cluster) usage() (cpu time.Duration, rss uint64, err error) {
 	for _, p := range c.procs {
 		memberCPU, memberRSS, err := usage(p.Process.Pid)
@@ -194,7 +196,7 @@ func (c *cluster) usage() (cpu time.Duration, rss uint64, err error) {
 	return cpu, rss, nil
 }
 
-// pids are the members' processes.
+// pids returns the members' process ids.
 func (c *cluster) pids() []int {
 	var pids []int
 	for _, p := range c.procs {
@@ -203,7 +205,7 @@ func (c *cluster) pids() []int {
 	return pids
 }
 
-// freePorts returns ports of 127.0.0.1 that nobody listens on now.
+// freePorts returns n unused ports of 127.0.0.1.
 func freePorts(n int) ([]int, error) {
 	var ports []int
 	for range n {
@@ -211,13 +213,13 @@ func freePorts(n int) ([]int, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close() // all are held until all are chosen, so that none is chosen twice
+		defer l.Close() // held until the end, so that no port is chosen twice
 		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
 	}
 	return ports, nil
 }
 
-// openLog appends, so that a restart keeps what the member has logged before.
+// openLog opens a log file for appending, so that a restart keeps earlier lines.
 func openLog(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 }

@@ -13,8 +13,8 @@ import (
 type conditions struct {
 	// tls enables mutual TLS for clients and between members.
 	tls bool
-	// fsync is added to every fsync of all members, and slowFsync to those of slowMember instead.
-	fsync, slowFsync time.Duration
+	// fsyncDelay is added to every fsync. On slowMember, slowFsyncDelay overrides it.
+	fsyncDelay, slowFsyncDelay time.Duration
 	// mixed replaces the binary of one member.
 	mixed mixedBuild
 	// hosts runs each member on a host of its own. Without it, all use 127.0.0.1.
@@ -27,34 +27,34 @@ type mixedBuild struct {
 	member int
 }
 
-// slowMember is the index of the member that gets conditions.slowFsync.
+// slowMember is the index of the member that gets conditions.slowFsyncDelay.
 const slowMember = 0
 
-// conditioned is a workload that needs other conditions than the default.
-type conditioned interface{ conditions() conditions }
+// conditionsOverrider is a workload that needs non-default conditions.
+type conditionsOverrider interface{ conditions() conditions }
 
-// String is the suffix that tells loads of different conditions apart.
+// String returns the suffix of a workload's label.
 func (c conditions) String() string {
 	var s strings.Builder
 	if c.tls {
 		s.WriteString(", mTLS")
 	}
-	if c.fsync > 0 {
-		fmt.Fprintf(&s, ", fsync +%v", c.fsync)
+	if c.fsyncDelay > 0 {
+		fmt.Fprintf(&s, ", fsync +%v", c.fsyncDelay)
 	}
 	return s.String()
 }
 
-// command returns the command line that runs a member's argv on its disk. strace delays fsyncs, so
-// that both servers meet the same disk unmodified. With --seccomp-bpf it stops no other system
-// call, and with -D the server stays the process that was started.
+// command returns the command line that runs a member's argv. strace delays fsyncs, so that both
+// servers run unmodified on an equally slow disk. With --seccomp-bpf it stops no other system call,
+// and with -D the server keeps the started process's pid.
 func (c conditions) command(member int, argv []string) []string {
 	if c.mixed.binary != "" && member == c.mixed.member {
 		argv = append([]string{c.mixed.binary}, argv[1:]...)
 	}
-	delay := c.fsync
-	if member == slowMember && c.slowFsync > 0 {
-		delay = c.slowFsync
+	delay := c.fsyncDelay
+	if member == slowMember && c.slowFsyncDelay > 0 {
+		delay = c.slowFsyncDelay
 	}
 	if delay == 0 {
 		return argv

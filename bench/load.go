@@ -34,10 +34,10 @@ func (o op) method() string {
 	return methodRange
 }
 
-// keys says which keys a load touches.
-type keys struct {
+// keySpec describes the keys and values of a load.
+type keySpec struct {
 	space      int  // number of different keys
-	sequential bool // one after the other, else at random
+	sequential bool // in order instead of at random
 	valueBytes int
 }
 
@@ -46,12 +46,12 @@ const keyBytes = 8
 
 func keyAt(i int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(i)) }
 
-// load is what one run does.
+// load describes one run of unary calls.
 type load struct {
 	op      op
 	clients int
 	conns   int
-	keys    keys
+	keys    keySpec
 	warmUp  time.Duration
 	measure time.Duration
 	// pause is the time between two calls of one client.
@@ -60,7 +60,7 @@ type load struct {
 	rate int
 }
 
-// result is what one run measured.
+// result holds the measurements of one run.
 type result struct {
 	requests  uint64
 	elapsed   time.Duration
@@ -72,9 +72,10 @@ type result struct {
 	rss       uint64        // bytes, all members, at the end
 }
 
-// caller makes unary calls on one connection for a fixed number of clients. A client makes one call at a time.
+// caller makes unary calls on one connection for a fixed number of clients. A client makes one call
+// at a time.
 type caller interface {
-	// call sends request (an encoded message) and returns the length of the encoded answer.
+	// call sends an encoded request and returns the length of the encoded response.
 	call(ctx context.Context, client int, method string, request []byte) (int, error)
 	close()
 }
@@ -83,15 +84,16 @@ type dialer func(ctx context.Context, addr string, clients int) (caller, error)
 
 // phases of a run.
 const (
-	warming int32 = iota
+	warmingUp int32 = iota
 	measuring
 	stopping
 )
 
-// sampler reads the resources used so far: CPU time of the servers and of this process, memory of the servers.
+// sampler returns the CPU time used so far by the servers and by this process, and the servers'
+// RSS.
 type sampler func() (server, client time.Duration, rss uint64, err error)
 
-// run puts l on the servers at addrs, connections spread evenly, and measures.
+// run measures l, with its connections spread evenly over addrs.
 func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampler) (result, error) {
 	conns := make([]caller, l.conns)
 	perConn := l.clients / l.conns
@@ -119,7 +121,7 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 	for i, c := range conns {
 		for j := range perConn {
 			wg.Go(func() {
-				request := l.newRequests(&next)
+				request := l.newRequestEncoder(&next)
 				begin := time.Now()
 				for phase.Load() != stopping {
 					if l.rate > 0 {
@@ -129,7 +131,7 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 					}
 					n, err := c.call(callCtx, j, l.op.method(), request())
 					if err == nil && l.op != opPut && n < l.keys.valueBytes {
-						err = fmt.Errorf("an answer of %d bytes holds no value", n)
+						err = fmt.Errorf("a response of %d bytes holds no value", n)
 					}
 					if err != nil {
 						text := err.Error()
@@ -152,7 +154,7 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 		}
 	}
 	sleep(callCtx, l.warmUp)
-	server0, client0, _, err := sample()
+	serverBefore, clientBefore, _, err := sample()
 	if err != nil {
 		return result{}, err
 	}
@@ -161,19 +163,19 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 	sleep(callCtx, l.measure)
 	phase.Store(stopping)
 	elapsed := time.Since(begin)
-	server1, client1, rss, err := sample()
+	serverAfter, clientAfter, rss, err := sample()
 	if err != nil {
 		return result{}, err
 	}
 	wg.Wait()
 
-	var all histogram
+	var latency histogram
 	for i := range hists {
-		all.add(&hists[i])
+		latency.add(&hists[i])
 	}
 	r := result{
-		requests: all.total(), elapsed: elapsed, p50: all.quantile(0.5), p99: all.quantile(0.99),
-		errors: errCount.Load(), serverCPU: server1 - server0, clientCPU: client1 - client0, rss: rss,
+		requests: latency.total(), elapsed: elapsed, p50: latency.quantile(0.5), p99: latency.quantile(0.99),
+		errors: errCount.Load(), serverCPU: serverAfter - serverBefore, clientCPU: clientAfter - clientBefore, rss: rss,
 	}
 	if text := firstErr.Load(); text != nil {
 		r.firstErr = *text
@@ -181,8 +183,8 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 	return r, ctx.Err()
 }
 
-// runStrictly is run for a measurement that a failed request, or none at all, makes worthless.
-func (l load) runStrictly(
+// runWithoutErrors is like run, but fails if any request fails or none completes.
+func (l load) runWithoutErrors(
 	ctx context.Context, dial dialer, addrs []string, sample sampler,
 ) (result, error) {
 	r, err := l.run(ctx, dial, addrs, sample)
@@ -192,14 +194,16 @@ func (l load) runStrictly(
 	case r.errors > 0:
 		return r, fmt.Errorf("%d requests failed, the first with: %s", r.errors, r.firstErr)
 	case r.requests == 0:
-		return r, fmt.Errorf("no request was answered within %v", l.measure)
+		return r, fmt.Errorf("no request completed within %v", l.measure)
 	}
 	return r, nil
 }
 
-// newRequests returns a function that encodes one client's next request. What it returns is overwritten by the next call.
-func (l load) newRequests(next *atomic.Uint64) func() []byte {
-	// One request is encoded by the library, and afterwards only the key within it is replaced: keys have one length.
+// newRequestEncoder returns a function that encodes one client's next request. Each call overwrites
+// the previous result.
+func (l load) newRequestEncoder(next *atomic.Uint64) func() []byte {
+	// The request is marshaled once. All keys have the same length, so each call only overwrites
+	// the key.
 	key := keyAt(0)
 	for i := range key {
 		key[i] = 0xA5 ^ byte(i)
@@ -235,7 +239,7 @@ func (l load) newRequests(next *atomic.Uint64) func() []byte {
 	}
 }
 
-// fillValue makes a value that does not compress.
+// fillValue fills value with incompressible bytes.
 func fillValue(value []byte) {
 	var word [8]byte
 	for i := 0; i < len(value); i += len(word) {
@@ -255,8 +259,8 @@ func putOp(key, value []byte) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}
 }
 
-// preload writes every key once, many in a transaction.
-func preload(ctx context.Context, kv pb.KVClient, k keys) error {
+// preload writes every key once, in batched transactions.
+func preload(ctx context.Context, kv pb.KVClient, k keySpec) error {
 	step := keysPerTxn(k.valueBytes)
 	for first := 0; first < k.space; first += step {
 		txn := &pb.TxnRequest{}

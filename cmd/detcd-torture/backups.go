@@ -13,61 +13,61 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// backupsKeep is short, so that each new leader prunes, and the bucket fits on the disk.
-const backupsKeep = 2 * time.Minute
+// backupRetention is short, so that each new leader prunes, and the bucket fits on the disk.
+const backupRetention = 2 * time.Minute
 
-// weather is what happens to the bucket in one storm, beside the faults of the members.
-type weather struct {
+// bucketFaults injects faults into the bucket during one storm, concurrently with member faults.
+type bucketFaults struct {
 	*run
-	draws *rand.Rand
-	// over notes the end of the present trouble; nil: there is none.
-	over func()
+	rng *rand.Rand
+	// endFault records the end of the active fault. It is nil if there is none.
+	endFault func()
 }
 
-func (r *run) newWeather() *weather {
-	return &weather{run: r, draws: rand.New(rand.NewPCG(r.bucketRand.Uint64(), 0))}
+func (r *run) newBucketFaults() *bucketFaults {
+	return &bucketFaults{run: r, rng: rand.New(rand.NewPCG(r.bucketRand.Uint64(), 0))}
 }
 
-// change may begin or end a trouble. So that lasts while members meet some faults.
-func (w *weather) change() error {
+// step may inject or heal a bucket fault, so that one spans several member faults.
+func (b *bucketFaults) step() error {
 	switch {
-	case w.bucket == nil || w.draws.IntN(3) > 0:
+	case b.bucket == nil || b.rng.IntN(3) > 0:
 		return nil
-	case w.over != nil:
-		return w.clear()
-	case w.draws.IntN(2) == 0:
-		w.over = w.fault("the bucket is away")
-		return w.bucket.takeAway()
+	case b.endFault != nil:
+		return b.heal()
+	case b.rng.IntN(2) == 0:
+		b.endFault = b.beginFault("bucket unmounted")
+		return b.bucket.unmount()
 	}
-	w.over = w.fault("the bucket can't be written")
-	return w.bucket.protect()
+	b.endFault = b.beginFault("bucket read-only")
+	return b.bucket.makeReadOnly()
 }
 
-func (w *weather) clear() error {
-	if w.over == nil {
+func (b *bucketFaults) heal() error {
+	if b.endFault == nil {
 		return nil
 	}
-	w.over()
-	w.over = nil
-	w.say("the bucket is back")
-	return w.bucket.mend()
+	b.endFault()
+	b.endFault = nil
+	b.logf("bucket healed")
+	return b.bucket.heal()
 }
 
-// checkBucket takes members at their word: once they say that all is shipped, a cluster that is
-// restored from the bucket has all that this one has. Nobody writes any more.
+// checkBucket waits until the members report all entries as uploaded, and checks that a cluster
+// restored from the bucket has the same keys. No client may be writing.
 func (r *run) checkBucket() error {
 	if r.bucket == nil {
 		return nil
 	}
-	defer r.span("a cluster is restored from the bucket")()
+	defer r.beginSpan("restore from the bucket")()
 	var revision int64
-	err := r.insist("a member tells its revision", r.sound(),
+	err := r.retry("read the revision", r.undamagedMember(),
 		func(ctx context.Context, conn *way.Conn) (err error) {
 			revision, err = load.Revision(ctx, conn)
 			return err
 		})
 	if err == nil {
-		err = r.eachSoon("says that all is in the bucket", allShipped)
+		err = r.awaitEachMember("uploads all entries", checkUploaded)
 	}
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (r *run) checkBucket() error {
 	ctx, cancel := context.WithTimeout(r.ctx, 20*load.Patience)
 	defer cancel()
 	if err := r.server.RunUtl(ctx, "backup", "verify", r.bucket.url()); err != nil {
-		return fmt.Errorf("the backups in the bucket: %w", err)
+		return fmt.Errorf("verify the bucket: %w", err)
 	}
 	if err := r.compareRestored(ctx, revision, "restore", "--from", r.bucket.url()); err != nil {
 		return err
@@ -83,10 +83,10 @@ func (r *run) checkBucket() error {
 	return os.RemoveAll(r.path("restored"))
 }
 
-func allShipped(m *cluster.Member) error {
+func checkUploaded(m *cluster.Member) error {
 	age, err := m.Unshipped()
 	if age > 0 {
-		return errors.Join(err, fmt.Errorf("an entry has waited for %v", age))
+		return errors.Join(err, fmt.Errorf("the oldest entry not uploaded is %v old", age))
 	}
 	return err
 }

@@ -13,220 +13,223 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// blow is what was drawn for one fault.
-type blow struct {
+// injection holds the random parameters of one fault.
+type injection struct {
 	*run
-	draws *rand.Rand
-	// victims are a minority, but one at least. Half of the time the leader is the first of them.
-	victims []*cluster.Member
-	lasts   time.Duration
+	rng *rand.Rand
+	// victims are a minority, but at least one member. Half of the time the leader is moved to the
+	// front.
+	victims  []*cluster.Member
+	duration time.Duration
 }
 
-// fault is over when it returns. It does not wait for the members to recover.
+// fault is a kind of fault. inject returns when it is healed, without waiting for recovery.
 type fault struct {
-	weight  int
-	members int // that it needs
-	strike  func(blow) error
+	weight     int
+	minMembers int
+	inject     func(injection) error
 }
 
 var faults = []fault{
-	{4, 1, blow.kill}, {1, 3, blow.killAll}, {2, 1, blow.pause},
-	{4, 3, blow.cut}, {1, 3, blow.delay}, {1, 3, blow.resetConnections},
-	{2, 3, blow.flip}, {1, 1, blow.rollingRestart}, {1, 3, blow.replaceMember},
-	{1, 3, blow.moveLeader}, {1, 1, blow.defragmentMember},
-	{3, 1, blow.slowDisk},
+	{4, 1, injection.kill}, {1, 3, injection.killAll}, {2, 1, injection.pause},
+	{4, 3, injection.partition}, {1, 3, injection.delay}, {1, 3, injection.resetConnections},
+	{2, 3, injection.flipBits}, {1, 1, injection.rollingRestart}, {1, 3, injection.replaceMember},
+	{1, 3, injection.moveLeader}, {1, 1, injection.defragmentMember},
+	{3, 1, injection.slowDisk},
 }
 
-func (r *run) strike(draws *rand.Rand) error {
-	b := blow{run: r, draws: rand.New(rand.NewPCG(draws.Uint64(), 0))}
-	b.lasts = between(b.draws, 100*time.Millisecond, 4*time.Second)
-	if b.draws.IntN(6) == 0 {
-		b.lasts *= 4 // long enough to need a snapshot, and for leases to run out
+func (r *run) injectFault(rng *rand.Rand) error {
+	in := injection{run: r, rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
+	in.duration = randomDuration(in.rng, 100*time.Millisecond, 4*time.Second)
+	if in.rng.IntN(6) == 0 {
+		in.duration *= 4 // long enough to need a snapshot, and for leases to expire
 	}
 	all := slices.Clone(r.cluster.Members)
-	b.draws.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	if b.draws.IntN(2) == 0 {
+	in.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if in.rng.IntN(2) == 0 {
 		if i := slices.Index(all, r.leader()); i > 0 {
 			all[0], all[i] = all[i], all[0]
 		}
 	}
-	b.victims = all[:1+b.draws.IntN(max(1, len(all)/2))]
-	var lots []fault
+	in.victims = all[:1+in.rng.IntN(max(1, len(all)/2))]
+	var weighted []fault
 	for _, f := range faults {
-		if f.members <= len(all) {
-			lots = append(lots, slices.Repeat([]fault{f}, f.weight)...)
+		if f.minMembers <= len(all) {
+			weighted = append(weighted, slices.Repeat([]fault{f}, f.weight)...)
 		}
 	}
 	if r.ctx.Err() != nil {
 		return nil
 	}
-	return lots[b.draws.IntN(len(lots))].strike(b)
+	return weighted[in.rng.IntN(len(weighted))].inject(in)
 }
 
-func (b blow) names() string {
+func (in injection) victimNames() string {
 	var names []string
-	for _, m := range b.victims {
+	for _, m := range in.victims {
 		names = append(names, m.Name)
 	}
 	return strings.Join(names, " and ")
 }
 
-func (b blow) kill() error {
-	defer b.fault("kill -9 of %s", b.names())()
-	cluster.Kill(b.victims...)
-	if b.rest(b.lasts); b.ctx.Err() != nil {
+func (in injection) kill() error {
+	defer in.beginFault("kill -9 of %s", in.victimNames())()
+	cluster.Kill(in.victims...)
+	in.sleep(in.duration)
+	if in.ctx.Err() != nil {
 		return nil
 	}
-	return b.cluster.Start()
+	return in.cluster.Start()
 }
 
-func (b blow) killAll() error {
-	b.victims, b.lasts = b.cluster.Members, b.lasts/4
-	return b.kill()
+func (in injection) killAll() error {
+	in.victims, in.duration = in.cluster.Members, in.duration/4
+	return in.kill()
 }
 
-func (b blow) pause() error {
-	defer b.fault("SIGSTOP for %s", b.names())()
-	for _, m := range b.victims {
+func (in injection) pause() error {
+	defer in.beginFault("SIGSTOP for %s", in.victimNames())()
+	for _, m := range in.victims {
 		m.Pause(true)
 		defer m.Pause(false)
 	}
-	b.rest(b.lasts)
+	in.sleep(in.duration)
 	return nil
 }
 
-// slowDisk lets a member run ahead of its disk, or stall. Half of the time all members are then
-// killed, so that it loses entries that it has applied.
-func (b blow) slowDisk() error {
-	m := b.victims[0]
-	delay := between(b.draws, 20*time.Millisecond, 1200*time.Millisecond).Round(time.Millisecond)
+// slowDisk delays a member's fsyncs, so that it runs ahead of its WAL or stalls. Half of the time
+// all members are then killed, so that it loses entries that it has applied.
+func (in injection) slowDisk() error {
+	m := in.victims[0]
+	delay := randomDuration(in.rng, 20*time.Millisecond, 1200*time.Millisecond).Round(time.Millisecond)
 	restore, err := m.SlowDisk(delay)
 	if err != nil {
-		b.fault("no slow disk at %s: %v", m.Name, err)()
+		in.beginFault("no slow disk at %s: %v", m.Name, err)()
 		return nil
 	}
 	defer restore()
-	defer b.fault("each fsync of %s takes %v", m.Name, delay)()
-	if b.rest(2 * b.lasts); b.draws.IntN(2) == 0 || b.ctx.Err() != nil {
+	defer in.beginFault("each fsync of %s takes %v", m.Name, delay)()
+	in.sleep(2 * in.duration)
+	if in.rng.IntN(2) == 0 || in.ctx.Err() != nil {
 		return nil
 	}
-	return b.killAll()
+	return in.killAll()
 }
 
-func (b blow) trouble(t cluster.Trouble) error {
-	b.cluster.Network.Set(t)
-	b.rest(b.lasts)
-	if b.draws.IntN(2) == 0 {
-		b.cluster.Network.Reset()
+func (in injection) applyNetworkFault(t cluster.Trouble) error {
+	in.cluster.Network.Set(t)
+	in.sleep(in.duration)
+	if in.rng.IntN(2) == 0 {
+		in.cluster.Network.Reset()
 	}
-	b.cluster.Network.Set(cluster.Trouble{})
+	in.cluster.Network.Set(cluster.Trouble{})
 	return nil
 }
 
-func (b blow) cut() error {
-	hit := func(m *cluster.Member) bool { return slices.Contains(b.victims, m) }
-	cuts := []struct {
-		what string
+func (in injection) partition() error {
+	isVictim := func(m *cluster.Member) bool { return slices.Contains(in.victims, m) }
+	partitions := []struct {
+		desc string
 		cut  func(from, to *cluster.Member) bool
 	}{
-		{"around", func(from, to *cluster.Member) bool { return hit(from) != hit(to) }},
-		{"of all that goes to", func(_, to *cluster.Member) bool { return hit(to) }},
-		{"of all that comes from", func(from, _ *cluster.Member) bool { return hit(from) }},
+		{"around", func(from, to *cluster.Member) bool { return isVictim(from) != isVictim(to) }},
+		{"of traffic to", func(_, to *cluster.Member) bool { return isVictim(to) }},
+		{"of traffic from", func(from, _ *cluster.Member) bool { return isVictim(from) }},
 		{"between m0 and", func(from, to *cluster.Member) bool {
-			m0 := b.cluster.Members[0]
-			return from == m0 && hit(to) || to == m0 && hit(from)
+			m0 := in.cluster.Members[0]
+			return from == m0 && isVictim(to) || to == m0 && isVictim(from)
 		}},
 	}
-	if hit(b.cluster.Members[0]) {
-		cuts = cuts[:len(cuts)-1]
+	if isVictim(in.cluster.Members[0]) {
+		partitions = partitions[:len(partitions)-1]
 	}
-	one := cuts[b.draws.IntN(len(cuts))]
-	defer b.fault("a cut %s %s", one.what, b.names())()
-	return b.trouble(cluster.Trouble{Cut: one.cut})
+	chosen := partitions[in.rng.IntN(len(partitions))]
+	defer in.beginFault("partition %s %s", chosen.desc, in.victimNames())()
+	return in.applyNetworkFault(cluster.Trouble{Cut: chosen.cut})
 }
 
-func (b blow) delay() error {
-	delay := between(b.draws, 10*time.Millisecond, 700*time.Millisecond).Round(time.Millisecond)
-	defer b.fault("a delay of %v between members", delay)()
-	return b.trouble(cluster.Trouble{Delay: delay})
+func (in injection) delay() error {
+	delay := randomDuration(in.rng, 10*time.Millisecond, 700*time.Millisecond).Round(time.Millisecond)
+	defer in.beginFault("delay of %v between members", delay)()
+	return in.applyNetworkFault(cluster.Trouble{Delay: delay})
 }
 
-func (b blow) resetConnections() error {
-	defer b.fault("all connections between members are closed")()
-	b.cluster.Network.Reset()
+func (in injection) resetConnections() error {
+	defer in.beginFault("all connections between members are closed")()
+	in.cluster.Network.Reset()
 	return nil
 }
 
-// target is the damaged member, if there is one: with two of them, a majority may be gone.
-func (b blow) target() *cluster.Member {
-	if m := b.damaged(); m != nil {
+// damageTarget prefers the already damaged member, as a second one could cause quorum loss.
+func (in injection) damageTarget() *cluster.Member {
+	if m := in.damagedMember(); m != nil {
 		return m
 	}
-	return b.victims[0]
+	return in.victims[0]
 }
 
-// flip damages a member at work, or one at rest. Only detcd promises to notice that.
-func (b blow) flip() error {
-	if !b.server.Detcd {
+// flipBits corrupts the files of a running or stopped member. Only detcd guarantees to detect that.
+func (in injection) flipBits() error {
+	if !in.server.Detcd {
 		return nil
 	}
-	if err := b.mend(); err != nil {
+	if err := in.recoverCluster(); err != nil {
 		return err
 	}
-	m := b.target()
-	if b.draws.IntN(2) == 0 {
+	m := in.damageTarget()
+	if in.rng.IntN(2) == 0 {
 		if err := m.Stop(); err != nil {
 			return err
 		}
 	}
-	for range 1 + b.draws.IntN(3) {
-		if where := m.FlipBit(b.draws); where != "" {
-			b.fault("a bit flips at %s in %s", m.Name, where)()
+	for range 1 + in.rng.IntN(3) {
+		if location := m.FlipBit(in.rng); location != "" {
+			in.beginFault("bit flip on %s in %s", m.Name, location)()
 		}
 	}
 	return m.Start()
 }
 
-func (b blow) rollingRestart() error {
-	defer b.fault("a rolling restart")()
-	err := b.mend()
-	for _, m := range b.cluster.Members {
+func (in injection) rollingRestart() error {
+	defer in.beginFault("rolling restart")()
+	err := in.recoverCluster()
+	for _, m := range in.cluster.Members {
 		if err == nil {
-			err = b.restart(m, m.Program)
+			err = in.restart(m, m.Program)
 		}
 	}
 	return err
 }
 
-func (b blow) replaceMember() error {
-	if err := b.mend(); err != nil {
+func (in injection) replaceMember() error {
+	if err := in.recoverCluster(); err != nil {
 		return err
 	}
-	m := b.target()
-	defer b.fault("%s is replaced", m.Name)()
-	return b.replace(m)
+	m := in.damageTarget()
+	defer in.beginFault("%s is replaced", m.Name)()
+	return in.replace(m)
 }
 
-// moveLeader and defragmentMember may be refused: another fault may have left its traces.
-func (b blow) moveLeader() error {
-	leader, to := b.leader(), b.status(b.cluster.Members[b.draws.IntN(len(b.cluster.Members))])
+// moveLeader and defragmentMember ignore errors, as an earlier fault may still have effects.
+func (in injection) moveLeader() error {
+	leader, to := in.leader(), in.status(in.cluster.Members[in.rng.IntN(len(in.cluster.Members))])
 	if leader == nil || to == nil {
 		return nil
 	}
-	defer b.fault("%s is asked to hand over the lead", leader.Name)()
-	ctx, cancel := context.WithTimeout(b.ctx, 5*time.Second)
+	defer in.beginFault("leadership transfer from %s", leader.Name)()
+	ctx, cancel := context.WithTimeout(in.ctx, 5*time.Second)
 	defer cancel()
-	return b.at(leader, func(conn *way.Conn) error {
+	return in.withConn(leader, func(conn *way.Conn) error {
 		_, _ = pb.NewMaintenanceClient(conn).MoveLeader(ctx,
 			&pb.MoveLeaderRequest{TargetID: to.Header.MemberId})
 		return nil
 	})
 }
 
-func (b blow) defragmentMember() error {
-	defer b.fault("%s is defragmented", b.victims[0].Name)()
-	ctx, cancel := context.WithTimeout(b.ctx, 10*time.Second)
+func (in injection) defragmentMember() error {
+	defer in.beginFault("%s is defragmented", in.victims[0].Name)()
+	ctx, cancel := context.WithTimeout(in.ctx, 10*time.Second)
 	defer cancel()
-	_ = b.defragment(ctx, b.victims[0])
+	_ = in.defragment(ctx, in.victims[0])
 	return nil
 }

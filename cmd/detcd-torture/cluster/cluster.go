@@ -1,7 +1,7 @@
-// Package cluster runs members as real processes on the loopback interface, and does to them what
-// machines and networks do. It reports each process that ends, or complains of a bug, by itself.
+// Package cluster runs members as real processes on the loopback interface, and injects process,
+// disk and network faults. It reports each process that exits unexpectedly or logs a bug.
 //
-// Concurrency: one goroutine starts, stops and damages members. Any may look at them.
+// Concurrency: one goroutine starts, stops and damages members. Any goroutine may inspect them.
 package cluster
 
 import (
@@ -28,45 +28,45 @@ type Config struct {
 	Dir     string // for data, logs and certificates
 	Members int
 	TLS     bool
-	// Flags are for each member; OwnFlags only for those that run detcd.
+	// Flags are for all members, and OwnFlags only for those that run detcd.
 	Flags, OwnFlags []string
-	// Fail is told of what a member must never do.
+	// Fail is called when a member exits unexpectedly or logs a bug.
 	Fail func(error)
 }
 
-// Cluster is members and the network between them.
+// Cluster is a set of members and the network between them.
 type Cluster struct {
 	Members []*Member
 	Network *Network
-	// TLS is what clients need; nil without TLS.
+	// TLS is the client configuration, or nil without TLS.
 	TLS *tls.Config
-	// BackupFlags are for members whose program ships backups, from their next start on.
+	// BackupFlags apply to members that support continuous backup, from their next start.
 	BackupFlags []string
 
-	config      Config
-	certificate transport.TLSInfo
-	web         *http.Client
-	release     func() // gives the ports back
+	config       Config
+	certificate  transport.TLSInfo
+	httpClient   *http.Client
+	releasePorts func()
 }
 
-// New makes a cluster whose members are not started yet.
+// New returns a cluster whose members are not started yet.
 func New(config Config) (*Cluster, error) {
 	c := &Cluster{config: config}
 	if err := os.MkdirAll(config.Dir, 0o700); err != nil {
 		return nil, err
 	}
 	if config.TLS {
-		if err := c.certify(); err != nil {
-			return nil, fmt.Errorf("make a certificate: %w", err)
+		if err := c.createCertificate(); err != nil {
+			return nil, fmt.Errorf("create a certificate: %w", err)
 		}
 	}
-	c.web = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
+	c.httpClient = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		TLSClientConfig: c.TLS.Clone(), DisableKeepAlives: true}}
 	addresses, release, err := processtest.Reserve(3 * config.Members)
 	if err != nil {
 		return nil, err
 	}
-	c.release = release
+	c.releasePorts = release
 	for i := range config.Members {
 		name := fmt.Sprint("m", i)
 		c.Members = append(c.Members, &Member{
@@ -80,8 +80,8 @@ func New(config Config) (*Cluster, error) {
 	return c, nil
 }
 
-// certify makes one certificate for all members, which is also the authority.
-func (c *Cluster) certify() (err error) {
+// createCertificate creates one self-signed certificate for all members, which is also the CA.
+func (c *Cluster) createCertificate() (err error) {
 	c.certificate, err = transport.SelfCert(zap.NewNop(), filepath.Join(c.config.Dir, "tls"),
 		[]string{"127.0.0.1:0"}, 1, x509.ExtKeyUsageClientAuth)
 	if err != nil {
@@ -93,7 +93,7 @@ func (c *Cluster) certify() (err error) {
 	return err
 }
 
-// Start starts all members that do not run.
+// Start starts all members that are not running.
 func (c *Cluster) Start() error {
 	for _, m := range c.Members {
 		if err := m.Start(); err != nil {
@@ -103,16 +103,16 @@ func (c *Cluster) Start() error {
 	return nil
 }
 
-// Close ends all processes. Their files stay.
+// Close kills all processes, and keeps their files.
 func (c *Cluster) Close() {
 	for _, m := range c.Members {
 		m.Kill()
 	}
 	c.Network.close()
-	c.release()
+	c.releasePorts()
 }
 
-// Addresses are those for clients.
+// Addresses returns the members' client addresses.
 func (c *Cluster) Addresses() (all []string) {
 	for _, m := range c.Members {
 		all = append(all, m.Client)
@@ -120,10 +120,10 @@ func (c *Cluster) Addresses() (all []string) {
 	return all
 }
 
-// Restore makes the data directories of a new cluster, with a command of the offline tool.
+// Restore creates the data directories of a new cluster, with a command of the offline tool.
 func (c *Cluster) Restore(ctx context.Context, command ...string) error {
 	for _, m := range c.Members {
-		if err := c.config.Program.RunUtl(ctx, slices.Concat(command, m.identity())...); err != nil {
+		if err := c.config.Program.RunUtl(ctx, slices.Concat(command, m.identityFlags())...); err != nil {
 			return err
 		}
 	}
@@ -137,7 +137,7 @@ func (c *Cluster) url(address string) string {
 	return "http://" + address
 }
 
-func (c *Cluster) initial() string {
+func (c *Cluster) initialCluster() string {
 	var all []string
 	for _, m := range c.Members {
 		all = append(all, m.Name+"="+m.PeerURL())

@@ -10,10 +10,10 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-func memoryOf(pid int) (now, peak int64) {
+func memoryOf(pid int) (current, peak int64) {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
-		return 0, 0 // it has ended
+		return 0, 0 // it has exited
 	}
 	s, err := p.NewStatus()
 	if err != nil {
@@ -22,11 +22,11 @@ func memoryOf(pid int) (now, peak int64) {
 	return int64(s.RssAnon), int64(s.VmHWM) - int64(s.RssFile)
 }
 
-// dialerOf finds the member at the other end of a connection; nil if it has gone.
+// dialerOf returns the member that dialed conn, or nil if it is gone.
 func dialerOf(conn net.Conn, members []*Member) *Member {
 	from := fmt.Sprintf(":%04X", conn.RemoteAddr().(*net.TCPAddr).Port)
 	to := fmt.Sprintf(":%04X", conn.LocalAddr().(*net.TCPAddr).Port)
-	sockets, _ := os.ReadFile("/proc/net/tcp") // without it nobody is found
+	sockets, _ := os.ReadFile("/proc/net/tcp") // on an error nothing matches
 	for line := range strings.Lines(string(sockets)) {
 		const local, remote, inode = 1, 2, 9
 		f := strings.Fields(line)
@@ -35,7 +35,7 @@ func dialerOf(conn net.Conn, members []*Member) *Member {
 			continue
 		}
 		for _, m := range members {
-			if p := m.running(); p != nil && holds(p.Pid, f[inode]) {
+			if p := m.running(); p != nil && ownsSocket(p.Pid, f[inode]) {
 				return m
 			}
 		}
@@ -43,11 +43,11 @@ func dialerOf(conn net.Conn, members []*Member) *Member {
 	return nil
 }
 
-func holds(pid int, socket string) bool {
+func ownsSocket(pid int, inode string) bool {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return false
 	}
 	open, _ := p.FileDescriptorTargets()
-	return slices.Contains(open, "socket:["+socket+"]")
+	return slices.Contains(open, "socket:["+inode+"]")
 }

@@ -14,33 +14,32 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// DiskBytes is what the member's data takes. What a repair has put aside does not count.
+// DiskBytes returns the size of the member's files, except those that a repair has set aside.
 func (m *Member) DiskBytes() (sum int64) {
-	for _, f := range filesIn(filepath.Join(m.Dir, "member")) {
+	for _, f := range listFiles(filepath.Join(m.Dir, "member")) {
 		sum += f.bytes
 	}
 	return sum
 }
 
-// Memory is what the process takes now, and the most that it has taken. The pages of its binary do
-// not count, as the system takes them back before it kills. Both are 0 where that is not known:
-// on other systems than Linux, and with the race detector.
-func (m *Member) Memory() (now, peak int64) {
+// Memory returns the process's current and peak RSS. File-backed pages are excluded, as the kernel
+// reclaims them before an OOM kill. Both are 0 outside Linux, and with the race detector.
+func (m *Member) Memory() (current, peak int64) {
 	if p := m.running(); p != nil && !p.program.Race {
 		return memoryOf(p.Pid)
 	}
 	return 0, 0
 }
 
-// Holdings are what a process holds on to.
+// Holdings is the resource usage of a process.
 type Holdings struct {
 	Goroutines, Descriptors, HeapBytes int64
 }
 
-// Holdings asks the member, after it has collected its garbage.
+// Holdings forces a garbage collection, and returns the member's resource usage.
 func (m *Member) Holdings() (Holdings, error) {
 	for range 2 { // pools are emptied by the second collection
-		if _, err := m.page("/debug/pprof/heap?gc=1"); err != nil {
+		if _, err := m.httpGet("/debug/pprof/heap?gc=1"); err != nil {
 			return Holdings{}, err
 		}
 	}
@@ -49,20 +48,20 @@ func (m *Member) Holdings() (Holdings, error) {
 		return Holdings{}, err
 	}
 	gauge := func(name string) (sum int64) {
-		for _, one := range families[name].GetMetric() {
-			sum += int64(one.GetGauge().GetValue())
+		for _, metric := range families[name].GetMetric() {
+			sum += int64(metric.GetGauge().GetValue())
 		}
 		return sum
 	}
 	h := Holdings{gauge("go_goroutines"), gauge("process_open_fds"),
 		gauge("go_memstats_heap_alloc_bytes")}
 	if h.Goroutines == 0 || h.HeapBytes == 0 {
-		return h, fmt.Errorf("the metrics of %s tell of no goroutines, or no heap", m.Name)
+		return h, fmt.Errorf("the metrics of %s lack the goroutine count or the heap size", m.Name)
 	}
 	return h, nil
 }
 
-// Unshipped is the age of the oldest entry that the member does not know to be in its bucket.
+// Unshipped returns the backup lag: the age of the oldest entry that is not known to be uploaded.
 func (m *Member) Unshipped() (time.Duration, error) {
 	const name = "detcd_backup_unshipped_age_seconds"
 	families, err := m.metrics()
@@ -77,7 +76,7 @@ func (m *Member) Unshipped() (time.Duration, error) {
 }
 
 func (m *Member) metrics() (map[string]*dto.MetricFamily, error) {
-	text, err := m.page("/metrics")
+	text, err := m.httpGet("/metrics")
 	if err != nil {
 		return nil, err
 	}
@@ -89,26 +88,26 @@ func (m *Member) metrics() (map[string]*dto.MetricFamily, error) {
 	return families, nil
 }
 
-// SaveProfiles writes what the member is doing, and what it holds, beside its log. One that does
-// not answer has none.
+// SaveProfiles saves the member's goroutines, heap profile and metrics next to its log. It gives up
+// at the first error.
 func (m *Member) SaveProfiles() {
 	for suffix, path := range map[string]string{".goroutines": "/debug/pprof/goroutine?debug=1",
 		".heap": "/debug/pprof/heap", ".metrics": "/metrics"} {
-		text, err := m.page(path)
+		text, err := m.httpGet(path)
 		if err != nil || os.WriteFile(m.Dir+suffix, text, 0o600) != nil {
 			return
 		}
 	}
 }
 
-func (m *Member) page(path string) ([]byte, error) {
-	answer, err := m.cluster.web.Get(m.cluster.url(m.Client) + path)
+func (m *Member) httpGet(path string) ([]byte, error) {
+	resp, err := m.cluster.httpClient.Get(m.cluster.url(m.Client) + path)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s of %s: %s", path, m.Name, answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s of %s: %s", path, m.Name, resp.Status)
 	}
-	return io.ReadAll(answer.Body)
+	return io.ReadAll(resp.Body)
 }

@@ -14,7 +14,7 @@ import (
 // Tally counts the steps of all clients.
 type Tally struct {
 	Answered, Failed atomic.Int64
-	// GivenUp are steps that failed after their own client had disturbed them.
+	// GivenUp counts steps that failed after their own client disrupted them.
 	GivenUp atomic.Int64
 }
 
@@ -34,20 +34,21 @@ func (e *Errors) add(err error) {
 	e.kinds[kind]++
 }
 
-// Kinds says how often each has come.
+// Kinds returns the count of each kind.
 func (e *Errors) Kinds() map[string]int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return maps.Clone(e.kinds)
 }
 
-var particulars = regexp.MustCompile(`"[a-z]+/[^"]*"|[0-9a-f]*[0-9]([0-9a-f.:]*[0-9a-f])?`)
+var variableParts = regexp.MustCompile(`"[a-z]+/[^"]*"|[0-9a-f]*[0-9]([0-9a-f.:]*[0-9a-f])?`)
 
-// KindOf is an error's code and message, without keys and numbers. It is the same by every way.
+// KindOf returns an error's code and message, without keys and numbers. It is the same for every
+// protocol.
 func KindOf(err error) string {
 	s := status.Convert(err)
 	if e, ok := errors.AsType[rpctypes.EtcdError](err); ok {
 		s = status.New(e.Code(), e.Error())
 	}
-	return s.Code().String() + ": " + particulars.ReplaceAllString(s.Message(), "…")
+	return s.Code().String() + ": " + variableParts.ReplaceAllString(s.Message(), "…")
 }

@@ -15,23 +15,23 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 )
 
-// Fill puts the keys that clients expect to find, unless they are there. It compacts.
+// Fill puts any missing keys that clients expect, and compacts.
 func (w *World) Fill(ctx context.Context, conn *way.Conn) error {
 	kv, c := pb.NewKVClient(conn), &client{rand: rand.New(rand.NewPCG(uint64(w.phases), 0))}
-	there, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("bulk/"), RangeEnd: endOf("burst/"),
+	existing, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("bulk/"), RangeEnd: prefixEnd("burst/"),
 		KeysOnly: true})
 	if err != nil {
 		return err
 	}
 	sizes := map[string]int{burstKey: burstKeyBytes}
 	for i := range burstListKeys {
-		sizes[string(numbered(burstList, i))] = burstListBytes
+		sizes[string(numberedKey(burstList, i))] = burstListBytes
 	}
 	for i := range w.BulkKeys {
-		sizes[string(bulkKey(i))] = int(c.spread(leastValue, mostValue))
+		sizes[string(bulkKey(i))] = int(c.logUniform(minValueBytes, maxValueBytes))
 	}
-	for _, one := range there.Kvs {
-		delete(sizes, string(one.Key))
+	for _, item := range existing.Kvs {
+		delete(sizes, string(item.Key))
 	}
 	for key, size := range sizes {
 		put := &pb.PutRequest{Key: []byte(key), Value: newValue(c.rand, []byte(key), size)}
@@ -42,41 +42,41 @@ func (w *World) Fill(ctx context.Context, conn *way.Conn) error {
 	return w.CompactAll(ctx, conn)
 }
 
-// Revision is the newest one, by a linearizable read.
+// Revision returns the current revision, by a linearizable read.
 func Revision(ctx context.Context, conn *way.Conn) (int64, error) {
-	answer, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")})
-	return answer.GetHeader().GetRevision(), err
+	resp, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("?")})
+	return resp.GetHeader().GetRevision(), err
 }
 
-// CompactAll forgets all history.
+// CompactAll compacts to the current revision.
 func (w *World) CompactAll(ctx context.Context, conn *way.Conn) error {
-	now, err := Revision(ctx, conn)
+	current, err := Revision(ctx, conn)
 	if err != nil {
 		return err
 	}
-	err = w.Compact(ctx, conn, &pb.CompactionRequest{Revision: now, Physical: true})
+	err = w.Compact(ctx, conn, &pb.CompactionRequest{Revision: current, Physical: true})
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted) {
 		return nil
 	}
 	return err
 }
 
-// Polite is a client that asks for nothing unusual, and tries nothing twice: puts, a large list,
-// a watch from the past, and a backup. Nobody may compact meanwhile.
+// Polite is a smoke test without retries: puts, a large list, a watch from an old revision, and a
+// snapshot. No compaction may run meanwhile.
 func Polite(ctx context.Context, conn *way.Conn) error {
 	const prefix, keys, size = "polite/", 40, 100_000
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	kv, r := pb.NewKVClient(conn), rand.New(rand.NewPCG(0, 0))
-	gone, err := kv.DeleteRange(ctx, deleteAll(prefix))
+	deleted, err := kv.DeleteRange(ctx, deleteAll(prefix))
 	if err != nil {
-		return fmt.Errorf("a delete: %w", err)
+		return fmt.Errorf("delete: %w", err)
 	}
 	for i := range keys {
-		key := numbered(prefix, i)
+		key := numberedKey(prefix, i)
 		put := &pb.PutRequest{Key: key, Value: newValue(r, key, size)}
 		if _, err := kv.Put(ctx, put); err != nil {
-			return fmt.Errorf("a put of a new key: %w", err)
+			return fmt.Errorf("put: %w", err)
 		}
 	}
 	list, err := kv.Range(ctx, listAll(prefix))
@@ -87,36 +87,36 @@ func Polite(ctx context.Context, conn *way.Conn) error {
 		err = checkValues(list)
 	}
 	if err != nil {
-		return fmt.Errorf("a large list: %w", err)
+		return fmt.Errorf("large list: %w", err)
 	}
 	stream, err := watch(ctx, conn, &pb.WatchCreateRequest{Key: []byte(prefix),
-		RangeEnd: endOf(prefix), StartRevision: gone.Header.Revision + 1})
+		RangeEnd: prefixEnd(prefix), StartRevision: deleted.Header.Revision + 1})
 	if err == nil {
 		err = awaitEvents(stream, keys)
 	}
 	if err != nil {
-		return fmt.Errorf("a watch from the past: %w", err)
+		return fmt.Errorf("watch from an old revision: %w", err)
 	}
 	if err := Backup(ctx, conn, io.Discard); err != nil {
-		return fmt.Errorf("a backup: %w", err)
+		return fmt.Errorf("snapshot: %w", err)
 	}
 	return nil
 }
 
 var errBackupHash = errors.New("the backup does not end with its hash")
 
-// Backup writes a backup, and checks the hash at its end.
-func Backup(ctx context.Context, conn *way.Conn, to io.Writer) error {
+// Backup streams a snapshot to w, and verifies its trailing hash.
+func Backup(ctx context.Context, conn *way.Conn, w io.Writer) error {
 	stream, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
 	if err != nil {
 		return err
 	}
 	sum := sha256.New()
-	var last []byte // the hash has a message of its own
+	var last []byte // the hash is the last message
 	err = drain(stream, func(m *pb.SnapshotResponse) error {
 		sum.Write(last)
 		last = m.Blob
-		_, err := to.Write(m.Blob)
+		_, err := w.Write(m.Blob)
 		return err
 	})
 	if err == nil && !bytes.Equal(sum.Sum(nil), last) {
@@ -125,8 +125,8 @@ func Backup(ctx context.Context, conn *way.Conn, to io.Writer) error {
 	return err
 }
 
-// Contents is a hash of all keys and values that a member has at a revision. Unlike HashKV, it is
-// made of what clients get.
+// Contents returns a hash of a member's keys and values at a revision. Unlike HashKV, it is
+// computed from Range responses.
 func Contents(ctx context.Context, conn *way.Conn, revision int64) (string, error) {
 	sum, keys := sha256.New(), 0
 	r := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision, Limit: 20}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 )
 
-// What clients come to when they are served. Their checks say nothing of a server that refuses
-// them all the time, or never answers.
+// Each kind of client must reach its milestone. Otherwise its checks would pass on a server that
+// always fails or never responds.
 const (
-	servedBurst    = "a burst is answered in full"
+	servedBurst    = "a burst succeeds in full"
 	servedInformer = "an informer is compared with a list"
 	servedLease    = "a lease is renewed"
 	servedLock     = "a lock is held"
@@ -16,16 +16,16 @@ const (
 	servedBackup   = "a backup is taken"
 )
 
-func (p *Phase) reached(what string) { p.served.Store(what, true) }
+func (p *Phase) markServed(desc string) { p.served.Store(desc, true) }
 
-// AwaitServed waits until each kind of client in the plan has come to its check once.
+// AwaitServed waits until each kind of client in the plan has reached its milestone.
 func (p *Phase) AwaitServed() error {
-	wanted := map[string]bool{servedBurst: p.Bursts, servedInformer: p.Kube, servedLease: p.Leases,
+	required := map[string]bool{servedBurst: p.Bursts, servedInformer: p.Kube, servedLease: p.Leases,
 		servedLock: p.Locks, servedElection: p.Locks, servedBackup: p.Admin}
 	return Eventually(p.ctx, "each kind of client is served", func(context.Context) error {
-		for what, planned := range wanted {
-			if _, done := p.served.Load(what); planned && !done {
-				return fmt.Errorf("not once %s; clients were told: %v", what, p.Errors.Kinds())
+		for desc, planned := range required {
+			if _, done := p.served.Load(desc); planned && !done {
+				return fmt.Errorf("never reached: %s; client errors: %v", desc, p.Errors.Kinds())
 			}
 		}
 		return nil

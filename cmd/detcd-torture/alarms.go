@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
+	"github.com/detcd/detcd/cmd/detcd-torture/way"
+)
+
+// activeAlarms returns the active alarms, with an error if there are any.
+func activeAlarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error) {
+	resp, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{})
+	if len(resp.GetAlarms()) > 0 {
+		return resp.Alarms, fmt.Errorf("active alarms: %v", resp.Alarms)
+	}
+	return nil, err
+}
+
+// clearAlarms follows docs/maintenance.md if a storm has exceeded the quota. detcd clears its alarm
+// after the compaction; etcd must also be defragmented and disarmed.
+func (s *testbed) clearAlarms() error {
+	return s.retry("clear the alarms", s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
+		alarms, alarmErr := activeAlarms(ctx, conn)
+		if len(alarms) == 0 {
+			return alarmErr
+		}
+		if err := s.world.CompactAll(ctx, conn); err != nil || s.world.Detcd {
+			return errors.Join(err, alarmErr)
+		}
+		for _, m := range s.cluster.Members {
+			alarmErr = errors.Join(alarmErr, s.defragment(ctx, m))
+		}
+		for _, a := range alarms {
+			_, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{
+				Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm})
+			alarmErr = errors.Join(alarmErr, err)
+		}
+		return alarmErr
+	})
+}
+
+func (s *testbed) defragment(ctx context.Context, m *cluster.Member) error {
+	return s.withConn(m, func(conn *way.Conn) error {
+		_, err := pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
+		return err
+	})
+}

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/detcd/detcd/cmd/detcd-torture/load"
+	"github.com/detcd/detcd/cmd/detcd-torture/report"
+)
+
+// recorder prints a run's progress, and collects the data for its report.
+type recorder struct {
+	progress io.Writer
+	start    time.Time
+	spans    []report.Span
+	faults   int
+	checked  load.Judged
+	errors   map[string]report.Error
+
+	// The sampling goroutine owns these until it exits.
+	rates, memory, disk []report.Series
+}
+
+func newRecorder(progress io.Writer) *recorder {
+	return &recorder{progress: progress, start: time.Now(), errors: map[string]report.Error{}}
+}
+
+func (c *recorder) elapsed() time.Duration { return time.Since(c.start) }
+
+func (c *recorder) logf(format string, args ...any) {
+	fmt.Fprintf(c.progress, "%9v  %s\n", c.elapsed().Round(time.Second), fmt.Sprintf(format, args...))
+}
+
+// beginSpan logs the start of a phase or fault. The returned function records its end.
+func (c *recorder) beginSpan(desc string) (end func()) {
+	c.logf("%s", desc)
+	i := len(c.spans)
+	c.spans = append(c.spans, report.Span{What: desc, From: c.elapsed()})
+	return func() { c.spans[i].Until = c.elapsed() }
+}
+
+func (c *recorder) beginFault(format string, args ...any) (end func()) {
+	end = c.beginSpan(fmt.Sprintf(format, args...))
+	c.spans[len(c.spans)-1].Fault = true
+	c.faults++
+	return end
+}
+
+func (c *recorder) recordPhase(checked load.Judged, calm bool, kinds map[string]int) {
+	c.checked.Add(checked)
+	for kind, n := range kinds {
+		e := c.errors[kind]
+		if e.Kind = kind; calm {
+			e.Calm += n
+		} else {
+			e.Storm += n
+		}
+		c.errors[kind] = e
+	}
+}
+
+func (c *recorder) summary() string {
+	j := c.checked
+	return fmt.Sprintf("%v, %d faults; Porcupine linearized %d requests (%d undecided); "+
+		"%d responses and %d events match the model",
+		c.elapsed().Round(time.Second), c.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
+}
+
+// startSampling checks the members' memory every 100 ms, and records a sample each second. The
+// returned function stops it.
+func (r *run) startSampling(s *testbed) (end func()) {
+	r.rates = []report.Series{
+		{Name: "succeeded"},
+		{Name: "failed"},
+		{Name: "aborted by the client"},
+	}
+	for _, m := range s.cluster.Members {
+		r.memory = append(r.memory, report.Series{Name: m.Name})
+		r.disk = append(r.disk, report.Series{Name: m.Name})
+	}
+	ctx, cancel := context.WithCancel(r.ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		ticker := time.NewTicker(100 * time.Millisecond)
+		defer ticker.Stop()
+		for last := r.elapsed(); ctx.Err() == nil; <-ticker.C {
+			for _, m := range s.cluster.Members {
+				r.check(r.checkMemory(m))
+			}
+			if now := r.elapsed(); now-last >= time.Second {
+				r.recordSample(s, now, now-last)
+				last = now
+			}
+		}
+	})
+	return func() { cancel(); wg.Wait() }
+}
+
+func (c *recorder) recordSample(s *testbed, now, interval time.Duration) {
+	t := s.world.Tally
+	for i, n := range []int64{t.Answered.Swap(0), t.Failed.Swap(0), t.GivenUp.Swap(0)} {
+		c.rates[i].Add(now, float64(n)/interval.Seconds())
+	}
+	for i, m := range s.cluster.Members {
+		memory, _ := m.Memory()
+		c.memory[i].Add(now, float64(memory)/mib)
+		c.disk[i].Add(now, float64(m.DiskBytes())/mib)
+	}
+}
+
+func (r *run) writeReport(path string, seed uint64, failure error) error {
+	page := report.Page{Title: fmt.Sprintf("Seed %d of %s", seed, r.server.Path),
+		Setup: r.setup.String(), Summary: r.summary(), Command: r.reproCommand(seed),
+		Length: r.elapsed(), Spans: r.spans, Charts: []report.Chart{
+			{Title: "Client steps per second", Series: r.rates},
+			{Title: "Memory, MiB", Series: r.memory}, {Title: "Disk, MiB", Series: r.disk}}}
+	for kind, n := range r.etcdErrors {
+		e := r.errors[kind]
+		e.Kind, e.Etcd = kind, n
+		r.errors[kind] = e
+	}
+	page.Errors = slices.SortedFunc(maps.Values(r.errors), func(a, b report.Error) int {
+		return cmp.Or(b.Calm-a.Calm, b.Storm-a.Storm, strings.Compare(a.Kind, b.Kind))
+	})
+	if failure != nil {
+		page.Failure = fmt.Sprintf("%.20000s", failure)
+	}
+	if violation, ok := errors.AsType[*load.NotLinearizable](failure); ok {
+		var diagram strings.Builder
+		if err := violation.Draw(&diagram); err != nil {
+			return err
+		}
+		page.Picture = diagram.String()
+	}
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(page.Write(f), f.Close())
+}

@@ -46,7 +46,8 @@ func (l callsLoad) prepare(ctx context.Context, c *cluster) error {
 		return err
 	}
 	first := l.calls
-	first.warmUp, first.measure = firstWarmUpFactor*first.warmUp, 0
+	first.warmUp = firstWarmUpFactor * first.warmUp
+	first.measure = 0
 	_, err := first.run(ctx, l.dialer(c), c.targets(first), c.sample)
 	return err
 }

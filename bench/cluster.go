@@ -46,7 +46,8 @@ func startCluster(
 	peerScheme := "http://"
 	if cond.tls {
 		var flags []string
-		if flags, c.tls, err = mutualTLS(dir); err != nil {
+		flags, c.tls, err = mutualTLS(dir)
+		if err != nil {
 			return nil, err
 		}
 		extraFlags, peerScheme = append(flags, extraFlags...), "https://"
@@ -97,7 +98,8 @@ func (c *cluster) start(binary string, args []string, log, addr string) error {
 	}
 	defer out.Close()
 	cmd := exec.Command(binary, args...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	cmd.SysProcAttr = killWithParent()
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", c.name, err)

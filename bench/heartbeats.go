@@ -38,7 +38,8 @@ func (*heartbeatLoad) label() string             { return fmt.Sprintf("%d nodes"
 func (l *heartbeatLoad) prepare(ctx context.Context, c *cluster) (err error) {
 	r := &heartbeatClients{}
 	l.clients[c] = r
-	if r.client, err = dialKube(ctx, c, &kubeStore{}); err != nil {
+	r.client, err = dialKube(ctx, c, &kubeStore{})
+	if err != nil {
 		return err
 	}
 	for kind, n := range [...]int{kubeLease: heartbeatNodes, kubeNode: kubeWriters, kubePod: kubeWriters} {

@@ -191,7 +191,8 @@ func watchKube(ctx context.Context, c *cluster, servers int) (watches []*kubeWat
 	for i := range servers {
 		for kind := range kubeKinds {
 			w := &kubeWatch{}
-			if w.stream, err = dialStream(ctx, c.addrs[i%len(c.addrs)], "/etcdserverpb.Watch/Watch", nil, w.handleResponse); err != nil {
+			w.stream, err = dialStream(ctx, c.addrs[i%len(c.addrs)], "/etcdserverpb.Watch/Watch", nil, w.handleResponse)
+			if err != nil {
 				return watches, err
 			}
 			watches = append(watches, w)

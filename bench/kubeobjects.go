@@ -193,7 +193,9 @@ func newPod(rng *rand.Rand, i, version int) *core.Pod {
 	}
 	p.ManagedFields = []meta.ManagedFieldsEntry{managedFields("kube-controller-manager", "Update", "", versionTime(0), paths),
 		managedFields("kubelet", "Update", "status", versionTime(version), []string{"status.conditions", "status.containerStatuses", "status.podIP"})}
-	p.Spec.NodeName, p.Spec.ServiceAccountName, p.Spec.RestartPolicy = nodeName(i/30), app, core.RestartPolicyAlways
+	p.Spec.NodeName = nodeName(i / 30)
+	p.Spec.ServiceAccountName = app
+	p.Spec.RestartPolicy = core.RestartPolicyAlways
 	p.Status.Phase, p.Status.PodIP = core.PodRunning, fmt.Sprintf("10.%d.%d.%d", i>>16&255, i>>8&255, i&255)
 	for _, condition := range []core.PodConditionType{core.PodScheduled, core.PodInitialized, core.ContainersReady, core.PodReady} {
 		p.Status.Conditions = append(p.Status.Conditions, core.PodCondition{Type: condition, Status: core.ConditionTrue, LastTransitionTime: versionTime(version)})

@@ -52,11 +52,13 @@ func bench(ctx context.Context, args []string) error {
 	if err := os.MkdirAll(o.dir, 0o755); err != nil {
 		return err
 	}
-	if o.dir, err = os.MkdirTemp(o.dir, "bench-"); err != nil {
+	o.dir, err = os.MkdirTemp(o.dir, "bench-")
+	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(o.dir)
-	if o.dir, err = filepath.Abs(o.dir); err != nil {
+	o.dir, err = filepath.Abs(o.dir)
+	if err != nil {
 		return err
 	}
 	env, err := describeEnvironment(ctx, o.dir)

@@ -99,7 +99,9 @@ func parse(args []string) (o options, _ error) {
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	}
 	if o.short {
-		o.rounds, o.measure, o.warmUp = 2, 500*time.Millisecond, 100*time.Millisecond
+		o.rounds = 2
+		o.measure = 500 * time.Millisecond
+		o.warmUp = 100 * time.Millisecond
 	}
 	return o, o.validate()
 }
@@ -198,11 +200,14 @@ func (o options) workloads(name string) (workloads []workload, _ error) {
 	case "nosync":
 		return []workload{noSyncLoad{writes: o.scaled(noSyncWrites), numRounds: 2 * o.rounds}}, nil
 	case "watch":
-		o.watch.valueBytes, o.watch.warmUp, o.watch.measure = o.keys.valueBytes, o.warmUp, o.measure
+		o.watch.valueBytes = o.keys.valueBytes
+		o.watch.warmUp = o.warmUp
+		o.watch.measure = o.measure
 		return []workload{o.watch}, nil
 	case "lease":
 		o.lease.leases = o.lease.streams * max(o.scaled(o.lease.leases/o.lease.streams), o.lease.pipeline)
-		o.lease.warmUp, o.lease.measure = o.warmUp, o.measure
+		o.lease.warmUp = o.warmUp
+		o.lease.measure = o.measure
 		return []workload{o.lease}, nil
 	case "failover":
 		// Election timeouts are random, so a frozen leader takes many trials.

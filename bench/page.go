@@ -42,7 +42,10 @@ func pageJobs(opts options) ([]job, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.report, o.dir, o.detcd, o.etcd = opts.report, opts.dir, opts.detcd, opts.etcd
+	o.report = opts.report
+	o.dir = opts.dir
+	o.detcd = opts.detcd
+	o.etcd = opts.etcd
 	if o != opts || o.etcd == noEtcd || o.detcd != "" && !o.short {
 		return nil, errors.New("-report measures this commit and etcd with fixed loads: " +
 			"use only -dir and -etcd=BINARY, or -short and -detcd for a test run")
@@ -60,7 +63,8 @@ func pageJobs(opts options) ([]job, error) {
 		}
 		jobs = append(jobs, lineJobs...)
 	}
-	o.ops, o.storeKeys = "store", largestStore
+	o.ops = "store"
+	o.storeKeys = largestStore
 	largest, err := o.jobs()
 	if err != nil {
 		return nil, err

@@ -29,7 +29,8 @@ func usage(pid int) (cpu time.Duration, rss uint64, err error) {
 	const utime, stime, resident = 14 - 3, 15 - 3, 24 - 3
 	var n [3]uint64
 	for i, f := range []int{utime, stime, resident} {
-		if n[i], err = strconv.ParseUint(string(fields[f]), 10, 64); err != nil {
+		n[i], err = strconv.ParseUint(string(fields[f]), 10, 64)
+		if err != nil {
 			return 0, 0, fmt.Errorf("/proc/%d/stat: %w", pid, err)
 		}
 	}

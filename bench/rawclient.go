@@ -188,7 +188,8 @@ func (c *rawConn) sendBlockedLocked() {
 		}
 		c.sendWindow -= int64(n)
 		c.out = append(appendFrameHeader(c.out, n, http2.FrameData, flags, req.stream), req.data[:n]...)
-		if req.data = req.data[n:]; len(req.data) == 0 {
+		req.data = req.data[n:]
+		if len(req.data) == 0 {
 			c.blocked = c.blocked[1:]
 		}
 	}

@@ -49,7 +49,8 @@ func workloadTable(outcomes []outcome) table {
 	refs := referencesAmong(names)
 	t.columns = []string{"members", "load", "server"}
 	for i, f := range figures {
-		if t.columns = append(t.columns, f.name); i == 0 && repeated {
+		t.columns = append(t.columns, f.name)
+		if i == 0 && repeated {
 			t.columns = append(t.columns, "low-high")
 		}
 	}

@@ -119,7 +119,8 @@ func (o options) start(ctx context.Context, j job, run *contenderRun) (err error
 	if f, ok := j.workload.(flagsOverrider); ok {
 		flags = append(flags, f.serverFlags()...)
 	}
-	if run.dir, err = os.MkdirTemp(o.dir, run.name); err != nil {
+	run.dir, err = os.MkdirTemp(o.dir, run.name)
+	if err != nil {
 		return err
 	}
 	var bucket string
@@ -155,7 +156,8 @@ func (r *contenderRun) stop() {
 		r.cluster.stop()
 	}
 	_ = os.RemoveAll(r.dir) // leftovers are removed with the run's directory
-	r.cluster, r.dir = nil, ""
+	r.cluster = nil
+	r.dir = ""
 }
 
 // roundOrder reverses the contenders in odd rounds, so that drift within a round favours none.

@@ -28,7 +28,8 @@ func nextField(b []byte) (f field, rest []byte, err error) {
 	f.number = int(tag >> 3)
 	switch tag & 7 {
 	case 0:
-		if f.value, n = binary.Uvarint(b); n <= 0 {
+		f.value, n = binary.Uvarint(b)
+		if n <= 0 {
 			return f, nil, errMalformed
 		}
 		return f, b[n:], nil

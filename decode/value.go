@@ -33,7 +33,8 @@ func Read(key, value []byte) Value {
 	if binary {
 		text = stored.JSON
 	}
-	if v.Tree = parse(text); v.Tree == nil {
+	v.Tree = parse(text)
+	if v.Tree == nil {
 		if stored.JSON != nil {
 			v.Note = "an object of Kubernetes that can't be decoded: it is nested too deeply"
 		}

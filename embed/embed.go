@@ -69,7 +69,8 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 		}
 	}()
 	if c.Dir == "" {
-		if c.Dir, err = makeTempDir(); err != nil {
+		c.Dir, err = makeTempDir()
+		if err != nil {
 			return nil, err
 		}
 		m.tempDir = c.Dir
@@ -78,7 +79,8 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	cfg := server.DefaultConfig()
 	cfg.DataDir = filepath.Join(c.Dir, "detcd")
 	cfg.Logger = c.Logger
-	cfg.ListenPeerURLs, cfg.ListenClientURLs = nil, nil
+	cfg.ListenPeerURLs = nil
+	cfg.ListenClientURLs = nil
 	for _, text := range c.ClientURLs {
 		u, err := url.Parse(text)
 		if err != nil {
@@ -93,7 +95,8 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	if c.Adjust != nil {
 		c.Adjust(&cfg)
 	}
-	if m.server, err = server.StartWithin(ctx, cfg); err != nil {
+	m.server, err = server.StartWithin(ctx, cfg)
+	if err != nil {
 		return nil, err
 	}
 	select {

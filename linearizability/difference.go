@@ -120,7 +120,10 @@ func (c *comparison) compareLists(name string, f protoreflect.FieldDescriptor, g
 
 // compareByKey compares lists of key-values with unique keys.
 func (c *comparison) compareByKey(name string, key protoreflect.FieldDescriptor, got, want protoreflect.List) {
-	defer func(key []byte, revision int64) { c.key, c.revision = key, revision }(c.key, c.revision)
+	defer func(key []byte, revision int64) {
+		c.key = key
+		c.revision = revision
+	}(c.key, c.revision)
 	gotByKey := make(map[string]protoreflect.Message)
 	for i := range got.Len() {
 		gotByKey[string(got.Get(i).Message().Get(key).Bytes())] = got.Get(i).Message()
@@ -128,7 +131,8 @@ func (c *comparison) compareByKey(name string, key protoreflect.FieldDescriptor,
 	wantedKeys, diffsBefore := make(map[string]bool), len(c.diffs)
 	for i := range want.Len() {
 		m := want.Get(i).Message()
-		c.key, c.revision = m.Get(key).Bytes(), 0
+		c.key = m.Get(key).Bytes()
+		c.revision = 0
 		if f := m.Descriptor().Fields().ByName("mod_revision"); f != nil {
 			c.revision = m.Get(f).Int()
 		}
@@ -142,7 +146,9 @@ func (c *comparison) compareByKey(name string, key protoreflect.FieldDescriptor,
 	}
 	for i := range got.Len() {
 		m := got.Get(i).Message()
-		if c.key, c.revision = m.Get(key).Bytes(), 0; !wantedKeys[string(c.key)] {
+		c.key = m.Get(key).Bytes()
+		c.revision = 0
+		if !wantedKeys[string(c.key)] {
 			c.add(name+"["+Key(c.key)+"]", Text(m.Interface()), absentText)
 		}
 	}
@@ -157,7 +163,8 @@ func (c *comparison) compareByKey(name string, key protoreflect.FieldDescriptor,
 		return strings.Join(keys, " ")
 	}
 	if a, b := keyOrder(got), keyOrder(want); a != b {
-		c.key, c.revision = nil, 0
+		c.key = nil
+		c.revision = 0
 		c.add(name+", in order", a, b)
 	}
 }

@@ -83,7 +83,8 @@ type Test interface {
 
 // Expect fails a test unless the mark is hit between now and the test's end.
 func (m *Mark) Expect(t Test) {
-	m.hit, recording = false, true
+	m.hit = false
+	recording = true
 	t.Cleanup(func() {
 		if recording = false; !m.hit {
 			t.Errorf("the test no longer reaches this mark: %s", m.Name)

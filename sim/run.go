@@ -103,7 +103,9 @@ func Simulate(o Options) Result {
 	}
 	r := &run{Run: scenario.New(config, tracer, o.Story != nil || o.Trace != nil), mixed: o.Mixed}
 	defer r.Close()
-	if r.Without, r.Clients.Plan = o.Without, o.Plan; o.Plan != nil {
+	r.Without = o.Without
+	r.Clients.Plan = o.Plan
+	if o.Plan != nil {
 		r.Until = o.Plan.Until
 	}
 	r.World.StopAt(o.StopAt)
@@ -133,9 +135,12 @@ func Simulate(o Options) Result {
 	if narrator != nil {
 		result.Story = narrator.Account()
 	}
-	result.Members, result.Ops, result.Failure = len(r.Seats), len(r.Clients.History), r.Failure
+	result.Members = len(r.Seats)
+	result.Ops = len(r.Clients.History)
+	result.Failure = r.Failure
 	result.Simulated, result.Events = r.World.Now(), r.World.Count()
-	result.World, result.Counts = r.World.Counts, r.Counts
+	result.World = r.World.Counts
+	result.Counts = r.Counts
 	if o.Timeline {
 		result.Timeline = r.timeline.Report(result.Replay())
 	}

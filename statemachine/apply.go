@@ -39,7 +39,10 @@ func (m *Machine) Apply(index, term uint64, e *Envelope, wantResults bool) (resu
 // applyEnvelope is like Apply, but skips the remaining requests once maxRevision is reached.
 func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelope, wantResults bool) (results []Result, fresh bool) {
 	m.advance(index, term)
-	m.valueErr, m.conflicts, m.maxRevision, m.unixMs = nil, nil, maxRevision, e.UnixMs
+	m.valueErr = nil
+	m.conflicts = nil
+	m.maxRevision = maxRevision
+	m.unixMs = e.UnixMs
 	if !m.formatAllows(e) {
 		markFormatMismatch.Hit()
 		return nil, false
@@ -153,7 +156,8 @@ func (m *Machine) applyDependent(
 	r *pb.InternalRaftRequest, localReadSet *entry.ReadSet, wantResponse bool,
 ) (resp proto.Message, err error) {
 	eval := evaluator{Reader: m.keys.Reader(), copies: &m.copies}
-	if eval.readSet, err = entry.DecodeReadSet(r); err != nil {
+	eval.readSet, err = entry.DecodeReadSet(r)
+	if err != nil {
 		return nil, errUnknownRequest
 	}
 	eval.readSet = cmp.Or(localReadSet, eval.readSet)

@@ -188,7 +188,8 @@ func (m *Machine) enableAuth(key string) error {
 		return rpctypes.ErrGRPCRootRoleNotExist
 	}
 	markAuthEnabled.Hit()
-	m.auth.enabled, m.auth.tokenKey = true, []byte(key)
+	m.auth.enabled = true
+	m.auth.tokenKey = []byte(key)
 	return nil
 }
 
@@ -197,7 +198,8 @@ func (m *Machine) disableAuth() {
 		return
 	}
 	markAuthDisabled.Hit()
-	m.auth.enabled, m.auth.tokenKey = false, nil
+	m.auth.enabled = false
+	m.auth.tokenKey = nil
 	m.auth.minRevision = m.bumpAuthRevision()
 }
 

@@ -46,7 +46,8 @@ func (m *Machine) applyShipNote(n *ShipNote, unixMs int64) {
 		if n.Shipped > s.Shipped || s.SinceUnixMs == 0 {
 			s.SinceUnixMs = max(s.SinceUnixMs, unixMs)
 		}
-		if s.Shipped = n.Shipped; !s.Behind() {
+		s.Shipped = n.Shipped
+		if !s.Behind() {
 			s.SinceUnixMs = 0
 		}
 	}
@@ -55,7 +56,8 @@ func (m *Machine) applyShipNote(n *ShipNote, unixMs int64) {
 // recordWritten records that the current entry needs uploading.
 func (m *Machine) recordWritten(unixMs int64) {
 	if s := &m.shipping; s.History != "" {
-		if s.Written = m.index; s.SinceUnixMs == 0 {
+		s.Written = m.index
+		if s.SinceUnixMs == 0 {
 			s.SinceUnixMs = unixMs
 		}
 	}

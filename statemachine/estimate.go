@@ -56,7 +56,8 @@ func newTxnPuts(r *pb.TxnRequest) (p txnPuts) {
 		return p
 	}
 	slices.SortFunc(p.puts, func(a, b *pb.PutRequest) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
-	p.keySums, p.valueSums = make([]int64, len(p.puts)+1), make([]int64, len(p.puts)+1)
+	p.keySums = make([]int64, len(p.puts)+1)
+	p.valueSums = make([]int64, len(p.puts)+1)
 	for i, put := range p.puts {
 		value := int64(len(put.GetValue()))
 		p.keySums[i+1] = p.keySums[i] + int64(len(put.GetKey())) + mvcc.MessageOverhead

@@ -89,7 +89,9 @@ func (m *Machine) applyStepResult(r *Follow) error {
 	case FollowUsers:
 		return m.syncUsers(&r.Auth)
 	case FollowEqual:
-		f.Equal, f.EqualUnixMs, f.Compared = r.Revision, m.unixMs, f.Phase == Freezing
+		f.Equal = r.Revision
+		f.EqualUnixMs = m.unixMs
+		f.Compared = f.Phase == Freezing
 		if m.storesPromotion() {
 			f.Promotion.Dissent = r.Text
 		}
@@ -142,7 +144,11 @@ func (m *Machine) transition(to Phase, revision int64) error {
 	return nil
 }
 
-func (f *Following) enter(to Phase) { f.Phase, f.Step, f.Trouble = to, f.Step+1, "" }
+func (f *Following) enter(to Phase) {
+	f.Phase = to
+	f.Step = f.Step + 1
+	f.Trouble = ""
+}
 
 var markShadowStops = mark.Rare("a shadow stops following")
 
@@ -151,7 +157,9 @@ func (m *Machine) stopFollowing(reason string) {
 	markShadowStops.Hit()
 	m.discardStaged()
 	f := &m.following
-	if f.Stopped, f.Trouble = reason, ""; f.Phase.Promoting() {
+	f.Stopped = reason
+	f.Trouble = ""
+	if f.Phase.Promoting() {
 		f.enter(Thawing)
 	}
 }
@@ -168,7 +176,8 @@ func (m *Machine) applyOperatorCommand(r *Follow) error {
 	case r.Kind == FollowAbort:
 		f.enter(Thawing)
 	case r.Kind == FollowForce:
-		f.Final, f.Forced = m.Revision(), true
+		f.Final = m.Revision()
+		f.Forced = true
 		m.promote()
 		m.SkipRevisions(r.Revision)
 	case r.Kind == FollowPromote && !f.Phase.Promoting():
@@ -250,7 +259,9 @@ func (m *Machine) syncUsers(a *ImportedAuth) error {
 	case a.Enabled && !m.auth.enabled:
 		m.auth.enabled, m.auth.tokenKey = true, slices.Clone(a.TokenKey)
 	case !a.Enabled && m.auth.enabled:
-		m.auth.enabled, m.auth.tokenKey, m.auth.minRevision = false, nil, revision
+		m.auth.enabled = false
+		m.auth.tokenKey = nil
+		m.auth.minRevision = revision
 	}
 	m.following.Users = UsersMark{Enabled: a.Enabled, Revision: a.Revision}
 	return nil

@@ -103,7 +103,8 @@ func (m *Machine) markHotKeys(r *pb.InternalRaftRequest, readSet *entry.ReadSet)
 		if d.MayReadLarge(readSet.LargeSize) {
 			hot := hotRange{string(d.Key), string(d.End), readSet.LargeSize, lifetime{m.Revision(), expires}}
 			if old, ok := m.hotRanges.Get(hot); ok {
-				hot.largeSize, hot.expires = min(hot.largeSize, old.largeSize), max(hot.expires, old.expires)
+				hot.largeSize = min(hot.largeSize, old.largeSize)
+				hot.expires = max(hot.expires, old.expires)
 			}
 			putAndEvict(&m.hotRanges, hot)
 		}

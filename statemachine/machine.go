@@ -88,6 +88,7 @@ func (m *Machine) advance(index, term uint64) {
 	if index != m.index+1 || term < m.term {
 		panic(fmt.Sprintf("statemachine: entry %d of term %d applied after entry %d of term %d", index, term, m.index, m.term))
 	}
-	m.index, m.term = index, term
+	m.index = index
+	m.term = term
 	m.changed = true
 }

@@ -129,7 +129,8 @@ func (f *Finder) Step(budget int) (more bool) {
 	for ; budget > 0 && len(f.keptPuts) > 0; f.keptPuts = f.keptPuts[1:] {
 		read := f.readKeptValue(f.keptPuts[0].Key)
 		if f.tooLarge() {
-			budget, f.readSet.Kept = budget-read, nil
+			budget = budget - read
+			f.readSet.Kept = nil
 		}
 	}
 	if f.tooLarge() && len(f.skipped) > 0 {
@@ -193,7 +194,8 @@ func (f *Finder) stepCompare(budget int) int {
 			f.recordVerdict(d.Compare, v, entry.NotRead)
 			return false
 		case budget <= 0:
-			d.Key, done = v.Key(), false
+			d.Key = v.Key()
+			done = false
 			return false
 		}
 		budget -= versionCost + v.ValueSize()
@@ -211,7 +213,8 @@ func (f *Finder) stepCompare(budget int) int {
 		return true
 	})
 	if done {
-		f.compares, f.failures = f.compares[1:], 0
+		f.compares = f.compares[1:]
+		f.failures = 0
 	}
 	return budget
 }

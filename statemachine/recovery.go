@@ -29,7 +29,8 @@ func (m *Machine) Refound(members []MemberInfo, confState []byte) {
 
 // Rebase sets the applied index and term, for a state that starts another Raft log.
 func (m *Machine) Rebase(index, term uint64) {
-	m.index, m.term = index, term
+	m.index = index
+	m.term = term
 	m.changed = true
 }
 
@@ -47,7 +48,9 @@ func (m *Machine) Disown(tokenKey []byte) {
 	if m.auth.enabled {
 		m.auth.tokenKey = tokenKey
 	}
-	m.clusterVersion, m.downgrade, m.changed = "", Downgrade{}, true
+	m.clusterVersion = ""
+	m.downgrade = Downgrade{}
+	m.changed = true
 }
 
 // SkipRevisions bumps the revision by n for a new cluster, and compacts everything before it. A

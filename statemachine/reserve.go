@@ -56,9 +56,13 @@ func (r *reserve) spend(cost *reserveCost) {
 func (r *reserve) refill(compacted, rev int64) {
 	switch {
 	case compacted == rev:
-		r.older, r.newer, r.splitRev = 0, 0, rev
+		r.older = 0
+		r.newer = 0
+		r.splitRev = rev
 	case compacted >= r.splitRev:
-		r.older, r.newer, r.splitRev = r.newer, 0, rev
+		r.older = r.newer
+		r.newer = 0
+		r.splitRev = rev
 	}
 	r.growth = max(r.growth, -r.older-r.newer)
 }
@@ -144,7 +148,8 @@ func (cost *reserveCost) addPut(rd *mvcc.Reader, r *pb.PutRequest) bool {
 		size = oldSize - prev.Size()
 	}
 	growth := int64(size+f.Size()-oldSize) + leaseKeySize(&f) - leaseKeySize(&prev)
-	cost.replaced, cost.growth = cost.replaced+mvcc.VersionBytes(old), cost.growth+growth
+	cost.replaced = cost.replaced + mvcc.VersionBytes(old)
+	cost.growth = cost.growth + growth
 	return growth <= maxUpdateGrowth
 }
 

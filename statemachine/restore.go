@@ -254,7 +254,8 @@ func (r *recordSplitter) next(b []byte) (int, error) {
 	case r.sawTrailer:
 		return 0, snapshotError("unexpected data after the trailer")
 	case !r.sawMagic:
-		if r.sawMagic = string(b[:len(snapshotMagic)]) == snapshotMagic; !r.sawMagic {
+		r.sawMagic = string(b[:len(snapshotMagic)]) == snapshotMagic
+		if !r.sawMagic {
 			return 0, snapshotError("it does not begin with %q", snapshotMagic)
 		}
 		return r.digest.Write(b[:len(snapshotMagic)])
@@ -292,7 +293,8 @@ func (r *recordSplitter) verifyTrailer(record, fields []byte) error {
 	if count != r.count {
 		return snapshotError("it holds %d records, its trailer says %d", r.count, count)
 	}
-	r.sawTrailer, r.stateHash = true, stateHash
+	r.sawTrailer = true
+	r.stateHash = stateHash
 	return nil
 }
 

@@ -40,7 +40,8 @@ const maxUnreservedBytes = 4 << 20
 func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*pb.TxnResponse, error) {
 	t := txnRun{m: m, before: before, wantResponse: wantResponse, outcomes: m.outcomesBuf[:0]}
 	err := t.decide(r)
-	if m.outcomesBuf = t.outcomes; err != nil {
+	m.outcomesBuf = t.outcomes
+	if err != nil {
 		return nil, err
 	}
 	if err := t.check(r); err != nil {

@@ -129,7 +129,8 @@ func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 		c.last = c.versions.Next()
 	}
 	v := c.last
-	if c.repeat = false; v == nil {
+	c.repeat = false
+	if v == nil {
 		return Stored{}, false, nil
 	}
 	main, tombstone := v.Made()

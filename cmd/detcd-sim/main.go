@@ -82,7 +82,8 @@ func runOne(f flags, out io.Writer) error {
 		Timeline: f.timeline}
 	if f.plan != "" {
 		var err error
-		if o.Plan, err = sim.ReadPlanFile(f.plan); err != nil {
+		o.Plan, err = sim.ReadPlanFile(f.plan)
+		if err != nil {
 			return err
 		}
 	}

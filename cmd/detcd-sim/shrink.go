@@ -41,7 +41,8 @@ func shrinkCommand(args []string, out io.Writer) error {
 	}
 	if *path != "" {
 		var err error
-		if o.Plan, err = sim.ReadPlanFile(*path); err != nil {
+		o.Plan, err = sim.ReadPlanFile(*path)
+		if err != nil {
 			return err
 		}
 	}
@@ -195,7 +196,8 @@ func (w *worker) start() (err error) {
 	}
 	w.cmd = exec.Command(self, w.flags...)
 	w.cmd.Stderr = io.Discard
-	if w.in, err = w.cmd.StdinPipe(); err != nil {
+	w.in, err = w.cmd.StdinPipe()
+	if err != nil {
 		return err
 	}
 	pipe, err := w.cmd.StdoutPipe()

@@ -207,7 +207,8 @@ func (r *run) runOnEtcd() error {
 		r.sleep(2 * calmDuration)
 		return p.AwaitServed()
 	})
-	if r.etcdErrors = p.Errors.Kinds(); r.ctx.Err() != nil {
+	r.etcdErrors = p.Errors.Kinds()
+	if r.ctx.Err() != nil {
 		return nil
 	}
 	cluster.Kill(s.cluster.Members...)

@@ -83,7 +83,8 @@ func (in injection) kill() error {
 }
 
 func (in injection) killAll() error {
-	in.victims, in.duration = in.cluster.Members, in.duration/4
+	in.victims = in.cluster.Members
+	in.duration = in.duration / 4
 	return in.kill()
 }
 

@@ -116,13 +116,15 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 		return o, errors.New("-seeds and -for must be positive")
 	}
 	o.seedDuration /= time.Duration(max(o.seeds, 1))
-	if o.server, err = cluster.Identify(*server); err != nil {
+	o.server, err = cluster.Identify(*server)
+	if err != nil {
 		return o, fmt.Errorf("-server: %w", err)
 	}
 	if _, err = o.server.Utl(); err != nil {
 		return o, err
 	}
-	if o.old, err = identify("-old", *old); err != nil {
+	o.old, err = identify("-old", *old)
+	if err != nil {
 		return o, err
 	}
 	if o.old != nil && o.old.Detcd != o.server.Detcd {

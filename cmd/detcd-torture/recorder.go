@@ -59,7 +59,8 @@ func (c *recorder) recordPhase(checked load.Judged, calm bool, kinds map[string]
 	c.checked.Add(checked)
 	for kind, n := range kinds {
 		e := c.errors[kind]
-		if e.Kind = kind; calm {
+		e.Kind = kind
+		if calm {
 			e.Calm += n
 		} else {
 			e.Storm += n
@@ -125,7 +126,8 @@ func (r *run) writeReport(path string, seed uint64, failure error) error {
 			{Title: "Memory, MiB", Series: r.memory}, {Title: "Disk, MiB", Series: r.disk}}}
 	for kind, n := range r.etcdErrors {
 		e := r.errors[kind]
-		e.Kind, e.Etcd = kind, n
+		e.Kind = kind
+		e.Etcd = n
 		r.errors[kind] = e
 	}
 	page.Errors = slices.SortedFunc(maps.Values(r.errors), func(a, b report.Error) int {

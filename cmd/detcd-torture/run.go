@@ -49,10 +49,12 @@ type run struct {
 // runSeed runs one seed, and reports whether it passed.
 func runSeed(ctx context.Context, o options, seed uint64) bool {
 	r := &run{options: o, rand: rand.New(rand.NewPCG(seed, 0)), recorder: newRecorder(o.out)}
-	if r.setup = randomSetup(r.rand); o.server.Race {
+	r.setup = randomSetup(r.rand)
+	if o.server.Race {
 		// The race detector multiplies memory use, and a new member would need many minutes for a
 		// large store.
-		r.setup.memoryLimit, r.setup.bulkBytes = 0, smallStore
+		r.setup.memoryLimit = 0
+		r.setup.bulkBytes = smallStore
 	}
 	r.bucketRand = rand.New(rand.NewPCG(seed, 1))
 	// Windows lets few users create the bucket's symlink.
@@ -123,7 +125,8 @@ func (r *run) check(err error) bool {
 func (r *run) execute() {
 	var stop func()
 	var err error
-	if r.collectorAddr, stop, err = startCollector(); !r.check(err) {
+	r.collectorAddr, stop, err = startCollector()
+	if !r.check(err) {
 		return
 	}
 	defer stop()
@@ -134,12 +137,14 @@ func (r *run) execute() {
 	if r.old != nil {
 		initialProgram = *r.old
 	}
-	if r.testbed, err = r.newTestbed("cluster", initialProgram, r.setup.members); !r.check(err) {
+	r.testbed, err = r.newTestbed("cluster", initialProgram, r.setup.members)
+	if !r.check(err) {
 		return
 	}
 	defer r.cluster.Close()
 	if r.setup.backups {
-		if r.bucket, err = newBucket(r.dir); !r.check(err) {
+		r.bucket, err = newBucket(r.dir)
+		if !r.check(err) {
 			return
 		}
 		r.cluster.BackupFlags = []string{"--backup-to", r.bucket.url(),

@@ -39,7 +39,8 @@ func randomSetup(r *rand.Rand) setup {
 	switch r.IntN(5) {
 	case 0, 1:
 		// The minimum that docs/sizing.md recommends, usually with a store larger than that.
-		if s.memoryLimit = 256 * mib; !oneIn(4) {
+		s.memoryLimit = 256 * mib
+		if !oneIn(4) {
 			s.bulkBytes = largeStore
 		}
 	case 2:
@@ -48,7 +49,8 @@ func randomSetup(r *rand.Rand) setup {
 	if oneIn(3) {
 		s.retainLog = 200 * mib
 	}
-	s.serializable, s.protocols = !oneIn(3), []way.Kind{way.Etcd, way.Plain, way.Odd}
+	s.serializable = !oneIn(3)
+	s.protocols = []way.Kind{way.Etcd, way.Plain, way.Odd}
 	if !oneIn(3) {
 		s.protocols = append(s.protocols, way.Gzip)
 	}

@@ -161,7 +161,8 @@ func (o options) setFromFile(path, key, name string, value any) (warnings []stri
 	case text == "" && opt.kind != kindString: // for these kinds "" means unset
 		return nil, nil
 	case opt.kind == kindV2: // deprecated; etcd validates it only on the command line
-		opt.value, opt.source = text, fromFile
+		opt.value = text
+		opt.source = fromFile
 		return nil, nil
 	}
 	if err := opt.assign(text, fromFile); err != nil {

@@ -127,7 +127,9 @@ func (o *option) assign(v string, source valueSource) error {
 	if err != nil {
 		return err
 	}
-	o.value, o.source, o.items = v, source, nil
+	o.value = v
+	o.source = source
+	o.items = nil
 	return nil
 }
 

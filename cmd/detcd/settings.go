@@ -72,13 +72,16 @@ func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 			Instance: o.getString("distributed-tracing-instance-id"), PerMillion: o.getInt("distributed-tracing-sampling-rate"),
 		}
 	}
-	if cfg.RetainLog, err = parseRetainLog(o.getString("retain-log")); err != nil {
+	cfg.RetainLog, err = parseRetainLog(o.getString("retain-log"))
+	if err != nil {
 		return cfg, notes, err
 	}
-	if cfg.ClientTLS, err = o.clientTLS(); err != nil {
+	cfg.ClientTLS, err = o.clientTLS()
+	if err != nil {
 		return cfg, notes, err
 	}
-	if cfg.PeerTLS, err = o.peerTLS(); err != nil {
+	cfg.PeerTLS, err = o.peerTLS()
+	if err != nil {
 		return cfg, notes, err
 	}
 	if cfg.PeerTLS.Auto && cfg.PeerTLS.CertFile == "" && (o.getBool("peer-client-cert-auth") || o.getString("peer-trusted-ca-file") != "") {

@@ -22,7 +22,8 @@ func (o options) clientTLS() (tls.Config, error) {
 func (o options) peerTLS() (tls.Config, error) {
 	t, err := o.commonTLS("peer-")
 	if t.Auto && t.CertFile == "" && t.KeyFile == "" {
-		t.TrustedCAFile, t.ClientCertAuth = "", false
+		t.TrustedCAFile = ""
+		t.ClientCertAuth = false
 		return t, err
 	}
 	t.DialCertFile, t.DialKeyFile = o.getString("peer-client-cert-file"), o.getString("peer-client-key-file")
@@ -45,10 +46,12 @@ func (o options) commonTLS(prefix string) (tls.Config, error) {
 	}
 	minVersion, maxVersion := o.getString("tls-min-version"), o.getString("tls-max-version")
 	var err error
-	if t.MinVersion, err = tlsutil.GetTLSVersion(minVersion); err != nil {
+	t.MinVersion, err = tlsutil.GetTLSVersion(minVersion)
+	if err != nil {
 		return t, err
 	}
-	if t.MaxVersion, err = tlsutil.GetTLSVersion(maxVersion); err != nil {
+	t.MaxVersion, err = tlsutil.GetTLSVersion(maxVersion)
+	if err != nil {
 		return t, err
 	}
 	if t.MaxVersion != 0 && t.MinVersion > t.MaxVersion {

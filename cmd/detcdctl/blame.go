@@ -111,7 +111,8 @@ func fetchVersions(ctx context.Context, c *clientv3.Client, key string, limit in
 		if all == nil {
 			all = page
 		} else {
-			all.Versions, all.More = slices.Concat(all.Versions, page.Versions), page.More
+			all.Versions = slices.Concat(all.Versions, page.Versions)
+			all.More = page.More
 		}
 		if !page.More || limit > 0 && len(all.Versions) > limit {
 			return all, nil

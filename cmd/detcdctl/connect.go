@@ -60,7 +60,8 @@ func (a *app) config() (*clientv3.Config, error) {
 	if !g.insecureDiscovery { // certificates must then be valid for the domain
 		spec.Secure.ServerName = g.discoverySRV
 	}
-	if spec.Auth, err = a.credentials(g.user, g.password, g.token, "Password: "); err != nil {
+	spec.Auth, err = a.credentials(g.user, g.password, g.token, "Password: ")
+	if err != nil {
 		return nil, err
 	}
 	if spec.Auth != nil && spec.Auth.Username == g.user {

@@ -39,7 +39,8 @@ func (a *app) duCommand() *cobra.Command {
 			if len(args) == 1 {
 				req.Prefix = []byte(args[0])
 			}
-			req.Separator, req.Largest = []byte(separator), largest
+			req.Separator = []byte(separator)
+			req.Largest = largest
 			if !cmd.Flags().Changed("descend") {
 				descend = a.terminal && len(args) == 0
 			}

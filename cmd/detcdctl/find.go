@@ -32,7 +32,8 @@ func (a *app) findCommand() *cobra.Command {
 			if limit < 0 {
 				return badArgs("--limit must not be negative")
 			}
-			req.Pattern, req.Prefix = args[0], []byte(prefix)
+			req.Pattern = args[0]
+			req.Prefix = []byte(prefix)
 			return a.find(cmd, req, limit)
 		},
 	}
@@ -98,7 +99,8 @@ func (a *app) findAll(c *clientv3.Client, req *inspectpb.FindRequest, limit int)
 		if err != nil {
 			return nil, rpctypes.Error(err)
 		}
-		all.Revision, all.Next = page.Revision, page.Next
+		all.Revision = page.Revision
+		all.Next = page.Next
 		all.Keys = append(all.Keys, page.Keys...)
 		all.Searched += page.Searched
 		if len(page.Next) == 0 || limit > 0 && len(all.Keys) >= limit {

@@ -63,7 +63,8 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 		return err
 	}
 	defer client.Close()
-	keys.client, keys.timeout = client, a.global.commandTimeout
+	keys.client = client
+	keys.timeout = a.global.commandTimeout
 	progress := a.startProgress(func() string { return "reading the history" })
 	history, err := keys.history(f.values)
 	progress.stop()
@@ -153,7 +154,9 @@ func (s *keyScan) history(values bool) (*pb.WatchResponse, error) {
 		if !errors.As(err, &compacted) {
 			return history, err
 		}
-		history.CompactRevision, history.Events, from = compacted.revision, nil, compacted.revision+1
+		history.CompactRevision = compacted.revision
+		history.Events = nil
+		from = compacted.revision + 1
 		for kv, err := range s.keysAt(compacted.revision, options...) {
 			if errors.Is(err, rpctypes.ErrCompacted) { // compacted again meanwhile
 				from = 1

@@ -92,7 +92,8 @@ func (a *app) lock(ctx context.Context, c *clientv3.Client, s *concurrency.Sessi
 func (a *app) runLocked(mutex *concurrency.Mutex, command []string) error {
 	c := exec.Command(command[0], command[1:]...)
 	c.Env = append([]string{"ETCD_LOCK_KEY=" + mutex.Key(), fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().GetRevision())}, a.environ...)
-	c.Stdout, c.Stderr = a.stdout, a.stderr
+	c.Stdout = a.stdout
+	c.Stderr = a.stderr
 	err := c.Run()
 	unlockErr := mutex.Unlock(context.Background())
 	var exited *exec.ExitError

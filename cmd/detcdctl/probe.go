@@ -134,7 +134,8 @@ func (m *prober) discover() bool {
 		return false
 	}
 	m.disconnect()
-	m.members, m.needsDiscovery = all, false
+	m.members = all
+	m.needsDiscovery = false
 	return true
 }
 
@@ -172,7 +173,9 @@ func hostOf(endpoint string) string {
 
 // probe checks that a member is reachable and accepts this user.
 func (m *prober) probe(ctx context.Context, member *probedMember) {
-	member.status, member.memberList, member.err = nil, nil, nil
+	member.status = nil
+	member.memberList = nil
+	member.err = nil
 	err := m.connect(member)
 	if err == nil {
 		err = m.fetchStatus(ctx, member)
@@ -184,7 +187,9 @@ func (m *prober) probe(ctx context.Context, member *probedMember) {
 		} else if !errors.Is(loginErr, rpctypes.ErrAuthNotEnabled) {
 			// Without quorum, a status obtained without a login is enough.
 			if reason := m.explainLogin(loginErr); err != nil || !reason.loginUnavailable || m.certHasNoUser(ctx, member) {
-				member.status, member.memberList, member.err = nil, nil, reason
+				member.status = nil
+				member.memberList = nil
+				member.err = reason
 				return
 			}
 		}
@@ -216,7 +221,8 @@ func (m *prober) connect(member *probedMember) (err error) {
 	}
 	c := diagnosticConfig(m.config, member.endpoint)
 	c.MaxUnaryRetries = 1
-	c.Username, c.Password = "", ""
+	c.Username = ""
+	c.Password = ""
 	if !m.app.global.debug { // the command reports failures
 		c.Logger = zap.NewNop()
 	}

@@ -49,22 +49,27 @@ func (m *prober) explain(err error, timeout time.Duration) *probeError {
 		e.advice = "Start the members that are down."
 		e.loginUnavailable = true
 	case isTimeout(err):
-		e.reason, e.down = fmt.Sprintf("timed out after %v", timeout), true
+		e.reason = fmt.Sprintf("timed out after %v", timeout)
+		e.down = true
 		e.advice = "It is hung, unreachable or still starting. Raise --command-timeout to wait " +
 			"longer."
 	case broken && strings.Contains(reason, "refused"):
-		e.reason, e.down = connectionRefused, true
+		e.reason = connectionRefused
+		e.down = true
 		e.advice = "Start it. If it is running, check its --listen-client-urls."
 	case broken:
 		e.reason, e.detail, e.down, e.advice = "no connection", reason, true, tlsAdvice(reason)
 	case isConnectionLost(err):
-		e.reason, e.down = "connection closed", true
+		e.reason = "connection closed"
+		e.down = true
 	case isUnknownMethod(err):
-		e.reason, e.advice = needsDetcdMessage, "`"+m.app.name+" endpoint status` works with it."
+		e.reason = needsDetcdMessage
+		e.advice = "`" + m.app.name + " endpoint status` works with it."
 	case errors.Is(err, rpctypes.ErrUserEmpty):
 		e.reason, e.advice = "authentication required", m.app.adviceFor(err)
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		e.reason, e.advice = "the root role is required", "Pass --user root."
+		e.reason = "the root role is required"
+		e.advice = "Pass --user root."
 	default:
 		e.detail, e.advice = status.Convert(err).Message(), m.app.adviceFor(err)
 	}

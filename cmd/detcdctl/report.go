@@ -117,7 +117,8 @@ func (m *prober) report() (r show.Report, summary show.Top) {
 			part.ID = fmt.Sprintf("%x", member.info.GetID())
 		}
 		if member.err != nil {
-			part.Error, part.Why = member.err.code.String(), member.err.reason
+			part.Error = member.err.code.String()
+			part.Why = member.err.reason
 			row := topMember(memberResponse{endpoint: member.endpoint, err: member.err}, member.info)
 			summary.Members = append(summary.Members, row)
 		}

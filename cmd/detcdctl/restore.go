@@ -142,7 +142,8 @@ func (a *app) restore(cmd *cobra.Command, r *restorer) error {
 		return err
 	}
 	defer client.Close()
-	r.keys.client, r.keys.timeout = client, a.global.commandTimeout
+	r.keys.client = client
+	r.keys.timeout = a.global.commandTimeout
 	kube, err := a.planRestore(r)
 	if errors.Is(err, rpctypes.ErrCompacted) {
 		err = r.tooOldError(fmt.Sprint("revision ", r.revision))
@@ -280,7 +281,9 @@ func (r *restorer) compare() error {
 	if err != nil {
 		return err
 	}
-	r.plan.Header, r.plan.Now, r.plan.Revision = newest.Header, newest.Header.Revision, r.revision
+	r.plan.Header = newest.Header
+	r.plan.Now = newest.Header.Revision
+	r.plan.Revision = r.revision
 	nextCurrent, stopCurrent := iter.Pull2(r.keys.keysAt(r.plan.Now))
 	defer stopCurrent()
 	nextOld, stopOld := iter.Pull2(r.keys.keysAt(r.revision))

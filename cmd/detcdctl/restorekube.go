@@ -138,7 +138,8 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 		}
 		prefix := ""
 		for part := range strings.SplitAfterSeq(string(c.Key()), "/") {
-			if prefix += part; !strings.HasSuffix(part, "/") {
+			prefix += part
+			if !strings.HasSuffix(part, "/") {
 				break
 			}
 			if _, known := byPrefix[prefix]; !known {
@@ -153,7 +154,8 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 				} else if err != nil {
 					return nil, err
 				}
-				if byPrefix[prefix] = nil; kubeSystem != nil {
+				byPrefix[prefix] = nil
+				if kubeSystem != nil {
 					byPrefix[prefix] = &kubeCluster{prefix: prefix}
 					clusters = append(clusters, byPrefix[prefix])
 				}

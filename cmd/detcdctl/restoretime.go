@@ -144,7 +144,8 @@ func (w *writeTimes) lookup(kv *mvccpb.KeyValue) (time.Time, error) {
 // left no trace, so the next revision's time serves as an upper bound.
 func (w *writeTimes) lookupCompacted(compacted, newest int64) (time.Time, error) {
 	all := *w.keys
-	all.key, all.end = "\x00", "\x00"
+	all.key = "\x00"
+	all.end = "\x00"
 	found, err := all.get(all.key, clientv3.WithRev(compacted), clientv3.WithMinModRev(compacted),
 		clientv3.WithKeysOnly(), clientv3.WithLimit(1))
 	if err != nil {

@@ -48,7 +48,9 @@ func (s *shadow) refresh() error {
 		}
 		return resp
 	})
-	s.statuses, s.responders, s.memberErrors = nil, nil, nil
+	s.statuses = nil
+	s.responders = nil
+	s.memberErrors = nil
 	for i, member := range m.members {
 		if member.err != nil {
 			// deploy/systemd/cutover.sh matches "does not answer".
@@ -57,7 +59,8 @@ func (s *shadow) refresh() error {
 			continue
 		}
 		id := member.status.GetHeader().GetClusterId()
-		if s.clusterID = cmp.Or(s.clusterID, id); id != s.clusterID {
+		s.clusterID = cmp.Or(s.clusterID, id)
+		if id != s.clusterID {
 			return errMultipleClusters
 		}
 		s.statuses, s.responders = append(s.statuses, all[i]), append(s.responders, member)

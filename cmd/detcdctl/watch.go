@@ -107,7 +107,8 @@ func (a *app) runEventCommand(revision int64, e *clientv3.Event, command []strin
 		fmt.Sprintf("ETCD_WATCH_EVENT_TYPE=%q", e.GetType()),
 		fmt.Sprintf("ETCD_WATCH_KEY=%q", e.GetKv().GetKey()),
 		fmt.Sprintf("ETCD_WATCH_VALUE=%q", e.GetKv().GetValue()))
-	c.Stdout, c.Stderr = a.stdout, a.stderr
+	c.Stdout = a.stdout
+	c.Stderr = a.stderr
 	return c.Run()
 }
 

@@ -103,7 +103,8 @@ func allCatalogs(b port.Bucket, from uint64) ([]*archive.Catalog, error) {
 	}
 	catalogs := make([]*archive.Catalog, len(names))
 	for i, name := range names {
-		if catalogs[i], err = archive.ListFrom(b, name, from); err != nil {
+		catalogs[i], err = archive.ListFrom(b, name, from)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -68,7 +68,9 @@ func (n *syncWriter) mute() {
 }
 
 func (p *progressBucket) startObject(o archive.Object) {
-	if p.current, p.objects = o, p.objects+1; o.Kind == archive.Base {
+	p.current = o
+	p.objects = p.objects + 1
+	if o.Kind == archive.Base {
 		p.report()
 	}
 }
@@ -96,7 +98,8 @@ type countingReader struct {
 
 func (c countingReader) Read(b []byte) (int, error) {
 	n, err := c.ReadCloser.Read(b)
-	if c.progress.bytes += int64(n); time.Since(c.progress.lastReport) >= progressInterval {
+	c.progress.bytes += int64(n)
+	if time.Since(c.progress.lastReport) >= progressInterval {
 		c.progress.report()
 	}
 	return n, err

@@ -47,7 +47,8 @@ func (r *bucketRestore) parseFlags(f *pflag.FlagSet, opts atrest.WindingBack,
 	}
 	target = offline.Moment{Revision: opts.To.Revision, Index: r.entry}
 	if f.Changed("to-time") {
-		if target.Time, err = parseTime(toTime, stderr); err != nil {
+		target.Time, err = parseTime(toTime, stderr)
+		if err != nil {
 			return target, err
 		}
 	}
@@ -59,7 +60,8 @@ func (r *bucketRestore) parseFlags(f *pflag.FlagSet, opts atrest.WindingBack,
 			targetFlags[0])
 	}
 	restoration := &r.restoration
-	restoration.DataDir, restoration.RevisionBump = opts.DataDir, opts.RevisionBump
+	restoration.DataDir = opts.DataDir
+	restoration.RevisionBump = opts.RevisionBump
 	peerURLs := cmp.Or(strings.Join(opts.PeerURLs, ","), "http://localhost:2380")
 	if restoration.InitialCluster == "" {
 		member := restoration.Name + "="

@@ -36,7 +36,8 @@ stderr. The hash covers them as originally written, so it still matches the othe
 				return err
 			}
 			h := show.FileHash{HashRevision: revision}
-			if h.Hash, h.CompactRevision, err = state.HashKV(revision); err != nil {
+			h.Hash, h.CompactRevision, err = state.HashKV(revision)
+			if err != nil {
 				// etcdutl's text
 				return errors.New(strings.TrimPrefix(rpctypes.ErrorDesc(err), "etcdserver: "))
 			}

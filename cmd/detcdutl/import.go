@@ -49,7 +49,8 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 			}
 			opts.Name = cmp.Or(opts.Name, dir.Self.Name, "default")
 			peerURLs = cmp.Or(peerURLs, strings.Join(dir.Self.PeerURLs, ","))
-			if opts.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
+			opts.AdvertisePeerURLs, err = parseURLs(peerURLs)
+			if err != nil {
 				return err
 			}
 			if opts.InitialCluster == "" {

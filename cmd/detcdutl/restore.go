@@ -67,7 +67,8 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 			}
 			var err error
 			if toTime != "" {
-				if opts.To.Time, err = parseTime(toTime, c.ErrOrStderr()); err != nil {
+				opts.To.Time, err = parseTime(toTime, c.ErrOrStderr())
+				if err != nil {
 					return err
 				}
 			}

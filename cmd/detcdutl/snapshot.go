@@ -65,7 +65,8 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 			if opts.DataDir == "" {
 				opts.DataDir = opts.Name + ".etcd"
 			}
-			if opts.AdvertisePeerURLs, err = parseURLs(peerURLs); err != nil {
+			opts.AdvertisePeerURLs, err = parseURLs(peerURLs)
+			if err != nil {
 				return err
 			}
 			result, err := atrest.RestoreBackup(opts)

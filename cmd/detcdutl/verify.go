@@ -112,7 +112,9 @@ func verifiedJSON(v *offline.Verified) any {
 	}{OK: len(v.Damages) == 0, Member: v.Identity.Member, Cluster: v.Identity.Cluster, Snapshots: []snapshot{}, Damages: append([]offline.Damage{}, v.Damages...)}
 	out.History = v.History
 	if l := v.Log; l != nil {
-		out.LastIndex, out.LastTerm, out.TornBytes = l.LastIndex, l.LastTerm, l.TornBytes
+		out.LastIndex = l.LastIndex
+		out.LastTerm = l.LastTerm
+		out.TornBytes = l.TornBytes
 	}
 	for _, s := range v.Snapshots {
 		out.Snapshots = append(out.Snapshots, snapshot{s.Name, s.Index, s.Term, s.Bytes})

@@ -160,7 +160,8 @@ func (d *walDump) visitRecord(r wal.Record) error {
 		}
 		return d.printRecord(&s, s.Text)
 	}
-	if s.Index, s.Term = r.Entry.GetIndex(), r.Entry.GetTerm(); s.Index < d.from || d.to > 0 && s.Index > d.to {
+	s.Index, s.Term = r.Entry.GetIndex(), r.Entry.GetTerm()
+	if s.Index < d.from || d.to > 0 && s.Index > d.to {
 		return nil
 	}
 	e, err := node.DecodeEntry(r.Entry, format.Newest)
@@ -173,7 +174,9 @@ func (d *walDump) visitRecord(r wal.Record) error {
 		s.Type = typeEmpty
 		return d.printNonKeyEntry(&s, "no-op: a new leader's first entry, or a dropped change")
 	}
-	s.Proposer, s.Incarnation, s.Sequence = fmt.Sprintf("%x", e.Proposer), e.Incarnation, e.Sequence
+	s.Proposer = fmt.Sprintf("%x", e.Proposer)
+	s.Incarnation = e.Incarnation
+	s.Sequence = e.Sequence
 	switch {
 	case e.Raise != 0:
 		s.Type = typeRaise
@@ -224,7 +227,8 @@ func (d *walDump) printRequests(s *dumpRecord, e *statemachine.Envelope) error {
 		msg = redact(msg)
 		if d.json != nil {
 			var err error
-			if s.Request, err = (protojson.MarshalOptions{UseProtoNames: true}).Marshal(msg); err != nil {
+			s.Request, err = (protojson.MarshalOptions{UseProtoNames: true}).Marshal(msg)
+			if err != nil {
 				return err
 			}
 		}
@@ -274,11 +278,13 @@ func redact(msg proto.Message) proto.Message {
 	switch r := msg.(type) {
 	case *pb.AuthUserAddRequest:
 		r = proto.CloneOf(r)
-		r.Password, r.HashedPassword = "", ""
+		r.Password = ""
+		r.HashedPassword = ""
 		return r
 	case *pb.AuthUserChangePasswordRequest:
 		r = proto.CloneOf(r)
-		r.Password, r.HashedPassword = "", ""
+		r.Password = ""
+		r.HashedPassword = ""
 		return r
 	case *pb.InternalAuthenticateRequest:
 		return &pb.InternalAuthenticateRequest{Name: r.GetName()}

@@ -50,7 +50,8 @@ func (p *replay) run() *linearizability.Violation {
 		revision = current
 		firstNew := len(active)
 		for len(p.pending) > 0 && p.pending[0].from <= n {
-			active, p.pending = append(active, p.pending[0]), p.pending[1:]
+			active = append(active, p.pending[0])
+			p.pending = p.pending[1:]
 		}
 		unmatched := active[:0]
 		for i, d := range active {

@@ -65,7 +65,8 @@ func buildQueue(t *linearizability.Truth, name []byte) *queue {
 				lifetimeIndex[string(kv.GetKey())] = len(q.lifetimes)
 				q.lifetimes = append(q.lifetimes, keyLifetime{span{pos + 1, linearizability.Nowhere}, kv.GetKey(), kv.GetCreateRevision(), kv.GetLease()})
 			}
-			if alive[string(kv.GetKey())] = current; current == nil {
+			alive[string(kv.GetKey())] = current
+			if current == nil {
 				delete(alive, string(kv.GetKey()))
 			}
 		}

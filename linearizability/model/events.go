@@ -24,7 +24,8 @@ func (s *State) Events() []*mvccpb.Event {
 		kvByVersion[v] = e.Kv
 		created := v.createRevision == v.modRevision
 		if v.version == 0 {
-			e.Type, created = mvccpb.Event_DELETE, false
+			e.Type = mvccpb.Event_DELETE
+			created = false
 			e.Kv = &mvccpb.KeyValue{Key: []byte(v.key), ModRevision: v.modRevision}
 		}
 		if old := before[v.key]; old != nil && old.version > 0 && !created {

@@ -108,7 +108,8 @@ func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
 			continue
 		}
 		n := len(resp.Versions)
-		if resp.More = n >= limit && resp.Versions[n-1].ModRevision != v.modRevision; resp.More {
+		resp.More = n >= limit && resp.Versions[n-1].ModRevision != v.modRevision
+		if resp.More {
 			break
 		}
 		item := &inspectpb.KeyVersion{
@@ -196,7 +197,8 @@ func amountOf(versions []*version, since int64) *inspectpb.Amount {
 			bytes += keyBytes
 		}
 		if i == 0 && v.version > 0 {
-			a.Keys, a.LiveBytes = 1, bytes
+			a.Keys = 1
+			a.LiveBytes = bytes
 		} else {
 			a.HistoryBytes += bytes
 		}

@@ -102,7 +102,8 @@ func (w *writeTxn) put(r *pb.PutRequest) *pb.PutResponse {
 func nextVersion(r *pb.PutRequest, old *version, revision int64) *version {
 	v := &version{key: string(r.GetKey()), value: r.GetValue(), lease: r.GetLease(), createRevision: revision, modRevision: revision, version: 1}
 	if old != nil {
-		v.createRevision, v.version = old.createRevision, old.version+1
+		v.createRevision = old.createRevision
+		v.version = old.version + 1
 		if r.GetIgnoreValue() {
 			v.value = old.value
 		}

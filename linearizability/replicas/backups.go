@@ -34,7 +34,8 @@ func CheckBackups(log []linearizability.Applied, backups []*Backup) *linearizabi
 		want := Backup{Client: b.Client, Index: b.Index, Revision: state.Revision(), CompactRevision: state.CompactRevision(), Leases: state.Leases(), Alarms: len(state.Alarms())}
 		want.AuthEnabled, want.AuthRevision = state.Auth()
 		hash, err := state.HashKV(&pb.HashKVRequest{})
-		if want.Hash = hash.GetHash(); err != nil {
+		want.Hash = hash.GetHash()
+		if err != nil {
 			panic("replicas: the newest revision has no hash: " + err.Error())
 		}
 		if !reflect.DeepEqual(*b, want) {

@@ -15,7 +15,8 @@ type Commits struct {
 // Moved checks a member, in a term, whose commit index has advanced.
 func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint64) *linearizability.Violation {
 	if missing := int(to) + 1 - len(c.terms); missing > 0 {
-		c.terms, c.commitTerm = append(c.terms, make([]uint64, missing)...), term
+		c.terms = append(c.terms, make([]uint64, missing)...)
+		c.commitTerm = term
 	}
 	for i := to; i > from; i-- {
 		entryTerm := termOf(i)

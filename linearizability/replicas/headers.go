@@ -41,7 +41,8 @@ func (h *Headers) Reached(term uint64, isLeader bool) {
 // Ask returns the lower bound for the header of a call to a process that starts now.
 func (h *Headers) Ask(member, incarnation uint64) Told {
 	t := h.lastHeader[process{member, incarnation}]
-	t.cluster, t.leaderTerm = h.Cluster, h.leaderTerm
+	t.cluster = h.Cluster
+	t.leaderTerm = h.leaderTerm
 	return t
 }
 

@@ -45,7 +45,8 @@ func (m *Members) Observe(member, index uint64, state, raft Roster) (newest bool
 			append([]any{index, member, state.Voters, state.Learners}, args...)...).About(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{index}})
 	}
 	if m.rosters == nil {
-		m.rosters, m.removed = make(map[uint64]Roster), make(map[uint64]uint64)
+		m.rosters = make(map[uint64]Roster)
+		m.removed = make(map[uint64]uint64)
 	}
 	if !state.equal(&raft) {
 		return false, violation("its Raft configuration has voters %x and learners %x", raft.Voters, raft.Learners)

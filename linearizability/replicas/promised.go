@@ -35,7 +35,8 @@ func (p *Promised) Started(s Stored) {
 // Voted records a vote. A vote of 0 records only a message sent in that term.
 func (p *Promised) Voted(term, vote uint64) {
 	if term > p.term || term == p.term && vote != 0 {
-		p.term, p.vote = term, vote
+		p.term = term
+		p.vote = vote
 	}
 }
 
@@ -45,7 +46,8 @@ func (p *Promised) Acknowledged(term, index uint64, termOf func(uint64) uint64) 
 	if term < p.ackedInTerm || term == p.ackedInTerm && index <= p.ackedIndex {
 		return
 	}
-	p.ackedIndex, p.ackedInTerm = index, term
+	p.ackedIndex = index
+	p.ackedInTerm = term
 	p.terms = append(p.terms, make([]uint64, max(0, int(index)+1-len(p.terms)))...)[:index+1]
 	for i := index; i > 0; i-- { // by log matching, all entries before a common one match
 		t := termOf(i)

@@ -63,7 +63,8 @@ func (w *window) opsUntil(end int64) (ops []porcupine.Operation, origin []int) {
 		case o.Return > end && !mayWrite(o.Input.(*linearizability.Operation).Request):
 			continue
 		case o.Return > end:
-			o.Output, o.Return = nil, math.MaxInt64
+			o.Output = nil
+			o.Return = math.MaxInt64
 		}
 		ops, origin = append(ops, o), append(origin, w.origin[i])
 	}
@@ -95,7 +96,8 @@ func (e *excerpt) trimPrefix(order []int) {
 			ops, origin = append(ops, e.ops[i]), append(origin, e.origin[i])
 		}
 	}
-	e.ops, e.origin = ops, origin
+	e.ops = ops
+	e.origin = origin
 }
 
 // describe returns the text of the violation.

@@ -164,7 +164,8 @@ func (clientIDs leaseIDs) loggedRequestKey(r *pb.InternalRaftRequest) string {
 func requestKey(r *pb.InternalRaftRequest) string {
 	if r = withoutSecrets(r); r.Header != nil || r.ID != 0 || r.LeaseGrant != nil {
 		r = proto.CloneOf(r)
-		r.Header, r.ID = nil, 0
+		r.Header = nil
+		r.ID = 0
 		if g := r.GetLeaseGrant(); g != nil {
 			g.TTL = 0
 		}

@@ -44,7 +44,8 @@ func Settle(log []linearizability.Applied, h linearizability.History) linearizab
 			case len(unclaimed[reqKey]) == 0:
 				settled[i].Outcome = linearizability.Refused
 			case len(unclaimed[reqKey]) == 1 && len(ops) == 1:
-				settled[i].Index, settled[i].Position = unclaimed[reqKey][0].index, unclaimed[reqKey][0].position
+				settled[i].Index = unclaimed[reqKey][0].index
+				settled[i].Position = unclaimed[reqKey][0].position
 			}
 		}
 	}

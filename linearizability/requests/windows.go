@@ -81,7 +81,8 @@ func (w *window) fill(h linearizability.History, part []int, cut uint64) {
 				continue
 			}
 		case o.Outcome == linearizability.Answered:
-			p.Output, p.Return = o.Response, int64(o.Return)
+			p.Output = o.Response
+			p.Return = int64(o.Return)
 		default:
 			p.Return = int64(o.Return) // see Settle
 		}

@@ -256,7 +256,9 @@ func (w *witness) checkResponse(i int, response proto.Message, err error) *linea
 // copies those header fields into want.
 func sameResponse(got, want proto.Message) bool {
 	if t, w := headerOf(got), headerOf(want); t != nil && w != nil {
-		w.ClusterId, w.MemberId, w.RaftTerm = t.ClusterId, t.MemberId, t.RaftTerm
+		w.ClusterId = t.ClusterId
+		w.MemberId = t.MemberId
+		w.RaftTerm = t.RaftTerm
 	}
 	return proto.Equal(got, want) || proto.Equal(withoutMemberFields(got), withoutMemberFields(want))
 }
@@ -266,7 +268,9 @@ func sameResponse(got, want proto.Message) bool {
 func withoutMemberFields(m proto.Message) proto.Message {
 	m = proto.Clone(m)
 	if h := headerOf(m); h != nil {
-		h.ClusterId, h.MemberId, h.RaftTerm = 0, 0, 0
+		h.ClusterId = 0
+		h.MemberId = 0
+		h.RaftTerm = 0
 	}
 	if a, ok := m.(*pb.AuthenticateResponse); ok {
 		a.Token = ""

@@ -91,7 +91,8 @@ func Open(url string, o Options) (*Bucket, error) {
 		return nil, err
 	}
 	b := &Bucket{url: loc.displayURL}
-	if b.keys, err = readKeys(o); err != nil {
+	b.keys, err = readKeys(o)
+	if err != nil {
 		return nil, err
 	}
 	b.ctx, b.cancel = context.WithCancelCause(context.Background())

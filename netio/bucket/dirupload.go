@@ -37,13 +37,15 @@ func (u *dirUpload) Write(p []byte) (int, error) {
 func (u *dirUpload) flush() (err error) {
 	d := u.store
 	if u.file == nil {
-		if u.file, err = callFS(d.ctx, d, d.createTemp); err != nil {
+		u.file, err = callFS(d.ctx, d, d.createTemp)
+		if err != nil {
 			return err
 		}
 	}
 	file, buf := u.file, u.buf
 	_, err = callFS(d.ctx, d, func() (int, error) { return file.Write(buf) })
-	if u.unsynced += len(buf); err == nil && u.unsynced >= syncBytes {
+	u.unsynced += len(buf)
+	if err == nil && u.unsynced >= syncBytes {
 		err = d.do(d.ctx, file.Sync)
 		u.unsynced = 0
 	}

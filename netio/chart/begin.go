@@ -276,14 +276,16 @@ func (e *Environment) podURL(pod string, own url.URL) string {
 func (e *Environment) newClient(ctx context.Context, c *server.Config, endpoints []string) (*clientv3.Client, error) {
 	config := clientv3.Config{Context: ctx, Endpoints: endpoints, DialTimeout: requestTimeout, Logger: zap.NewNop()}
 	if e.password != "" {
-		config.Username, config.Password = root, e.password
+		config.Username = root
+		config.Password = e.password
 	}
 	if c.AdvertiseClientURLs[0].Scheme == "https" {
 		tlsInfo := transport.TLSInfo{CertFile: c.ClientTLS.CertFile, KeyFile: c.ClientTLS.KeyFile, TrustedCAFile: c.ClientTLS.TrustedCAFile}
 		// auto TLS is self-signed
 		tlsInfo.InsecureSkipVerify = c.ClientTLS.Auto && tlsInfo.CertFile == ""
 		var err error
-		if config.TLS, err = tlsInfo.ClientConfig(); err != nil {
+		config.TLS, err = tlsInfo.ClientConfig()
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -64,11 +64,13 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 	}
 	var err error
 	if o.WALDir != "" {
-		if opts.WALPath, err = filepath.Abs(o.WALDir); err != nil {
+		opts.WALPath, err = filepath.Abs(o.WALDir)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if d.Dir, err = datadir.Open(System, path, opts); err != nil {
+	d.Dir, err = datadir.Open(System, path, opts)
+	if err != nil {
 		return nil, err
 	}
 	d.wal = &FileDisk{dir: d.LogPath(), noSync: o.NoSync, observeSync: o.ObserveWALSync, observeShortage: o.ObserveShortage}
@@ -120,7 +122,8 @@ func (d *Dir) unlock() error {
 	for _, l := range d.locks {
 		errs = append(errs, l.Close())
 	}
-	d.locks, d.warnings = nil, nil
+	d.locks = nil
+	d.warnings = nil
 	return errors.Join(errs...)
 }
 

@@ -126,7 +126,9 @@ type callList struct{ head *call }
 func (l *callList) first() *call { return l.head }
 
 func (l *callList) add(c *call) {
-	c.prev, c.next, c.linked = nil, l.head, true
+	c.prev = nil
+	c.next = l.head
+	c.linked = true
 	if l.head != nil {
 		l.head.prev = c
 	}
@@ -145,5 +147,7 @@ func (l *callList) remove(c *call) {
 	if c.next != nil {
 		c.next.prev = c.prev
 	}
-	c.prev, c.next, c.linked = nil, nil, false
+	c.prev = nil
+	c.next = nil
+	c.linked = false
 }

@@ -93,7 +93,8 @@ func (c *clock) armWakeTimer(d time.Duration) <-chan time.Time {
 	at := c.timers[0].at
 	if !c.armed || c.wakeAt > at {
 		c.wakeTimer.Reset(d)
-		c.armed, c.wakeAt = true, at
+		c.armed = true
+		c.wakeAt = at
 	}
 	return c.wakeTimer.C
 }

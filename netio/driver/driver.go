@@ -160,7 +160,8 @@ func (d *Driver) Ask(waits []calls.Wait) {
 	var first *call
 	for i := len(waits) - 1; i >= 0; i-- {
 		c := newCall(d, waits[i].Need)
-		c.waiter, c.nextInGroup = waits[i].For, first
+		c.waiter = waits[i].For
+		c.nextInGroup = first
 		first = c
 	}
 	if first != nil && !d.submit(item{kind: itemCall, call: first}, neverIdle) {

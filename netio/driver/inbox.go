@@ -64,7 +64,8 @@ type inbox struct {
 func (b *inbox) init(maxBytes, maxMessages int) {
 	b.wake = make(chan struct{}, 1)
 	b.notFull.L = &b.mu
-	b.maxBytes, b.maxMessages = maxBytes, maxMessages
+	b.maxBytes = maxBytes
+	b.maxMessages = maxMessages
 }
 
 // push adds an item without blocking. If the inbox is closed, it drops the item and returns false.
@@ -121,7 +122,8 @@ func (b *inbox) unlockAndDispatch() (ranTurn bool) {
 		b.unlockAndWake()
 		return false
 	}
-	b.sleeping, b.inlineRunning = false, true
+	b.sleeping = false
+	b.inlineRunning = true
 	if b.underLoad {
 		b.mu.Unlock()
 		b.yield()
@@ -213,7 +215,10 @@ func (b *inbox) take(c *clock) (items []item, open bool) {
 func (b *inbox) takeLocked(spare []item) []item {
 	items := b.items
 	b.underLoad = len(items) > 1 || len(items) == 1 && items[0].call != nil && items[0].call.nextInGroup != nil
-	b.items, b.bytes, b.messages, b.spare = spare, 0, 0, nil
+	b.items = spare
+	b.bytes = 0
+	b.messages = 0
+	b.spare = nil
 	if b.blockedSenders > 0 {
 		b.notFull.Broadcast()
 	}
@@ -259,7 +264,8 @@ func (b *inbox) sleep(c *clock, timerC <-chan time.Time) {
 func (b *inbox) close() []item {
 	b.mu.Lock()
 	items := b.items
-	b.items, b.closed = nil, true
+	b.items = nil
+	b.closed = true
 	b.notFull.Broadcast()
 	b.unlockAndWake()
 	return items

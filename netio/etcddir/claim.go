@@ -80,7 +80,8 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 	if err != nil {
 		return nil, err
 	}
-	etcd.Limits, etcd.Close = limits, release
+	etcd.Limits = limits
+	etcd.Close = release
 	return etcd, nil
 }
 
@@ -94,7 +95,8 @@ func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 		}
 		return d.State(b.Change, b.TokenKey)
 	}
-	if etcd.Who.Founding, err = d.Members(); err != nil {
+	etcd.Who.Founding, err = d.Members()
+	if err != nil {
 		return nil, err
 	}
 	if !etcd.Restored && len(d.members) > 0 && !d.hasMember(d.Self.ID) {

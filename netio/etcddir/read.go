@@ -59,7 +59,8 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 		return nil, fmt.Errorf("%s: %w, but a detcd one", dataDir, ErrNoDir)
 	}
 	d := &Dir{snapDir: snap, walDir: walDir}
-	if d.lock, err = disk.Share(path); errors.Is(err, disk.ErrLocked) {
+	d.lock, err = disk.Share(path)
+	if errors.Is(err, disk.ErrLocked) {
 		return nil, fmt.Errorf("%s: %w: stop etcd first", dataDir, disk.ErrLocked)
 	} else if err != nil {
 		return nil, err
@@ -81,7 +82,8 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d.Stored, d.members = summary.Index, summary.Members
+	d.Stored = summary.Index
+	d.members = summary.Members
 	for _, m := range snapshots {
 		if m.GetIndex() <= d.Stored {
 			d.startSnapshot = m
@@ -98,14 +100,16 @@ func (d *Dir) openDatabase(path string) (summary *statemachine.Imported, err err
 	if d.file != nil {
 		_ = d.file.Close() // read-only
 	}
-	if d.file, err = os.Open(path); err != nil {
+	d.file, err = os.Open(path)
+	if err != nil {
 		return nil, err
 	}
 	info, err := d.file.Stat()
 	if err != nil {
 		return nil, err
 	}
-	if d.database, err = backup.Open(d.file, info.Size()); err == nil {
+	d.database, err = backup.Open(d.file, info.Size())
+	if err == nil {
 		summary, err = d.database.About()
 	}
 	if err != nil {
@@ -120,7 +124,8 @@ func (d *Dir) readWAL() error {
 	if err != nil {
 		return err
 	}
-	d.log, d.End = log, log.end
+	d.log = log
+	d.End = log.end
 	var walMetadata pb.Metadata
 	if err := proto.Unmarshal(metadata, &walMetadata); err != nil {
 		return fmt.Errorf("invalid WAL metadata: %w", err)

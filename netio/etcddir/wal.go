@@ -35,7 +35,8 @@ type etcdWAL struct {
 func openWAL(dir string, start *walpb.Snapshot) (l *etcdWAL, metadata []byte, err error) {
 	l = &etcdWAL{startIndex: start.GetIndex()}
 	l.end = detcdwal.LogEnd{Index: start.GetIndex(), Term: start.GetTerm()}
-	if l.paths, err = segmentsAfter(dir, l.startIndex); err != nil {
+	l.paths, err = segmentsAfter(dir, l.startIndex)
+	if err != nil {
 		return nil, nil, err
 	}
 	err = l.visitRecords(func(number int, r *walpb.Record) error {

@@ -39,7 +39,9 @@ func Start(cmd *exec.Cmd, log string) (*Process, error) {
 		return nil, err
 	}
 	defer out.Close()
-	if cmd.Stdout, cmd.Stderr = out, out; cmd.Env == nil {
+	cmd.Stdout = out
+	cmd.Stderr = out
+	if cmd.Env == nil {
 		cmd.Env = Environ()
 	}
 	EndWithUs(cmd)

@@ -51,7 +51,8 @@ func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
 			return err
 		}
 	}
-	s.startup.InitialCluster, s.startup.InitialClusterToken = c.InitialCluster, c.InitialClusterToken
+	s.startup.InitialCluster = c.InitialCluster
+	s.startup.InitialClusterToken = c.InitialClusterToken
 	return nil
 }
 

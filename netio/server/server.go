@@ -126,30 +126,36 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	lines := &logging.Lines{}
 	c.Logger = lines.Keep(c.Logger)
 	s := &Server{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration)}
-	s.joined, s.ready = make(chan struct{}), make(chan struct{})
+	s.joined = make(chan struct{})
+	s.ready = make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
 			_ = s.close(cancelledContext())
 		}
 	}()
-	if s.descriptors, err = capacity.ShareDescriptors(s.log); err != nil {
+	s.descriptors, err = capacity.ShareDescriptors(s.log)
+	if err != nil {
 		return nil, err
 	}
-	if s.bucket, err = openBucket(&s.config, backupDirPolicy{s}); err != nil {
+	s.bucket, err = openBucket(&s.config, backupDirPolicy{s})
+	if err != nil {
 		return nil, err
 	}
-	if s.source, err = openSource(&s.config, s.log, s.runInTurn); err != nil {
+	s.source, err = openSource(&s.config, s.log, s.runInTurn)
+	if err != nil {
 		return nil, err
 	}
 	// Open the sockets first, so that a port conflict leaves no data directory behind.
-	if s.listeners, err = openListeners(&s.config); err != nil {
+	s.listeners, err = openListeners(&s.config)
+	if err != nil {
 		return nil, err
 	}
 	if err := s.openTLS(); err != nil {
 		return nil, err
 	}
-	if s.sockets, err = listenPeers(&s.config, logging.NewPort(s.log)); err != nil {
+	s.sockets, err = listenPeers(&s.config, logging.NewPort(s.log))
+	if err != nil {
 		return nil, err
 	}
 	s.memory = capacity.NewMemory(c.MemoryLimit, c.MemoryBudget, s.log)
@@ -166,8 +172,10 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 		return nil, err
 	}
 	if c.Tracing.Address != "" {
-		c.Tracing.Instance, c.Tracing.Logger = cmp.Or(c.Tracing.Instance, c.Name), s.log
-		if s.tracer, err = tracing.New(c.Tracing); err != nil {
+		c.Tracing.Instance = cmp.Or(c.Tracing.Instance, c.Name)
+		c.Tracing.Logger = s.log
+		s.tracer, err = tracing.New(c.Tracing)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -290,9 +298,11 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (err error) {
 	c := &s.config
 	limits := call.DefaultLimits()
-	limits.MaxTxnOps, limits.MaxRequestBytes = int(c.MaxTxnOps), int(c.MaxRequestBytes)
+	limits.MaxTxnOps = int(c.MaxTxnOps)
+	limits.MaxRequestBytes = int(c.MaxRequestBytes)
 	limits.MinLeaseTTL = call.MinLeaseTTL(c.HeartbeatInterval, electionTicks(c))
-	limits.MaxLearners, limits.StrictReconfig = c.MaxLearners, c.StrictReconfig
+	limits.MaxLearners = c.MaxLearners
+	limits.StrictReconfig = c.StrictReconfig
 	limits.QuotaBytes = quotaBytes(c)
 	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, identity.Cluster)
 	if err != nil {

@@ -103,7 +103,8 @@ func (e *endpoint) connection() (_ *grpc.ClientConn, err error) {
 func (e *endpoint) close() {
 	e.mu.Lock()
 	conn := e.conn
-	e.conn, e.closed = nil, true
+	e.conn = nil
+	e.closed = true
 	e.mu.Unlock()
 	if conn != nil {
 		go conn.Close() // it can block for seconds on its last write

@@ -90,7 +90,8 @@ func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool
 			if err != nil {
 				return err
 			}
-			receivedEvents, f.nextRevision = true, revision+1
+			receivedEvents = true
+			f.nextRevision = revision + 1
 			splitIntoFragments(raw, f.spool.limits.batch, f.spool.add)
 			continue
 		}

@@ -78,7 +78,8 @@ func (s *spool) seal() bool {
 	} else if !s.write(&b) {
 		return false
 	}
-	s.sealed, s.open = append(s.sealed, b), nil
+	s.sealed = append(s.sealed, b)
+	s.open = nil
 	return true
 }
 
@@ -127,7 +128,8 @@ func (s *spool) take() (data []byte, err error) {
 	}
 	defer s.changed.Broadcast()
 	if len(s.sealed) == 0 {
-		data, s.open = s.open, nil
+		data = s.open
+		s.open = nil
 		return data, nil
 	}
 	b := s.sealed[0]
@@ -162,7 +164,9 @@ func (s *spool) closeFile() {
 	if s.file != nil {
 		_ = s.file.Close() // its content is no longer needed
 	}
-	s.file, s.head, s.tail = nil, 0, 0
+	s.file = nil
+	s.head = 0
+	s.tail = 0
 }
 
 // finish ends the input with an error.
@@ -177,7 +181,9 @@ func (s *spool) finish(cause error) {
 func (s *spool) discard(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sealed, s.open, s.endErr = nil, nil, cause
+	s.sealed = nil
+	s.open = nil
+	s.endErr = cause
 	s.closeFile()
 	s.changed.Broadcast()
 }

@@ -106,24 +106,28 @@ func Open(c Config, log port.Logger) (*Credentials, error) {
 	s := &Credentials{config: c, log: log, expiredLogLimiter: logging.NewRarely(expiredLogInterval)}
 	var err error
 	if c.CertFile != "" {
-		if s.serverCert, err = newReloader(log, parseCertificate, c.CertFile, c.KeyFile); err != nil {
+		s.serverCert, err = newReloader(log, parseCertificate, c.CertFile, c.KeyFile)
+		if err != nil {
 			return nil, err
 		}
 		s.clientCert = s.serverCert
 		s.currentCert(s.serverCert)
 	}
 	if c.DialCertFile != "" {
-		if s.clientCert, err = newReloader(log, parseCertificate, c.DialCertFile, c.DialKeyFile); err != nil {
+		s.clientCert, err = newReloader(log, parseCertificate, c.DialCertFile, c.DialKeyFile)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if c.TrustedCAFile != "" {
-		if s.trusted, err = newReloader(log, parseCAPools, c.TrustedCAFile); err != nil {
+		s.trusted, err = newReloader(log, parseCAPools, c.TrustedCAFile)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if c.CRLFile != "" && c.CanListen() { // etcd also ignores the file otherwise
-		if s.revoked, err = newReloader(log, parseRevocations, c.CRLFile); err != nil {
+		s.revoked, err = newReloader(log, parseRevocations, c.CRLFile)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -33,10 +33,12 @@ type reloader[T interface{ logFields() []any }] struct {
 func newReloader[T interface{ logFields() []any }](log port.Logger, parse func(contents [][]byte) (T, error), files ...string) (*reloader[T], error) {
 	k := &reloader[T]{files: files, parse: parse, log: log}
 	var err error
-	if k.contents, err = k.read(); err != nil {
+	k.contents, err = k.read()
+	if err != nil {
 		return nil, err
 	}
-	if k.value, err = parse(k.contents); err != nil {
+	k.value, err = parse(k.contents)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", strings.Join(files, ", "), err)
 	}
 	return k, nil
@@ -63,7 +65,8 @@ func (k *reloader[T]) load() (T, uint64) {
 		k.contents = contents
 		var value T
 		if value, err = k.parse(contents); err == nil {
-			k.value, k.lastWarning = value, ""
+			k.value = value
+			k.lastWarning = ""
 			k.generation++
 			k.log.Log(port.Info, "reloaded TLS files", append([]any{"files", k.files}, value.logFields()...)...)
 			return value, k.generation
@@ -80,7 +83,8 @@ func (k *reloader[T]) read() ([][]byte, error) {
 	contents := make([][]byte, len(k.files))
 	for i, f := range k.files {
 		var err error
-		if contents[i], err = os.ReadFile(f); err != nil {
+		contents[i], err = os.ReadFile(f)
+		if err != nil {
 			return nil, err
 		}
 	}

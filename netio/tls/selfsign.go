@@ -33,7 +33,8 @@ func (s *Credentials) SelfSign(dir string, hosts []string) error {
 	if err != nil {
 		return err
 	}
-	if s.serverCert, err = newReloader(s.log, parseCertificate, info.CertFile, info.KeyFile); err != nil {
+	s.serverCert, err = newReloader(s.log, parseCertificate, info.CertFile, info.KeyFile)
+	if err != nil {
 		return err
 	}
 	if s.clientCert == nil {

@@ -82,7 +82,8 @@ func (p *peer) acquireConn() *connection {
 	for i := range p.queues {
 		p.queues[i].rewind()
 	}
-	if p.unwritten = nil; p.out == c {
+	p.unwritten = nil
+	if p.out == c {
 		p.writeDirect = p.t.newDirectWriter(c.Conn)
 	}
 	return c
@@ -91,7 +92,8 @@ func (p *peer) acquireConn() *connection {
 // releaseConn ends writeLoop's access to c, and shuts c down if it is redundant.
 func (p *peer) releaseConn(c *connection) {
 	p.mu.Lock()
-	c.hasWriter, c.pendingPong = false, nil
+	c.hasWriter = false
+	c.pendingPong = nil
 	redundant := c.redundant
 	p.mu.Unlock()
 	if halfCloser, ok := c.Conn.(interface{ CloseWrite() error }); redundant && (!ok || halfCloser.CloseWrite() != nil) {
@@ -229,7 +231,8 @@ func (p *peer) handlePing(c *connection, ping frame.Frame, borrowed bool) error 
 	hasWriter, wake := c.hasWriter, false
 	if hasWriter {
 		c.pendingPong = pong // replaces any older pong
-		wake, p.sleeping = p.sleeping, false
+		wake = p.sleeping
+		p.sleeping = false
 	}
 	p.mu.Unlock()
 	if wake {

@@ -40,6 +40,7 @@ func (p *peer) appendPending(c *connection, b []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b = append(append(b, p.unwritten...), c.pendingPong...)
-	p.unwritten, c.pendingPong = nil, nil
+	p.unwritten = nil
+	c.pendingPong = nil
 	return b
 }

@@ -77,7 +77,8 @@ func (p *peer) dialFailedEvent(url string, err error) peerEvent {
 // be held.
 func (p *peer) borrowEvent() (r peerEvent) {
 	if borrowing := p.link.Borrows(); borrowing != p.logged.borrowing {
-		if p.logged.borrowing = borrowing; borrowing && p.logged.err != nil {
+		p.logged.borrowing = borrowing
+		if borrowing && p.logged.err != nil {
 			return peerEvent{level: port.Warn, text: "cannot dial peer; sending messages over its " +
 				"inbound connection", attrs: p.failureAttrs()}
 		}

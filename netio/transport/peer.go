@@ -166,11 +166,13 @@ func (p *peer) syncWithLink(redundant links.Conn) {
 		if sendConn == 0 {
 			p.stats.disconnects.Add(1)
 		}
-		p.out, p.writeDirect = p.findConn(sendConn), nil
+		p.out = p.findConn(sendConn)
+		p.writeDirect = nil
 		notify(p.outChanged)
 	}
 	if c := p.findConn(redundant); c != nil {
-		if c.redundant = true; !c.hasWriter {
+		c.redundant = true
+		if !c.hasWriter {
 			_ = c.Close()
 		}
 	}

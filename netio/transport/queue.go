@@ -43,7 +43,8 @@ func (q *queue) push(class port.Class, payload []byte) (dropped int) {
 	if q.head > 64 && q.head > len(q.messages)/2 {
 		n := copy(q.messages, q.messages[q.head:])
 		clear(q.messages[n:])
-		q.messages, q.head = q.messages[:n], 0
+		q.messages = q.messages[:n]
+		q.head = 0
 	}
 	q.messages = append(q.messages, payload)
 	q.bytes += len(payload)
@@ -75,7 +76,8 @@ func (q *queue) pop() {
 	q.head++
 	q.offset = 0
 	if q.head == len(q.messages) {
-		q.messages, q.head = q.messages[:0], 0
+		q.messages = q.messages[:0]
+		q.head = 0
 	}
 }
 

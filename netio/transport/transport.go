@@ -154,7 +154,9 @@ func New(c Config) *Transport {
 	t.self = links.Self{ID: c.Self, Cluster: c.Cluster, Tells: c.AboutUs != nil, Replaces: c.Replace != nil}
 	t.known = links.NewPeers(t.self)
 	for _, l := range []*pendingConns{&t.tlsHandshakes, &t.peerHandshakes} {
-		l.lobby.Size, l.now, l.onEvict = t.config.Newcomers, t.instant, t.logEviction
+		l.lobby.Size = t.config.Newcomers
+		l.now = t.instant
+		l.onEvict = t.logEviction
 	}
 	t.rejected.init()
 	t.formats.Store(&port.Formats{})

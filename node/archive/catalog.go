@@ -186,18 +186,22 @@ type Survey struct {
 // are the majority.
 func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
 	c := Catalog{History: history}
-	if c.Bases, err = listObjects(b, history, Base, 0, matchAll); err != nil {
+	c.Bases, err = listObjects(b, history, Base, 0, matchAll)
+	if err != nil {
 		return s, err
 	}
-	if c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll); err != nil {
+	c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll)
+	if err != nil {
 		return s, err
 	}
 	s.Base, s.Etcd = last(c.Bases), last(c.Etcds)
-	if c.Logs, err = listObjects(b, history, Log, s.Base.Index+1, matchAll); err != nil {
+	c.Logs, err = listObjects(b, history, Log, s.Base.Index+1, matchAll)
+	if err != nil {
 		return s, err
 	}
 	s.Highest = max(c.End().Index, s.Etcd.Index)
-	if s.Tip = s.Base.Point; s.Base.Index > 0 {
+	s.Tip = s.Base.Point
+	if s.Base.Index > 0 {
 		if chain := c.Chain(s.Base.Index); len(chain) > 0 {
 			s.Tip, s.LogStored = last(chain).Point, totalBytes(chain)
 		}

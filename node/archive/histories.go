@@ -30,10 +30,12 @@ func Histories(b port.Bucket) (names []string, err error) {
 // Skipping the older log also skips the delete markers that pruning leaves in a versioned bucket.
 func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err error) {
 	c = &Catalog{History: history}
-	if c.Bases, err = listObjects(b, history, Base, 0, matchAll); err != nil {
+	c.Bases, err = listObjects(b, history, Base, 0, matchAll)
+	if err != nil {
 		return nil, err
 	}
-	if c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll); err != nil {
+	c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll)
+	if err != nil {
 		return nil, err
 	}
 	for len(c.Bases) > 1 && c.Bases[1].Index <= entry {
@@ -43,7 +45,8 @@ func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err erro
 	if entry > 0 && len(c.Bases) > 0 {
 		from = c.Bases[0].Index + 1
 	}
-	if c.Logs, err = listObjects(b, history, Log, from, matchAll); err != nil {
+	c.Logs, err = listObjects(b, history, Log, from, matchAll)
+	if err != nil {
 		return nil, err
 	}
 	for _, objects := range [][]Object{c.Bases, c.Logs, c.Etcds} {

@@ -157,7 +157,8 @@ func (r *recordReader) next() ([]byte, error) {
 	if b, err = r.readFull(n + 4); err != nil {
 		return nil, err
 	}
-	if r.crc = crc32.Update(r.crc, castagnoli, b[:n]); r.crc != binary.LittleEndian.Uint32(b[n:]) {
+	r.crc = crc32.Update(r.crc, castagnoli, b[:n])
+	if r.crc != binary.LittleEndian.Uint32(b[n:]) {
 		return nil, corruptf("checksum mismatch")
 	}
 	return b[:n:n], nil

@@ -86,7 +86,8 @@ func Parse(name string) (o Object, ok bool) {
 	if len(path) != 3 {
 		return o, false
 	}
-	o.History, o.Kind = path[0], Kind(path[1])
+	o.History = path[0]
+	o.Kind = Kind(path[1])
 	parts := strings.Split(strings.TrimSuffix(path[2], ".db"), "-")
 	if len(parts) < 3 || o.Kind != Base && o.Kind != Log && o.Kind != Etcd {
 		return o, false

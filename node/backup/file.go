@@ -42,7 +42,10 @@ func Open(in io.ReaderAt, size int64) (*File, error) {
 			openErr = err
 		case err != nil, offset != 0 && offset != m.pageSize, f.pageSize != 0 && (m.pageSize != f.pageSize || m.txID <= latestTxID):
 		default:
-			f.pageSize, f.root, f.pageCount, latestTxID = m.pageSize, m.root, m.pageCount, m.txID
+			f.pageSize = m.pageSize
+			f.root = m.root
+			f.pageCount = m.pageCount
+			latestTxID = m.txID
 		}
 	}
 	switch {
@@ -268,7 +271,8 @@ func (w *walker) visitLeaf(at location, page []byte, o *keyOrder, f elementFunc)
 		if o.started && bytes.Compare(k, o.last) <= 0 {
 			return at.errorf("the key of element %d is out of order", i)
 		}
-		o.last, o.started = append(o.last[:0], k...), true
+		o.last = append(o.last[:0], k...)
+		o.started = true
 		if err := f(at, binary.LittleEndian.Uint32(e), k, e[offset+keyLen:offset+keyLen+valueLen:offset+keyLen+valueLen]); err != nil {
 			return err
 		}

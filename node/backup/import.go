@@ -89,7 +89,8 @@ func decodeRevision(key []byte) (r statemachine.Revision, tombstone bool, err er
 // decodeKeyRow decodes a row of the bucket "key".
 func decodeKeyRow(key, value []byte) (s statemachine.Stored, err error) {
 	var tombstone bool
-	if s.Revision, tombstone, err = decodeRevision(key); err != nil || len(value) == 0 {
+	s.Revision, tombstone, err = decodeRevision(key)
+	if err != nil || len(value) == 0 {
 		return s, err
 	}
 	if !tombstone {
@@ -217,7 +218,8 @@ func (a *metadataReader) readLease(key, value []byte) error {
 	fields := [4]uint64{}
 	r := pbfield.Read(value)
 	for r.Next() {
-		if r.Bad = r.Field&pbfield.Int == 0; r.Bad {
+		r.Bad = r.Field&pbfield.Int == 0
+		if r.Bad {
 			break
 		}
 		if field := r.Field - pbfield.Int; field < uint64(len(fields)) {

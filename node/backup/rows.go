@@ -291,7 +291,8 @@ func (l *leaseRows) next() (row, bool) {
 	if lease.TTL == 0 && l.view.Following().Phase.Follows() {
 		lease.TTL = statemachine.UnknownTTL
 	}
-	l.lastID, l.started = uint64(lease.ID), true
+	l.lastID = uint64(lease.ID)
+	l.started = true
 	l.key = binary.BigEndian.AppendUint64(l.key[:0], uint64(lease.ID))
 	l.value = l.value[:0]
 	for i, n := range []int64{lease.ID, lease.TTL, lease.Remaining} {
@@ -302,7 +303,8 @@ func (l *leaseRows) next() (row, bool) {
 
 // loadBatch loads the next leases, and reports whether there are any.
 func (l *leaseRows) loadBatch() bool {
-	l.batch, l.pos = l.batch[:0], 0
+	l.batch = l.batch[:0]
+	l.pos = 0
 	from, to := int64(0), int64(math.MaxInt64) // negative ids come last
 	if l.started {
 		if l.lastID == math.MaxUint64 {

@@ -56,7 +56,11 @@ func (r *pageBuilder) add(key, value []byte, child uint64, countOnly bool) {
 	}
 }
 
-func (r *pageBuilder) clear() { r.elements, r.data, r.bytes = r.elements[:0], r.data[:0], 0 }
+func (r *pageBuilder) clear() {
+	r.elements = r.elements[:0]
+	r.data = r.data[:0]
+	r.bytes = 0
+}
 
 // write encodes a page, and returns its id.
 func (p *pageWriter) write(r *pageBuilder, kind uint16, flags uint32) uint64 {

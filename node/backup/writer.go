@@ -77,7 +77,8 @@ func (w *Writer) Err() error { return w.err }
 // Resume clears Err, so that Next retries the failed read.
 func (w *Writer) Resume() {
 	w.buckets[w.bucketIndex].rows.(*keyRows).cursor.Again()
-	w.done, w.err = false, nil
+	w.done = false
+	w.err = nil
 }
 
 // Next returns the next chunk of at most n bytes, which is valid until the next call. The last
@@ -90,7 +91,8 @@ func (w *Writer) Next(n int) []byte {
 		w.writeHeaderPages()
 	}
 	if p := &w.pages; len(p.out)-w.consumed < n { // move the rest to the front, to reuse the buffer
-		p.out, w.consumed = append(p.out[:0], p.out[w.consumed:]...), 0
+		p.out = append(p.out[:0], p.out[w.consumed:]...)
+		w.consumed = 0
 	}
 	for len(w.pages.out)-w.consumed < n && w.bucketIndex < len(w.buckets) {
 		w.writeNextRow()

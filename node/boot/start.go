@@ -156,7 +156,8 @@ func (s *Start) identify(damage error) (ident Identity, err error) {
 	s.identityKnown = known
 	if !known {
 		ident, s.identityKnown = s.identityFromWAL()
-		known, s.identityFileMissing = s.identityKnown, s.identityKnown
+		known = s.identityKnown
+		s.identityFileMissing = s.identityKnown
 	}
 	if s.Discover != nil {
 		if err := s.Discover(s.identityKnown); err != nil {

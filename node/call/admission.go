@@ -65,7 +65,8 @@ func (p *Pending[Req, Resp]) resumeAdmission(r Result) {
 	if r.View != nil {
 		defer r.View.Release()
 	}
-	if p.err = Impatient(p.asNotProposed(r.Err), Linearize); p.err == nil {
+	p.err = Impatient(p.asNotProposed(r.Err), Linearize)
+	if p.err == nil {
 		p.admit(true, r.View)
 	}
 }
@@ -87,7 +88,8 @@ func (p *Pending[Req, Resp]) checkMember(waited bool) error {
 
 // validate checks the request, and decides its route.
 func (p *Pending[Req, Resp]) validate() (err error) {
-	if p.step, err = p.method.Begin(p.gate.Limits, p.request); err != nil {
+	p.step, err = p.method.Begin(p.gate.Limits, p.request)
+	if err != nil {
 		return err
 	}
 	p.priority = p.method.Mends != nil && p.method.Mends(p.request)

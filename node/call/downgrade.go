@@ -34,7 +34,8 @@ var Downgrade = Unary[*pb.DowngradeRequest, *pb.DowngradeResponse]{
 		if r.GetAction() == pb.DowngradeRequest_VALIDATE {
 			return Step{Need: Need{Kind: Linearize}}, nil
 		}
-		set.Enabled, set.Ver = true, target
+		set.Enabled = true
+		set.Ver = target
 		return propose(l, &pb.InternalRaftRequest{DowngradeInfoSet: set})
 	},
 	May: requireAdmin[*pb.DowngradeRequest],

@@ -45,7 +45,9 @@ type Caller struct {
 // forNestedCalls returns the caller for nested calls. The outer call has already checked the leader
 // requirement and the token.
 func (c Caller) forNestedCalls() Caller {
-	c.RequiresLeader, c.authenticated, c.authErr = false, true, nil
+	c.RequiresLeader = false
+	c.authenticated = true
+	c.authErr = nil
 	c.nested = true
 	return c
 }
@@ -210,7 +212,8 @@ func (g *Gate) Prove(caller Caller, member Local, caughtUp bool) (_ Caller, behi
 	if errors.Is(err, ErrBehind) {
 		return caller, true
 	}
-	caller.authenticated, caller.authErr = true, err
+	caller.authenticated = true
+	caller.authErr = err
 	return caller, false
 }
 

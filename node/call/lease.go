@@ -92,7 +92,8 @@ var LeaseTimeToLive = Unary[*pb.LeaseTimeToLiveRequest, *pb.LeaseTimeToLiveRespo
 			resp.Keys = o.View.LeaseKeys(r.GetID())
 		}
 		// A new leader extends the remaining time, but does not guarantee the extension.
-		resp.TTL, resp.GrantedTTL = min(o.Lease.Remaining, o.Lease.Granted), o.Lease.Granted
+		resp.TTL = min(o.Lease.Remaining, o.Lease.Granted)
+		resp.GrantedTTL = o.Lease.Granted
 		return resp, nil
 	},
 }

@@ -39,7 +39,8 @@ var MemberAdd = Unary[*pb.MemberAddRequest, *pb.MemberAddResponse]{
 			if l.MaxLearners <= 0 {
 				return Step{}, rpctypes.ErrGRPCTooManyLearners
 			}
-			c.Kind, c.LearnersMax = statemachine.AddLearner, uint64(l.MaxLearners)
+			c.Kind = statemachine.AddLearner
+			c.LearnersMax = uint64(l.MaxLearners)
 		}
 		return proposeMemberChange(c)
 	},

@@ -193,7 +193,8 @@ func (o *observer) finishIfDenied(v *statemachine.View) bool {
 // notifyLeaderAt reports the leader at a revision, unless it is unchanged.
 func (o *observer) notifyLeaderAt(v *statemachine.View, rev int64) {
 	r := firstCreatedRequest(o.prefix)
-	r.Revision, r.KeysOnly = rev, true
+	r.Revision = rev
+	r.KeysOnly = true
 	kv, err := firstKeyValue(v, r)
 	if err != nil {
 		panic("call: cannot read an uncompacted revision: " + err.Error())

@@ -197,9 +197,16 @@ type Pending[Req, Resp any] struct {
 
 // Begin starts the call's admission: see Gate.
 func (p *Pending[Req, Resp]) Begin(g *Gate, member Local, caller Caller, u *Unary[Req, Resp], r Req) {
-	p.gate, p.member, p.method, p.request = g, member, u, r
-	p.outcome.Limits, p.outcome.Tokens, p.outcome.Secrets = g.Limits, g.Tokens, g.Secrets
-	p.outcome.Memory, p.outcome.Recorder, p.outcome.pace = g.Memory, g.Recorder, caller.Pace
+	p.gate = g
+	p.member = member
+	p.method = u
+	p.request = r
+	p.outcome.Limits = g.Limits
+	p.outcome.Tokens = g.Tokens
+	p.outcome.Secrets = g.Secrets
+	p.outcome.Memory = g.Memory
+	p.outcome.Recorder = g.Recorder
+	p.outcome.pace = caller.Pace
 	p.reservation.copies = caller.Copies
 	p.reservation.hook = memoryHook{memory: g.Memory, minBytes: int64(g.Limits.largeResponseBytes())}
 	p.outcome.reservation = &p.reservation
@@ -217,7 +224,8 @@ func (p *Pending[Req, Resp]) route(alarm *pb.InternalRaftRequest) {
 	case Propose:
 		p.need.Effort = Brief
 		p.caller.Sign(p.need.Request)
-		if p.raisingAlarm = alarm != nil; p.raisingAlarm {
+		p.raisingAlarm = alarm != nil
+		if p.raisingAlarm {
 			p.priority = true
 			p.gate.warn("space quota exceeded; raising the NOSPACE alarm. New data is rejected "+
 				"until a compaction frees space, which also clears the alarm; or raise "+
@@ -225,7 +233,8 @@ func (p *Pending[Req, Resp]) route(alarm *pb.InternalRaftRequest) {
 			p.need.Request = alarm
 		}
 	case ChangeMembers:
-		p.need.Change.By, p.need.Strict = p.caller.Caller, p.gate.Limits.StrictReconfig
+		p.need.Change.By = p.caller.Caller
+		p.need.Strict = p.gate.Limits.StrictReconfig
 	case TimeToLive, Renew:
 		p.outcome.Revision = headRevision(p.member)
 	}
@@ -267,7 +276,8 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		o.Ends = r.Ends
 	}
 	if r.Err == nil {
-		if p.need = p.nextNeed(completed); p.need.Kind != Nothing {
+		p.need = p.nextNeed(completed)
+		if p.need.Kind != Nothing {
 			return
 		}
 		if (p.step.Kind == Work || p.unpinned || completed == Propose && p.step.View) && o.View == nil {
@@ -275,7 +285,8 @@ func (p *Pending[Req, Resp]) Resume(r Result) {
 		}
 	}
 	o.Status = p.member.Status()
-	if p.err = Impatient(r.Err, p.step.Kind); p.err == nil {
+	p.err = Impatient(r.Err, p.step.Kind)
+	if p.err == nil {
 		p.err = p.authorizeResponse()
 	}
 	if p.err == nil {
@@ -313,7 +324,8 @@ func (p *Pending[Req, Resp]) retryAfterMemoryWait() {
 // view.
 func (p *Pending[Req, Resp]) awaitValue() {
 	if need, wait := p.repairWait.needFor(p.err); wait {
-		p.need, p.err = need, nil
+		p.need = need
+		p.err = nil
 	}
 }
 

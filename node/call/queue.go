@@ -148,7 +148,8 @@ func isTimeout(err error) bool {
 // grantLease gets a lease for a call that has none.
 func (c *contender) grantLease() {
 	doWithRetry(c, &LeaseGrant, sessionLeaseRequest, func(resp *pb.LeaseGrantResponse) {
-		c.lease, c.ownsLease = resp.GetID(), true
+		c.lease = resp.GetID()
+		c.ownsLease = true
 		if c.canceled {
 			c.fail(rpctypes.ErrGRPCCanceled)
 			return
@@ -169,7 +170,8 @@ func (c *contender) enqueue() {
 		c.header = resp.GetHeader()
 		ops := resp.GetResponses()
 		c.createRev, c.modRev = c.header.GetRevision(), c.header.GetRevision()
-		if c.alreadyQueued = !resp.GetSucceeded(); c.alreadyQueued {
+		c.alreadyQueued = !resp.GetSucceeded()
+		if c.alreadyQueued {
 			markAlreadyQueued.Hit()
 			c.createRev = ops[0].GetResponseRange().GetKvs()[0].GetCreateRevision()
 		}
@@ -310,7 +312,8 @@ func (c *contender) watchKeys(predecessorKey string, seenRev int64) {
 	if c.predecessorWatch != nil {
 		hub.Detach(c.predecessorWatch)
 	}
-	c.predecessorWatch, c.predecessorKey = watch.NewInterest([]byte(predecessorKey), nil, c.checkLinearized), predecessorKey
+	c.predecessorWatch = watch.NewInterest([]byte(predecessorKey), nil, c.checkLinearized)
+	c.predecessorKey = predecessorKey
 	hub.Attach(c.predecessorWatch, seenRev+1)
 }
 
@@ -368,7 +371,8 @@ func (c *contender) stopWatching() {
 			c.member.Watch().Detach(i)
 		}
 	}
-	c.ownWatch, c.predecessorWatch = nil, nil
+	c.ownWatch = nil
+	c.predecessorWatch = nil
 }
 
 // sessionLeaseRequest requests a lease for a call that has none. The member chooses its id.

@@ -70,7 +70,8 @@ var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 func (s *RangeStream) Read(member Local) (Chunk, error) {
 	if s.firstPending {
 		c := s.first
-		s.first, s.firstPending = Chunk{}, false
+		s.first = Chunk{}
+		s.firstPending = false
 		return c, nil
 	}
 	v := member.AcquireView()
@@ -105,7 +106,8 @@ func NewRangeStream(l Limits, r *pb.RangeRequest) (*RangeStream, Kind, error) {
 	s.next.MinCreateRevision, s.next.MaxCreateRevision = r.GetMinCreateRevision(), r.GetMaxCreateRevision()
 	s.next.Limit = int64(cmp.Or(l.StreamKeys, 10))
 	if n := r.GetLimit(); n > 0 {
-		s.remaining, s.next.Limit = n, min(n, s.next.Limit)
+		s.remaining = n
+		s.next.Limit = min(n, s.next.Limit)
 	}
 	return s, readKind(r.GetSerializable()), nil
 }
@@ -256,7 +258,9 @@ func (c *Chunk) Response(st node.Status) *pb.RangeStreamResponse {
 		resp.Kvs = c.Result.Response().GetKvs()
 	}
 	if c.Last {
-		resp.Header, resp.Count, resp.More = newHeader(st, c.Revision), c.Count, c.More
+		resp.Header = newHeader(st, c.Revision)
+		resp.Count = c.Count
+		resp.More = c.More
 	}
 	return &pb.RangeStreamResponse{RangeResponse: resp}
 }

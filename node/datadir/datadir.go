@@ -128,7 +128,8 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 		}
 	}
 	if o.WALDir != "" {
-		d.wanted.WAL, d.wanted.WALDir = walOutside, o.WALPath
+		d.wanted.WAL = walOutside
+		d.wanted.WALDir = o.WALPath
 	}
 	if l.isNew {
 		// Replace a former member's files first, or an empty member/ would look like lost data.

@@ -98,7 +98,9 @@ func (h *Home) Keep(dirs []Place) { h.required = dirs }
 
 // Close ends all waiting. If lost is not nil, blocked and later operations fail with it.
 func (h *Home) Close(lost error) {
-	h.closed, h.lastErr, h.required = true, lost, nil
+	h.closed = true
+	h.lastErr = lost
+	h.required = nil
 }
 
 // Seen returns the result of the last check.

@@ -76,7 +76,8 @@ func (fsys files) readLayout(path string, ignoreTopLevel bool) (l layout, err er
 	if fsys.hasWAL(filepath.Join(path, MemberName, "wal")) {
 		l.format.WAL = walInside
 	}
-	if l.legacy = fsys.Exists(filepath.Join(path, legacyMetadataNames[0])) && !fsys.Exists(filepath.Join(path, MemberName, legacyMetadataNames[0])); l.legacy {
+	l.legacy = fsys.Exists(filepath.Join(path, legacyMetadataNames[0])) && !fsys.Exists(filepath.Join(path, MemberName, legacyMetadataNames[0]))
+	if l.legacy {
 		l.format.Number = legacyFormat
 	}
 	return l, nil
@@ -158,11 +159,13 @@ func (d *Dir) Gather() error {
 		}
 	}
 	format := d.stored
-	format.Number, format.Recorded = memberDirFormat, true
+	format.Number = memberDirFormat
+	format.Recorded = true
 	if err := d.files.writeFormat(d.memberDir(), format); err != nil {
 		return err
 	}
-	d.stored, d.wanted = format, format
+	d.stored = format
+	d.wanted = format
 	d.legacyLayout.Store(false)
 	return d.resetTopLevel(format)
 }

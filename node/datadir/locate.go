@@ -31,6 +31,7 @@ func Look(base Files, path, walDir string) (p Places, err error) {
 		return p, fmt.Errorf("%s: %w", path, ErrUnfinished)
 	}
 	p.Log, err = fsys.locateWAL(path, walDir, found)
-	p.Snapshots, p.Lived = filepath.Join(path, MemberName, SnapshotName), found.format.Lived
+	p.Snapshots = filepath.Join(path, MemberName, SnapshotName)
+	p.Lived = found.format.Lived
 	return p, err
 }

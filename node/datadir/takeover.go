@@ -106,7 +106,8 @@ func (fsys files) prepareTakeover(tmp, walDir string, write func(*Dir) error) (e
 		return err
 	}
 	if walDir != "" {
-		opts.WALDir, opts.WALPath = filepath.Join(walDir, takeoverName), walDir
+		opts.WALDir = filepath.Join(walDir, takeoverName)
+		opts.WALPath = walDir
 		if err := fsys.RemoveAll(opts.WALDir); err != nil {
 			return err
 		}

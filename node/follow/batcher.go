@@ -30,17 +30,21 @@ func (p *batcher) nextBatch(maxBytes int) (c statemachine.Changes, ok bool) {
 	c = statemachine.Changes{After: p.after, Piece: p.staged}
 	switch {
 	case complete > 0:
-		n, p.after, p.staged = complete, p.queue[complete-1].Mod, 0
+		n = complete
+		p.after = p.queue[complete-1].Mod
+		p.staged = 0
 	case n < len(p.queue):
 		c.More = true
 		p.staged++
 	case n > 1 && size >= maxBytes:
 		// Keep one change back: only a nonempty batch can end the revision.
-		n, c.More = n-1, true
+		n = n - 1
+		c.More = true
 		p.staged++
 	default:
 		return c, false
 	}
-	c.List, p.queue = p.queue[:n:n], p.queue[n:]
+	c.List = p.queue[:n:n]
+	p.queue = p.queue[n:]
 	return c, true
 }

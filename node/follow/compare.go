@@ -215,7 +215,8 @@ func (l *Leader) findBump(endpoint string, done func(error)) {
 // checkEmpty fails unless the source has no key at a revision.
 func (l *Leader) checkEmpty(endpoint string, revision int64, done func(error)) {
 	request := HeadRequest()
-	request.RangeEnd, request.Revision = []byte{0}, revision
+	request.RangeEnd = []byte{0}
+	request.Revision = revision
 	call(l.client, endpoint, request, func(r *pb.RangeResponse, err error) {
 		if isEtcdError(err, rpctypes.ErrGRPCCompacted) {
 			err = errRetry

@@ -36,7 +36,8 @@ func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sour
 	}
 	done := func(err error) {
 		n := l.backoff.failures
-		if l.backoff = (fetchBackoff{}); err != nil {
+		l.backoff = (fetchBackoff{})
+		if err != nil {
 			l.backoff = fetchBackoff{n + 1, err, l.Now().Add(l.Look / 4 << min(n, 10))}
 		}
 		end(err)
@@ -57,7 +58,8 @@ func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sour
 		frozen := l.state().Phase.Promoting() && l.state().Compared
 		var bumped int64
 		l.Lane.Run(func() {
-			if s.File, err = backup.Open(file, file.Size()); err == nil {
+			s.File, err = backup.Open(file, file.Size())
+			if err == nil {
 				s.Imported, err = s.Aside()
 			}
 			if err == nil && !frozen {
@@ -70,7 +72,8 @@ func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sour
 				return
 			}
 			if !frozen {
-				l.bumpRevision, l.bumpKnown = bumped, true
+				l.bumpRevision = bumped
+				l.bumpKnown = true
 			}
 			next(s, done)
 		})
@@ -217,7 +220,8 @@ func (c *copier) next() {
 	} else if !ok {
 		changes.Head, next = c.Revision, func() { c.done(nil) }
 	}
-	changes.Copied, changes.Compacted = !c.asEvents, c.Compacted
+	changes.Copied = !c.asEvents
+	changes.Compacted = c.Compacted
 	c.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: changes},
 		then(c.done, next))
 }

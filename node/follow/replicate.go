@@ -39,7 +39,8 @@ type compactionProbe struct {
 func (l *Leader) closeWatch() {
 	if l.feed != nil {
 		l.feed.Close()
-		l.feed, l.waiting = nil, false
+		l.feed = nil
+		l.waiting = false
 	}
 }
 
@@ -109,7 +110,8 @@ func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
 	if from <= max(1, l.compacted) {
 		from++
 	}
-	l.feed, l.feedEndpoint = l.Source.Watch(endpoint, from), endpoint
+	l.feed = l.Source.Watch(endpoint, from)
+	l.feedEndpoint = endpoint
 	l.tasks[taskReplicate].lastError = ""
 	feed := l.feed
 	consume := func() {
@@ -178,7 +180,8 @@ func (p *watchReplicator) next() {
 	}
 	p.waiting, p.waitingSince, p.expectedRevision = true, p.Now(), p.head
 	p.feed.Next(func(responses []*pb.WatchResponse, err error) {
-		if p.waiting = false; p.closed {
+		p.waiting = false
+		if p.closed {
 			return
 		}
 		if err != nil {
@@ -211,10 +214,13 @@ func (p *watchReplicator) handleResponse(r *pb.WatchResponse) error {
 			if err := p.checkOverlap(); err != nil {
 				return err
 			}
-			p.queue, p.pastOverlap, p.stalls = append(p.queue, c), true, 0
+			p.queue = append(p.queue, c)
+			p.pastOverlap = true
+			p.stalls = 0
 		}
 	}
-	if p.incomplete = r.GetFragment(); !p.incomplete && p.overlapHash != 0 {
+	p.incomplete = r.GetFragment()
+	if !p.incomplete && p.overlapHash != 0 {
 		return p.checkOverlap()
 	}
 	return nil

@@ -167,7 +167,8 @@ func (l *Leader) pollSource(done func(error)) {
 // whole history.
 func (l *Leader) fetchCompactRevision(endpoint string, done func(error)) {
 	oldest := HeadRequest()
-	oldest.Revision, oldest.Serializable = max(1, l.compacted), true
+	oldest.Revision = max(1, l.compacted)
+	oldest.Serializable = true
 	call(l.client, endpoint, oldest, func(_ *pb.RangeResponse, err error) {
 		if !isEtcdError(err, rpctypes.ErrGRPCCompacted) {
 			done(err)

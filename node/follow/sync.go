@@ -34,7 +34,8 @@ func (l *Leader) syncLeases(step uint64, refreshTTLs bool, done func(error)) {
 			var leases []statemachine.Lease
 			for _, granted := range r.GetLeases() {
 				known, _ := v.Lease(granted.GetID())
-				if known.ID = granted.GetID(); refreshTTLs {
+				known.ID = granted.GetID()
+				if refreshTTLs {
 					known.TTL = 0
 				}
 				leases = append(leases, known)
@@ -72,7 +73,8 @@ func (l *Leader) fetchTTLs(endpoint string, leases []statemachine.Lease, done fu
 				pending, workers = append(pending, lease), workers-1
 				return
 			}
-			if lease.TTL = r.GetGrantedTTL(); !isEtcdError(err, rpctypes.ErrGRPCLeaseNotFound) {
+			lease.TTL = r.GetGrantedTTL()
+			if !isEtcdError(err, rpctypes.ErrGRPCLeaseNotFound) {
 				firstErr = cmp.Or(firstErr, err)
 			}
 			fetchNext()

@@ -126,7 +126,9 @@ func (c *Conn) accept(e *rpc.Event) bool {
 		c.RPC.Finish(r, status.Newf(codes.Unimplemented, unknown, r.Encoding), nil)
 		return false
 	case e.Kind == rpc.Call:
-		s.single, s.hasSingle, s.recvErr = inboundMessage{data: e.Data, compressed: e.Compressed}, true, io.EOF
+		s.single = inboundMessage{data: e.Data, compressed: e.Compressed}
+		s.hasSingle = true
+		s.recvErr = io.EOF
 		if u, ok := r.Owner.(*upload); ok {
 			s.memory = u.complete()
 		} else if s.compressor != nil {

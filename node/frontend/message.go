@@ -55,7 +55,8 @@ func (m *Message) fill() (err error) {
 	if m.next == nil || len(m.part) > 0 || m.remaining == 0 {
 		return nil
 	}
-	if m.part, err = m.next(); err == nil && (len(m.part) == 0 || len(m.part) > m.remaining) {
+	m.part, err = m.next()
+	if err == nil && (len(m.part) == 0 || len(m.part) > m.remaining) {
 		err = errChunkSize
 	}
 	return err
@@ -64,10 +65,12 @@ func (m *Message) fill() (err error) {
 // take returns up to limit of the bytes that are already encoded.
 func (m *Message) take(limit int) []byte {
 	for len(m.part) == 0 && len(m.rest) > 0 {
-		m.part, m.rest = m.rest[0].ReadOnlyData(), m.rest[1:]
+		m.part = m.rest[0].ReadOnlyData()
+		m.rest = m.rest[1:]
 	}
 	b := m.part[:min(len(m.part), limit)]
-	m.part, m.remaining = m.part[len(b):], m.remaining-len(b)
+	m.part = m.part[len(b):]
+	m.remaining = m.remaining - len(b)
 	return b
 }
 

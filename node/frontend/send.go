@@ -109,14 +109,16 @@ func (s *Stream) sendPart() port.Progress {
 		parts[0], out.unsentPrefix = out.unsentPrefix[:size], out.unsentPrefix[size:]
 		count := 1
 		for ; count < len(parts); count++ {
-			if parts[count] = out.message.take(available - size); len(parts[count]) == 0 {
+			parts[count] = out.message.take(available - size)
+			if len(parts[count]) == 0 {
 				break
 			}
 			size += len(parts[count])
 		}
 		c.RPC.Data(id, false, parts[:count]...)
 		s.sent += int64(size)
-		if available -= size; count < len(parts) {
+		available -= size
+		if count < len(parts) {
 			break
 		}
 	}
@@ -136,7 +138,8 @@ func (s *Stream) sendHeader() {
 		return
 	}
 	fields := s.header
-	s.headerSent, s.header = true, nil
+	s.headerSent = true
+	s.header = nil
 	if s.compressor != nil {
 		fields = append(fields, hpack.HeaderField{Name: "grpc-encoding", Value: s.request.Encoding})
 	}

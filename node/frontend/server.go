@@ -131,8 +131,10 @@ func (s *Server) links(yield func(*Link) bool) {
 // Open makes l the link of a new call, which Begin then starts. The call uses interceptor, which is
 // l itself or wraps it.
 func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, caller call.Caller) {
-	l.server, l.stream = s, b
-	l.buffered, l.requiresLeader = caller.Copies > 0, caller.RequiresLeader
+	l.server = s
+	l.stream = b
+	l.buffered = caller.Copies > 0
+	l.requiresLeader = caller.RequiresLeader
 	l.isKeepAlive = m.handler == serve.KeepAlive
 	l.resumable = caller.Retries && (l.isKeepAlive || m.handler == serve.Watch)
 	l.isHealthWatch = m.Path == healthpb.Health_Watch_FullMethodName

@@ -142,7 +142,8 @@ func (s *Stream) handleEvent(e *rpc.Event) {
 func (s *Stream) Receive() (message []byte, ok bool, err error) {
 	msg := s.single
 	if s.hasSingle {
-		s.single, s.hasSingle = inboundMessage{}, false
+		s.single = inboundMessage{}
+		s.hasSingle = false
 	} else if msg, ok, err = s.dequeue(); !ok {
 		return nil, false, err
 	}
@@ -212,7 +213,9 @@ func (s *Stream) Finish(st *status.Status) {
 	} else {
 		c.RPC.Finish(s.request, st, s.trailer)
 	}
-	s.request, s.inbox, s.recvErr = nil, nil, io.EOF
+	s.request = nil
+	s.inbox = nil
+	s.recvErr = io.EOF
 	c.remove(s)
 	last := c.closed && len(c.streams) == 0
 	c.transport.Unlock()
@@ -240,7 +243,9 @@ func (s *Stream) AddHeader(fields []hpack.HeaderField, send bool) bool {
 	if s.headerSent || s.request == nil {
 		return false
 	}
-	if s.header, s.headerSet = append(s.header, fields...), true; send {
+	s.header = append(s.header, fields...)
+	s.headerSet = true
+	if send {
 		s.sendHeader()
 	}
 	return true

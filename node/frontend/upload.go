@@ -45,7 +45,8 @@ func (g *gatherer) Gather(r *rpc.Request, received, size int) (reserved bool, _ 
 		}
 	}
 	g.uploaded += int64(received) - u.received
-	u.received, u.lastUploaded = int64(received), g.uploaded
+	u.received = int64(received)
+	u.lastUploaded = g.uploaded
 	u.memory.Stall(u, g.client, u.lastUploaded)
 	return u.memory.Held(), nil
 }
@@ -61,11 +62,13 @@ func (*gatherer) Forget(r *rpc.Request) {
 func (u *upload) reserve(size int64) bool {
 	c := u.conn
 	claim, window := c.budget.RequestClaim(size), int64(c.RPC.InitialWindow())
-	claim.Client, claim.Owner = c.client, u
+	claim.Client = c.client
+	claim.Owner = u
 	if size <= window || !c.budget.IsLarge(size) {
 		return c.budget.Reserve(&u.memory, claim)
 	}
-	claim.Mode, claim.Upload = serve.Wait, true
+	claim.Mode = serve.Wait
+	claim.Upload = true
 	held := c.budget.Reserve(&u.memory, claim)
 	markUploadWaits.HitIf(!held)
 	c.RPC.Pause(u.request.Stream, !held)

@@ -191,9 +191,11 @@ func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 	if c.err != nil {
 		return
 	}
-	c.now, c.batch = now, batch
+	c.now = now
+	c.batch = batch
 	if len(b) > 0 {
-		c.keepalive.lastRead, c.keepalive.pingOutstanding = now, false
+		c.keepalive.lastRead = now
+		c.keepalive.pingOutstanding = false
 	}
 	for len(b) > 0 && c.err == nil {
 		switch {
@@ -270,7 +272,8 @@ func (c *Conn) readFrame(b []byte) []byte {
 	c.partial = append(c.partial, b[:n]...)
 	if len(c.partial) == frameHeaderLen+h.length {
 		frame := c.partial
-		if c.partial = frame[:0]; cap(frame) > 1024 {
+		c.partial = frame[:0]
+		if cap(frame) > 1024 {
 			c.partial = nil
 		}
 		c.handleFrame(h, frame[frameHeaderLen:])
@@ -363,9 +366,11 @@ func (c *Conn) charge(n int) {
 		return
 	}
 	if c.now.Sub(c.costSince) >= time.Second {
-		c.cost, c.costSince = 0, c.now
+		c.cost = 0
+		c.costSince = c.now
 	}
-	if c.cost += n; c.cost > maxCostPerSecond {
+	c.cost += n
+	if c.cost > maxCostPerSecond {
 		c.fail(EnhanceYourCalm, "too many empty or control frames")
 	}
 }

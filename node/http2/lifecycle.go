@@ -72,7 +72,8 @@ func (c *Conn) advanceShutdown() {
 }
 
 func (c *Conn) sendFinalGoAway() {
-	c.shutdown.finalSent, c.shutdown.lastStreamID = true, c.streams.lastID
+	c.shutdown.finalSent = true
+	c.shutdown.lastStreamID = c.streams.lastID
 	c.sendGoAway(c.streams.lastID, NoError, "")
 }
 
@@ -96,7 +97,8 @@ func (c *Conn) checkKeepalive() {
 	case k.pingOutstanding && c.now.Sub(k.pingSentAt) >= c.config.PingTimeout:
 		c.fail(NoError, "the client does not answer pings")
 	case !k.pingOutstanding && c.now.Sub(k.lastRead) >= c.config.PingAfter:
-		k.pingOutstanding, k.pingSentAt = true, c.now
+		k.pingOutstanding = true
+		k.pingSentAt = c.now
 		c.sendPing(pingKeepalive)
 	}
 }
@@ -136,7 +138,8 @@ func (c *Conn) enforcePingPolicy() {
 	k.lastClientPing = c.now
 	switch {
 	case k.resetStrikes:
-		k.strikes, k.resetStrikes = 0, false
+		k.strikes = 0
+		k.resetStrikes = false
 	case tooEarly:
 		k.strikes++
 	}

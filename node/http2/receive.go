@@ -42,7 +42,8 @@ func (c *Conn) Consumed(id Stream, n int) {
 	c.unconsumed -= n
 	c.replenishConnWindow()
 	if s := c.streams.get(id); s != nil {
-		if s.recv.consumed += n; s.recv.consumed >= s.recv.window/2 {
+		s.recv.consumed += n
+		if s.recv.consumed >= s.recv.window/2 {
 			c.replenishStreamWindow(s)
 		}
 	}
@@ -145,7 +146,8 @@ func (c *Conn) readDataFrame(b []byte) []byte {
 	d := &c.dataFrame
 	if d.padding < 0 {
 		d.remaining--
-		if d.padding = int(b[0]); d.padding > d.remaining {
+		d.padding = int(b[0])
+		if d.padding > d.remaining {
 			c.fail(ProtocolError, "more padding than payload")
 			return nil
 		}
@@ -155,7 +157,8 @@ func (c *Conn) readDataFrame(b []byte) []byte {
 	}
 	n := min(len(b), d.remaining)
 	data := b[:max(min(n, d.remaining-d.padding), 0)]
-	if d.remaining -= n; len(data) > 0 {
+	d.remaining -= n
+	if len(data) > 0 {
 		c.deliver(data, d.endStream && d.remaining <= d.padding)
 	}
 	return b[n:]
@@ -330,7 +333,8 @@ func (c *Conn) setInitialSendWindow(size int) {
 		if s.ID == 0 {
 			continue
 		}
-		if s.sendWindow += delta; s.sendWindow > maxWindow {
+		s.sendWindow += delta
+		if s.sendWindow > maxWindow {
 			c.fail(FlowControlError, "the window of a stream is too large")
 			return
 		}

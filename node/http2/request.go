@@ -115,7 +115,8 @@ func (c *Conn) handleContinuation(h frameHeader, p []byte) {
 
 func (c *Conn) decodeFragment(h frameHeader, p []byte) {
 	// A reasonable encoder never makes a block larger than its header list.
-	if c.block.encodedSize += len(p); c.block.encodedSize > 2*c.config.MaxHeaderBytes {
+	c.block.encodedSize += len(p)
+	if c.block.encodedSize > 2*c.config.MaxHeaderBytes {
 		c.fail(EnhanceYourCalm, "a header block is too large")
 	}
 	if c.err != nil {
@@ -139,7 +140,8 @@ func (c *Conn) decodeFragment(h frameHeader, p []byte) {
 // addField is the HPACK decoder's callback.
 func (c *Conn) addField(f hpack.HeaderField) {
 	b := &c.block
-	if b.listSize += int(f.Size()); b.listSize > c.config.MaxHeaderBytes {
+	b.listSize += int(f.Size())
+	if b.listSize > c.config.MaxHeaderBytes {
 		b.tooLarge = true
 		c.decoder.SetEmitEnabled(false) // decoding continues, to update the table
 		return
@@ -269,7 +271,8 @@ func (r *Request) setPseudoHeader(f hpack.HeaderField) bool {
 	case ":scheme":
 		field = &r.Scheme
 	case ":authority":
-		field, r.HasAuthority = &r.Authority, true
+		field = &r.Authority
+		r.HasAuthority = true
 	case ":path":
 		field = &r.Path
 	default:

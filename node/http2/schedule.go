@@ -144,10 +144,13 @@ type streamQueue struct{ first *stream }
 func (q *streamQueue) add(s *stream) {
 	s.queue = q
 	if q.first == nil {
-		q.first, s.next, s.prev = s, s, s
+		q.first = s
+		s.next = s
+		s.prev = s
 		return
 	}
-	s.next, s.prev = q.first, q.first.prev
+	s.next = q.first
+	s.prev = q.first.prev
 	s.prev.next, s.next.prev = s, s
 }
 
@@ -164,5 +167,7 @@ func (s *stream) dequeue() {
 		q.first = nil
 	}
 	s.prev.next, s.next.prev = s.next, s.prev
-	s.queue, s.next, s.prev = nil, nil, nil
+	s.queue = nil
+	s.next = nil
+	s.prev = nil
 }

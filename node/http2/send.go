@@ -199,14 +199,16 @@ func (c *Conn) sendQueuedData() {
 		o.queuedBytes -= n
 		remaining := s.queuedLen()
 		c.sendData(s.ID, s.responseEnded && remaining == 0 && s.trailers == nil, n, [][]byte{data})
-		if o.dataQueue.first = s.next; remaining > 0 && s.sendWindow > 0 {
+		o.dataQueue.first = s.next
+		if remaining > 0 && s.sendWindow > 0 {
 			continue
 		}
 		s.dequeue()
 		if remaining > 0 {
 			continue
 		}
-		s.queued, s.queuedOffset = nil, 0
+		s.queued = nil
+		s.queuedOffset = 0
 		switch {
 		case s.trailers != nil:
 			c.sendHeaders(s.ID, s.trailers, true)
@@ -222,7 +224,9 @@ func (c *Conn) sendQueuedData() {
 func (o *output) dropQueued(s *stream) {
 	s.dequeue()
 	o.queuedBytes -= s.queuedLen()
-	s.queued, s.queuedOffset, s.trailers = nil, 0, nil
+	s.queued = nil
+	s.queuedOffset = 0
+	s.trailers = nil
 }
 
 // Reset ends a request without a complete response. After Aborted it signals that the owner's work

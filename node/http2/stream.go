@@ -79,7 +79,8 @@ func (s *streamTable) idle(id uint32) bool { return id%2 == 0 || id > s.lastID }
 
 func (s *streamTable) recordOpened(id uint32) {
 	if s.lastID+2 < id && id > 1 {
-		s.skippedFrom, s.skippedTo = s.lastID+1, id-2
+		s.skippedFrom = s.lastID + 1
+		s.skippedTo = id - 2
 	}
 	s.lastID = id
 }
@@ -146,7 +147,9 @@ func (s *streamTable) remove(st *stream) {
 // trim frees the table's memory if no stream is open.
 func (s *streamTable) trim() {
 	if len(s.open) == 0 {
-		s.open, s.slots, s.free = nil, nil, nil
+		s.open = nil
+		s.slots = nil
+		s.free = nil
 	}
 }
 

@@ -81,7 +81,9 @@ func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func
 		slab = slab[1:]
 		// An older build may have given the lease the checkpoint of a longer one with the same id.
 		s.Remaining = min(s.Remaining, s.TTL)
-		e.id, e.ttl, e.checkpointed = s.ID, s.TTL, s.Remaining
+		e.id = s.ID
+		e.ttl = s.TTL
+		e.checkpointed = s.Remaining
 		remaining := s.TTL
 		if s.Remaining > 0 {
 			markLoadCheckpointed.Hit()

@@ -108,7 +108,8 @@ func (l *Link) SetURLs(now port.Instant, urls []string) {
 	if slices.EqualFunc(addresses, l.addresses, func(a, b address) bool { return a.url == b.url }) {
 		return
 	}
-	l.addresses, l.attempts = addresses, 0
+	l.addresses = addresses
+	l.attempts = 0
 	l.liveness.refusals = 0 // they concern the old addresses
 	l.dialNow(now)
 	l.selectSendConn(now)
@@ -143,7 +144,8 @@ func (l *Link) Dial(now port.Instant) (url string, wait time.Duration, ok bool) 
 	case now < l.nextDial:
 		return "", l.nextDial.Sub(now), false
 	}
-	l.dialling, l.dialURL = true, l.addresses[l.attempts%len(l.addresses)].url
+	l.dialling = true
+	l.dialURL = l.addresses[l.attempts%len(l.addresses)].url
 	l.attempts++
 	return l.dialURL, 0, true
 }
@@ -212,7 +214,8 @@ func (l *Link) Ended(now port.Instant, c Conn) {
 		if now.Sub(l.outbound.since) >= l.config.BackoffMax {
 			l.backoff = 0
 		}
-		l.outbound, l.lastBorrowedAt = outboundConn{}, 0
+		l.outbound = outboundConn{}
+		l.lastBorrowedAt = 0
 		l.backOff(now)
 	}
 	l.inbound = slices.DeleteFunc(l.inbound, func(t inboundConn) bool { return t.conn == c })

@@ -39,7 +39,8 @@ func (p *Peers) find(id port.MemberID) int {
 // Set replaces the member list. The caller closes the links and connections of the dropped peers.
 // For each current peer, it updates the existing link (Link.SetURLs) or creates one.
 func (p *Peers) Set(list []port.Peer) (dropped []port.MemberID, current []port.Peer) {
-	p.initialized, p.removed = true, nil
+	p.initialized = true
+	p.removed = nil
 	for _, q := range list {
 		if q.Removed {
 			p.removed = append(p.removed, q.ID)

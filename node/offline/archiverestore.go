@@ -220,7 +220,8 @@ type backupReplay struct {
 func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*backupReplay, error) {
 	r := &backupReplay{Shipped: s, unixMs: base.UnixMs, reclaimer: newReclaimer(outside)}
 	return r, s.read(base, func(in io.Reader) (err error) {
-		if r.machine, err = r.reclaimer.load(in, outside); err != nil {
+		r.machine, err = r.reclaimer.load(in, outside)
+		if err != nil {
 			return err
 		}
 		if history := r.machine.Shipping().History; r.point() != base.Point || history != base.History {

@@ -21,9 +21,12 @@ import (
 // BeginWith makes state the initial state of a cluster with the given members. It clears the old
 // membership and the cluster version, which the new leader decides again.
 func BeginWith(state *statemachine.Imported, members []node.Peer) {
-	state.Index, state.Term = uint64(len(members))+1, node.RestoredEntryTerm
-	state.ClusterVersion, state.Downgrade = "", statemachine.Downgrade{}
-	state.Members, state.Removed = nil, nil
+	state.Index = uint64(len(members)) + 1
+	state.Term = node.RestoredEntryTerm
+	state.ClusterVersion = ""
+	state.Downgrade = statemachine.Downgrade{}
+	state.Members = nil
+	state.Removed = nil
 	voters := &raftpb.ConfState{}
 	for _, p := range members {
 		state.Members = append(state.Members, statemachine.MemberInfo{ID: uint64(p.ID), Name: p.Name, PeerURLs: p.PeerURLs})

@@ -133,7 +133,8 @@ func (d *Data) Read(committedOnly bool, others Others) (*Held, error) {
 		return nil, d.withSalvageAdvice(fmt.Errorf("read the WAL in %s: %w", d.LogAt, err))
 	}
 	held := &Held{Identity: summary.Identity, Corrupt: d.checkNotCorrupt(summary.Identity), data: d}
-	if held.Compared, err = others.compare(d, summary.Identity, summary.End()); err != nil {
+	held.Compared, err = others.compare(d, summary.Identity, summary.End())
+	if err != nil {
 		return nil, err
 	}
 	held.Early, err = readAllowingShortWAL(d.ports(), func(ports node.Ports) (err error) {
@@ -148,7 +149,8 @@ func (d *Data) Read(committedOnly bool, others Others) (*Held, error) {
 
 // ExamineLog calls wal.Examine on the member's WAL.
 func (d *Data) ExamineLog(opts wal.Examination) (summary *wal.Summary, err error) {
-	if opts.Reach, err = wal.ReadReach(d.Snapshots); err != nil {
+	opts.Reach, err = wal.ReadReach(d.Snapshots)
+	if err != nil {
 		opts.Reach = nil // the WAL is readable without its watermark
 	}
 	summary, err = wal.Examine(d.Log, opts)

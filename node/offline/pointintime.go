@@ -54,7 +54,8 @@ func (c *replayer) replayTo(at Moment) (*replay, error) {
 		return nil, err
 	}
 	if !at.Time.IsZero() {
-		if at.Index, err = c.indexAtTime(at.Time, snapshots); err != nil {
+		at.Index, err = c.indexAtTime(at.Time, snapshots)
+		if err != nil {
 			return nil, c.withTimelineHint(err, at.Index)
 		}
 	}
@@ -288,7 +289,8 @@ func RefoundAt(config node.Config, ports node.Ports, at Moment, opts Refounding,
 	if err != nil {
 		return remains, err
 	}
-	config.ID, config.ClusterID = port.MemberID(id.Member), id.Cluster
+	config.ID = port.MemberID(id.Member)
+	config.ClusterID = id.Cluster
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, err
 	}

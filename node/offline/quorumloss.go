@@ -71,7 +71,8 @@ func replayMember(config node.Config, ports node.Ports) (*replayedMember, error)
 	}
 	r := &replayedMember{pendingWAL: pendingWAL, recovered: pendingWAL.Recovered()}
 	c := &replayer{config: config, ports: ports}
-	if r.replay, err = c.replayLog(r.recovered); err != nil {
+	r.replay, err = c.replayLog(r.recovered)
+	if err != nil {
 		return nil, errors.Join(err, pendingWAL.Close())
 	}
 	return r, nil
@@ -225,7 +226,8 @@ func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.
 	}
 	write := func(entry *raftpb.Entry) {
 		last++
-		entry.Index, entry.Term = new(last), new(term)
+		entry.Index = new(last)
+		entry.Term = new(term)
 		batch.Entries = append(batch.Entries, entry)
 		if err := (&replayer{config: node.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
 			panic(fmt.Sprintf("node: apply a forced membership change: %v", err))
@@ -358,7 +360,8 @@ func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incar
 	machine.Refound(members, node.EncodeConfState(confState))
 	// first, so that lost values in the compacted history do not count
 	machine.SkipRevisions(opts.RevisionBump)
-	if r.Dropped, err = state.checkOrDropLost(opts.DropLost); err != nil {
+	r.Dropped, err = state.checkOrDropLost(opts.DropLost)
+	if err != nil {
 		return err
 	}
 	r.Revision = machine.Revision() - opts.RevisionBump

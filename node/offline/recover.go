@@ -53,8 +53,11 @@ func (d *Data) Recover(opts Refounding, others Others, createDisks func() (node.
 	if err := d.checkNotCorrupt(summary.Identity); err != nil {
 		return result, err
 	}
-	result.Member, result.Before, result.Cluster = port.MemberID(summary.Identity.Member), summary.Identity.Cluster, opts.Cluster
-	if result.Compared, err = others.compare(d, summary.Identity, summary.End()); err != nil {
+	result.Member = port.MemberID(summary.Identity.Member)
+	result.Before = summary.Identity.Cluster
+	result.Cluster = opts.Cluster
+	result.Compared, err = others.compare(d, summary.Identity, summary.End())
+	if err != nil {
 		return result, err
 	}
 	to, err := createDisks()

@@ -68,7 +68,8 @@ func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 		}
 	}
 	var err error
-	if r.files, err = values.Open(disk, id, values.Options{}); err != nil {
+	r.files, err = values.Open(disk, id, values.Options{})
+	if err != nil {
 		return nil, err
 	}
 	if start.Index == 0 {
@@ -76,7 +77,8 @@ func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 		return r, nil
 	}
 	mark := wal.SnapshotMark{Index: start.Index, Term: start.Term}
-	if r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.valueStorage()); err != nil {
+	r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.valueStorage())
+	if err != nil {
 		r.close()
 		return nil, c.config.ExplainOutdated(err)
 	}
@@ -86,7 +88,9 @@ func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 // valueStorage reads large values from the member's files, and writes new ones to scratch.
 func (r *replay) valueStorage() statemachine.Outside {
 	o := node.OutsideOf(&r.config.Limits, r.files)
-	o.Files, o.Filed, o.Fits = r, true, r.ports.StateFits
+	o.Files = r
+	o.Filed = true
+	o.Fits = r.ports.StateFits
 	o.Write = func(batch []statemachine.Unwritten) ([]statemachine.Piece, error) {
 		kvs := make([][]byte, len(batch))
 		for i := range batch {

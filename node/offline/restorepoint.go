@@ -46,7 +46,8 @@ func (d *Data) At(target Moment) (*Past, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.id, p.walEnd = wal.Identity{Cluster: salvage.Cluster, Member: uint64(salvage.Member)}, wal.LogEnd{Index: salvage.Index, Term: salvage.Term}
+	p.id = wal.Identity{Cluster: salvage.Cluster, Member: uint64(salvage.Member)}
+	p.walEnd = wal.LogEnd{Index: salvage.Index, Term: salvage.Term}
 	if target.Revision == salvage.Revision {
 		p.writeCluster = salvage.Refound
 	} else {
@@ -76,7 +77,9 @@ func (p *Past) Compare(others Others) ([]Versus, error) {
 
 // Refound writes the initial state of a new cluster, whose only voter is the data's owner.
 func (p *Past) Refound(opts Refounding, to node.Ports) (result Recovered, err error) {
-	result.Member, result.Before, result.Cluster = port.MemberID(p.id.Member), p.id.Cluster, opts.Cluster
+	result.Member = port.MemberID(p.id.Member)
+	result.Before = p.id.Cluster
+	result.Cluster = opts.Cluster
 	result.Remains, err = p.writeCluster(opts, to)
 	if errors.Is(err, ErrNoMoment) && errors.As(err, new(*statemachine.ValueError)) {
 		return result, p.data.withSalvageAdvice(err) // a replayed entry depends on a lost value

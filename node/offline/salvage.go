@@ -102,9 +102,11 @@ func (c *replayer) salvageFrom(
 		if err != nil {
 			return nil, err
 		}
-		s.Member, s.Cluster = port.MemberID(id.Member), id.Cluster
+		s.Member = port.MemberID(id.Member)
+		s.Cluster = id.Cluster
 	}
-	if s.state, err = c.replayFrom(start); err != nil {
+	s.state, err = c.replayFrom(start)
+	if err != nil {
 		return nil, err
 	}
 	machine := s.state.machine
@@ -144,11 +146,13 @@ func (c *replayer) salvageFrom(
 		return nil, err
 	}
 	if log.Identity != (wal.Identity{}) {
-		s.Member, s.Cluster = port.MemberID(log.Identity.Member), log.Identity.Cluster
+		s.Member = port.MemberID(log.Identity.Member)
+		s.Cluster = log.Identity.Cluster
 	}
 	s.Revision, s.Members = machine.Revision(), machine.Members()
 	s.Committed = min(max(start.Index, log.Commit), s.Index)
-	s.term, s.incarnation = max(log.Term, s.Term), log.Incarnation
+	s.term = max(log.Term, s.Term)
+	s.incarnation = log.Incarnation
 	return s, nil
 }
 
@@ -162,7 +166,8 @@ func (s *Salvage) Close() {
 // not be used afterwards.
 func (s *Salvage) Refound(opts Refounding, to node.Ports) (Remains, error) {
 	config := s.state.config
-	config.ID, config.ClusterID = s.Member, s.Cluster
+	config.ID = s.Member
+	config.ClusterID = s.Cluster
 	config, err := config.WithDefaults()
 	if err != nil {
 		return s.Remains, err

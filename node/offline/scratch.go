@@ -48,13 +48,16 @@ func (s *scratch) write(kvs [][]byte) []statemachine.Piece {
 			s.full = err != nil
 		}
 		p := &pieces[i]
-		if p.Bytes = uint32(len(kv)); s.file == nil || s.full {
-			p.File, p.Offset = scratchInMemory, int64(len(s.inMemory))
+		p.Bytes = uint32(len(kv))
+		if s.file == nil || s.full {
+			p.File = scratchInMemory
+			p.Offset = int64(len(s.inMemory))
 			s.inMemory = append(s.inMemory, bytes.Clone(kv))
 			continue
 		}
 		markScratch.Hit()
-		p.File, p.Offset = uint32(scratchFirstFile+s.size/scratchFileBytes), s.size%scratchFileBytes
+		p.File = uint32(scratchFirstFile + s.size/scratchFileBytes)
+		p.Offset = s.size % scratchFileBytes
 		s.size += int64(len(kv))
 	}
 	return pieces

@@ -101,7 +101,9 @@ func (v *Verified) countNonFatal() (n int) {
 func (v *Verified) addDamage(d *Data, dir, file string, err error, nonFatal bool) {
 	damage := Damage{Reason: err.Error(), Spare: nonFatal}
 	if c := (*wal.CorruptError)(nil); errors.As(err, &c) {
-		file, damage.Offset, damage.Reason = c.File, c.Offset, c.Reason
+		file = c.File
+		damage.Offset = c.Offset
+		damage.Reason = c.Reason
 		if dir = d.LogAt; file == wal.ReachName || strings.HasPrefix(file, "snap-") || values.IsFile(file) {
 			dir = d.SnapshotsAt
 		}
@@ -120,7 +122,8 @@ func (v *Verified) checkWAL(d *Data, watermark *wal.Reach) {
 	case err != nil:
 		v.addDamage(d, d.LogAt, "", err, false)
 	case summary != nil:
-		v.Log, v.Identity = summary, summary.Identity
+		v.Log = summary
+		v.Identity = summary.Identity
 	}
 }
 
@@ -128,7 +131,8 @@ func (v *Verified) checkWAL(d *Data, watermark *wal.Reach) {
 // or were completed as the member exited, and the next start removes them.
 func (v *Verified) checkSnapshots(d *Data) error {
 	var err error
-	if v.Snapshots, err = snapshot.List(d.Snapshots); err != nil {
+	v.Snapshots, err = snapshot.List(d.Snapshots)
+	if err != nil {
 		return err
 	}
 	for _, info := range v.Snapshots {

@@ -144,7 +144,8 @@ func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 		batch.Events = nil
 	}
 	batch.Events = batch.Events[:0]
-	c.now, c.batch = now, batch
+	c.now = now
+	c.batch = batch
 	c.Conn.Receive(now, b, &batch.frames)
 	for i := range batch.frames.Events {
 		c.handleEvent(&batch.frames.Events[i])
@@ -233,7 +234,10 @@ func (c *Conn) expire() {
 func (c *Conn) Output(empty []byte) []byte {
 	b := c.Conn.Output(empty)
 	if empty == nil && c.Open() == 0 {
-		c.requests, c.free, c.parts, c.block = nil, nil, nil, nil
+		c.requests = nil
+		c.free = nil
+		c.parts = nil
+		c.block = nil
 	}
 	return b
 }

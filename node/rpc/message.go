@@ -132,7 +132,8 @@ func (c *Conn) completeMessage(r *Request, message []byte, trailing int, end boo
 		size := m.held - trailing
 		c.emit(Event{Kind: Message, Request: r, Data: message, Compressed: m.compressed, Size: size})
 		m.unconsumed += size
-		m.held, m.message = trailing, nil
+		m.held = trailing
+		m.message = nil
 	case r.Method.Unary, end && trailing == 0:
 		c.emitCall(r, message)
 	default: // END_STREAM is in a later frame
@@ -147,7 +148,9 @@ func (c *Conn) completeMessage(r *Request, message []byte, trailing int, end boo
 func (c *Conn) emitCall(r *Request, message []byte) {
 	c.consumeHeld(r)
 	c.trackGathered(r, 0)
-	r.delivered, r.reader.done, r.reader.message = true, true, nil
+	r.delivered = true
+	r.reader.done = true
+	r.reader.message = nil
 	c.emit(Event{Kind: Call, Request: r, Data: message, Compressed: r.reader.compressed})
 }
 
@@ -192,7 +195,8 @@ func (c *Conn) Consumed(id http2.Stream, n int) {
 	}
 	m := &r.reader
 	n = min(n, m.unconsumed)
-	if m.unconsumed -= n; m.unconsumed == 0 {
+	m.unconsumed -= n
+	if m.unconsumed == 0 {
 		n += m.held
 		m.held = 0
 	}

@@ -104,7 +104,8 @@ func (c *Conn) handleBegin(e *http2.Event) {
 	}
 	r.Head.Authority = authority
 	method, notFoundMsg := c.config.Find(r.Head.Path)
-	if r.Method = method; method == nil {
+	r.Method = method
+	if method == nil {
 		c.refuse(r, "200", codes.Unimplemented, notFoundMsg)
 		return
 	}
@@ -124,7 +125,8 @@ func (c *Conn) handleBegin(e *http2.Event) {
 func (c *Conn) newRequest(e *http2.Event) *Request {
 	var r *Request
 	if n := len(c.free); n > 0 {
-		r, c.free = c.free[n-1], c.free[:n-1]
+		r = c.free[n-1]
+		c.free = c.free[:n-1]
 	} else {
 		r = &Request{}
 	}
@@ -160,7 +162,8 @@ func (r *Request) parseHeaders(now port.Instant) (authority string, httpStatus i
 			if err != nil {
 				errMsg = fmt.Sprintf("malformed grpc-timeout: %v", err)
 			}
-			if r.Deadline = max(now.Add(timeout), 1); timeout > never.Sub(now) {
+			r.Deadline = max(now.Add(timeout), 1)
+			if timeout > never.Sub(now) {
 				r.Deadline = never
 			}
 		default:

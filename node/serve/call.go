@@ -138,7 +138,8 @@ func (c *Call) run(waits []call.Wait) []call.Wait {
 			c.permit.release()
 		}
 		offloaded := c.caller.Copies > 0 || c.effort > call.Brief
-		c.offloaded, c.permit.queued = offloaded, false
+		c.offloaded = offloaded
+		c.permit.queued = false
 		if c.wakeups.Add(-wakeups) == 0 {
 			return waits
 		}
@@ -226,7 +227,8 @@ func (c *Call) tryStartSend(e call.Effort) bool {
 
 // tryStartWith is tryStart with an explicit semaphore, or nil for none.
 func (c *Call) tryStartWith(e call.Effort, sem *semaphore) bool {
-	if c.effort = e; e > call.Brief && !c.offloaded {
+	c.effort = e
+	if e > call.Brief && !c.offloaded {
 		c.offloaded = true
 		return false
 	}

@@ -127,7 +127,8 @@ func (k *Carrier) Open(c *Call, m *Method, caller call.Caller, link Link) {
 func (k *Carrier) Begin(calls []*Call, waits []call.Wait) []call.Wait {
 	waits = waits[:0]
 	for _, c := range calls {
-		if c.offloaded = c.caller.Copies > 0; c.offloaded {
+		c.offloaded = c.caller.Copies > 0
+		if c.offloaded {
 			k.Host.Aside(c)
 			continue
 		}

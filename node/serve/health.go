@@ -33,7 +33,8 @@ func (h *healthJob) step(c *Call) (stepResult, error) {
 		if r == nil || err != nil {
 			return stepPause, err
 		}
-		h.opened, h.serviceKnown = true, r.Service == ""
+		h.opened = true
+		h.serviceKnown = r.Service == ""
 	}
 	r := &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}
 	if c.carrier.Serving.Load() && c.carrier.Member.Status().Health.Cause == node.Healthy {

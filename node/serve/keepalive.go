@@ -72,11 +72,13 @@ func (k *keepAliveJob) receive(c *Call) stepResult {
 	case err == io.EOF:
 		k.recvDone = true
 	case err != nil:
-		k.recvDone, k.recvErr = true, err
+		k.recvDone = true
+		k.recvErr = err
 	case !received:
 		return stepPause
 	default:
-		k.queue, k.free = append(k.queue, r), k.free[:len(k.free)-1]
+		k.queue = append(k.queue, r)
+		k.free = k.free[:len(k.free)-1]
 		r.pending.Begin(c.carrier.Gate, c.carrier.Member, c.caller, &call.LeaseKeepAlive, &r.request)
 		r.advance(c)
 	}

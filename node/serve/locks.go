@@ -49,7 +49,8 @@ type loopCall[M any, Req messagePtr[M]] struct {
 // event loop.
 func (l *loopCall[M, Req]) prepare(c *Call) (ready bool, err error) {
 	if l.request == nil {
-		if l.request, err = receiveOne[M, Req](c, nil); l.request == nil {
+		l.request, err = receiveOne[M, Req](c, nil)
+		if l.request == nil {
 			return false, err
 		}
 		if b, r := c.carrier.Budget, &c.memory.request; r.stage == upload &&
@@ -97,7 +98,9 @@ func (j *blockingJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
 			return
 		}
 		j.cancel = j.start(c.carrier.Gate, m, c.caller, j.request, func(resp Resp, err error) {
-			j.resp, j.err, j.finished = resp, err, true
+			j.resp = resp
+			j.err = err
+			j.finished = true
 			done()
 		})
 	}})
@@ -112,7 +115,8 @@ func (j *blockingJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
 }
 
 func (j *blockingJob[M, Req, Resp]) release(c *Call) {
-	if j.authWait.release(); j.wait.pending() {
+	j.authWait.release()
+	if j.wait.pending() {
 		j.abort(c)
 	}
 	j.wait.drop()
@@ -153,7 +157,8 @@ func (o *observeJob) step(c *Call) (stepResult, error) {
 		return stepDone, o.deliveredErr
 	}
 	result, ok := o.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
-		if o.waiter = done; o.cancel == nil && !o.finished {
+		o.waiter = done
+		if o.cancel == nil && !o.finished {
 			o.cancel = call.Observe(c.carrier.Gate, m, c.caller, o.request, o.onChange, o.onEnd)
 		}
 		o.deliver()
@@ -170,7 +175,8 @@ func (o *observeJob) sendNext(c *Call) (stepResult, error) {
 		return stepPause, nil
 	}
 	resp, err := o.delivered[0].Response(c.carrier.Member)
-	if o.delivered = o.delivered[1:]; resp == nil {
+	o.delivered = o.delivered[1:]
+	if resp == nil {
 		return stepContinue, err
 	}
 	return c.send(resp, stepContinue)
@@ -185,14 +191,18 @@ func (o *observeJob) onChange(change *call.Leading) {
 }
 
 func (o *observeJob) onEnd(err error) {
-	o.endErr, o.finished = err, true
+	o.endErr = err
+	o.finished = true
 	o.deliver()
 }
 
 // deliver passes the buffered changes or the final error to the call, if it is waiting.
 func (o *observeJob) deliver() {
 	if done := o.waiter; done != nil && (len(o.buffered) > 0 || o.finished) {
-		o.delivered, o.deliveredErr, o.buffered, o.waiter = o.buffered, o.endErr, nil, nil
+		o.delivered = o.buffered
+		o.deliveredErr = o.endErr
+		o.buffered = nil
+		o.waiter = nil
 		done()
 	}
 }
@@ -202,7 +212,8 @@ func (o *observeJob) interruptError(_ *Call, cause error) error {
 }
 
 func (o *observeJob) release(c *Call) {
-	if o.authWait.release(); o.authenticated {
+	o.authWait.release()
+	if o.authenticated {
 		o.abort(c)
 	}
 	o.wait.drop()

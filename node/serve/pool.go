@@ -160,13 +160,16 @@ func (b *Budget) keyOf(client string, r *Reservation) queueKey {
 func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 	cs := &claimState{queueKey: b.keyOf(c.Client, r), bytes: c.Bytes}
 	cs.priority = c.Mode == WaitFirst || c.Mode == Exempt
-	if r.state = cs; cs.stage == work {
+	r.state = cs
+	if cs.stage == work {
 		r.bytes = min(c.Bytes, b.sixteenths(maxClaimFraction))
-		cs.bytes, cs.excess = r.bytes, c.Bytes-r.bytes
+		cs.bytes = r.bytes
+		cs.excess = c.Bytes - r.bytes
 	}
 	var woken, evicted []Owner
 	b.config.Host.Lock()
-	if cs.queue = b.queues[cs.queueKey]; cs.queue == nil {
+	cs.queue = b.queues[cs.queueKey]
+	if cs.queue == nil {
 		cs.queue = &claimQueue{queueKey: cs.queueKey}
 		b.queues[cs.queueKey] = cs.queue
 	}
@@ -232,13 +235,15 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 				granted = b.forceGrant(cs)
 			}
 			if granted {
-				if b.excess.Add(cs.excess); s == upload {
+				b.excess.Add(cs.excess)
+				if s == upload {
 					q.held += cs.bytes
 				}
 				q.grantNewest = q.hasStalled && !q.grantNewest
 				queues.MoveToBack(e)
 				b.dequeue(cs)
-				if cs.granted.Store(true); cs.owner != nil {
+				cs.granted.Store(true)
+				if cs.owner != nil {
 					woken = append(woken, cs.owner)
 				}
 				next = cmp.Or(next, q.roundElem)
@@ -272,7 +277,8 @@ func (b *Budget) tryGrant(cs, head *claimState) bool {
 	if !b.tryCharge(cs.stage, cs.share, cs.bytes, level) {
 		return false
 	}
-	if cs.overtook = head; head != nil {
+	cs.overtook = head
+	if head != nil {
 		markOvertakes.Hit()
 		head.overtakenBytes += cs.bytes
 	}

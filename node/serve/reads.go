@@ -32,7 +32,8 @@ type chunkedRead[M any, Req messagePtr[M], From any] struct {
 // ready reports whether the next chunk can be read now. If not, the step must pause.
 func (r *chunkedRead[M, Req, From]) ready(c *Call) (ready bool, err error) {
 	if r.source == nil {
-		if r.source, _, err = r.open(c); r.source == nil || err != nil {
+		r.source, _, err = r.open(c)
+		if r.source == nil || err != nil {
 			return false, err
 		}
 		r.effort = max(c.effort, call.Aside)
@@ -71,7 +72,8 @@ func (s *rangeStreamJob) step(c *Call) (stepResult, error) {
 		return stepContinue, nil
 	}
 	var waits bool
-	if s.repairNeed, waits = s.source.Await(err); waits {
+	s.repairNeed, waits = s.source.Await(err)
+	if waits {
 		err = nil
 	}
 	return stepContinue, err
@@ -89,14 +91,16 @@ func (s *snapshotJob) step(c *Call) (stepResult, error) {
 		return c.send(chunk, stepContinue)
 	}
 	var waits bool
-	if s.repairNeed, waits = s.source.Await(); waits {
+	s.repairNeed, waits = s.source.Await()
+	if waits {
 		return stepContinue, nil
 	}
 	return stepDone, s.source.Err()
 }
 
 func (s *snapshotJob) release(c *Call) {
-	if s.chunkedRead.release(c); s.source != nil {
+	s.chunkedRead.release(c)
+	if s.source != nil {
 		s.source.Close()
 	}
 }

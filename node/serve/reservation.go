@@ -46,7 +46,8 @@ func (r *Reservation) Shrink(bytes int64) {
 	case r.state != nil:
 		b.update(func() { r.free(freed) })
 	default:
-		if r.free(freed); b.waiting.Load() > 0 {
+		r.free(freed)
+		if b.waiting.Load() > 0 {
 			b.update(func() {})
 		}
 	}
@@ -61,7 +62,8 @@ func (r *Reservation) Release() {
 		return
 	}
 	b.update(func() {
-		if b.unstall(cs); cs.queueElem == nil {
+		b.unstall(cs)
+		if cs.queueElem == nil {
 			old.free(old.bytes)
 			return
 		}
@@ -76,7 +78,8 @@ func (r *Reservation) free(bytes int64) {
 	r.bytes -= bytes
 	if cs != nil {
 		b.excess.Add(-cs.excess)
-		if cs.excess = 0; cs.inReserve || cs.stage == upload {
+		cs.excess = 0
+		if cs.inReserve || cs.stage == upload {
 			cs.queue.held -= bytes
 			b.deleteIfIdle(cs.queue)
 		}

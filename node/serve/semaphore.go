@@ -100,11 +100,16 @@ func (s *semaphore) acquireSlow(p *permit, c *Call) (next *Call) {
 		next = s.dequeueNext()
 	case p.sem != nil:
 	case s.free > 0:
-		s.free, p.since, p.runTime = s.free-1, now, 0
+		s.free = s.free - 1
+		p.since = now
+		p.runTime = 0
 	default:
 		s.enqueue(p, now)
 	}
-	p.sem, p.held, p.queued, p.runStart = s, p.queueElem == nil, p.queueElem != nil, now
+	p.sem = s
+	p.held = p.queueElem == nil
+	p.queued = p.queueElem != nil
+	p.runStart = now
 	return next
 }
 
@@ -124,10 +129,13 @@ func (s *semaphore) removeQueue(q *clientQueue) {
 
 func (s *semaphore) enqueue(p *permit, now port.Instant) {
 	q := s.queueFor(p.call.client)
-	if p.queue = q; p.held && p.runTime < q.longestRun {
+	p.queue = q
+	if p.held && p.runTime < q.longestRun {
 		p.queueElem = q.waiters.PushFront(p)
 	} else {
-		p.queueElem, p.since, p.runTime = q.waiters.PushBack(p), now, 0
+		p.queueElem = q.waiters.PushBack(p)
+		p.since = now
+		p.runTime = 0
 	}
 	if s.waiting.Add(1) == 1 {
 		s.contendedSince = now
@@ -136,7 +144,8 @@ func (s *semaphore) enqueue(p *permit, now port.Instant) {
 
 func (s *semaphore) dequeue(p *permit) {
 	p.queue.waiters.Remove(p.queueElem)
-	p.queue, p.queueElem = nil, nil
+	p.queue = nil
+	p.queueElem = nil
 	s.waiting.Add(-1)
 }
 
@@ -146,7 +155,8 @@ func (s *semaphore) charge(p *permit, now port.Instant) {
 		return
 	}
 	q, elapsed := s.queueFor(p.call.client), min(now.Sub(max(p.runStart, s.contendedSince)), maxDebt)
-	q.debt, q.longestRun = min(q.debt+elapsed, maxDebt), max(elapsed, q.longestRun-elapsed/2)
+	q.debt = min(q.debt+elapsed, maxDebt)
+	q.longestRun = max(elapsed, q.longestRun-elapsed/2)
 	p.runTime += elapsed
 }
 
@@ -175,7 +185,10 @@ func (p *permit) release() {
 		return
 	}
 	next := s.handOff(p)
-	if p.sem, p.held, p.queued = nil, false, false; next != nil {
+	p.sem = nil
+	p.held = false
+	p.queued = false
+	if next != nil {
 		next.Wake()
 	}
 }
@@ -188,7 +201,8 @@ func (s *semaphore) handOff(p *permit) *Call {
 	case p.queueElem != nil:
 		markLeavesQueue.Hit()
 		q := p.queue
-		if s.dequeue(p); q.waiters.Len() == 0 && q.debt <= 0 {
+		s.dequeue(p)
+		if q.waiters.Len() == 0 && q.debt <= 0 {
 			s.removeQueue(q)
 		}
 	case s.waiting.Load() > 0:
@@ -197,7 +211,8 @@ func (s *semaphore) handOff(p *permit) *Call {
 		}
 		return s.dequeueNext()
 	default:
-		if s.free++; s.free == s.capacity {
+		s.free++
+		if s.free == s.capacity {
 			s.roundRobin.Init()
 			clear(s.queues)
 		}

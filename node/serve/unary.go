@@ -53,7 +53,8 @@ func (u *unaryJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
 // release recycles the job, unless the member may still deliver a result to it.
 func (u *unaryJob[M, Req, Resp]) release(c *Call) {
 	pending := u.wait.pending()
-	if u.admission.release(c); !pending && c.jobPool != nil {
+	u.admission.release(c)
+	if !pending && c.jobPool != nil {
 		*u = unaryJob[M, Req, Resp]{admission[M, Req, Resp]{method: u.method}}
 		c.jobPool.Put(u)
 	}
@@ -92,7 +93,8 @@ func (a *admission[M, Req, Resp]) open(c *Call) (resp Resp, _ stepResult, _ erro
 
 func (a *admission[M, Req, Resp]) begin(c *Call) error {
 	r, err := receiveOne(c, a.method.Mends)
-	if a.started = r != nil; a.started {
+	a.started = r != nil
+	if a.started {
 		if c.carrier.Budget != nil {
 			a.pending.ReserveFrom((*callReserver)(c))
 		}
@@ -104,7 +106,8 @@ func (a *admission[M, Req, Resp]) begin(c *Call) error {
 // satisfy fulfills a need. It returns false if the call must wait.
 func (a *admission[M, Req, Resp]) satisfy(c *Call, need call.Need) (result call.Result, ok bool) {
 	if !a.wait.pending() {
-		c.client, c.isWrite = need.Client, c.isWrite || need.Kind == call.Propose
+		c.client = need.Client
+		c.isWrite = c.isWrite || need.Kind == call.Propose
 		m := &c.memory
 		c.hasEffect = c.hasEffect || c.isWrite || need.Kind == call.ChangeMembers
 		if need.Kind == call.AwaitValue && !c.isWrite {

@@ -28,7 +28,8 @@ func (w *memberWait) await(c *Call, need call.Need) (result call.Result, ok bool
 	switch w.state.Load() {
 	case waitIdle:
 		if need.Kind == call.Linearize {
-			if result.View, ok = c.carrier.Member.TryLinearize(); ok {
+			result.View, ok = c.carrier.Member.TryLinearize()
+			if ok {
 				return result, true
 			}
 		}
@@ -59,7 +60,8 @@ var (
 // Resumed implements call.Waiter.
 func (w *memberWait) Resumed(r call.Result) {
 	c := w.call
-	if w.result = r; w.state.CompareAndSwap(waitPending, waitCompleted) {
+	w.result = r
+	if w.state.CompareAndSwap(waitPending, waitCompleted) {
 		c.Wake()
 	} else if r.View != nil {
 		markViewLate.Hit()
@@ -92,7 +94,8 @@ func (u *catchUp) step(c *Call, rank node.Rank) (done, caughtUp bool) {
 			return true, false
 		}
 		timedOut := new(atomic.Bool)
-		u.wait, u.timedOut = new(memberWait), timedOut
+		u.wait = new(memberWait)
+		u.timedOut = timedOut
 		u.stopTimer = carrier.Host.After(carrier.ElectionTimeout, func() {
 			timedOut.Store(true)
 			c.Wake()

@@ -141,7 +141,8 @@ func (w *watchJob) sendNext(c *Call) (_ stepResult, err error) {
 	} else {
 		taken, err = c.link.Tell(remaining)
 	}
-	c.sending, w.sent = true, w.sent+taken
+	c.sending = true
+	w.sent = w.sent + taken
 	events, n := 0, &w.counted
 	for i := range taken {
 		events += remaining[i].EventCount
@@ -161,7 +162,8 @@ func (w *watchJob) sendFragment(c *Call, r *watch.Response) (taken int, err erro
 		return 0, err
 	}
 	if !fragment.Fragment {
-		w.nextFragment, taken = nil, 1
+		w.nextFragment = nil
+		taken = 1
 	}
 	_, err = c.link.Tell([]watch.Response{*fragment})
 	return taken, err
@@ -172,11 +174,13 @@ func (w *watchJob) releaseSent(c *Call) {
 	if w.sent == 0 {
 		return
 	}
-	if w.updateCounts(c, w.counted.watchers, w.counted.behind, 0); c.offloaded && !c.inBurst {
+	w.updateCounts(c, w.counted.watchers, w.counted.behind, 0)
+	if c.offloaded && !c.inBurst {
 		c.link.Flush()
 	}
 	clear(w.out)
-	w.out, w.sent = nil, 0
+	w.out = nil
+	w.sent = 0
 	c.memory.response.Release()
 	w.unpin()
 }
@@ -213,13 +217,15 @@ const maxRequestBurst, requestInterval = 4, 25 * time.Millisecond
 
 // handleNextRequest passes the client's next request to the stream, and reports whether it did.
 func (w *watchJob) handleNextRequest(c *Call) (taken bool, _ error) {
-	if c.inBurst = false; w.recvDone {
+	c.inBurst = false
+	if w.recvDone {
 		return false, nil
 	}
 	if w.request == nil {
 		r := new(pb.WatchRequest)
 		received, err := c.link.Receive(r)
-		if w.recvDone = err == io.EOF; w.recvDone {
+		w.recvDone = err == io.EOF
+		if w.recvDone {
 			return false, nil
 		}
 		if !received {
@@ -230,7 +236,8 @@ func (w *watchJob) handleNextRequest(c *Call) (taken bool, _ error) {
 		w.burst = min(w.burst-int(min(refill, time.Duration(w.burst))), maxRequestBurst) + 1
 	}
 	if w.burst > maxRequestBurst {
-		if c.inBurst = c.tryStart(call.Long); !c.inBurst {
+		c.inBurst = c.tryStart(call.Long)
+		if !c.inBurst {
 			return false, nil
 		}
 	}
@@ -264,14 +271,16 @@ var progressRequest = &pb.WatchRequest{
 func (w *watchJob) handleProgress(c *Call) bool {
 	for w.inFlight+w.queued > 0 {
 		if w.inFlight == 0 {
-			w.inFlight, w.queued = w.queued, 0
+			w.inFlight = w.queued
+			w.queued = 0
 		}
 		// The read is exempt from load limits: a progress request cannot be refused, only answered
 		// with an old revision. A stream has one such read at a time.
 		if done, _ := w.catchUp.step(c, node.Rank{Owed: true}); !done {
 			break
 		}
-		w.ready, w.inFlight = w.ready+w.inFlight, 0
+		w.ready = w.ready + w.inFlight
+		w.inFlight = 0
 	}
 	switch {
 	case w.ready > 0:

@@ -45,7 +45,8 @@ func Open(d port.Disk, index, term uint64) (*Reader, error) {
 }
 
 func (r *Reader) readHeader(index, term uint64) (err error) {
-	if r.size, err = r.file.Size(); err != nil {
+	r.size, err = r.file.Size()
+	if err != nil {
 		return fmt.Errorf("snapshot: size of %s: %w", r.name, err)
 	}
 	p, kind, err := r.readBlock(maxHeaderBytes)

@@ -29,7 +29,9 @@ func (s *Scrubber) Again(index, term uint64) {
 	if s.reader != nil {
 		s.block = s.reader.block
 	}
-	s.index, s.term, s.reader = index, term, nil
+	s.index = index
+	s.term = term
+	s.reader = nil
 }
 
 // Next verifies about limit more bytes. done reports that the file is fully read, or no longer

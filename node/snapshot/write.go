@@ -130,7 +130,8 @@ func createTemp(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) 
 	t.fullBlockBytes, t.syncBytes = frameBytes+cmp.Or(o.BlockBytes, maxContentBytes), int64(cmp.Or(o.SyncBytes, defaultSyncBytes))
 	var err error
 	// left by a crash or an abandoned write
-	if t.file, err = d.Create(t.name, 0); errors.Is(err, port.ErrExist) {
+	t.file, err = d.Create(t.name, 0)
+	if errors.Is(err, port.ErrExist) {
 		markTempExists.Hit()
 		if err = d.Remove(t.name); err == nil {
 			t.file, err = d.Create(t.name, 0)
@@ -170,7 +171,8 @@ func (t *tempFile) readFrom(content io.Reader) error {
 	for emptyReads := 0; t.number < end; {
 		t.growBlock()
 		n, err := content.Read(t.block[len(t.block):cap(t.block)])
-		if t.block = t.block[:len(t.block)+n]; len(t.block) == t.fullBlockBytes {
+		t.block = t.block[:len(t.block)+n]
+		if len(t.block) == t.fullBlockBytes {
 			if err := t.flush(kindContent); err != nil {
 				return err
 			}
@@ -178,7 +180,8 @@ func (t *tempFile) readFrom(content io.Reader) error {
 		if err == io.EOF {
 			return err
 		}
-		if emptyReads++; n > 0 {
+		emptyReads++
+		if n > 0 {
 			emptyReads = 0
 		}
 		if err == nil && emptyReads == 100 {

@@ -71,7 +71,8 @@ func (j *JWT) readKeys(public, private []byte) error {
 		if len(private) == 0 {
 			return ErrNoKey
 		}
-		j.signKey, j.verifyKey = private, private
+		j.signKey = private
+		j.verifyKey = private
 		return nil
 	case *jwt.SigningMethodRSA, *jwt.SigningMethodRSAPSS:
 		return readPair(j, public, private, jwt.ParseRSAPublicKeyFromPEM, jwt.ParseRSAPrivateKeyFromPEM)

@@ -95,7 +95,8 @@ func parse(text string) (t parsedToken, ok bool) {
 	if err != nil || len(b) < signatureBytes {
 		return t, false
 	}
-	t.content, t.signature = b[:len(b)-signatureBytes], b[len(b)-signatureBytes:]
+	t.content = b[:len(b)-signatureBytes]
+	t.signature = b[len(b)-signatureBytes:]
 	rest := t.content
 	next := func(read func([]byte) (uint64, int)) uint64 {
 		n, size := read(rest)

@@ -273,7 +273,8 @@ func (r *Receiver) maybeWrite(in *incoming) {
 		return
 	}
 	chunks, receivedLast := in.queued, in.receivedLast
-	in.queued, in.writing = nil, true
+	in.queued = nil
+	in.writing = true
 	var arrived *Arrived
 	r.options.Lane.Run(func() {
 		in.writeChunks(chunks)
@@ -360,7 +361,8 @@ func (r *Receiver) handleWritten(in *incoming, chunks int, arrived *Arrived) {
 			r.sendAck(in.From, ack{stream: in.stream, state: ackRejected})
 			return
 		}
-		r.lastCompleted.from, r.lastCompleted.stream = in.From, in.stream
+		r.lastCompleted.from = in.From
+		r.lastCompleted.stream = in.stream
 		r.sendAck(in.From, ack{stream: in.stream, next: in.next, state: ackComplete})
 	})
 }

@@ -138,7 +138,8 @@ func (s *Sender) fillWindow(o *outgoing) {
 		c := chunk{stream: o.stream, sequence: o.base + uint32(len(o.unacked)), data: o.ready[0]}
 		c.last = o.eof && len(o.ready) == 1
 		if c.sequence == 0 {
-			c.message, c.compressed = o.Message, o.Compress
+			c.message = o.Message
+			c.compressed = o.Compress
 		}
 		o.ready = slices.Delete(o.ready, 0, 1) // unlike reslicing, this releases the data
 		payload := c.encode()
@@ -199,7 +200,8 @@ func (s *Sender) handleRead(o *outgoing, result readResult) {
 	if len(o.unacked) == 0 {
 		o.lastProgress = s.leader.Now() // the delay was not the follower's
 	}
-	o.ready, o.eof = append(o.ready, result.data...), result.last
+	o.ready = append(o.ready, result.data...)
+	o.eof = result.last
 	if o.eof {
 		o.closeState() // the follower may take arbitrarily long to install it
 	}
@@ -283,7 +285,8 @@ func (s *Sender) Stop() {
 	for _, o := range s.outgoing {
 		o.closeState()
 	}
-	s.outgoing, s.pendingInstalls = nil, nil
+	s.outgoing = nil
+	s.pendingInstalls = nil
 }
 
 // Acknowledged returns how many chunks of the snapshot in flight, if any, a follower has

@@ -35,7 +35,8 @@ func (s *source) read(maxChunks int) (result readResult) {
 		if err != nil && err != io.EOF {
 			return readResult{err: err}
 		}
-		result.data, result.last = append(result.data, data), err == io.EOF
+		result.data = append(result.data, data)
+		result.last = err == io.EOF
 		read += n
 	}
 	return result

@@ -68,13 +68,15 @@ func decodeChunk(b []byte) (chunk, error) {
 	if flags >= flagsUnknown {
 		return chunk{}, errFlags
 	}
-	c.last, c.compressed = flags&flagLast != 0, flags&flagCompressed != 0
+	c.last = flags&flagLast != 0
+	c.compressed = flags&flagCompressed != 0
 	n := binary.LittleEndian.Uint32(b[14:])
 	b = b[chunkHeaderBytes:]
 	if uint64(n) > uint64(len(b)) {
 		return chunk{}, errShort
 	}
-	c.message, c.data = b[:n], b[n:]
+	c.message = b[:n]
+	c.data = b[n:]
 	return c, nil
 }
 

@@ -141,7 +141,8 @@ func applyDelta(delta, base []byte, size int) ([]byte, error) {
 			return nil, errInvalidDelta
 		}
 		delta = delta[n:]
-		if basePos += moved; copied > uint64(int64(len(base))-basePos) {
+		basePos += moved
+		if copied > uint64(int64(len(base))-basePos) {
 			return nil, errInvalidDelta
 		}
 		value = append(value, base[basePos:basePos+int64(copied)]...)

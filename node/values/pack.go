@@ -97,7 +97,8 @@ func (p *packer) append(dst []byte, v Value) (_ []byte, kind byte, err error) {
 		return append(dst, v.KeyValue...), kindPlain, nil
 	}
 	if p.encoder == nil {
-		if p.encoder, err = newEncoder(); err != nil {
+		p.encoder, err = newEncoder()
+		if err != nil {
 			return nil, 0, fmt.Errorf("values: %w", err)
 		}
 	}

@@ -153,7 +153,8 @@ func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 		vf.slot = &f.handles.slots[i%len(f.handles.slots)]
 	}
 	f.table.Store(&table)
-	f.writer.lastNumber, f.lastPreexisting = last, last
+	f.writer.lastNumber = last
+	f.lastPreexisting = last
 	return f, nil
 }
 

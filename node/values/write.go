@@ -76,7 +76,8 @@ func (f *Files) Write(values []Value, plain bool) (
 		if v.OnlyDifference && kind != kindDelta {
 			continue
 		}
-		if pieces[i], err = f.endFrame(frame, kind); err != nil {
+		pieces[i], err = f.endFrame(frame, kind)
+		if err != nil {
 			return nil, nil, err
 		}
 		isDelta[i] = kind == kindDelta
@@ -110,7 +111,8 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 		if err != nil {
 			return nil, err
 		}
-		if copies[i], err = f.endFrame(append(frame, old[frameBytes:]...), old[8]); err != nil {
+		copies[i], err = f.endFrame(append(frame, old[frameBytes:]...), old[8])
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -148,8 +150,13 @@ func (f *Files) beginFrame() ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("values: create %s: %w", Name(number), err)
 		}
-		w.file, w.out, w.published, w.dirDirty = &file{number: number}, out, false, true
-		w.buffer, w.offset, w.synced = appendHeader(w.buffer[:0], f.id, number), 0, 0
+		w.file = &file{number: number}
+		w.out = out
+		w.published = false
+		w.dirDirty = true
+		w.buffer = appendHeader(w.buffer[:0], f.id, number)
+		w.offset = 0
+		w.synced = 0
 	}
 	return append(w.buffer, make([]byte, frameBytes)...), nil
 }
@@ -186,7 +193,8 @@ func (f *Files) flush() error {
 		return w.syncErr
 	}
 	w.offset += int64(len(w.buffer))
-	if w.buffer = w.buffer[:0]; cap(w.buffer) > 2*writeBytes {
+	w.buffer = w.buffer[:0]
+	if cap(w.buffer) > 2*writeBytes {
 		w.buffer = nil // do not retain the buffer of a huge value
 	}
 	w.file.bytes.Store(w.offset)
@@ -244,7 +252,9 @@ func (w *writer) close() error {
 		return nil
 	}
 	err := w.out.Close()
-	w.file, w.out, w.buffer = nil, nil, w.buffer[:0]
+	w.file = nil
+	w.out = nil
+	w.buffer = w.buffer[:0]
 	return err
 }
 
@@ -313,7 +323,8 @@ func (f *Files) Reserve(last uint32) (reload bool, err error) {
 	if err := f.removeCreated(); err != nil {
 		return false, err
 	}
-	f.lastPreexisting, f.writer.lastNumber = last, max(f.writer.lastNumber, last)
+	f.lastPreexisting = last
+	f.writer.lastNumber = max(f.writer.lastNumber, last)
 	return reload, nil
 }
 

@@ -57,7 +57,8 @@ func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []
 	}
 	first := n - 1
 	for h := newest; h.state.last > newest.state.snapshot.Index; {
-		if first--; first < 0 {
+		first--
+		if first < 0 {
 			return nil, segments
 		}
 		if h, _, ok = peekHeader(d, id, segments[first].seq); !ok {
@@ -69,7 +70,8 @@ func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []
 		h, size, ok := peekHeader(d, id, segments[i].seq)
 		old[i] = segment{seq: segments[i].seq, size: size, newName: segments[i].newName}
 		if ok {
-			old[i].prevIndex, old[i].prevTerm = h.state.last, h.state.lastTerm
+			old[i].prevIndex = h.state.last
+			old[i].prevTerm = h.state.lastTerm
 		}
 	}
 	return old, segments[first:]
@@ -160,7 +162,8 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 			continue
 		}
 		if span.seq > r.seq {
-			r.seq, r.offset = span.seq, 0
+			r.seq = span.seq
+			r.offset = 0
 		}
 		if err := r.scanSegment(&s); err != nil {
 			r.seq = 0
@@ -181,7 +184,8 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 // seek moves to the newest segment that began before entry lo. No earlier segment has a valid entry
 // from lo on.
 func (r *EntryReader) seek(lo uint64) {
-	r.seq, r.offset = math.MaxUint64, 0
+	r.seq = math.MaxUint64
+	r.offset = 0
 	spans := r.log.Spans()
 	for i := len(spans) - 1; i >= 0; i-- {
 		if spans[i].Before < lo {
@@ -216,7 +220,8 @@ func (r *EntryReader) scanSegment(s *entryScan) error {
 		if !s.add(&rec) {
 			break
 		}
-		r.offset, r.chain = r.offset+recordBytes(len(rec.payload)), rec.crc
+		r.offset = r.offset + recordBytes(len(rec.payload))
+		r.chain = rec.crc
 	}
 	return nil
 }
@@ -270,7 +275,8 @@ func (s *entryScan) add(rec *record) bool {
 		e.Data = data
 	}
 	markReadAcrossTerms.HitIf(len(s.entries) > 0 && s.entries[len(s.entries)-1].GetTerm() != term)
-	s.entries, s.bytes = append(s.entries, e), s.bytes+int64(len(data))
+	s.entries = append(s.entries, e)
+	s.bytes = s.bytes + int64(len(data))
 	s.next++
 	s.full = s.next > s.last || s.bytes >= s.limit
 	return true

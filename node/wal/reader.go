@@ -55,7 +55,8 @@ func (r *reader) bytes(off, n int64) ([]byte, error) {
 			r.chunk = r.chunk[:0]
 			return nil, err
 		}
-		r.chunk, r.start = b, off
+		r.chunk = b
+		r.start = off
 	}
 	b := r.chunk[off-r.start:]
 	return b[:n:n], nil
@@ -91,7 +92,8 @@ func (r *reader) record(off int64) (rec record, ok bool, err error) {
 	if r.crc.checksum(r.seq, off, b[4:]) != f.crc {
 		return rec, false, nil
 	}
-	f.offset, f.payload = off, b[frameBytes:frameBytes+f.length:frameBytes+f.length]
+	f.offset = off
+	f.payload = b[frameBytes : frameBytes+f.length : frameBytes+f.length]
 	return f.record, true, nil
 }
 

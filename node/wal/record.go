@@ -78,7 +78,12 @@ func (e *encoder) reset(seq uint64, offset int64, chain uint32, batch uint64) {
 	if cap(e.buf) > encoderReuseBytesMax {
 		e.buf = nil // do not retain the buffer of a huge batch
 	}
-	e.buf, e.seq, e.offset, e.chain, e.batch, e.recordStart = e.buf[:0], seq, offset, chain, batch, -1
+	e.buf = e.buf[:0]
+	e.seq = seq
+	e.offset = offset
+	e.chain = chain
+	e.batch = batch
+	e.recordStart = -1
 }
 
 // begin starts a record, whose payload is then appended to buf.

@@ -180,7 +180,10 @@ func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err
 			h.id.Cluster, h.id.Member, p.id.Cluster, p.id.Member)
 	}
 	if i == 0 {
-		p.state, p.incarnation, p.batch, p.firstBatch = h.state, h.incarnation, rec.batch, rec.batch
+		p.state = h.state
+		p.incarnation = h.incarnation
+		p.batch = rec.batch
+		p.firstBatch = rec.batch
 	} else {
 		if rec.chain != p.syncedCRC || rec.batch != p.batch {
 			// The header refers to missing batches: the previous segment ends too early.
@@ -202,8 +205,11 @@ func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err
 	if r.size < createdSize {
 		return 0, &CorruptError{File: r.name, Offset: r.size, Reason: fmt.Sprintf("the file ends here, but was created with %d bytes", createdSize)}
 	}
-	p.segments[i].prevIndex, p.segments[i].prevTerm = h.state.last, h.state.lastTerm
-	p.header, p.syncedCRC, p.pending = h, rec.crc, p.pending[:0]
+	p.segments[i].prevIndex = h.state.last
+	p.segments[i].prevTerm = h.state.lastTerm
+	p.header = h
+	p.syncedCRC = rec.crc
+	p.pending = p.pending[:0]
 	next = recordBytes(len(rec.payload))
 	p.headerEnd = next
 	if err := p.matchWatermark(r, 0); err != nil {
@@ -233,7 +239,8 @@ func (p *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset int
 	chain := p.syncedCRC
 	for {
 		rec, ok, err := r.record(off)
-		if p.readErr = nil; err != nil && p.salvage && p.current < len(p.segments)-1 {
+		p.readErr = nil
+		if err != nil && p.salvage && p.current < len(p.segments)-1 {
 			p.readErr, err = err, nil // it may be the unused tail; the next header decides
 		}
 		if err != nil || !ok {
@@ -260,7 +267,9 @@ func (p *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset int
 		}
 		batchStart := p.pending[0].offset
 		clear(p.pending)
-		p.pending, p.batch, p.syncedCRC = p.pending[:0], rec.batch, chain
+		p.pending = p.pending[:0]
+		p.batch = rec.batch
+		p.syncedCRC = chain
 		if err := p.matchWatermark(r, batchStart); err != nil {
 			return 0, err
 		}
@@ -268,7 +277,8 @@ func (p *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset int
 			return 0, err
 		}
 		if p.fits != nil {
-			if p.fitsErr = p.fits(p.entryBytes); p.fitsErr != nil {
+			p.fitsErr = p.fits(p.entryBytes)
+			if p.fitsErr != nil {
 				return 0, p.fitsErr
 			}
 		}
@@ -338,8 +348,12 @@ func (p *replay) newEntry(index, term uint64, kind raftpb.EntryType, data []byte
 	}
 	s := &p.slab[0]
 	p.slab = p.slab[1:]
-	s.index, s.term, s.kind = index, term, kind
-	s.entry.Index, s.entry.Term, s.entry.Type = &s.index, &s.term, &s.kind
+	s.index = index
+	s.term = term
+	s.kind = kind
+	s.entry.Index = &s.index
+	s.entry.Term = &s.term
+	s.entry.Type = &s.kind
 	if len(data) > 0 {
 		s.entry.Data = data
 	}
@@ -374,7 +388,9 @@ func (p *replay) checkTail(r *reader, stopOffset int64) error {
 		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record, and %d bytes that are not zero, more than one write can leave (%d)",
 			dirtyEnd-end, maxBytes)}
 	}
-	p.end, p.chain, p.dirtyEnd = end, chain, dirtyEnd
+	p.end = end
+	p.chain = chain
+	p.dirtyEnd = dirtyEnd
 	return nil
 }
 

@@ -67,7 +67,10 @@ func SalvageAfter(
 	if visitErr != nil {
 		return s, visitErr
 	}
-	s.Identity, s.Incarnation, s.Term, s.Commit = p.header.id, p.incarnation, p.state.term, p.state.commit
+	s.Identity = p.header.id
+	s.Incarnation = p.incarnation
+	s.Term = p.state.term
+	s.Commit = p.state.commit
 	if err != nil {
 		s.Damage = err
 		markSalvagedTail.HitIf(len(p.entries) > 0)

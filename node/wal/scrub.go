@@ -59,7 +59,11 @@ func (s *Scrubber) Next(end Reach, limit int64) (done bool, err error) {
 }
 
 // resetTo moves to the start of a segment, without state from earlier ones.
-func (s *Scrubber) resetTo(seq uint64) { s.seq, s.offset, s.hasPrev = seq, 0, false }
+func (s *Scrubber) resetTo(seq uint64) {
+	s.seq = seq
+	s.offset = 0
+	s.hasPrev = false
+}
 
 var markScrubRemovedSegment = mark.Staged("a WAL segment is removed during a scrub")
 
@@ -75,7 +79,9 @@ func (s *Scrubber) scrubSegment(end Reach, limit int64) (read int64, err error) 
 		return 0, &CorruptError{File: fileName(s.seq, s.log.Spans()[0].newName), Reason: err.Error()}
 	}
 	defer seg.file.Close() // read-only, so a Close error is harmless
-	seg.readBytes, seg.chunk, seg.reuseChunk = max(limit, frameBytes), s.chunk[:0], true
+	seg.readBytes = max(limit, frameBytes)
+	seg.chunk = s.chunk[:0]
+	seg.reuseChunk = true
 	defer func() { s.chunk = seg.chunk }()
 	uncached := limit
 	if s.seq == end.Seq {
@@ -101,9 +107,11 @@ func (s *Scrubber) scrubSegment(end Reach, limit int64) (read int64, err error) 
 		case !ok || rec.chain != s.chain || rec.batch != s.batch+1 || rec.kind == kindHeader:
 			return 0, &CorruptError{File: seg.name, Offset: s.offset, Reason: fmt.Sprintf("no intact record of batch %d, which was synced", s.batch+1)}
 		}
-		s.offset, s.chain = s.offset+recordBytes(len(rec.payload)), rec.crc
+		s.offset = s.offset + recordBytes(len(rec.payload))
+		s.chain = rec.crc
 		if rec.flags&flagLast != 0 {
-			s.batch, s.syncedCRC = rec.batch, rec.crc
+			s.batch = rec.batch
+			s.syncedCRC = rec.crc
 		}
 		read = s.offset - from
 	}

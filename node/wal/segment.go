@@ -121,11 +121,19 @@ func parseHeader(p []byte) (h header, reason string, err error) {
 	for i := range v {
 		v[i] = order.Uint64(p[16+8*i:])
 	}
-	h.id, h.seq, h.incarnation = Identity{v[0], v[1]}, v[2], v[3]
-	h.size, h.firstBatchBytes = int64(v[11]), int64(v[12])
+	h.id = Identity{v[0], v[1]}
+	h.seq = v[2]
+	h.incarnation = v[3]
+	h.size = int64(v[11])
+	h.firstBatchBytes = int64(v[12])
 	s := &h.state
-	s.term, s.vote, s.commit, s.last, s.lastTerm = v[4], v[5], v[6], v[7], v[8]
-	s.hasHardState, s.hasSnapshot = flags&flagHardState != 0, flags&flagSnapshot != 0
+	s.term = v[4]
+	s.vote = v[5]
+	s.commit = v[6]
+	s.last = v[7]
+	s.lastTerm = v[8]
+	s.hasHardState = flags&flagHardState != 0
+	s.hasSnapshot = flags&flagSnapshot != 0
 	s.snapshot = SnapshotMark{Index: v[9], Term: v[10], ConfState: append([]byte(nil), p[headerBytes:]...)}
 	if s.last > 0 {
 		s.runs = []termRun{{s.last, s.lastTerm}}
@@ -221,8 +229,14 @@ func (l *Log) rotate(batchSize int64, incarnation uint64) error {
 			return l.fail("close "+l.name(), err)
 		}
 	}
-	l.file, l.size, l.offset, l.incarnation = f, h.size, next, incarnation
-	l.chain, l.syncedCRC, l.settled, l.syncedEnd = crc, crc, true, next
+	l.file = f
+	l.size = h.size
+	l.offset = next
+	l.incarnation = incarnation
+	l.chain = crc
+	l.syncedCRC = crc
+	l.settled = true
+	l.syncedEnd = next
 	l.segments = append(l.segments, segment{seq: h.seq, size: h.size, prevIndex: h.state.last, prevTerm: h.state.lastTerm,
 		newName: h.newName})
 	l.diskBytes.Add(h.size)
@@ -241,7 +255,8 @@ var (
 // If the disk lacks space, this segment and later ones are smaller; see diskspace.ShrunkSegment.
 func (l *Log) allocateSegment(h *header, minSize, batchSize int64) (port.File, error) {
 	for {
-		h.size, h.firstBatchBytes = roundUp(max(l.segmentBytes.Load(), minSize)), 0
+		h.size = roundUp(max(l.segmentBytes.Load(), minSize))
+		h.firstBatchBytes = 0
 		if batchSize > h.size/largeBatchDivisor {
 			markLargeBatch.Hit()
 			h.firstBatchBytes = batchSize

@@ -40,7 +40,8 @@ func (s *state) addEntry(index, term uint64) string {
 	if term != prevTerm {
 		s.runs = append(s.runs, termRun{index, term})
 	}
-	s.last, s.lastTerm = index, term
+	s.last = index
+	s.lastTerm = term
 	return ""
 }
 
@@ -76,18 +77,23 @@ func (s *state) setSnapshot(m *SnapshotMark, reset bool) string {
 	}
 	if reset {
 		s.runs = append(s.runs[:0], termRun{m.Index, m.Term})
-		s.last, s.lastTerm = m.Index, m.Term
+		s.last = m.Index
+		s.lastTerm = m.Term
 	}
 	for len(s.runs) > 1 && s.runs[1].first <= m.Index {
 		s.runs = s.runs[1:]
 	}
-	s.snapshot, s.hasSnapshot = SnapshotMark{Index: m.Index, Term: m.Term, ConfState: append([]byte(nil), m.ConfState...)}, true
+	s.snapshot = SnapshotMark{Index: m.Index, Term: m.Term, ConfState: append([]byte(nil), m.ConfState...)}
+	s.hasSnapshot = true
 	if s.commit < m.Index {
 		// A snapshot holds only committed entries, so its mark implies a commit index.
-		s.commit, s.hasHardState = m.Index, true
+		s.commit = m.Index
+		s.hasHardState = true
 	}
 	if s.term < m.Term {
-		s.term, s.vote, s.hasHardState = m.Term, 0, true
+		s.term = m.Term
+		s.vote = 0
+		s.hasHardState = true
 	}
 	return ""
 }
@@ -103,7 +109,10 @@ func (s *state) setHardState(term, vote, commit uint64) string {
 	case commit > s.last:
 		return fmt.Sprintf("commit index %d beyond the last entry, %d", commit, s.last)
 	}
-	s.term, s.vote, s.commit, s.hasHardState = term, vote, commit, true
+	s.term = term
+	s.vote = vote
+	s.commit = commit
+	s.hasHardState = true
 	return ""
 }
 

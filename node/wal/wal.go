@@ -233,7 +233,10 @@ func (l *Log) writeAndSync() error {
 	}
 	l.offset += int64(len(data))
 	l.batch++
-	l.chain, l.syncedCRC, l.settled, l.syncedEnd = crc, crc, false, l.offset
+	l.chain = crc
+	l.syncedCRC = crc
+	l.settled = false
+	l.syncedEnd = l.offset
 	l.recordSync(int64(len(data)))
 	return nil
 }
@@ -262,7 +265,8 @@ func (l *Log) Settle() error {
 		return l.fail("write", err)
 	}
 	l.offset += int64(len(data))
-	l.chain, l.settled = crc, true
+	l.chain = crc
+	l.settled = true
 	return nil
 }
 
@@ -351,7 +355,8 @@ func (l *Log) Close() error {
 	if e := l.file.Close(); e != nil && err == nil {
 		err = fmt.Errorf("wal: close: %w", e)
 	}
-	l.file, l.err = nil, ErrClosed
+	l.file = nil
+	l.err = ErrClosed
 	return err
 }
 

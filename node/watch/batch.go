@@ -68,8 +68,14 @@ var markBatchFull = mark.New("a revision does not fit into the current watch res
 // least one whole revision, unless that revision is large. It may block on the disk, and fails if a
 // value is unreadable.
 func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until int64, limits batchLimits) (err error) {
-	b.events, b.ends, b.encoded = b.events[:0], b.ends[:0], nil
-	b.next, b.cost, b.scanned, b.revisions, b.large = until+1, 0, 0, 0, false
+	b.events = b.events[:0]
+	b.ends = b.ends[:0]
+	b.encoded = nil
+	b.next = until + 1
+	b.cost = 0
+	b.scanned = 0
+	b.revisions = 0
+	b.large = false
 	size, last := 0, from-1
 	priorEvents, priorBytes := 0, 0 // the events of revisions before last
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
@@ -93,20 +99,25 @@ func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until i
 			continue
 		}
 		n := sizeEventField(e, c.options.has(withPrevKV))
-		if size += n; limits.splitsBatch(priorEvents, priorBytes, n, size) {
+		size += n
+		if limits.splitsBatch(priorEvents, priorBytes, n, size) {
 			// This revision starts the next batch.
 			markBatchFull.Hit()
 			clear(b.events[priorEvents:])
-			b.events, size, b.next = b.events[:priorEvents], priorBytes, rev
+			b.events = b.events[:priorEvents]
+			size = priorBytes
+			b.next = rev
 			break
 		}
-		if b.cost += n; len(b.events) == priorEvents {
+		b.cost += n
+		if len(b.events) == priorEvents {
 			b.cost += limits.revisionCost
 			b.revisions++
 		}
 		if len(b.events) > 0 && size > limits.bytes { // all events belong to this revision
 			b.clearEvents()
-			b.next, b.large = rev+1, true
+			b.next = rev + 1
+			b.large = true
 			break
 		}
 		b.events = append(b.events, e)
@@ -147,7 +158,8 @@ func (b *batch) encode(buf []byte, prevKV bool) (err error) {
 // clearEvents drops the events, so that the scratch slice keeps no versions alive.
 func (b *batch) clearEvents() {
 	clear(b.events)
-	b.events, b.encoded = b.events[:0], nil
+	b.events = b.events[:0]
+	b.encoded = nil
 }
 
 // scratchEvents is the largest event capacity that a stream keeps between steps. It saves live

@@ -92,7 +92,8 @@ func (c *cohort) moveTo(next int64) {
 }
 
 func (c *cohort) add(w *watcher) {
-	w.cohort, w.slot = c, len(c.watchers)
+	w.cohort = c
+	w.slot = len(c.watchers)
 	c.watchers = append(c.watchers, w)
 	c.maxWatcherNext = max(c.maxWatcherNext, w.next)
 }
@@ -132,7 +133,8 @@ func (q *queue) push(c *cohort) {
 	if q.head > 16 && q.head > len(q.waiting)/2 {
 		n := copy(q.waiting, q.waiting[q.head:])
 		clear(q.waiting[n:])
-		q.waiting, q.head = q.waiting[:n], 0
+		q.waiting = q.waiting[:n]
+		q.head = 0
 	}
 	q.waiting = append(q.waiting, c)
 }
@@ -148,7 +150,8 @@ func (q *queue) pop() *cohort {
 			return c
 		}
 	}
-	q.waiting, q.head = q.waiting[:0], 0
+	q.waiting = q.waiting[:0]
+	q.head = 0
 	return nil
 }
 

@@ -129,7 +129,8 @@ func (s *Stream) topicFor(sp span, head int64, auth authState) *topic {
 	t := &topic{span: sp, slot: len(s.topics)}
 	t.interest = &Interest{span: sp, wake: func() { s.wakeTopic(t) }}
 	if s.options.May != nil {
-		t.interest.onAuthChange, t.interest.authState = s.handleAuthChange, auth
+		t.interest.onAuthChange = s.handleAuthChange
+		t.interest.authState = auth
 	}
 	s.bySpan[sp] = t
 	s.topics = append(s.topics, t)

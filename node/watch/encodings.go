@@ -70,7 +70,8 @@ func (s *Encodings) list() []*encoding {
 func (s *Encodings) add(e *encoding) {
 	list, bytes := append(make([]*encoding, 0, encodingsMax), e), len(e.bytes)
 	for _, older := range s.list() {
-		if bytes += len(older.bytes); bytes > encodingsBytesMax || len(list) == encodingsMax {
+		bytes += len(older.bytes)
+		if bytes > encodingsBytesMax || len(list) == encodingsMax {
 			break
 		}
 		list = append(list, older)

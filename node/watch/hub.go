@@ -88,7 +88,8 @@ func (h *Hub) Publish(v *statemachine.View, restored bool) {
 		h.matchEvents(events)
 		h.markMatches()
 	}
-	h.publishedRev, h.view = head, v
+	h.publishedRev = head
+	h.view = v
 	h.wake()
 	// This store must come last. A stream that loads the new value must find every marked topic on
 	// its ready stack, or it would skip their events.
@@ -177,7 +178,8 @@ func (h *Hub) markMatches() {
 
 func (h *Hub) clearMatches() {
 	for _, a := range h.matched {
-		a.first, a.last = 0, 0
+		a.first = 0
+		a.last = 0
 	}
 	clear(h.matched)
 	h.matched = h.matched[:0]
@@ -206,7 +208,8 @@ func (h *Hub) Attach(i *Interest, from int64) {
 	}
 	i.first.Store(0) // discard a mark from an earlier attachment
 	h.all.add(i)
-	i.set, i.minRev = h.setFor(i.span), from
+	i.set = h.setFor(i.span)
+	i.minRev = from
 	i.set.interests.add(i)
 	first, last := h.matchingRevisions(i.span, max(from, 1))
 	if first != 0 && i.mark(first, last) {

@@ -23,7 +23,8 @@ func (r *interestList) add(i *Interest) {
 
 func (r *interestList) remove(i *Interest) {
 	r.items[i.slot[r.slotIndex]] = nil
-	if r.holes++; r.holes < 16 || r.holes <= len(r.items)/2 {
+	r.holes++
+	if r.holes < 16 || r.holes <= len(r.items)/2 {
 		return
 	}
 	kept := make([]*Interest, 0, r.len())
@@ -33,5 +34,6 @@ func (r *interestList) remove(i *Interest) {
 			kept = append(kept, i)
 		}
 	}
-	r.items, r.holes = kept, 0
+	r.items = kept
+	r.holes = 0
 }

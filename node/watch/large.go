@@ -73,7 +73,8 @@ func (s *Stream) appendLarge(l *Large, v *statemachine.View, out []Response) []R
 			r = Response{WatchID: w.id, Revision: v.Revision(), Canceled: true, CancelReason: reason}
 			s.removeWatcher(w)
 		}
-		w.sentEvents, w.progressDue = true, false
+		w.sentEvents = true
+		w.progressDue = false
 		out = append(out, r)
 	}
 	s.progress.sentRev = max(s.progress.sentRev, l.revision)
@@ -183,7 +184,8 @@ func (r *largeReader) append(dst []byte, maxBytes int) (_ []byte, n int, err err
 			return nil, 0, r.abortError(err.Error())
 		}
 		dst = appendEventField(dst, e, prevKV)
-		n, r.read = n+1, r.read+1
+		n = n + 1
+		r.read = r.read + 1
 	}
 	return dst, n, nil
 }

@@ -38,7 +38,8 @@ func (s *Stream) NotifyProgress() {
 	s.forEachCohort(func(c *cohort) {
 		for _, w := range c.watchers {
 			if w.progressNotify {
-				w.progressDue, w.sentEvents = !w.sentEvents, false
+				w.progressDue = !w.sentEvents
+				w.sentEvents = false
 			}
 			if w.progressDue {
 				p.due++

@@ -72,7 +72,12 @@ func (r *Response) Message(h *pb.ResponseHeader) *pb.WatchResponse {
 	if h != nil {
 		h.Revision = r.Revision
 	}
-	m.Header, m.WatchId, m.Created, m.Canceled = h, r.WatchID, r.Created, r.Canceled
-	m.CompactRevision, m.CancelReason, m.Fragment = r.CompactRevision, r.CancelReason, r.Fragment
+	m.Header = h
+	m.WatchId = r.WatchID
+	m.Created = r.Created
+	m.Canceled = r.Canceled
+	m.CompactRevision = r.CompactRevision
+	m.CancelReason = r.CancelReason
+	m.Fragment = r.Fragment
 	return m
 }

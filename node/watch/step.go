@@ -53,7 +53,8 @@ func (s *Stream) StepWithin(scope Scope, maxMemory int) Step {
 	}
 	step := s.result
 	s.result = Step{}
-	step.Out, step.More = out, more
+	step.Out = out
+	step.More = more
 	step.Live, step.Behind = s.live.len() > 0, s.behind.len() > 0
 	step.Memory = maxMemory - s.memoryLeft
 	return step
@@ -152,7 +153,8 @@ func (s *Stream) takeMarks() {
 	var marked *topic // the stack, reversed
 	for t := s.ready.Swap(nil); t != nil; {
 		next := t.nextReady
-		t.nextReady, marked = marked, t
+		t.nextReady = marked
+		marked = t
 		t = next
 	}
 	if marked != nil {
@@ -228,7 +230,8 @@ func (s *Stream) runCohort(c *cohort, v *statemachine.View, budget int, inMemory
 		events, _ = c.events(v, s.options.Seek) // empty if everything up to until is compacted
 	}
 	limits := batchLimits{cost: budget, bytes: s.options.PackBytes, events: s.options.PackEvents, shared: s.options.Encodings, inMemoryOnly: inMemoryOnly}
-	if limits.sharedMinBytes = cmp.Or(s.options.SharedBytes, sharedBytesDefault); c.live {
+	limits.sharedMinBytes = cmp.Or(s.options.SharedBytes, sharedBytesDefault)
+	if c.live {
 		limits.sharedMinBytes = cmp.Or(s.options.SharedBytes, sharedBytesLiveDefault)
 	}
 	limits.memory = s.memoryLeft
@@ -373,7 +376,8 @@ func (s *Stream) appendEvents(c *cohort, first, end int, revision int64, out []R
 		if from >= end {
 			continue
 		}
-		w.sentEvents, w.progressDue = true, false
+		w.sentEvents = true
+		w.progressDue = false
 		whole := Response{WatchID: w.id, Revision: revision, Events: b.bytes(from, end), EventCount: end - from}
 		if s.shouldFragment(w, len(whole.Events)) {
 			out = b.appendFragments(out, whole, from, s.options.FragmentBytes)
@@ -399,7 +403,9 @@ func (b *batch) appendFragments(out []Response, whole Response, from, limit int)
 	for end := from + whole.EventCount; from < end; {
 		to := min(end, b.fragmentEnd(from, limit-responseOverheadBytes))
 		part := whole
-		part.Events, part.EventCount, part.Fragment = b.bytes(from, to), to-from, to < end
+		part.Events = b.bytes(from, to)
+		part.EventCount = to - from
+		part.Fragment = to < end
 		out = append(out, part)
 		from = to
 	}

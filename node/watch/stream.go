@@ -201,8 +201,15 @@ func (s *Stream) Close() {
 	s.closed = true
 	s.starved = nil
 	s.Unpin()
-	s.watchers, s.topics, s.bySpan = nil, nil, nil
-	s.controlResponses, s.out, s.live, s.behind, s.progress, s.batch = nil, nil, queue{}, queue{}, progress{}, batch{}
+	s.watchers = nil
+	s.topics = nil
+	s.bySpan = nil
+	s.controlResponses = nil
+	s.out = nil
+	s.live = queue{}
+	s.behind = queue{}
+	s.progress = progress{}
+	s.batch = batch{}
 }
 
 // removeWatcher removes w, and its cohort if that becomes empty.

@@ -102,7 +102,9 @@ func (a *administrator) runSteps(steps []proto.Message, done func()) {
 	a.send(steps[0], func(certain bool) {
 		pause := 200 * time.Millisecond // it may have to log in
 		if certain {
-			a.anyLogged, steps, pause = true, steps[1:], 50*time.Millisecond
+			a.anyLogged = true
+			steps = steps[1:]
+			pause = 50 * time.Millisecond
 		}
 		a.Run.World.After(a.Chance.Duration(pause/10, pause), world.Client, func() { a.runSteps(steps, done) })
 	})
@@ -129,7 +131,8 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 			a.recordPassword(m)
 		} else if client.Says(o.Err, errTextOlderBuilds) || r.Healed && a.hasOlderBuild() {
 			verdict.NoUsers.If(&r.Counts, true)
-			if a.settled = r.Healed; !a.settled {
+			a.settled = r.Healed
+			if !a.settled {
 				a.scheduleNext()
 			}
 			return
@@ -289,17 +292,21 @@ func (a *administrator) drawGrant(role string) *pb.AuthRoleGrantPermissionReques
 	p := &authpb.Permission{PermType: authpb.Permission_Type(c.Weighted([]int{3, 5, 4})), Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}
 	switch c.Weighted([]int{4, 2, 2, 1, 1}) {
 	case 1:
-		p.Key, p.RangeEnd = key(c.Intn(6)), nil
+		p.Key = key(c.Intn(6))
+		p.RangeEnd = nil
 	case 2:
 		p.Key = key(c.Intn(4))
 		p.RangeEnd = key(c.Intn(8)) // possibly empty
 	case 3:
-		p.Key, p.RangeEnd = key(c.Intn(3)), []byte{0}
+		p.Key = key(c.Intn(3))
+		p.RangeEnd = []byte{0}
 	case 4:
-		p.Key, p.RangeEnd = []byte{0}, []byte{0}
+		p.Key = []byte{0}
+		p.RangeEnd = []byte{0}
 	}
 	if a.sharedKeyRNG.Permille(400) {
-		p.Key, p.RangeEnd = []byte(sharedLeaseKeys[a.sharedKeyRNG.Intn(len(sharedLeaseKeys))]), nil
+		p.Key = []byte(sharedLeaseKeys[a.sharedKeyRNG.Intn(len(sharedLeaseKeys))])
+		p.RangeEnd = nil
 	}
 	r := &pb.AuthRoleGrantPermissionRequest{Name: role, Perm: p}
 	a.granted = append(a.granted, r)

@@ -108,7 +108,8 @@ func (t *backupDownload) restore() {
 		b.Leases = append(b.Leases, l.ID)
 		return true
 	})
-	if b.Hash, _, err = v.HashKV(0); err != nil {
+	b.Hash, _, err = v.HashKV(0)
+	if err != nil {
 		fail("has no hash of its newest revision", err)
 		return
 	}

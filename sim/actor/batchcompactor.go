@@ -85,7 +85,8 @@ func (g *batchCompactor) sendBatch() {
 
 // onDone schedules the next batch once all requests have ended.
 func (g *batchCompactor) onDone() {
-	if g.pending--; g.pending == 0 {
+	g.pending--
+	if g.pending == 0 {
 		g.scheduleNext()
 	}
 }

@@ -63,7 +63,8 @@ func (w *burstLister) burst() {
 		// member.
 		timeout := max(w.Chance.Duration(0, 2*time.Second+2*w.StallsFor), time.Millisecond)
 		e := w.Prepare(timeout, w.drawList(), func(client.Reply) {})
-		e.There, e.Hasty = delay, true
+		e.There = delay
+		e.Hasty = true
 		e.SetOut()
 	}
 }

@@ -53,7 +53,8 @@ func (o *electionObserver) connect() {
 	s.Open = func() *client.Link {
 		auth := o.Enter(s.Res, q)
 		if auth.Call != nil {
-			o.accessCall, auth.Call.Stands = auth.Call, true
+			o.accessCall = auth.Call
+			auth.Call.Stands = true
 		}
 		l := o.Link(s.Res, serve.Observe.Path, auth.Who)
 		l.Quit = func() { o.handleStreamEnd(s, nil) }
@@ -106,9 +107,11 @@ func (o *electionObserver) monitor(s *client.Stream) {
 
 func (o *electionObserver) reconnect() {
 	o.stream.HangUp()
-	o.record.Live, o.stream = false, nil
+	o.record.Live = false
+	o.stream = nil
 	if o.accessCall != nil {
-		o.accessCall.Stands, o.accessCall = false, nil
+		o.accessCall.Stands = false
+		o.accessCall = nil
 	}
 	o.scheduleConnect()
 }

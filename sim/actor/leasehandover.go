@@ -40,7 +40,8 @@ func (h *leaseHandover) handOver(held bool) {
 	var due int64 // when the new lease's checkpoint is due
 	pending := 1
 	finish := func() {
-		if pending--; pending > 0 {
+		pending--
+		if pending > 0 {
 			return
 		}
 		wait := rng.Duration(0, 800*time.Millisecond)

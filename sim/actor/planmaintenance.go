@@ -40,14 +40,16 @@ func (p *planMaintenance) send(e *plan.Event) {
 		if p.defragmenter == nil {
 			p.defragmenter = newDefragmenter(r)
 		}
-		p.defragmenter.At, p.defragmenter.Told = to, e
+		p.defragmenter.At = to
+		p.defragmenter.Told = e
 		p.defragmenter.defragment(func() {})
 	case *pb.SnapshotRequest:
 		if p.backupClient == nil {
 			p.backupClient = newBackupClient(r)
 			p.backupClient.followsPlan = true
 		}
-		p.backupClient.At, p.backupClient.Told = to, e
+		p.backupClient.At = to
+		p.backupClient.Told = e
 		p.backupClient.takeBackup()
 	case *pb.DowngradeRequest:
 		if p.downgrader == nil {
@@ -55,7 +57,9 @@ func (p *planMaintenance) send(e *plan.Event) {
 			r.World.At(r.Setup.Trouble, world.Client, p.endDowngrade)
 		}
 		if !p.downgradePending {
-			p.downgradePending, p.downgrader.At, p.downgrader.Told = true, to, e
+			p.downgradePending = true
+			p.downgrader.At = to
+			p.downgrader.Told = e
 			p.downgrader.send(q, func() { p.downgradePending = false })
 		}
 	}

@@ -23,7 +23,8 @@ func (s *membershipOperator) sendPlanned(e *plan.Event) {
 	if id := client.MemberIn(request); id != nil {
 		*id = uint64(member.Peer.ID)
 	}
-	s.At, s.Told = to, e
+	s.At = to
+	s.Told = e
 	if _, moves := request.(*pb.MoveLeaderRequest); moves {
 		s.requestTransfer(&s.Connection, member, func() {})
 	} else {

@@ -31,7 +31,8 @@ func addQuotaOperator(r *Actors) {
 		o := &quotaOperator{Client: r.Add(), actors: r}
 		r.ActAs(&o.Connection, "operator", client.RootUser)
 		o.scheduleAlarmCheck(5 * time.Second)
-		o.writer, r.hasQuotaOperator = addKubeWriter(r), true
+		o.writer = addKubeWriter(r)
+		r.hasQuotaOperator = true
 	}
 }
 

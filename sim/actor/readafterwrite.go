@@ -29,7 +29,8 @@ func addReadAfterWrite(r *Actors) {
 	}
 	e := &readAfterWrite{actors: r, rng: r.World.Stream("echoes"), early: r.Add(), late: r.Add(), putOp: -1}
 	e.early.Done, e.late.Done = func(bool) {}, func(bool) {}
-	r.OnPut, r.OnAnswer = e.onPut, e.onAnswer
+	r.OnPut = e.onPut
+	r.OnAnswer = e.onAnswer
 }
 
 // onPut is called when a client has sent a put.

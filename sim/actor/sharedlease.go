@@ -83,7 +83,8 @@ func (s *sharedLeaseClient) acquire(remaining int) {
 	rec := s.QueueUp(s.name)
 	s.records = append(s.records, rec)
 	onDone := func() {
-		if s.pending--; s.pending == 0 {
+		s.pending--
+		if s.pending == 0 {
 			s.hold(remaining)
 		}
 	}

@@ -51,7 +51,8 @@ func (l *slowCompactor) act() {
 	}
 	bursting := len(alarms) > 0 && l.burstLeft > 0
 	if bursting {
-		l.burstLeft, l.hasKey = l.burstLeft-1, false
+		l.burstLeft = l.burstLeft - 1
+		l.hasKey = false
 	}
 	switch {
 	case r.Healed || r.HistoryFull():

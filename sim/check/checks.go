@@ -86,10 +86,12 @@ func newLedger(cluster uint64) ledger {
 // BeginAnew resets the checks for a new cluster, whose initial state contains the given requests.
 func (c *Checks) BeginAnew(first *statemachine.View, held []linearizability.Applied) {
 	index, _ := first.Applied()
-	c.ledger, c.Rosters = newLedger(c.Setup.Node.ClusterID), replicas.Members{}
+	c.ledger = newLedger(c.Setup.Node.ClusterID)
+	c.Rosters = replicas.Members{}
 	c.Log, c.Next, c.format = held, index+1, first.Format()
 	c.serving = first.ClusterVersion() != ""
-	c.First, c.Signed = make([]linearizability.Moment, index), make([]bool, index)
+	c.First = make([]linearizability.Moment, index)
+	c.Signed = make([]bool, index)
 	c.sendQueue.sizes = make([]int, index)
 }
 
@@ -154,7 +156,8 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 	c.applied[origin], c.Newest[b.Proposer] = true, b.Incarnation
 	c.checkShipNote(b.Note)
 	if b.Raise > c.format {
-		c.format, c.upgradeIndex = b.Raise, e.Index
+		c.format = b.Raise
+		c.upgradeIndex = e.Index
 		ps.checkBarrier()
 		c.checkFormatUpgrade(e.Term, b.Raise)
 	}

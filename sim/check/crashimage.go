@@ -124,7 +124,8 @@ func (c *memberCopy) ports() node.Ports {
 // open starts the copy, and reports whether it succeeded.
 func (c *memberCopy) open() bool {
 	var err error
-	if c.Member, err = node.Open(c.config(), c.ports()); err != nil {
+	c.Member, err = node.Open(c.config(), c.ports())
+	if err != nil {
 		c.fail("recoverability", "it would not start: %v", err)
 		return false
 	}

@@ -82,7 +82,8 @@ func (l timedLane) Run(work, done func()) {
 		}
 	}, func() {
 		i := slices.Index(g.pendingSince, now)
-		g.pendingSince, g.margin = slices.Delete(g.pendingSince, i, i+1), m
+		g.pendingSince = slices.Delete(g.pendingSince, i, i+1)
+		g.margin = m
 		done()
 	})
 }
@@ -92,7 +93,8 @@ func (ps *processState) currentMargin(stored int64) (m spaceMargin) {
 	disk, _ := ps.Seat.Host.Disk("snap").Peek()
 	for _, snap := range listSnapshots(disk) {
 		if snap.Index == ps.Member.Status().SnapshotIndex {
-			m.referenced, m.snapshotBytes = ps.referencedFiles(disk, snap), min(snap.Bytes, stored)
+			m.referenced = ps.referencedFiles(disk, snap)
+			m.snapshotBytes = min(snap.Bytes, stored)
 		}
 	}
 	return m
@@ -115,7 +117,8 @@ func (ps *processState) checkCleaningMargin(files []uint32) {
 func (ps *processState) deferGarbageCheck(ticks int) {
 	c := ps.checks
 	verdict.Garbage.SkipIf(&c.Counts, ps.garbage.dueAt != 0, verdict.BusyCollector)
-	ps.garbage.deferredUntil, ps.garbage.dueAt = max(ps.garbage.deferredUntil, c.World.Now()+c.Setup.Ticks(ticks)), 0
+	ps.garbage.deferredUntil = max(ps.garbage.deferredUntil, c.World.Now()+c.Setup.Ticks(ticks))
+	ps.garbage.dueAt = 0
 }
 
 // detectCollectorDelays defers the check if anything keeps the member from collecting.
@@ -186,7 +189,8 @@ func (ps *processState) checkGarbage() {
 		return
 	}
 	ps.detectCollectorDelays()
-	if g.checkedAt = now; now <= g.deferredUntil {
+	g.checkedAt = now
+	if now <= g.deferredUntil {
 		return
 	}
 	if g.dueAt == 0 {
@@ -198,7 +202,8 @@ func (ps *processState) checkGarbage() {
 		g.dueAt = now + c.Setup.Ticks(CollectTicks+readTicks*max(0, len(listSnapshots(disk))-1))
 		g.newest, g.referenced, g.stored = files[len(files)-1].Number, ps.referencedBytes(), 0
 	}
-	if g.stored = max(g.stored, Stored(ps.Process)); now < g.dueAt {
+	g.stored = max(g.stored, Stored(ps.Process))
+	if now < g.dueAt {
 		return
 	}
 	g.dueAt = 0

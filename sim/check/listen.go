@@ -60,7 +60,8 @@ type processState struct {
 
 func (c *Checks) stateOf(p *cluster.Process) *processState {
 	ps := cluster.Local[processState](p)
-	ps.Process, ps.checks = p, c
+	ps.Process = p
+	ps.checks = c
 	return ps
 }
 

@@ -35,7 +35,8 @@ func (q *sendQueue) waitTime(l *node.Limits, e node.LogEntry, appliedAt map[uint
 	before, inMessage, bytes := 0, len(e.Data), 0
 	for i := e.Index - 1; i > 0 && appliedAt[i] > written; i-- {
 		size := q.sizes[i-1]
-		if inMessage += size; inMessage > perMessage {
+		inMessage += size
+		if inMessage > perMessage {
 			before, inMessage = before+1, size
 		}
 		if before > 0 {

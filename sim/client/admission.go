@@ -28,7 +28,8 @@ func (s *leaderState) update(leader port.MemberID, now port.Instant) {
 	if s.leader == 0 || leader == 0 {
 		s.since = now
 	}
-	if s.leader = leader; leader != 0 {
+	s.leader = leader
+	if leader != 0 {
 		s.changes++
 	}
 }

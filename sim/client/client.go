@@ -197,7 +197,8 @@ func (c *Client) startCall(e *Call, op int, msg proto.Message, cred credential) 
 		r.status.checkResponse(e.To, m, a.index, start)
 	}
 	l.Finished = func(err error) {
-		if a.Err = err; err != nil {
+		a.Err = err
+		if err != nil {
 			a.Response = nil
 		}
 		if errors.Is(err, serve.ErrStalled) {
@@ -221,7 +222,10 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 	if a.caller != nil {
 		o.By = *a.caller
 	}
-	o.Err, o.Index, o.Position, o.Incarnation = a.Err, a.index, a.position, uint64(incarnation)
+	o.Err = a.Err
+	o.Index = a.index
+	o.Position = a.position
+	o.Incarnation = uint64(incarnation)
 	if isAnyOf(a.Err, rpctypes.ErrGRPCUserEmpty) && r.tokenMayBeExpired(o.By, r.Now()) {
 		// a member that has not yet applied AuthEnable ignores an expired token
 		o.By = model.Caller{}

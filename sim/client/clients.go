@@ -116,7 +116,8 @@ func New(checks *check.Checks) *Clients {
 		tokenLastUse: map[string]*int64{}}
 	r.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
 		c.Setup.Node.ElectionTicks)
-	r.transport, r.status = newHTTP2Transport(r), &statusChecker{run: r, leaderByTerm: map[uint64]uint64{}}
+	r.transport = newHTTP2Transport(r)
+	r.status = &statusChecker{run: r, leaderByTerm: map[uint64]uint64{}}
 	r.Damage = damage.New(checks)
 	checks.OnPutOff = r.countConflictAbort
 	c.On.Starting.Add(r.transport.handleRestart)
@@ -158,7 +159,8 @@ func stateOf(p *cluster.Process) *processState { return cluster.Local[processSta
 // CloseDoor gracefully shuts down a stopped member's client API server: every call gets a response.
 func (r *Clients) CloseDoor(p *cluster.Process, done func()) {
 	stateOf(p).runtime.Close()
-	p.Seat.Process, p.Seat.Stopping = nil, false
+	p.Seat.Process = nil
+	p.Seat.Stopping = false
 	p.Seat.Host.Leave()
 	r.transport.drain(p, done)
 }
@@ -174,7 +176,8 @@ func (r *Clients) AddMix() {
 			&c.Connection,
 			strconv.Itoa(c.ID),
 			append([]string{StaffUser, RootUser}, Guests...)...)
-		if c.plannable = true; !c.followsPlan() {
+		c.plannable = true
+		if !c.followsPlan() {
 			c.Think()
 		}
 	}

@@ -187,7 +187,9 @@ func (e *Call) Arrive() {
 // Open creates the call's server side. It runs in a turn.
 func (e *Call) Open(path string, caller call.Caller) *Link {
 	l := e.conn.Link(e.To.Process, path, caller)
-	e.Link, l.deadline, l.Quit = l, e, e.GiveUp
+	e.Link = l
+	l.deadline = e
+	l.Quit = e.GiveUp
 	l.clientPresent = func() bool { return e.Over != nil }
 	if e.wire != nil && e.wire.renewals == nil {
 		l.Sent = e.sendMessage

@@ -87,7 +87,8 @@ func (s *http2Transport) trySend(call *Call) bool {
 		s.sendRenewal(c)
 	} else {
 		b := s.openStream(call.conn, call.To, call.request)
-		c.stream, b.call = b, c
+		c.stream = b
+		b.call = c
 		b.sendRequest(b.conn.encodePadded(call.request.message), c.Arrive)
 	}
 	if c.LostThere {

@@ -210,7 +210,8 @@ func (w *http2Conn) read(b []byte) {
 
 // Soon implements frontend.Transport, like the methods below.
 func (w *http2Conn) Soon(t frontend.Task, _ bool) {
-	if w.tasks = append(w.tasks, t); !w.reading {
+	w.tasks = append(w.tasks, t)
+	if !w.reading {
 		w.runInTurn(w.runTasks)
 	}
 }
@@ -223,7 +224,8 @@ func (w *http2Conn) runTasks() {
 	for i := 0; i < len(w.tasks); i++ {
 		w.tasks[i].Run()
 	}
-	w.tasks, w.reading = nil, false
+	w.tasks = nil
+	w.reading = false
 	w.Flush()
 }
 
@@ -279,7 +281,8 @@ func (w *http2Conn) Flush() {
 		return
 	}
 	out := w.front.Output(w.buffer)
-	w.buffer, w.writing = nil, true
+	w.buffer = nil
+	w.writing = true
 	// With a tiny output buffer, waiting for each delivery would allow only a few KB/s.
 	buffered := w.transport.run.Calm.On && w.transport.serverConfig.MaxOutput > 0 && w.transport.serverConfig.MaxOutput < steadyWindow/16
 	if buffered {
@@ -295,7 +298,8 @@ func (w *http2Conn) Flush() {
 			}
 			w.deliverToClient(piece)
 			if end && !buffered {
-				w.buffer, w.writing = out[:0], false
+				w.buffer = out[:0]
+				w.writing = false
 				w.resumeServer()
 			}
 		})
@@ -336,7 +340,8 @@ func (w *http2Conn) resumeServer() {
 func (s *http2Transport) drain(process *cluster.Process, done func()) {
 	remaining := 1
 	onDrained := func() {
-		if remaining--; remaining == 0 {
+		remaining--
+		if remaining == 0 {
 			done()
 		}
 	}
@@ -368,7 +373,8 @@ func (s *http2Transport) handleRestart(seat *cluster.Seat) {
 const drainTimeout = 3 * time.Second
 
 func (w *http2Conn) drain(onDrained func()) {
-	w.onDrained, w.timerAt = onDrained, 0
+	w.onDrained = onDrained
+	w.timerAt = 0
 	for _, b := range slices.Clone(w.streams) {
 		if !b.method.Unary {
 			b.finish(rpctypes.ErrGRPCStopped, func() {})

@@ -171,7 +171,8 @@ func (b *http2Stream) accept(w *http2Conn, s *frontend.Stream) {
 		b.fail("unexpectedly arrived at %s, for %s, with token %q", w.to.Name, s.Method().Path, token)
 		return
 	}
-	b.accepted, b.stream = true, s
+	b.accepted = true
+	b.stream = s
 	s.Own(b)
 	switch p := b.call; {
 	case p != nil && w.onDrained != nil:
@@ -205,7 +206,9 @@ func (b *http2Stream) Run() {
 			return
 		}
 		p := b.toServer[0]
-		b.toServer, b.lastRequest, b.conn.transport.delivering = b.toServer[1:], p.bytes, b
+		b.toServer = b.toServer[1:]
+		b.lastRequest = p.bytes
+		b.conn.transport.delivering = b
 		p.onArrival()
 		b.conn.transport.delivering = nil
 	}
@@ -218,7 +221,10 @@ func (b *http2Stream) Run() {
 }
 
 // attach makes l the call that serves the stream.
-func (b *http2Stream) attach(l *Link) { b.link, l.wire = l, b }
+func (b *http2Stream) attach(l *Link) {
+	b.link = l
+	l.wire = b
+}
 
 // sendResponse sends the call's latest response to the client, where onArrival runs. It is called
 // in a turn.
@@ -262,14 +268,17 @@ func (b *http2Stream) flush() {
 // closeServer finishes the member's side of the stream.
 func (b *http2Stream) closeServer(s *status.Status) {
 	stream := b.stream
-	b.stream, b.unsent, b.blocked = nil, nil, false
+	b.stream = nil
+	b.unsent = nil
+	b.blocked = false
 	stream.Finish(s)
 	b.link.cancel()
 }
 
 // abandon ends a stream whose client has gone. It runs in a turn.
 func (b *http2Stream) abandon() {
-	if b.trailer = nil; b.call != nil {
+	b.trailer = nil
+	if b.call != nil {
 		b.call.cancel()
 	}
 	b.closeServer(status.New(codes.DeadlineExceeded, "abandoned"))

@@ -229,7 +229,8 @@ func (r *Clients) newGate() *call.Gate {
 	}
 	g := *r.Gate
 	clock := func() time.Time { return time.Unix(1_800_000_000, 0).Add(r.World.Now()) }
-	g.Tokens, g.Secrets = token.NewSimple(r.Setup.Node.ClusterID, r.Setup.TokenTTL, clock), r.secrets
+	g.Tokens = token.NewSimple(r.Setup.Node.ClusterID, r.Setup.TokenTTL, clock)
+	g.Secrets = r.secrets
 	if r.Setup.SignedTokens {
 		signed, err := token.NewJWT(token.JWTOptions{Method: "HS256", Private: []byte("a key for simulated tokens"), TTL: r.Setup.TokenTTL}, clock)
 		if err != nil {

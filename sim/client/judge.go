@@ -91,7 +91,8 @@ func (r *Clients) Judge() (visualize func(io.Writer) error) {
 		return memberRequestGroup(ops[i].Request)
 	}, porcupineTimeout)
 	r.Violated(v)
-	r.Counts.Judged, r.Counts.Undecided = uint64(report.Judged), uint64(report.Undecided)
+	r.Counts.Judged = uint64(report.Judged)
+	r.Counts.Undecided = uint64(report.Undecided)
 	for i := range r.History {
 		if r.History[i].Outcome == linearizability.Answered {
 			r.Counts.PorcupineSkipped++
@@ -213,7 +214,8 @@ func (r *Clients) countConflictAbort(a linearizability.Applied) {
 		return
 	}
 	name := string(ops[0].GetRequestPut().GetValue())
-	if r.conflictAborts[name]++; r.conflictAborts[name] > maxConflictAborts {
+	r.conflictAborts[name]++
+	if r.conflictAborts[name] > maxConflictAborts {
 		r.Fail(&cluster.Failure{Promise: "a hot key starves no request",
 			Subject: linearizability.Subject{Entries: []uint64{a.Index}},
 			Story:   fmt.Sprintf("entry %d aborts a request that was already aborted %d times on a conflict", a.Index, maxConflictAborts)})

@@ -143,7 +143,8 @@ func (l *Link) maybeQuit() {
 	}
 	hasPermit, waits := l.front.Call.Place()
 	waits = waits || l.front.Call.Memory().Waits
-	if l.stepsUntilQuit--; l.stepsUntilQuit == 0 || (hasPermit || waits) && l.runtime.rng.Permille(l.conn.Run.Setup.Rough.Quits/2) {
+	l.stepsUntilQuit--
+	if l.stepsUntilQuit == 0 || (hasPermit || waits) && l.runtime.rng.Permille(l.conn.Run.Setup.Rough.Quits/2) {
 		l.Quit()
 		l.cancel()
 	}
@@ -289,7 +290,8 @@ func (l *Link) push() (port.Progress, error) {
 	if m := l.decoded; m != nil && l.Sent != nil {
 		l.Sent(m)
 	}
-	if l.decoded = nil; l.pollStall() {
+	l.decoded = nil
+	if l.pollStall() {
 		return port.Stalled, nil
 	}
 	l.sending = false
@@ -352,7 +354,8 @@ type linkStream struct{ *Link }
 
 func (t linkStream) Receive() (message []byte, received bool, err error) {
 	if received = len(t.inbox) > 0; received {
-		message, t.inbox = t.inbox[0], t.inbox[1:]
+		message = t.inbox[0]
+		t.inbox = t.inbox[1:]
 	} else if t.sendClosed {
 		err = io.EOF
 	}

@@ -50,7 +50,8 @@ func (e *Call) membershipEvent(request proto.Message) *plan.Event {
 		return n
 	}
 	at := slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == *id })
-	if *id = 0; at >= r.Setup.Members {
+	*id = 0
+	if at >= r.Setup.Members {
 		n.Choose(AddedChoice, strconv.Itoa(at-r.Setup.Members))
 	} else if at >= 0 {
 		n.Choose(MemberChoice, r.Seats[at].Name)

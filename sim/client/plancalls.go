@@ -100,7 +100,8 @@ func (p *planCalls) send(e *plan.Event) {
 	c := r.clients[e.Client()]
 	session := func(lease int64) *Session {
 		s := p.sessionFor(c, lease)
-		s.Calls.At, s.Calls.Told = to, e
+		s.Calls.At = to
+		s.Calls.Told = e
 		return s
 	}
 	timeout := e.Time(timeoutChoice, r.Setup.Patience)
@@ -113,7 +114,8 @@ func (p *planCalls) send(e *plan.Event) {
 		s.LookAt(s.Lease, q.GetKeys())
 	case *pb.LeaseLeasesRequest:
 		s := p.newSession(c, 0)
-		s.Calls.At, s.Calls.Told = to, e
+		s.Calls.At = to
+		s.Calls.Told = e
 		s.List()
 	case *v3lockpb.LockRequest:
 		if !p.releasing[q.GetLease()] {
@@ -203,7 +205,8 @@ func (p *planCalls) release(key []byte, revision int64) (lease int64, held bool)
 	}
 	for _, rec := range p.run.Locks {
 		if answered(rec) && rec.Revision == revision && rec.Until == leases.Forever {
-			rec.Until, held = p.run.Now(), true
+			rec.Until = p.run.Now()
+			held = true
 		}
 	}
 	p.releasing[lease] = p.releasing[lease] || held

@@ -32,7 +32,8 @@ func (c *Client) sendPlanned(e *plan.Event) {
 	if err != nil {
 		return
 	}
-	c.At, c.Told = to, e
+	c.At = to
+	c.Told = e
 	request := r.resolveRequest(e)
 	switch q := request.(type) {
 	case *pb.LeaseGrantRequest:

@@ -48,7 +48,8 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 		}
 	}
 	l.Finished = func(err error) {
-		if a.Response = merged; err != nil && pinned != nil {
+		a.Response = merged
+		if err != nil && pinned != nil {
 			*a = Answer{Certain: true, index: appliedIndex(e.To.Process.Member), request: pinned}
 			// Permissions were checked at the stream's start, and may have changed since.
 			if on, revision := authState(e.To.Process); on {

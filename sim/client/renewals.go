@@ -31,7 +31,8 @@ func (s *http2Transport) sendRenewal(p *http2Call) {
 		r.onClosed = r.failPending
 		s.renewals = append(s.renewals, r)
 	}
-	p.stream, p.renewals = r.http2Stream, r
+	p.stream = r.http2Stream
+	p.renewals = r
 	p.runIfAbandoned = true // a member executes every renewal that arrives
 	r.pending = append(r.pending, p)
 	r.sendRequest(encode(p.request.message), p.Arrive)

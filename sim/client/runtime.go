@@ -183,7 +183,8 @@ func (rt *callRuntime) schedule(l *Link, offloaded bool) {
 		rt.fail(l, "a call is run by one at a time, until it is finished", "it was scheduled again")
 		return
 	}
-	l.scheduled, l.offloaded = true, offloaded
+	l.scheduled = true
+	l.offloaded = offloaded
 	rt.runnable = append(rt.runnable, l)
 	wait := rt.schedulingDelay()
 	if l.watches != nil {
@@ -219,11 +220,13 @@ func (rt *callRuntime) runIfScheduled(l *Link) {
 // run resumes a call until it blocks, and then checks its permit and memory.
 func (rt *callRuntime) run(l *Link, resume func()) {
 	outer := rt.running
-	if rt.running = l; l.watches != nil {
+	rt.running = l
+	if l.watches != nil {
 		rt.api.Watch = l.watches.options // each stream has its own limits
 	}
 	resume()
-	if rt.running = outer; outer == nil {
+	rt.running = outer
+	if outer == nil {
 		rt.checkPermits(l)
 		rt.checkSmallCallWait(l)
 	}
@@ -327,7 +330,8 @@ func (rt *callRuntime) fail(l *Link, invariant, format string, args ...any) {
 	s, f := rt.process.Seat, &cluster.Failure{Promise: invariant}
 	subject := "a finished call"
 	if l != nil {
-		subject, f.Clients = fmt.Sprintf("the call %s of client %d", l.method.Path, l.conn.ID), []int{l.conn.ID}
+		subject = fmt.Sprintf("the call %s of client %d", l.method.Path, l.conn.ID)
+		f.Clients = []int{l.conn.ID}
 	}
 	f.Story = fmt.Sprintf("%s at %s: %s", subject, s.Name, fmt.Sprintf(format, args...))
 	s.Cluster.Fail(f)

@@ -52,7 +52,8 @@ func (s *Session) Open(done func(ok bool)) {
 		request.ID = c.Between(1, 1<<40)
 	}
 	if s.Name != 0 {
-		request.ID, request.TTL = s.Name, 1
+		request.ID = s.Name
+		request.TTL = 1
 	}
 	s.Grant(request, done)
 }
@@ -63,16 +64,19 @@ func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
 		Grant: leases.Act{Asked: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown}}
 	rec := s.Lease
 	s.Run.Leases = append(s.Run.Leases, rec)
-	s.Gone, s.Keeping = false, false
+	s.Gone = false
+	s.Keeping = false
 	s.Ask("", request, func(op int, ok bool) {
 		o := &s.Run.History[op]
 		if ok {
 			resp := o.Response.(*pb.LeaseGrantResponse)
 			rec.ID, rec.TTL, rec.Index, rec.Position = resp.GetID(), resp.GetTTL(), o.Index, o.Position
-			rec.Grant.Until, rec.Grant.Outcome = s.Run.Now(), linearizability.Answered
+			rec.Grant.Until = s.Run.Now()
+			rec.Grant.Outcome = linearizability.Answered
 			s.startKeepAlive()
 		} else if o.Outcome == linearizability.Refused {
-			rec.Grant.Until, rec.Grant.Outcome = s.Run.Now(), linearizability.Refused
+			rec.Grant.Until = s.Run.Now()
+			rec.Grant.Outcome = linearizability.Refused
 		}
 		done(ok)
 	})
@@ -110,7 +114,8 @@ func (s *Session) renew(generation int, rec *leases.Record) {
 			s.Calls.Move()
 			urgent = true
 		case act.Outcome == linearizability.Refused:
-			s.Gone, s.Keeping = true, false
+			s.Gone = true
+			s.Keeping = false
 			return
 		}
 		s.scheduleRenewal(generation, rec, urgent)
@@ -150,7 +155,8 @@ func (s *Session) Renewed(rec *leases.Record, act *leases.Answer, reply Reply, r
 		s.logf(rec, "has renewed lease %x, requested at %s: %d s", rec.ID, linearizability.Clock(requestedAt), resp.GetTTL())
 	}
 	if reply.Refused { // no member has seen it
-		act.Asked, act.Until = leases.Forever, leases.Forever
+		act.Asked = leases.Forever
+		act.Until = leases.Forever
 	}
 }
 
@@ -205,9 +211,13 @@ func (s *Session) Revoke(done func()) {
 		act, o := &rec.Revokes[at], &s.Run.History[op]
 		switch {
 		case ok:
-			act.Until, act.Outcome, act.Index, act.Position = s.Run.Now(), linearizability.Answered, o.Index, o.Position
+			act.Until = s.Run.Now()
+			act.Outcome = linearizability.Answered
+			act.Index = o.Index
+			act.Position = o.Position
 		case o.Index > 0 && errors.Is(o.Err, rpctypes.ErrGRPCLeaseNotFound), o.Outcome == linearizability.Refused:
-			act.Until, act.Outcome = s.Run.Now(), linearizability.Refused
+			act.Until = s.Run.Now()
+			act.Outcome = linearizability.Refused
 		}
 		done()
 	})

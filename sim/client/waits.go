@@ -60,12 +60,14 @@ func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
 	c := &rt.clients.Setup
 	q := &pendingWait{link: l, name: name, startedAt: rt.runTime,
 		timeout: time.Duration(timeouts) * max(c.RequestTimeout(), 2*c.ElectionTimeout())}
-	if l.pendingWaits++; name != "" {
+	l.pendingWaits++
+	if name != "" {
 		rt.waits = append(rt.waits, q)
 	}
 	return func() {
 		q.answered = true
-		if l.pendingWaits--; l.pendingWaits == 0 && l.waiting && !l.scheduled && !l.finished && rt.running == nil {
+		l.pendingWaits--
+		if l.pendingWaits == 0 && l.waiting && !l.scheduled && !l.finished && rt.running == nil {
 			rt.fail(l, PromiseAnswered, "the member has delivered its result, but the call was not woken")
 		}
 	}
@@ -75,7 +77,8 @@ func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
 // tick.
 func (rt *callRuntime) checkPendingWaits() {
 	now, tick := rt.clients.World.Now(), rt.clients.Setup.Node.TickInterval
-	rt.runTime, rt.lastTurn = rt.runTime+min(now-rt.lastTurn, tick), now
+	rt.runTime = rt.runTime + min(now-rt.lastTurn, tick)
+	rt.lastTurn = now
 	if rt.runTime < rt.nextCheck || rt.process.Failed {
 		return
 	}

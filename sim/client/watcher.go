@@ -84,7 +84,8 @@ func (w *Watcher) connect() {
 	w.toResume = nil
 	for _, old := range resume {
 		r := proto.CloneOf(old.Request)
-		r.StartRevision, r.WatchId = old.Next(), 0
+		r.StartRevision = old.Next()
+		r.WatchId = 0
 		w.Create(r, old)
 	}
 	if len(resume) == 0 {
@@ -202,7 +203,8 @@ const earlyCancelIDBase = 1 << 40
 // arrives during the catch-up.
 func (s *watchStream) createAndCancel() {
 	r := s.watcher.workload.Watch(s.watcher.knownRevisions(), nil)
-	r.StartRevision, r.WatchId = max(1, s.watcher.Run.Compacted), earlyCancelIDBase+1+int64(len(s.Records))
+	r.StartRevision = max(1, s.watcher.Run.Compacted)
+	r.WatchId = earlyCancelIDBase + 1 + int64(len(s.Records))
 	s.cancel(s.create(r, nil), r.GetWatchId())
 }
 
@@ -235,7 +237,9 @@ func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, a
 		// The member may have ended a watch and reused its id before the client read either
 		// response. A cancel of the old watch then cancels this one.
 		if old := s.byID[resp.GetWatchId()]; s.Ended[old] && old.CancelCall > rec.Call && rec.CancelCall == 0 {
-			rec.CancelCall, rec.CancelAsked, rec.Live = old.CancelCall, old.CancelAsked, false
+			rec.CancelCall = old.CancelCall
+			rec.CancelAsked = old.CancelAsked
+			rec.Live = false
 		}
 		s.byID[resp.GetWatchId()] = rec
 		return
@@ -272,7 +276,8 @@ func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, a
 				s.cancel(rec, resp.GetWatchId())
 			}
 			retry := proto.CloneOf(rec.Request)
-			retry.StartRevision, retry.WatchId = resp.GetCompactRevision(), 0
+			retry.StartRevision = resp.GetCompactRevision()
+			retry.WatchId = 0
 			w.Create(retry, nil)
 		}
 	}

@@ -28,7 +28,8 @@ func (s *packingChecker) check(before []watch.Cursor, out []watch.Response, more
 				r.WatchID, first, r.Revision, s.responses)
 		}
 	}
-	if s.responses += len(out); !more {
+	s.responses += len(out)
+	if !more {
 		s.responses = 0
 	}
 	return ""

@@ -58,7 +58,8 @@ func NewWatchStream(w *Watcher) *watchStream {
 	s.options = w.Run.Setup.Watches.Draw(w.Chance, w.Packs)
 	s.options.Encodings = &stateOf(s.Res).encodings
 	s.packing.farBehind = cmp.Or(s.options.PackEvents, watch.PackEventsDefault)
-	s.credential, s.Open = w.Who.Show(), s.startCall
+	s.credential = w.Who.Show()
+	s.Open = s.startCall
 	s.AsBytes(serve.Watch.Path, s.credential)
 	return s
 }
@@ -67,7 +68,10 @@ func NewWatchStream(w *Watcher) *watchStream {
 func (s *watchStream) startCall() *Link {
 	l := s.watcher.Link(s.Res, serve.Watch.Path,
 		call.Caller{Token: s.credential.Token, RequiresLeader: s.watcher.WatchRequiresLeader})
-	l.watches, l.stalledUntil, l.Sent, l.Finished = s, s.stalledUntil, s.sendResponse, s.onFinished
+	l.watches = s
+	l.stalledUntil = s.stalledUntil
+	l.Sent = s.sendResponse
+	l.Finished = s.onFinished
 	if !s.watcher.followsPlan {
 		l.stepsUntilQuit *= 4 // a stream takes many more steps than other calls
 		l.Quit = func() {
@@ -143,7 +147,8 @@ func (s *watchStream) onStepped(w *watch.Stream, out []watch.Response, more bool
 			run.Failf("a watch ends for want of memory only if that is short, and its answers are made in one piece", "%s sends watcher %d: %s", s.To.Name, s.watcher.ID, out[i].CancelReason)
 		}
 	}
-	if s.steppedAt = run.World.Now(); s.watcher.Who != nil && len(out) > 0 {
+	s.steppedAt = run.World.Now()
+	if s.watcher.Who != nil && len(out) > 0 {
 		s.applied = appliedIndex(s.Res.Member)
 	}
 	s.logStep(before, out)
@@ -153,7 +158,8 @@ func (s *watchStream) onStepped(w *watch.Stream, out []watch.Response, more bool
 func (s *watchStream) sendResponse(m proto.Message) {
 	resp, from, applied := m.(*pb.WatchResponse), s.applied, s.applied
 	if resp.GetCreated() && len(s.appliedAtCreate) > 0 {
-		from, s.appliedAtCreate = s.appliedAtCreate[0], s.appliedAtCreate[1:]
+		from = s.appliedAtCreate[0]
+		s.appliedAtCreate = s.appliedAtCreate[1:]
 	}
 	s.Answer(resp, func() {
 		if s.watcher.Stream == s {
@@ -227,7 +233,8 @@ func (s *watchStream) progressInterval() time.Duration {
 }
 
 func (s *watchStream) stallFor(d time.Duration) {
-	if s.stalledUntil = s.watcher.Run.World.Now() + d; s.link != nil {
+	s.stalledUntil = s.watcher.Run.World.Now() + d
+	if s.link != nil {
 		s.link.StallFor(d)
 	}
 	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d stops reading for %v", s.watcher.ID, d)

@@ -45,7 +45,8 @@ var memberRemoved = Excuse{
 		if !s.Removed || !hasSuccessor && (starting || !errors.Is(err, node.ErrRemoved)) {
 			return false
 		}
-		s.Gone, s.Absent = true, true
+		s.Gone = true
+		s.Absent = true
 		return true
 	},
 }
@@ -82,7 +83,8 @@ var peersUnavailable = Excuse{
 			s.Flags.JoinExisting = true // see Seat.flags
 		}
 		if ok && s.Removed {
-			s.Gone, s.Absent = true, true
+			s.Gone = true
+			s.Absent = true
 		}
 		return ok
 	},

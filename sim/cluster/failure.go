@@ -33,7 +33,8 @@ func (c *Cluster) Fail(f *Failure) {
 		return
 	}
 	if c.Failure == nil && f.Promise != c.Without {
-		f.Story, f.Judged = c.Named(f.Story), c.Judging
+		f.Story = c.Named(f.Story)
+		f.Judged = c.Judging
 		f.At, f.Event = c.World.Now(), c.World.Count()
 		c.Failure = f
 		c.Story.Say("FAILURE of %s", f.Promise)

@@ -38,7 +38,8 @@ func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
 	if c.Setup.Joined > 0 {
 		s.Host.JoinTurns(c.Setup.Joined)
 	}
-	c.Seats, c.nameReplacer = append(c.Seats, s), nil
+	c.Seats = append(c.Seats, s)
+	c.nameReplacer = nil
 	notify(c.On.Seated, s)
 	for _, o := range c.Seats {
 		w.Net().SetLinkWeather(s.Host, o.Host, c.Setup.Fair)
@@ -149,7 +150,8 @@ func (c *Cluster) addMember(m statemachine.MemberInfo) {
 		PeerURLs: m.PeerURLs,
 	}
 	s := c.newSeat(peer, c.changeRNG.Between(-setup.DriftMost, setup.DriftMost))
-	s.Learner, s.Flags.JoinExisting = m.Learner, true
+	s.Learner = m.Learner
+	s.Flags.JoinExisting = true
 	for _, o := range c.Members {
 		if o.ID != m.ID {
 			s.Joins = append(s.Joins,

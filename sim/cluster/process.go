@@ -161,7 +161,8 @@ func (p observer) RoleChanged(s node.Standing) {
 		notify(c.On.Elected, p.Process)
 	}
 	notify2(c.On.RoleChanged, p.Process, s)
-	p.Role, p.Term = s.Role, s.Term
+	p.Role = s.Role
+	p.Term = s.Term
 }
 
 // Failed implements node.Observer.

@@ -111,8 +111,11 @@ func (s *Seat) String() string { return s.Name }
 // Config returns the member's configuration, without the per-process fields.
 func (s *Seat) Config() node.Config {
 	c := s.Cluster.Setup.Node
-	if c.ID, c.KnownFormat = s.Peer.ID, s.Reads; s.Joins != nil {
-		c.Bootstrap, c.Joins = nil, s.Joins
+	c.ID = s.Peer.ID
+	c.KnownFormat = s.Reads
+	if s.Joins != nil {
+		c.Bootstrap = nil
+		c.Joins = s.Joins
 	}
 	return c
 }
@@ -206,7 +209,8 @@ func (s *Seat) Crash(powerLoss bool) {
 		return
 	}
 	c := s.Cluster
-	s.Process, s.Stopping = nil, false
+	s.Process = nil
+	s.Stopping = false
 	notify(c.On.Crashing, s)
 	before, now := c.World.Counts, &c.World.Counts
 	s.Host.Crash(powerLoss)

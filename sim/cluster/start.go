@@ -43,7 +43,8 @@ func (s *Seat) Start(mayCrash bool) { s.beginStart(mayCrash, s.startFlags(s.Flag
 // error of the last start, or nil if that found no data.
 func (s *Seat) Repair(damage error) {
 	f := s.Flags
-	f.RepairFromPeers, f.JoinExisting = true, true
+	f.RepairFromPeers = true
+	f.JoinExisting = true
 	s.beginStart(!s.Cluster.Healed, s.startFlags(f), damage)
 }
 
@@ -146,7 +147,8 @@ func (s *Seat) beginStart(mayCrash bool, flags boot.Flags, damage error) {
 		b.yield = yield
 		alive = s.Host.BurnFuse(crashAt, func() { identity, err = b.Begin(damage) })
 	})
-	s.pendingStart, b.stop = b, stop
+	s.pendingStart = b
+	b.stop = stop
 	b.resume = func() {
 		if s.pendingStart != b {
 			return
@@ -185,7 +187,8 @@ func (s *Seat) claimAddress() bool {
 // abortStart stops a start that is waiting for peers, and reports whether there was one.
 func (s *Seat) abortStart() bool {
 	b := s.pendingStart
-	if s.pendingStart = nil; b != nil {
+	s.pendingStart = nil
+	if b != nil {
 		b.stop()
 	}
 	return b != nil
@@ -239,14 +242,16 @@ func (s *Seat) handOverTo(id port.MemberID) {
 		s.StartSoon()
 		return
 	}
-	s.Gone, s.Absent = true, true
+	s.Gone = true
+	s.Absent = true
 	successor := c.seatOf(id)
 	if successor == nil || successor.Starts > 0 || successor.Removed {
 		return
 	}
 	successor.abortStart()
 	successor.Host.Wipe()
-	successor.Flags.DataDir, successor.Flags.WALDir = s.Flags.DataDir, s.Flags.WALDir
+	successor.Flags.DataDir = s.Flags.DataDir
+	successor.Flags.WALDir = s.Flags.WALDir
 	// the operator has left the flag in place
 	successor.Flags.RepairFromPeers = successor.crashRNG.Permille(300)
 	for _, dir := range []string{s.Flags.DataDir, s.Flags.WALDir} {
@@ -262,7 +267,8 @@ func (b *startAttempt) open(identity boot.Identity) {
 	s, c := b.seat, b.seat.Cluster
 	s.Host.Begin()
 	// a start may have been planned while this one waited
-	s.Starts, s.StartPlanned = s.Starts+1, false
+	s.Starts = s.Starts + 1
+	s.StartPlanned = false
 	undoLog := s.Host.Tree().Mount(b.Dir.LogPath(), s.Host.Disk(DiskNames[0]))
 	undoSnapshots := s.Host.Tree().Mount(b.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
 	p, config := &Process{Seat: s, start: &b.Start}, s.Config()
@@ -274,7 +280,8 @@ func (b *startAttempt) open(identity boot.Identity) {
 	}
 	var err error
 	open := func() error {
-		if p.Member, err = b.Open(identity, config, ports); err != nil {
+		p.Member, err = b.Open(identity, config, ports)
+		if err != nil {
 			notify2(c.On.Refused, s, err)
 		}
 		return err

@@ -54,20 +54,24 @@ func (config Config) resolve(t testing.TB) settings {
 
 func (s *settings) readEnvironment() (err error) {
 	if text := os.Getenv(seedsVariable); text != "" {
-		if s.Seeds, err = strconv.Atoi(text); err != nil || s.Seeds < 1 {
+		s.Seeds, err = strconv.Atoi(text)
+		if err != nil || s.Seeds < 1 {
 			return fmt.Errorf("%s=%q: use a positive number", seedsVariable, text)
 		}
 	}
 	if text := os.Getenv(seedVariable); text != "" {
-		if s.Seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+		s.Seed, err = strconv.ParseUint(text, 10, 64)
+		if err != nil {
 			return fmt.Errorf("%s=%q: use the number of a seed", seedVariable, text)
 		}
 		if os.Getenv(seedsVariable) == "" { // both together select a range of seeds
-			s.Seeds, s.rerun = 1, true
+			s.Seeds = 1
+			s.rerun = true
 		}
 	}
 	if text := os.Getenv(watchdogVariable); text != "" {
-		if s.watchdog, err = time.ParseDuration(text); err != nil || s.watchdog < 0 {
+		s.watchdog, err = time.ParseDuration(text)
+		if err != nil || s.watchdog < 0 {
 			return fmt.Errorf("%s=%q: use a duration such as 30s, or 0", watchdogVariable, text)
 		}
 	}

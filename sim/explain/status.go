@@ -48,7 +48,8 @@ func (r *Narrator) observeMembers() {
 		}
 		current := last
 		current.incarnation, current.up, current.paused, current.diskSlowness = s.Starts, s.Process != nil, s.Host.Paused(), s.Host.Slowness()
-		current.blockedFrom, current.blockedTo = 0, 0
+		current.blockedFrom = 0
+		current.blockedTo = 0
 		for j, o := range r.Seats {
 			if r.World.Net().Blocked(o.Host, s.Host) {
 				current.blockedFrom |= 1 << j
@@ -59,11 +60,18 @@ func (r *Narrator) observeMembers() {
 		}
 		if s.Process != nil && (r.World.Acting() == s.Host || current.incarnation != last.incarnation || !last.up) {
 			st := s.Process.Member.Status()
-			current.role, current.term, current.leader, current.commit, current.applied = st.Role, st.Term, st.Leader, st.Committed, st.Applied
-			current.proposals, current.reads, current.format = st.PendingProposals, st.PendingReads, int(st.Format)
+			current.role = st.Role
+			current.term = st.Term
+			current.leader = st.Leader
+			current.commit = st.Committed
+			current.applied = st.Applied
+			current.proposals = st.PendingProposals
+			current.reads = st.PendingReads
+			current.format = int(st.Format)
 			logLeaseChanges(s.Process)
 		}
-		if current.at = last.at; current != last || len(r.statuses[i]) == 0 {
+		current.at = last.at
+		if current != last || len(r.statuses[i]) == 0 {
 			current.at = r.World.Now()
 			r.statuses[i] = append(r.statuses[i], current)
 		}

@@ -47,7 +47,8 @@ func enableAddressing(in *Injector) {
 			w.handleMembers(c.Members)
 		}
 	})
-	if in.Ways = w; in.Story.Telling {
+	in.Ways = w
+	if in.Story.Telling {
 		w.Net.Told = func(h *world.Host, peer port.MemberID, text string) {
 			in.Story.Say("%s, connecting to %s, %s", in.Seats[h.Index()].Name, in.NameOf(peer), text)
 		}

@@ -148,7 +148,8 @@ func restoreToRevision(s *cluster.Seat, m *mistake, match []string, _ error) boo
 	data := boot.Data(tree, from, walDir, cmp.Or(LogDir(s), freshPath(s, "no-log")), snapshots,
 		s.Logger())
 	open := func(path string) (nopCloseDir, error) {
-		s.Flags.DataDir, s.Flags.WALDir = path, ""
+		s.Flags.DataDir = path
+		s.Flags.WALDir = ""
 		d, err := s.OpenDir(false)
 		return nopCloseDir{d}, err
 	}

@@ -107,7 +107,8 @@ func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) boo
 		if in.midChange != m {
 			return
 		}
-		if in.midChange = nil; from.Process == leader {
+		in.midChange = nil
+		if from.Process == leader {
 			in.Story.Highlight("leader %s crashes during a membership change", from.Name)
 			in.Counts.MidChanges++
 			from.Crash(m.rng.Permille(500))

@@ -92,7 +92,8 @@ func setWrongWALDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bo
 }
 
 func moveWAL(_ *Injector, s *cluster.Seat, m *mistake, rng *prng.Source) bool {
-	m.movedWALDir, s.Flags.RepairFromPeers = freshPath(s, "moved"), false
+	m.movedWALDir = freshPath(s, "moved")
+	s.Flags.RepairFromPeers = false
 	to := m.movedWALDir
 	if rng.Permille(500) {
 		to = filepath.Join(to, datadir.LogName)

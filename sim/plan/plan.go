@@ -248,7 +248,8 @@ func (p *Plan) parseLine(line string, known Names) error {
 		p.Events = append(p.Events, e)
 		return nil
 	}
-	if e.What = strings.ReplaceAll(name, "-", " "); e.What != ClientEvent && !slices.Contains(known.Faults, e.What) {
+	e.What = strings.ReplaceAll(name, "-", " ")
+	if e.What != ClientEvent && !slices.Contains(known.Faults, e.What) {
 		return fmt.Errorf("there is no fault %q", name)
 	}
 	for rest != "" {

@@ -141,7 +141,8 @@ func (c *Client) Call(path string, fields []hpack.HeaderField, message []byte) u
 // OpenStream starts a streaming call, and returns its stream id.
 func (c *Client) OpenStream(path string, fields []hpack.HeaderField) uint32 {
 	s := c.startStream(path, fields)
-	s.streaming, s.sendOpen = true, true
+	s.streaming = true
+	s.sendOpen = true
 	return s.id
 }
 
@@ -167,7 +168,8 @@ func (s *stream) queueMessage(message []byte) {
 
 // startStream writes the headers of a call.
 func (c *Client) startStream(path string, fields []hpack.HeaderField) *stream {
-	if c.lastStreamID += 2; c.lastStreamID == 2 {
+	c.lastStreamID += 2
+	if c.lastStreamID == 2 {
 		c.lastStreamID = 1
 	}
 	s := &stream{id: c.lastStreamID, sendWindow: c.initialSendWindow, recvWindow: c.initialRecvWindow}
@@ -207,7 +209,8 @@ func (c *Client) flushData() {
 				break
 			}
 			flags := byte(0)
-			if s.endSent = !s.sendOpen && n == len(s.body) && (n == 0 || !c.config.EndApart); s.endSent {
+			s.endSent = !s.sendOpen && n == len(s.body) && (n == 0 || !c.config.EndApart)
+			if s.endSent {
 				flags = flagEndStream
 			}
 			c.out = append(appendHeader(c.out, n, frameData, flags, s.id), s.body[:n]...)
@@ -245,9 +248,11 @@ func (c *Client) handleFrame(h frameHeader, p []byte, answers []Answer) ([]Answe
 		return c.handleData(h, p, answers)
 	case frameHeaders, frameContinuation:
 		if h.kind == frameHeaders {
-			c.blockHeader, c.block = h, []byte{}
+			c.blockHeader = h
+			c.block = []byte{}
 		}
-		if c.block = append(c.block, p...); h.flags&flagEndHeaders == 0 {
+		c.block = append(c.block, p...)
+		if h.flags&flagEndHeaders == 0 {
 			return answers, nil
 		}
 		block := c.block
@@ -282,7 +287,8 @@ func (c *Client) handleSettings(h frameHeader, p []byte) error {
 		for _, s := range c.streams {
 			s.recvWindow += c.unackedWindows[0] - c.initialRecvWindow
 		}
-		c.initialRecvWindow, c.unackedWindows = c.unackedWindows[0], c.unackedWindows[1:]
+		c.initialRecvWindow = c.unackedWindows[0]
+		c.unackedWindows = c.unackedWindows[1:]
 		return nil
 	}
 	for ; len(p) >= 6; p = p[6:] {
@@ -339,10 +345,12 @@ func (c *Client) handleData(h frameHeader, p []byte, answers []Answer) ([]Answer
 	if err != nil {
 		return answers, err
 	}
-	if c.recvWindow -= len(p); c.recvWindow < 0 {
+	c.recvWindow -= len(p)
+	if c.recvWindow < 0 {
 		return answers, errors.New("the server exceeds the connection's window")
 	}
-	if c.consumed += len(p); c.consumed > defaultWindow/2 {
+	c.consumed += len(p)
+	if c.consumed > defaultWindow/2 {
 		c.out = appendUint32Frame(c.out, frameWindowUpdate, 0, uint32(c.consumed))
 		c.pendingGrant += c.consumed
 		c.consumed = 0
@@ -350,10 +358,12 @@ func (c *Client) handleData(h frameHeader, p []byte, answers []Answer) ([]Answer
 	if s == nil {
 		return answers, nil
 	}
-	if s.recvWindow -= len(p); s.recvWindow < 0 && len(p) > 0 {
+	s.recvWindow -= len(p)
+	if s.recvWindow < 0 && len(p) > 0 {
 		return answers, fmt.Errorf("the server exceeds the window of stream %d", s.id)
 	}
-	if s.received = append(s.received, p...); s.streaming {
+	s.received = append(s.received, p...)
+	if s.streaming {
 		if answers, err = s.extractMessages(answers); err != nil {
 			return answers, err
 		}
@@ -361,7 +371,8 @@ func (c *Client) handleData(h frameHeader, p []byte, answers []Answer) ([]Answer
 	if h.flags&flagEndStream != 0 {
 		return c.finishStream(s, answers)
 	}
-	if s.consumed += len(p); 2*s.consumed >= c.config.Window {
+	s.consumed += len(p)
+	if 2*s.consumed >= c.config.Window {
 		c.out = appendUint32Frame(c.out, frameWindowUpdate, s.id, uint32(s.consumed))
 		s.pendingGrant += s.consumed
 		s.consumed = 0
@@ -378,7 +389,8 @@ func (c *Client) handleHeaders(h frameHeader, block []byte, answers []Answer) ([
 	if s == nil {
 		return answers, err
 	}
-	if s.fields = append(s.fields, fields...); h.flags&flagEndStream != 0 {
+	s.fields = append(s.fields, fields...)
+	if h.flags&flagEndStream != 0 {
 		return c.finishStream(s, answers)
 	}
 	return answers, nil

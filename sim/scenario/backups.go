@@ -207,7 +207,8 @@ func lastUploadedAt(c *archive.Catalog, t time.Time) uint64 {
 func (sc *successor) startEmpty(r *Run) {
 	sc.newRun(r, r.Setup.Members)
 	sc.Bucket.Take(r.Bucket)
-	sc.opened, sc.authEnabled = true, false
+	sc.opened = true
+	sc.authEnabled = false
 }
 
 // restoreFromBucket restores the bucket's newest state on all members.

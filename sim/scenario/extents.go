@@ -108,7 +108,8 @@ func (c *extentLoss) corruptExtents(s *cluster.Seat) {
 			c.damaged[s], readsDefect = append(c.damaged[s], version), false
 		}
 	}
-	disk.OnRead, s.ValuesDamaged = nil, true
+	disk.OnRead = nil
+	s.ValuesDamaged = true
 	for _, d := range defects {
 		c.run.Story.Say("%d bytes at %d of %s are damaged on the disk of %s", d.Size, d.Off, d.File, s.Name)
 		disk.Garble(d)
@@ -118,7 +119,9 @@ func (c *extentLoss) corruptExtents(s *cluster.Seat) {
 // loseFiles truncates and deletes files of a member, while it is down or shortly before a restart.
 func (c *extentLoss) loseFiles(s *cluster.Seat) {
 	r, disk, whileRunning := c.run, s.Host.Disk("snap"), c.rng.Permille(400)
-	if c.lostFiles, s.ValuesDamaged = s, true; !whileRunning {
+	c.lostFiles = s
+	s.ValuesDamaged = true
+	if !whileRunning {
 		s.Crash(true)
 	}
 	files := check.ValueFiles(s)

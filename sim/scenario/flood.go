@@ -82,7 +82,8 @@ func (f *Flooder) refill() {
 	f.To.Host.Do(0, world.Request, func() {
 		var puts [10]pb.PutRequest
 		for i := range puts {
-			puts[i].Key, puts[i].Value = append(bytes.Clone(client.FloodKey), '0'+byte(i)), f.value
+			puts[i].Key = append(bytes.Clone(client.FloodKey), '0'+byte(i))
+			puts[i].Value = f.value
 		}
 		done := func(err error) {
 			f.pending--
@@ -167,4 +168,7 @@ func Pour(r *Run, to *cluster.Seat, work time.Duration, size int) *Flooder {
 }
 
 // End stops the flood.
-func (f *Flooder) End() { f.stopped, f.workDisabled = true, true }
+func (f *Flooder) End() {
+	f.stopped = true
+	f.workDisabled = true
+}

@@ -152,7 +152,8 @@ func (l *lagRound) caughtUp() bool {
 		return false
 	}
 	if now := r.World.Now(); now-l.targetAt >= catchUpSlack {
-		l.target, l.targetAt = r.Leader().Process.Member.Status().Applied, now
+		l.target = r.Leader().Process.Member.Status().Applied
+		l.targetAt = now
 	}
 	return l.follower.Process.Member.Status().Applied >= l.target
 }

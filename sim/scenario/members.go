@@ -43,7 +43,10 @@ func DiesWithinChange(r *Run) {
 	}
 	var dead *cluster.Seat
 	voters := len(r.Voters())
-	r.Faults.KillWithinChange(rng, func(s *cluster.Seat) { dead, s.Absent = s, true })
+	r.Faults.KillWithinChange(rng, func(s *cluster.Seat) {
+		dead = s
+		s.Absent = true
+	})
 	changeUntil(r, change.Kind, change.Member, func() bool {
 		return !r.Faults.AwaitsChange() || len(r.Voters()) != voters
 	})

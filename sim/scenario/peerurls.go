@@ -86,7 +86,8 @@ func relocate(r *Run) {
 	useWrongURLs := w.Chance.Permille(500)
 	urls := make([]string, len(r.Seats))
 	for i, s := range r.Seats {
-		if urls[i] = w.Address(s); useWrongURLs {
+		urls[i] = w.Address(s)
+		if useWrongURLs {
 			urls[i] = fmt.Sprintf("%s%d.simulated:2380", fault.WrongAddress, i)
 		}
 		w.Whose[urls[i]] = nil // no member listens there yet

@@ -75,10 +75,13 @@ func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat, hist
 	}
 	for _, s := range r.Seats {
 		if s != survivor {
-			s.Gone, s.Absent = true, true
+			s.Gone = true
+			s.Absent = true
 		}
 	}
-	survivor.Removed, survivor.Learner, survivor.Flags.ForceNewCluster = false, false, force
+	survivor.Removed = false
+	survivor.Learner = false
+	survivor.Flags.ForceNewCluster = force
 	r.Checks.Changes = replicas.Changes{} // the operator abandons the other members
 	r.Counts.LastOnes++
 	r.On.Started.Add(func(*cluster.Process) { recordTerm(r, survivor) })

@@ -60,7 +60,9 @@ func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 
 // Play runs a scenario, counts its verdict, and reports whether its precondition held.
 func (r *Run) Play(name string, scenario func(*Run)) bool {
-	r.check, r.started, r.skipped = verdict.Check(name), false, false
+	r.check = verdict.Check(name)
+	r.started = false
+	r.skipped = false
 	scenario(r)
 	if r.started && !r.skipped {
 		r.check.Pass(&r.Counts)

@@ -104,7 +104,8 @@ func Remains(r *Run) {
 				continue
 			}
 			status, resources := s.Process.Member.Status(), client.Holds(s.Process)
-			if released[s] = resources == "" && status.PinnedViews == 0 && status.LeaseAnswers <= len(members); released[s] {
+			released[s] = resources == "" && status.PinnedViews == 0 && status.LeaseAnswers <= len(members)
+			if released[s] {
 				continue
 			}
 			remaining++

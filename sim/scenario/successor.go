@@ -86,13 +86,18 @@ func Sequel(r *Run) {
 func (sc *successor) newRun(first *Run, members int) {
 	const sec = time.Second
 	s := first.Setup
-	s.Seed, s.Members, s.Drift = sc.rng.Uint64(), members, make([]int64, members)
-	s.Publishing, s.Ways, s.Asked = true, false, 0
+	s.Seed = sc.rng.Uint64()
+	s.Members = members
+	s.Drift = make([]int64, members)
+	s.Publishing = true
+	s.Ways = false
+	s.Asked = 0
 	s.GrowTo = 0
 	s.Faults = setup.Rates{"crash": 2 * sec, "partition": 3 * sec, "usurper": 2 * sec,
 		"pause": 3 * sec}
 	sc.truth, sc.Run = first.Checks.Truth(), New(s, nil, first.Story.Telling)
-	sc.Clients.Passwords, sc.Without = first.Clients.Passwords, first.Without
+	sc.Clients.Passwords = first.Clients.Passwords
+	sc.Without = first.Without
 	sc.On.Opening.Add(sc.handleOpening)
 	sc.On.TurnEnded.Add(sc.checkAuth)
 	sc.On.Started.Add(func(p *cluster.Process) {
@@ -109,7 +114,8 @@ func (sc *successor) export(r *Run) (file []byte) {
 	laggard.Absent = true
 	laggard.Crash(false)
 	Recover(r, "without the member that is stopped first")
-	if laggard.Absent = false; r.Failure != nil {
+	laggard.Absent = false
+	if r.Failure != nil {
 		return nil
 	}
 	sc.minRevision = r.Checks.Truth().Revision()

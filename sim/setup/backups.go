@@ -11,7 +11,8 @@ import (
 // run takes many full backups and prunes them.
 func (c *Setup) pickBackups() {
 	s := prng.New(c.Seed, "backups")
-	if c.Backups = s.Permille(300); !c.Backups {
+	c.Backups = s.Permille(300)
+	if !c.Backups {
 		return
 	}
 	if s.Permille(850) {

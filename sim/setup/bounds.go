@@ -153,9 +153,22 @@ func (c *Setup) scaleReplication(b *limitScaler) {
 // faults.
 func (c *Setup) resetPipelineLimits() {
 	n, l := &c.Node, &c.Node.Limits
-	n.MaxPendingBytes, n.MaxBatchRequests, n.MaxBatchBytes, l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds = 0, 0, 0, 0, 0, 0
-	l.LeaseMessages, l.LeaseAsksPerMessage, l.LeaseSpan, l.SwampedBytes = 0, 0, 0, 0
-	l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.ReadBackChunks, l.ReadAheadChunks, l.ChunksUnderWay = 0, 0, 0, 0, 0, 0
+	n.MaxPendingBytes = 0
+	n.MaxBatchRequests = 0
+	n.MaxBatchBytes = 0
+	l.BatchesUnderWay = 0
+	l.ProposedBytes = 0
+	l.ReadRounds = 0
+	l.LeaseMessages = 0
+	l.LeaseAsksPerMessage = 0
+	l.LeaseSpan = 0
+	l.SwampedBytes = 0
+	l.AppendBytes = 0
+	l.AppendsUnderWay = 0
+	l.AppendsUnderWayBytes = 0
+	l.ReadBackChunks = 0
+	l.ReadAheadChunks = 0
+	l.ChunksUnderWay = 0
 	c.Scaled = append(c.Scaled, "pipelining as in production")
 }
 
@@ -219,7 +232,10 @@ func (w *WatchBounds) Draw(rng, packRNG *prng.Source) watch.Options {
 	o.FragmentBytes, o.ChunkBytes = 200+rng.Intn(3000), 100+rng.Intn(8000)
 	o.PackBytes, o.PackEvents = 50+packRNG.Intn(5000), 1+packRNG.Intn(30)
 	if w.Large {
-		o.FragmentBytes, o.ChunkBytes, o.PackBytes, o.PackEvents = 2<<20, 0, 0, 0
+		o.FragmentBytes = 2 << 20
+		o.ChunkBytes = 0
+		o.PackBytes = 0
+		o.PackEvents = 0
 	}
 	return o
 }

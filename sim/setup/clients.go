@@ -18,7 +18,8 @@ func (c *Setup) pickReadAfterWrite() {
 // pickUsers enables users and roles in some runs.
 func (c *Setup) pickUsers() {
 	s := prng.New(c.Seed, "users 1307")
-	if c.Users = s.Permille(200); !c.Users {
+	c.Users = s.Permille(200)
+	if !c.Users {
 		return
 	}
 	c.TokenTTL = 300 * time.Second

@@ -11,7 +11,8 @@ func (c *Setup) pickRequestLimits() {
 	s := prng.New(c.Seed, "limits")
 	c.Limits = call.DefaultLimits()
 	c.Limits.MaxTxnOps, c.Limits.MaxRequestBytes = int(s.Between(4, 24)), int(s.Between(12<<10, 48<<10))
-	c.Mix.TxnMost, c.Mix.RequestMost = c.Limits.MaxTxnOps, c.Limits.MaxRequestBytes
+	c.Mix.TxnMost = c.Limits.MaxTxnOps
+	c.Mix.RequestMost = c.Limits.MaxRequestBytes
 	if s.Permille(200) {
 		c.Mix.Keys = 12 + s.Intn(20)
 	}
@@ -34,7 +35,8 @@ func (c *Setup) pickQuota() {
 	if !s.Permille(200) || c.Lag.Rounds > 0 {
 		return // the lag scenario's writers would only wait for space
 	}
-	c.Limits.QuotaBytes, c.Mix.Alarms = quota, true
+	c.Limits.QuotaBytes = quota
+	c.Mix.Alarms = true
 	if !prng.New(c.Seed, "alarms that stay").Permille(300) {
 		c.Node.AlarmQuota = quota
 	}
@@ -43,8 +45,11 @@ func (c *Setup) pickQuota() {
 // pickCorruptionAlarms adds CORRUPT alarms to some runs with a quota. That alarm blocks writes and
 // lease expiry, so it removes the clients that rely on them.
 func (c *Setup) pickCorruptionAlarms() {
-	if c.Doubts = c.Mix.Alarms && prng.New(c.Seed, "doubts").Permille(500); c.Doubts {
-		c.Holders, c.Lockers, c.Candidates = 0, 0, 0
+	c.Doubts = c.Mix.Alarms && prng.New(c.Seed, "doubts").Permille(500)
+	if c.Doubts {
+		c.Holders = 0
+		c.Lockers = 0
+		c.Candidates = 0
 	}
 }
 

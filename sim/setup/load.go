@@ -13,7 +13,8 @@ import (
 // scenario checks latency.
 func (c *Setup) pickFlood() {
 	s := prng.New(c.Seed, "floods")
-	if c.Floods = s.Permille(100) && c.Lag.Rounds == 0; !c.Floods {
+	c.Floods = s.Permille(100) && c.Lag.Rounds == 0
+	if !c.Floods {
 		return
 	}
 	c.resetPipelineLimits()
@@ -22,7 +23,8 @@ func (c *Setup) pickFlood() {
 
 // setFloodLimits sets the limits that the flood scenario's checks assume.
 func (c *Setup) setFloodLimits() {
-	c.Node.MaxPendingRequests, c.Node.Limits.ProposedBytes = floodPending, floodProposed
+	c.Node.MaxPendingRequests = floodPending
+	c.Node.Limits.ProposedBytes = floodProposed
 	c.Node.MaxPendingBytes = floodPendingBytes
 }
 
@@ -73,7 +75,8 @@ func (c *Setup) pickLag() {
 	n.SegmentBytes, n.SnapshotEntries, n.ChunkBytes = s.Between(4<<10, 12<<10), uint64(10+s.Intn(50)), int(s.Between(1<<10, 3<<10))
 	if prng.New(c.Seed, "lag rotten").Permille(300) {
 		// The unreadable entries must be retained until the follower's deadline.
-		c.Lag.Rotten, n.RetainBytes = true, 64<<20
+		c.Lag.Rotten = true
+		n.RetainBytes = 64 << 20
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 // falsely reported as exited.
 func (c *Setup) pickExitDetection() {
 	s := prng.New(c.Seed, "ends of processes")
-	if c.NoticedEnds = s.Permille(400); c.NoticedEnds && s.Permille(400) {
+	c.NoticedEnds = s.Permille(400)
+	if c.NoticedEnds && s.Permille(400) {
 		c.Faults["false alarm"] = s.Duration(time.Second, 15*time.Second)
 	}
 }
@@ -42,7 +43,8 @@ func (c *Setup) pickAutoCompaction() {
 			c.Node.Limits.CompactionInterval = interval
 		}
 	case 2:
-		c.Node.History.Revisions, c.Node.Limits.CompactionCheck = revisions, interval
+		c.Node.History.Revisions = revisions
+		c.Node.Limits.CompactionCheck = interval
 	}
 }
 
@@ -61,7 +63,10 @@ func (c *Setup) pickRetainLog() {
 		return
 	}
 	c.Node.RetainLog.For = s.Duration(5*time.Second, 100*time.Second)
-	c.Lag.Rotten, c.TightDisks, c.Infancy, c.Turnover = false, false, false, 0
+	c.Lag.Rotten = false
+	c.TightDisks = false
+	c.Infancy = false
+	c.Turnover = 0
 	for _, name := range []string{"wipe", "old copy", "bad disk", "crammed", "damage", "rot", "unreadable", "misdirect"} {
 		delete(c.Faults, name)
 	}
@@ -90,7 +95,8 @@ func (c *Setup) pickMembershipChanges() {
 	c.Publishing = true // otherwise no second voter could be added
 	// Clients use the current voters, not the first few. The lagging follower must be an initial
 	// member.
-	c.Asked, c.Lag = 0, LagSetup{}
+	c.Asked = 0
+	c.Lag = LagSetup{}
 }
 
 // pickGrowth makes most single members grow into a cluster. The others mostly stay alone.

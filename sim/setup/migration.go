@@ -8,7 +8,8 @@ import (
 
 // pickMigration makes some runs end with a migration to a shadow, and draws the shadow's limits.
 func (c *Setup) pickMigration() {
-	if c.Moves = prng.New(c.Seed, "moves").Permille(120); !c.Moves {
+	c.Moves = prng.New(c.Seed, "moves").Permille(120)
+	if !c.Moves {
 		return
 	}
 	b, l := &limitScaler{seed: c.Seed, scaleRate: 750}, &c.Node.Limits

@@ -192,7 +192,8 @@ func Draw(seed uint64, faults []Rate) Setup {
 func (c *Setup) pickRetention() {
 	s := prng.New(c.Seed, "retention")
 	c.Node.RetainBytes = s.Between(1, 64<<10)
-	if c.TightDisks = s.Permille(600); c.TightDisks {
+	c.TightDisks = s.Permille(600)
+	if c.TightDisks {
 		c.Node.SegmentBytes, c.Node.SnapshotEntries = s.Between(4<<10, 6<<10), uint64(s.Between(8, 40))
 	}
 }

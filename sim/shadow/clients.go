@@ -33,7 +33,8 @@ type history struct {
 const invariantLinearizable = "one linearizable history across a promotion"
 
 func (p *pair) startClients() {
-	p.writes, p.lastWrite = map[int64]string{}, map[string]int64{}
+	p.writes = map[int64]string{}
+	p.lastWrite = map[string]int64{}
 	for range 3 {
 		p.runRegisterClient()
 	}

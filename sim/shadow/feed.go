@@ -47,7 +47,9 @@ func (f *feed) Close() {
 	if f.handles != nil {
 		f.handles.open--
 	}
-	f.handles, f.buffered, f.err = nil, nil, errBroken
+	f.handles = nil
+	f.buffered = nil
+	f.err = errBroken
 	f.deliver()
 }
 
@@ -59,7 +61,9 @@ func (f *feed) deliver() {
 	var batch []*pb.WatchResponse
 	if len(f.buffered) > 0 {
 		n := 1 + f.rng.Intn(len(f.buffered))
-		batch, f.buffered, err = f.buffered[:n], f.buffered[n:], nil
+		batch = f.buffered[:n]
+		f.buffered = f.buffered[n:]
+		err = nil
 	}
 	f.waiter = nil
 	f.inTurn(func() { done(batch, err) })
@@ -84,7 +88,9 @@ func (f *feed) poll() {
 		if f.err != nil {
 			return
 		}
-		if f.buffered, f.err = append(f.buffered, all...), err; len(all) > 0 && all[0].GetCanceled() {
+		f.buffered = append(f.buffered, all...)
+		f.err = err
+		if len(all) > 0 && all[0].GetCanceled() {
 			f.err = errBroken
 		}
 		f.deliver()
@@ -105,7 +111,8 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	f.next = max(f.next, v.Revision()+1)
 	// The probability is per revision, as a lagging watch is polled only a few times.
 	if (f.sourceBug == skipRevision || f.sourceBug == repeatRevision) && f.rng.Permille(min(500, 30*len(revisions))) {
-		if f.bugTriggered = true; f.sourceBug == skipRevision {
+		f.bugTriggered = true
+		if f.sourceBug == skipRevision {
 			revisions = revisions[1:]
 		} else {
 			revisions = append(revisions, revisions[0])

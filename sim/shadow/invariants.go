@@ -130,7 +130,8 @@ func (p *pair) compareKeys(m *cluster.Process, v *statemachine.View, revision in
 	for main := int64(2); main <= revision; main++ {
 		for _, e := range p.eventsOf(main) {
 			key := string(e.GetKv().GetKey())
-			if want[key] = e.GetKv(); e.GetType() == mvccpb.Event_DELETE {
+			want[key] = e.GetKv()
+			if e.GetType() == mvccpb.Event_DELETE {
 				delete(want, key)
 			}
 		}

@@ -146,7 +146,8 @@ func (p *pair) stop(s *cluster.Seat) {
 func (p *pair) restartSource() {
 	for _, s := range p.source.Seats {
 		if stop := cluster.Local[operatorStop](s); stop.active {
-			s.Absent, stop.active = false, false
+			s.Absent = false
+			stop.active = false
 			p.source.World.At(p.now(), world.Fault, p.source.StartAll)
 		}
 	}

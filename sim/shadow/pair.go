@@ -85,8 +85,13 @@ func Move(r *scenario.Run) {
 func (p *pair) newRun() *scenario.Run {
 	s := p.parent.Setup
 	members := 1 + 2*p.rng.Weighted([]int{1, 3})
-	s.Seed, s.Members, s.Drift = p.rng.Uint64(), members, make([]int64, members)
-	s.Publishing, s.Ways, s.Asked, s.Backups = true, false, 0, false
+	s.Seed = p.rng.Uint64()
+	s.Members = members
+	s.Drift = make([]int64, members)
+	s.Publishing = true
+	s.Ways = false
+	s.Asked = 0
+	s.Backups = false
 	s.Faults = setup.Rates{}
 	s.GrowTo = 0
 	for _, name := range []string{"crash", "partition", "usurper", "pause", "blackout"} {

@@ -110,7 +110,8 @@ func (s sourcePort) rewriteResponse(resp any, first bool) (proto.Message, error)
 	case call.RangeAnswer:
 		r := a.Response()
 		if s.sourceBug == revisionRollback && s.following.Equal > 2 && s.rng.Permille(50) {
-			s.bugTriggered, r.Header.Revision = true, 1
+			s.bugTriggered = true
+			r.Header.Revision = 1
 		}
 		return r, nil
 	case *pb.HashKVResponse:
@@ -194,5 +195,6 @@ type file struct {
 
 func (f *file) Close() {
 	f.handles.open--
-	f.Reader, f.handles = nil, nil
+	f.Reader = nil
+	f.handles = nil
 }

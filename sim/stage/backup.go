@@ -77,7 +77,8 @@ func (s *Stage) prepareRestore(file []byte) error {
 	var machine *statemachine.Machine
 	for _, seat := range r.Seats {
 		if seat.Removed {
-			seat.Gone, seat.Absent = true, true
+			seat.Gone = true
+			seat.Absent = true
 			continue
 		}
 		fault.RepairDisks(seat)
@@ -100,9 +101,12 @@ func (s *Stage) prepareRestore(file []byte) error {
 func (s *Stage) resetChecks(initial *statemachine.Machine, restored []linearizability.Applied) {
 	r, h := s.run, &s.checker
 	index, _ := initial.Applied()
-	h.firstOp, h.firstWatch, h.explanation = len(r.Clients.History), len(r.Clients.Watches), ""
+	h.firstOp = len(r.Clients.History)
+	h.firstWatch = len(r.Clients.Watches)
+	h.explanation = ""
 	for i := range restored {
-		restored[i].Index, restored[i].Position = index, uint32(i)
+		restored[i].Index = index
+		restored[i].Position = uint32(i)
 		h.restored[restored[i].Request] = true
 	}
 	r.Checks.BeginAnew(initial.Published(), restored)

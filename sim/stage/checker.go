@@ -58,7 +58,8 @@ func (s *Stage) verdict() film.Verdict {
 
 func (s *Stage) checkHistory() {
 	r, h := s.run, &s.checker
-	if h.unchecked = 0; h.Broken != nil || r.Failure != nil {
+	h.unchecked = 0
+	if h.Broken != nil || r.Failure != nil {
 		return
 	}
 	c, history := r.Checks, r.Clients.History[h.firstOp:]

@@ -125,7 +125,8 @@ func (c *recorder) onSend(m cluster.Message) (intercepted bool) {
 	id := c.recordCause(e)
 	m.Send()
 	sent := &c.events[id-1]
-	if sent.Until = film.TimeOf(w.Net().Arrives()); sent.Until == 0 {
+	sent.Until = film.TimeOf(w.Net().Arrives())
+	if sent.Until == 0 {
 		sent.Lost, sent.Until = true, film.TimeOf(w.Now()+c.run.Setup.Fair.DelayMost)
 	}
 	return true
@@ -179,11 +180,13 @@ func (c *recorder) onWrite(p *cluster.Process, first, last uint64, durable bool)
 	s := p.Seat
 	e, entries := film.Event{Kind: film.Disk, Who: s.Name, Code: c.callerNames()}, story.EntriesText(first, last)
 	if !durable {
-		e.Class, e.Text = "write", "writes "+entries+" to its WAL"
+		e.Class = "write"
+		e.Text = "writes " + entries + " to its WAL"
 		c.lastWrites[s] = c.record(e)
 		return
 	}
-	e.Class, e.Text = "synced", "has synced "+entries
+	e.Class = "synced"
+	e.Text = "has synced " + entries
 	c.run.World.Because(uint32(c.lastWrites[s]))
 	c.recordCause(e)
 }

@@ -32,7 +32,8 @@ func (c *recorder) recordChanges() {
 			c.record(film.Event{Kind: film.Leases, Leases: current})
 		}
 	}
-	c.allDirty, c.leasesDirty = false, false
+	c.allDirty = false
+	c.leasesDirty = false
 }
 
 // processState returns film.Member.Process.
@@ -64,7 +65,8 @@ func memberState(s *cluster.Seat, previous film.Member) film.Member {
 	case s.PutBack != nil:
 		m = film.Member{}
 	default:
-		m.Waiting, m.Unsynced = 0, 0
+		m.Waiting = 0
+		m.Unsynced = 0
 	}
 	m.Process, m.Disk, m.Cut, m.Drift = processState(s), diskFaults(s), "", s.Host.Drift()
 	m.Ahead = previous.Ahead + film.TimeOf(s.Cluster.World.Now())*film.Time(previous.Drift-m.Drift)/1_000_000

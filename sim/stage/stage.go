@@ -47,12 +47,24 @@ const (
 func stageSetup() setup.Setup {
 	const ms = time.Millisecond
 	c := setup.Plain()
-	c.Chance, c.Publishing, c.NoticedEnds, c.Patience, c.Watches.Large = 0, true, true, maxDuration, true
-	c.Fair.DelayLeast, c.Fair.DelayMost, c.DiskLeast, c.DiskMost = 16*ms, 22*ms, 15*ms, 25*ms
+	c.Chance = 0
+	c.Publishing = true
+	c.NoticedEnds = true
+	c.Patience = maxDuration
+	c.Watches.Large = true
+	c.Fair.DelayLeast = 16 * ms
+	c.Fair.DelayMost = 22 * ms
+	c.DiskLeast = 15 * ms
+	c.DiskMost = 25 * ms
 	n := &c.Node
-	n.SegmentBytes, n.SnapshotEntries, n.ScrubInterval = 4<<10, 200, 2*time.Second
-	n.HealthyAfter, n.LeaseCheckpointInterval, n.RequestTimeout = time.Second, 30*time.Second, 7*time.Second
-	n.MaxPendingRequests, n.Limits.ProposedBytes = maxPendingRequests, maxProposedBytes
+	n.SegmentBytes = 4 << 10
+	n.SnapshotEntries = 200
+	n.ScrubInterval = 2 * time.Second
+	n.HealthyAfter = time.Second
+	n.LeaseCheckpointInterval = 30 * time.Second
+	n.RequestTimeout = 7 * time.Second
+	n.MaxPendingRequests = maxPendingRequests
+	n.Limits.ProposedBytes = maxProposedBytes
 	return c
 }
 

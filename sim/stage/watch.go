@@ -66,7 +66,8 @@ func (w *Watch) Progress() {
 // Close cancels the watch, if it is still open.
 func (w *Watch) Close() {
 	if stream := w.watcher.Stream; stream != nil {
-		w.watcher.Stream, stream.Records[0].Live = nil, false
+		w.watcher.Stream = nil
+		stream.Records[0].Live = false
 		stream.Close()
 		w.stage.recorder.record(film.Event{Kind: film.Watch, Who: w.client, Of: w.id})
 	}

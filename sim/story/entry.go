@@ -45,7 +45,8 @@ func NewEntry(e node.LogEntry) *Entry {
 	case b.Change != nil:
 		entry.Text = "changes the membership"
 	default:
-		entry.Requests, entry.Proposer = b.Requests, port.MemberID(b.Proposer)
+		entry.Requests = b.Requests
+		entry.Proposer = port.MemberID(b.Proposer)
 	}
 	return entry
 }

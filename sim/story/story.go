@@ -56,7 +56,8 @@ func (s *Story) Finish(log func() *linearizability.Truth) {
 	log = sync.OnceValue(log)
 	for i := range s.Lines {
 		if l := &s.Lines[i]; l.Last != nil {
-			l.Text, l.Last = l.Text+l.Last(log()), nil
+			l.Text = l.Text + l.Last(log())
+			l.Last = nil
 		}
 	}
 }

@@ -18,7 +18,8 @@ func (g *Generator) Inner(known Known) Request {
 	case 1:
 		deletion := g.deleteRange(group)
 		if s.Permille(500) {
-			deletion.Key, deletion.RangeEnd = g.regularKey(group), nil
+			deletion.Key = g.regularKey(group)
+			deletion.RangeEnd = nil
 		}
 		deletion.PrevKv = s.Permille(700) // PrevKv reveals the most
 		op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: deletion}

@@ -42,13 +42,19 @@ func PickMix(s *prng.Source) Mix {
 		Groups: 1 + s.Intn(3), Keys: 2 + s.Intn(6), ValueMost: 1500, NestMost: s.Intn(3), TxnMost: 128, RequestMost: 1536 << 10}
 	switch s.Weighted([]int{4, 1, 1, 1, 1}) {
 	case 1:
-		m.Put, m.Get = 100, 20
+		m.Put = 100
+		m.Get = 20
 	case 2:
-		m.Get, m.Range, m.Stale = 80, 40, 30
+		m.Get = 80
+		m.Range = 40
+		m.Stale = 30
 	case 3:
-		m.Txn, m.Delete, m.DeleteRange = 60, 15, 10
+		m.Txn = 60
+		m.Delete = 15
+		m.DeleteRange = 10
 	case 4:
-		m.Compact, m.Past = 10, 20
+		m.Compact = 10
+		m.Past = 20
 	}
 	if s.Permille(250) {
 		m.ValueMost = 6000 // more than a page: writes of many sectors
@@ -106,7 +112,8 @@ func (g *Generator) Next(known Known) Request {
 			req = new(pb.RangeRequest)
 			req.Key, req.RangeEnd = g.wholeGroup(group)
 		}
-		if r.Message = req; s.Permille(30) {
+		r.Message = req
+		if s.Permille(30) {
 			r.Group = setAllKeys(req)
 		}
 	case 3:
@@ -122,18 +129,23 @@ func (g *Generator) Next(known Known) Request {
 		stale.Serializable = true
 		r.Message = stale
 	case 8:
-		r.Message, r.Group = &pb.CompactionRequest{Revision: compactions.draw(g), Physical: s.Permille(500)}, ""
+		r.Message = &pb.CompactionRequest{Revision: compactions.draw(g), Physical: s.Permille(500)}
+		r.Group = ""
 	case 9:
-		r.Message, r.Group = &pb.LeaseGrantRequest{ID: leaseIDs.draw(g), TTL: leaseTTLs.draw(g)}, ""
+		r.Message = &pb.LeaseGrantRequest{ID: leaseIDs.draw(g), TTL: leaseTTLs.draw(g)}
+		r.Group = ""
 	case 10:
-		r.Message, r.Group = &pb.LeaseRevokeRequest{ID: revokedLeases.draw(g)}, ""
+		r.Message = &pb.LeaseRevokeRequest{ID: revokedLeases.draw(g)}
+		r.Group = ""
 	case 11:
 		req := g.rangeRequest(group, streamedRevisions)
-		if r.Message = (Streamed{req}); s.Permille(500) {
+		r.Message = (Streamed{req})
+		if s.Permille(500) {
 			r.Group = setAllKeys(req)
 		}
 	case 12:
-		r.Message, r.Group = g.maintenance(), ""
+		r.Message = g.maintenance()
+		r.Group = ""
 	}
 	return r
 }
@@ -191,7 +203,8 @@ func (g *Generator) rangeRequest(group int, revs distribution) *pb.RangeRequest 
 
 // setAllKeys extends r to all keys, and returns the empty group.
 func setAllKeys(r *pb.RangeRequest) (group string) {
-	r.Key, r.RangeEnd = []byte{0}, []byte{0}
+	r.Key = []byte{0}
+	r.RangeEnd = []byte{0}
 	return ""
 }
 

@@ -106,7 +106,8 @@ func (b *Bucket) Set(name string, content []byte) {
 	case !exists && content != nil:
 		b.names = slices.Insert(b.names, at, name)
 	}
-	if b.objects[name] = content; b.Changed != nil && exists == (content == nil) {
+	b.objects[name] = content
+	if b.Changed != nil && exists == (content == nil) {
 		b.Changed(name, int64(len(content)), exists)
 	}
 }

@@ -21,7 +21,8 @@ type sector struct {
 // failSync decides which unsynced sectors have reached the disk, and marks all of them clean.
 func (n *inode) failSync(d *Disk) {
 	disk := *n
-	disk.data, disk.borrowed = bytes.Clone(n.data), false
+	disk.data = bytes.Clone(n.data)
+	disk.borrowed = false
 	if len(n.undo) > 0 {
 		disk.loseSectors(d)
 	}

@@ -35,14 +35,19 @@ func (h *Host) Drift() int64 { return h.drift }
 // SetDrift changes the drift. The clock does not jump, and pending timers are not affected.
 func (h *Host) SetDrift(drift int64) {
 	if c := h.clock; c != nil {
-		c.origin, c.startedAt, c.suspended = int64(c.Now()), h.w.now, 0
+		c.origin = int64(c.Now())
+		c.startedAt = h.w.now
+		c.suspended = 0
 	}
 	h.drift = drift
 }
 
 // Punctual makes timers fire exactly on time, as without drift, and turns off disk latency spikes.
 // It is for tests that need exact times.
-func (w *World) Punctual() { w.punctual, w.steadyDisks = true, true }
+func (w *World) Punctual() {
+	w.punctual = true
+	w.steadyDisks = true
+}
 
 // After calls fn when the clock has advanced by d, or slightly later, like a real timer.
 func (c *Clock) After(d time.Duration, fn func()) {

@@ -37,7 +37,9 @@ func (h *Host) BurnFuse(n int, fn func()) (alive bool) {
 // dirOpsOnly, only directory operations count. onCrash runs instead of the rest of the job, and
 // must call Crash. The injection ends with the process.
 func (h *Host) ArmFuse(n int, dirOpsOnly bool, onCrash func()) {
-	h.crashCountdown, h.crashOnDirOpsOnly, h.onCrash = n, dirOpsOnly, onCrash
+	h.crashCountdown = n
+	h.crashOnDirOpsOnly = dirOpsOnly
+	h.onCrash = onCrash
 }
 
 // Crash ends the host's process immediately, even during lane work. With powerLoss, the disks keep
@@ -57,7 +59,8 @@ func (h *Host) Crash(powerLoss bool) {
 	h.endProcess()
 	var powerLost uint64
 	if powerLoss {
-		powerLost, h.poweredOff = 1, true
+		powerLost = 1
+		h.poweredOff = true
 		h.w.Counts.PowerLosses++
 		for _, d := range h.disks {
 			d.losePower()
@@ -74,11 +77,18 @@ func (h *Host) Leave() {
 }
 
 // Disarm cancels ArmFuse.
-func (h *Host) Disarm() { h.crashCountdown, h.crashOnDirOpsOnly, h.onCrash = -1, false, nil }
+func (h *Host) Disarm() {
+	h.crashCountdown = -1
+	h.crashOnDirOpsOnly = false
+	h.onCrash = nil
+}
 
 func (h *Host) endProcess() {
 	h.Disarm()
-	h.up, h.paused, h.suspendedAt, h.member = false, false, 0, nil
+	h.up = false
+	h.paused = false
+	h.suspendedAt = 0
+	h.member = nil
 	deferred := h.deferred
 	h.deferred = nil
 	for _, e := range deferred {

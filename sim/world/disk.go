@@ -288,11 +288,17 @@ func (d *Disk) Drain() { d.limit = 0 }
 func (d *Disk) WasFilled() bool { return d.filled }
 
 // FailSyncs makes the next n syncs fail, and FailWrites the next n writes.
-func (d *Disk) FailSyncs(n int)  { d.failingSyncs, d.minFailingSyncBytes = n, 0 }
+func (d *Disk) FailSyncs(n int) {
+	d.failingSyncs = n
+	d.minFailingSyncBytes = 0
+}
 func (d *Disk) FailWrites(n int) { d.failingWrites = n }
 
 // FailLargeSync fails the next file sync that covers more than one sector.
-func (d *Disk) FailLargeSync() { d.failingSyncs, d.minFailingSyncBytes = 1, 2*sectorBytes }
+func (d *Disk) FailLargeSync() {
+	d.failingSyncs = 1
+	d.minFailingSyncBytes = 2 * sectorBytes
+}
 
 func (d *Disk) injectSyncFailure(bytes int) bool {
 	if d.failingSyncs == 0 || bytes < d.minFailingSyncBytes {

@@ -165,7 +165,8 @@ func (f *handle) Sync() error {
 		return fmt.Errorf("sync %s: %w", f.name, errIO)
 	}
 	f.ino.markSynced()
-	d.syncedAt, d.syncs = d.host.w.now, d.syncs+1
+	d.syncedAt = d.host.w.now
+	d.syncs = d.syncs + 1
 	d.host.w.Counts.Syncs++
 	if d.host.w.diskListener != nil {
 		d.logf("syncs %s", d.nameOf(f.ino))
@@ -249,7 +250,8 @@ func (n *inode) grow(size int64) {
 
 // markSynced makes the content and size durable.
 func (n *inode) markSynced() {
-	n.undo, n.old = n.undo[:0], n.old[:0]
+	n.undo = n.undo[:0]
+	n.old = n.old[:0]
 	n.sizes = n.sizes[:0]
 	n.syncedSize = int64(len(n.data))
 }

@@ -110,17 +110,22 @@ func (h *Host) Begin() {
 		panic("world: Begin called on a running host")
 	}
 	h.epoch++
-	h.up, h.turnOpen, h.busyUntil = true, false, 0
+	h.up = true
+	h.turnOpen = false
+	h.busyUntil = 0
 	h.turnStart = 0
 	h.w.acting = h
 	h.lastDisturbed = h.w.now
 	h.slowUntil = 0
 	h.lanes = h.lanes[:0]
-	h.peers, h.formats = nil, port.Formats{}
-	h.peersSet, h.unlistedPeers = false, nil
+	h.peers = nil
+	h.formats = port.Formats{}
+	h.peersSet = false
+	h.unlistedPeers = nil
 	clear(h.greetings)
 	h.clock = newClock(h)
-	if h.poweredOff = false; h.w.net.ways != nil {
+	h.poweredOff = false
+	if h.w.net.ways != nil {
 		h.transport = h.w.net.ways.newTransport(h)
 	}
 	for _, d := range h.disks {
@@ -171,7 +176,10 @@ func (h *Host) Disk(name string) *Disk {
 }
 
 // SetSlowness sets the latency of the host's disks, in percent of normal.
-func (h *Host) SetSlowness(percent int) { h.slowness, h.lastDisturbed = percent, h.w.now }
+func (h *Host) SetSlowness(percent int) {
+	h.slowness = percent
+	h.lastDisturbed = h.w.now
+}
 
 // Slowness returns the value set by SetSlowness.
 func (h *Host) Slowness() int { return h.slowness }
@@ -207,7 +215,8 @@ func (h *Host) SetLaneStalled(lane int, stalled bool) {
 // Heal undoes Limp.
 func (h *Host) Heal() {
 	if h.laneSlowness != nil {
-		h.laneSlowness, h.lastDisturbed = nil, h.w.now
+		h.laneSlowness = nil
+		h.lastDisturbed = h.w.now
 	}
 }
 
@@ -215,7 +224,10 @@ func (h *Host) Heal() {
 func (h *Host) Lanes() int { return len(h.lanes) }
 
 // Hang blocks one lane, numbered as for Limp, until Unhang or the end of the process.
-func (h *Host) Hang(lane int) { h.hungLane, h.lastDisturbed = h.lanes[lane], h.w.now }
+func (h *Host) Hang(lane int) {
+	h.hungLane = h.lanes[lane]
+	h.lastDisturbed = h.w.now
+}
 
 // Hangs reports whether Hang has blocked a lane of the current process.
 func (h *Host) Hangs() bool { return h.up && h.hungLane != nil && h.hungLane.epoch == h.epoch }
@@ -223,7 +235,8 @@ func (h *Host) Hangs() bool { return h.up && h.hungLane != nil && h.hungLane.epo
 // Unhang undoes Hang.
 func (h *Host) Unhang() {
 	if h.Hangs() {
-		h.hungLane, h.lastDisturbed = nil, h.w.now
+		h.hungLane = nil
+		h.lastDisturbed = h.w.now
 	}
 }
 
@@ -307,7 +320,8 @@ const maxTurnDuration = 2 * time.Millisecond
 // JoinTurns keeps the turn open briefly after the given permille of events. Events that arrive
 // meanwhile share that turn, as on a busy server.
 func (h *Host) JoinTurns(permille int) {
-	h.turnRNG, h.openTurnRate = h.w.Stream("turns "+string(rune('A'+h.index))), permille
+	h.turnRNG = h.w.Stream("turns " + string(rune('A'+h.index)))
+	h.openTurnRate = permille
 	h.closeTurn = func() { h.turnOpen = false }
 }
 
@@ -351,22 +365,28 @@ func (h *Host) Doze() {
 // Resume ends a pause, and schedules the deferred events in order. After a suspension, timers still
 // wait for their remaining time.
 func (h *Host) Resume() {
-	h.paused, h.lastDisturbed = false, h.w.now
+	h.paused = false
+	h.lastDisturbed = h.w.now
 	var suspended int64
 	if h.suspendedAt > 0 {
-		suspended, h.suspendedAt = h.w.now-h.suspendedAt, 0
+		suspended = h.w.now - h.suspendedAt
+		h.suspendedAt = 0
 		h.clock.suspended += suspended
 		h.w.events.delayTimers(h, suspended)
 	}
 	if h.turnOpen {
 		// The member read its clock before the pause. Later events need a new turn, which reads it
 		// again.
-		h.w.schedule(h.w.now, event{kind: TurnEnd, host: h, epoch: h.epoch, fn: func() { h.turnOpen, h.turnMustEnd = false, true }})
+		h.w.schedule(h.w.now, event{kind: TurnEnd, host: h, epoch: h.epoch, fn: func() {
+			h.turnOpen = false
+			h.turnMustEnd = true
+		}})
 	}
 	for _, e := range h.deferred {
 		at := h.w.now
 		if suspended > 0 && e.kind == Timer {
-			at, e.sum = int64(e.sum)+suspended, 0
+			at = int64(e.sum) + suspended
+			e.sum = 0
 		}
 		h.w.schedule(at, e)
 	}

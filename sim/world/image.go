@@ -25,20 +25,26 @@ func (d *Disk) Image() *Image { return (&Image{d.names, d.durable, d.pending}).c
 // Restore replaces the disk's content with an image, which can be used again.
 func (d *Disk) Restore(i *Image) { d.setImage(i.copy(false)) }
 
-func (d *Disk) setImage(i *Image) { d.names, d.durable, d.pending = i.names, i.durable, i.pending }
+func (d *Disk) setImage(i *Image) {
+	d.names = i.names
+	d.durable = i.durable
+	d.pending = i.pending
+}
 
 // Inherit sets the disk to a possible state of from after a power loss. from usually belongs to
 // another world. It is not modified, and must not change while d is in use, as they share memory.
 func (d *Disk) Inherit(from *Disk) {
 	c := (&Image{from.names, from.durable, from.pending}).copy(true)
-	d.durable, d.pending = c.durable, c.pending
+	d.durable = c.durable
+	d.pending = c.pending
 	d.losePower()
 }
 
 // ensureOwned copies borrowed data, so that it can be modified.
 func (n *inode) ensureOwned() {
 	if n.borrowed {
-		n.data, n.borrowed = bytes.Clone(n.data), false
+		n.data = bytes.Clone(n.data)
+		n.borrowed = false
 	}
 }
 
@@ -50,7 +56,8 @@ func (i *Image) copy(borrow bool) *Image {
 		}
 		if copies[n] == nil {
 			c := *n
-			if c.borrowed = true; !borrow {
+			c.borrowed = true
+			if !borrow {
 				c.ensureOwned()
 			}
 			c.unwritten = slices.Clone(n.unwritten)
@@ -115,7 +122,9 @@ func (d *Disk) Overwrite(name string, off int64, p []byte) bool {
 // Clear removes all files.
 func (d *Disk) Clear() bool {
 	hadFiles := len(d.names) > 0
-	d.names, d.durable, d.pending = nil, nil, nil
+	d.names = nil
+	d.durable = nil
+	d.pending = nil
 	return hadFiles
 }
 

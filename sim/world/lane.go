@@ -25,7 +25,10 @@ type Lane struct {
 const stallPollInterval = 50 * time.Millisecond
 
 // SetWait sets the latency of later jobs to d.
-func (l *Lane) SetWait(d time.Duration) { l.minWait, l.maxWait = d, d }
+func (l *Lane) SetWait(d time.Duration) {
+	l.minWait = d
+	l.maxWait = d
+}
 
 func (l *Lane) stalled() bool { return l.host.hungLane == l || l.host.stalledLanes>>l.index&1 != 0 }
 

@@ -107,7 +107,8 @@ func (d *Door) SetPeers(peers []port.Peer) {
 	case d.host.transport != nil:
 		d.host.transport.setPeers(peers)
 	default:
-		d.host.peers, d.host.peersSet = append(d.host.peers[:0:0], peers...), true
+		d.host.peers = append(d.host.peers[:0:0], peers...)
+		d.host.peersSet = true
 	}
 }
 

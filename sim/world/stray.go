@@ -25,7 +25,9 @@ const shortStrayDelay = 100 * time.Millisecond
 // flight.
 func (n *Net) Stray(permille int, maxDelay time.Duration, mayMisroute func(payload []byte) bool) {
 	s := &n.strays
-	s.permille, s.maxDelay, s.mayMisroute = permille, maxDelay, mayMisroute
+	s.permille = permille
+	s.maxDelay = maxDelay
+	s.mayMisroute = mayMisroute
 	if permille == 0 {
 		s.generation++
 	}
@@ -45,7 +47,8 @@ func (n *Net) maybeSendStray(e event) {
 	if misroute && other.id != e.from && s.mayMisroute(e.payload) {
 		e.host = other
 	}
-	e.stray, e.conn = true, s.generation
+	e.stray = true
+	e.conn = s.generation
 	n.w.Counts.Strays++
 	n.w.schedule(n.w.now+int64(wait), e)
 }

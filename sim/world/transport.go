@@ -36,7 +36,8 @@ type remotePeer struct {
 func (w *Ways) newTransport(h *Host) *transport {
 	s := &transport{ways: w, host: h, epoch: h.epoch}
 	s.self = links.Self{ID: port.MemberID(h.id), Cluster: w.clusterID}
-	s.peers, s.lobby.Size = links.NewPeers(s.self), maxPendingHandshakes
+	s.peers = links.NewPeers(s.self)
+	s.lobby.Size = maxPendingHandshakes
 	return s
 }
 
@@ -313,10 +314,12 @@ func (s *transport) handleGreeting(n *links.Newcomer[*connection], a *dialAttemp
 		p, verdict = s.addPeer(g.From, from.host.urls), links.Welcome
 	}
 	if verdict != links.Welcome {
-		a.conn.ends[1].writeClosed, a.conn.ends[1].readClosed = true, true
+		a.conn.ends[1].writeClosed = true
+		a.conn.ends[1].readClosed = true
 		return
 	}
-	a.conn.ends[1].peer, a.conn.ends[1].formats = p, s.formats
+	a.conn.ends[1].peer = p
+	a.conn.ends[1].formats = s.formats
 	s.applyLinkState(p, p.link.Accepted(s.now(), a.conn.number, g.Duplex()))
 }
 

@@ -146,7 +146,8 @@ func (w *Ways) connect(from, to *transport) *connection {
 // it reads until the other end closes too.
 func (w *Ways) closeEnd(c *connection, i int, keepReading bool) {
 	s, o := &c.ends[i], &c.ends[1-i]
-	if s.writeClosed = true; !keepReading {
+	s.writeClosed = true
+	if !keepReading {
 		s.readClosed = true
 	}
 	w.net.w.After(w.drawCloseLatency(s.transport.host, o.transport.host), Connecting, func() { w.handleRemoteClose(c, 1-i) })
@@ -166,7 +167,8 @@ func (w *Ways) terminate(c *connection, i int) {
 	if s.readClosed {
 		return
 	}
-	s.writeClosed, s.readClosed = true, true
+	s.writeClosed = true
+	s.readClosed = true
 	switch {
 	case s.peer != nil:
 		s.transport.after(0, func() { s.transport.handleConnClosed(s.peer, c) })

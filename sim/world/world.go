@@ -175,7 +175,8 @@ func (w *World) Step(until time.Duration) bool {
 		return false
 	}
 	e := w.events.pop()
-	w.now, w.cause = at, e.cause
+	w.now = at
+	w.cause = e.cause
 	count := w.count.Add(1)
 	var id, sum uint64
 	if e.host != nil {

@@ -72,7 +72,8 @@ func fragmentOf(rest []byte) (fragment uint32) {
 		return binary.BigEndian.Uint32(rest)
 	}
 	for i := range 4 {
-		if fragment <<= 8; i < len(rest) {
+		fragment <<= 8
+		if i < len(rest) {
 			fragment |= uint32(rest[i])
 		}
 	}
@@ -299,7 +300,8 @@ func (t *Tree) insert(n *node, key []byte, id uint32, rightmost bool) (left, rig
 		split = len(n.children) - 1
 	}
 	right = &node{epoch: t.epoch, children: slices.Clone(n.children[split:])}
-	lowerBound, right.children[0].lowerBound = right.children[0].lowerBound, ""
+	lowerBound = right.children[0].lowerBound
+	right.children[0].lowerBound = ""
 	n.children = slices.Clone(n.children[:split])
 	return n, right, lowerBound
 }
@@ -480,7 +482,8 @@ func (it *Iterator) nextLeaf() bool {
 		it.path[level] = pathElem{node: n}
 		n = n.children[0].node
 	}
-	it.leaf, it.pos = n, 0
+	it.leaf = n
+	it.pos = 0
 	if it.prefetching && it.path[it.depth-1].index == 0 {
 		it.prefetch()
 	}

@@ -97,7 +97,8 @@ func (r *Reader) Next() bool {
 	if tag >= 0x80 {
 		tag, tagSize = protowire.ConsumeVarint(b)
 	}
-	if r.Field = tag >> 3; tagSize < 0 || r.Field == 0 || r.Field > uint64(protowire.MaxValidNumber) {
+	r.Field = tag >> 3
+	if tagSize < 0 || r.Field == 0 || r.Field > uint64(protowire.MaxValidNumber) {
 		r.Bad = true
 		return false
 	}
@@ -106,15 +107,18 @@ func (r *Reader) Next() bool {
 	case protowire.VarintType:
 		var v uint64
 		v, size = protowire.ConsumeVarint(b[tagSize:])
-		r.Field, r.Int = r.Field|Int, int64(v)
+		r.Field = r.Field | Int
+		r.Int = int64(v)
 	case protowire.BytesType:
 		var v []byte
 		v, size = protowire.ConsumeBytes(b[tagSize:])
-		r.Field, r.Bytes = r.Field|Bytes, v[:len(v):len(v)]
+		r.Field = r.Field | Bytes
+		r.Bytes = v[:len(v):len(v)]
 	default:
 		size = protowire.ConsumeFieldValue(protowire.Number(r.Field), wireType, b[tagSize:])
 	}
-	if r.Bad = size < 0; !r.Bad {
+	r.Bad = size < 0
+	if !r.Bad {
 		r.offset += tagSize + size
 	}
 	return !r.Bad

@@ -87,7 +87,8 @@ func (s *Store) Aging(keepBytes, maxBytes int64) *Aging {
 		collectedBytes += int64(len(s.blockStates[blockID].words)) * 8
 		i++
 	}
-	if s.lastAgingCount = len(a.values); len(a.values) == 0 {
+	s.lastAgingCount = len(a.values)
+	if len(a.values) == 0 {
 		return nil
 	}
 	return a

@@ -107,7 +107,8 @@ func ReadSignature(b []byte) (s Signature, rest []byte, ok bool) {
 		return s, b[1:], true
 	case plainTag:
 		b = b[1:]
-		s.plain, size = true, plainBytes
+		s.plain = true
+		size = plainBytes
 	}
 	if size > len(b) || !s.plain && !isValidFull(b[:size]) {
 		return Signature{}, nil, false

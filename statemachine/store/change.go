@@ -52,7 +52,8 @@ func (s *Store) storeChange(chain uint32, fields *KeyValue, c Change) (p version
 	if c.handle == nil {
 		p, v = s.storeVersion(chain, c.Sub, c.Signature, fields, c.KV, delta != nil)
 	} else {
-		c.location.chain, c.location.main = chain, fields.Mod
+		c.location.chain = chain
+		c.location.main = fields.Mod
 		s.external.lastReferencedFile = max(s.external.lastReferencedFile, c.location.piece.File)
 		p, v = s.storeHandle(s.nextLayout(chain, c.Sub, c.Signature), fields, *c.handle, *c.location)
 	}

@@ -105,7 +105,8 @@ func (s *Store) Evacuate(budget int, nextView uint64) int {
 		blockID := s.evacuationQueue[0]
 		b := s.blockStates[blockID]
 		if b.live == 0 {
-			s.evacuationQueue, s.evacuationCursor = s.evacuationQueue[1:], 0
+			s.evacuationQueue = s.evacuationQueue[1:]
+			s.evacuationCursor = 0
 			markEvacuated.Hit()
 			s.retired = append(s.retired, retiredItem{view: nextView, block: blockID})
 			continue
@@ -179,7 +180,8 @@ func (s *Store) Release(oldestView uint64) {
 			s.freeBlocks = append(s.freeBlocks, r.block)
 		}
 	}
-	if s.retired = s.retired[n:]; len(s.retired) == 0 {
+	s.retired = s.retired[n:]
+	if len(s.retired) == 0 {
 		s.retired = nil
 	}
 }

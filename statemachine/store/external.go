@@ -188,7 +188,8 @@ func (ext *externalValues) addFileUse(p Piece, sign int64) {
 	u.Bytes += sign * int64(p.Bytes)
 	ext.fileBytes += sign * int64(p.Bytes)
 	u.End = max(u.End, p.Offset+int64(p.Bytes))
-	if ext.files[p.File] = u; u.Bytes == 0 {
+	ext.files[p.File] = u
+	if u.Bytes == 0 {
 		delete(ext.files, p.File)
 	}
 }

@@ -57,7 +57,8 @@ func (r *fieldReader) bytes(field byte) []byte {
 	}
 	v, n := protowire.ConsumeBytes(r.b[1:])
 	if n < 0 {
-		r.malformed, r.b = true, nil
+		r.malformed = true
+		r.b = nil
 		return nil
 	}
 	r.b = r.b[1+n:]
@@ -70,7 +71,8 @@ func (r *fieldReader) int(field byte) int64 {
 	}
 	v, n := protowire.ConsumeVarint(r.b[1:])
 	if n < 0 {
-		r.malformed, r.b = true, nil
+		r.malformed = true
+		r.b = nil
 		return 0
 	}
 	r.b = r.b[1+n:]

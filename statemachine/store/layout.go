@@ -104,7 +104,8 @@ func (v *Version) init(kvBytes int, layout *versionLayout) {
 		header.sub = uint8(layout.sub) | bitIf[uint8](signed, shortSignedBit)
 	} else {
 		header := v.long()
-		header.size, header.highSize = longBit|uint16(kvBytes%longBit), uint16(kvBytes>>sizeBits)
+		header.size = longBit | uint16(kvBytes%longBit)
+		header.highSize = uint16(kvBytes >> sizeBits)
 		header.sub = uint32(layout.sub) |
 			bitIf[uint32](plain, longPlainBit) | bitIf[uint32](signed, longSignedBit) |
 			bitIf[uint32](layout.external, longExternalBit) | bitIf[uint32](layout.linked, longLinkedBit)

@@ -78,7 +78,8 @@ func (s *Store) setLinks(p versionPtr, v *Version, compacted int64) {
 	l.jump = last
 	if next := s.version(last.ptr).links(); next.jump.main > compacted {
 		if jump := s.version(next.jump.ptr).links(); jump.treeSize == next.treeSize {
-			l.jump, l.treeSize = jump.jump, 1+next.treeSize+jump.treeSize
+			l.jump = jump.jump
+			l.treeSize = 1 + next.treeSize + jump.treeSize
 		}
 	}
 }

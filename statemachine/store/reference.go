@@ -76,7 +76,8 @@ func (c *Change) ReadNamed(b []byte) (ok bool) {
 	b = b[n+checksumBytes:]
 	var numbers [3]uint64
 	for i := range numbers {
-		if numbers[i], n = binary.Uvarint(b); n <= 0 {
+		numbers[i], n = binary.Uvarint(b)
+		if n <= 0 {
 			return false
 		}
 		b = b[n:]
@@ -87,7 +88,8 @@ func (c *Change) ReadNamed(b []byte) (ok bool) {
 		return false
 	}
 	c.handle = &valueHandle{size: uint32(size), hash: hash, crc: crc}
-	c.location, c.KV = &valueLocation{size: uint32(size), piece: piece, baseMain: baseMain}, b[n:]
+	c.location = &valueLocation{size: uint32(size), piece: piece, baseMain: baseMain}
+	c.KV = b[n:]
 	return true
 }
 

@@ -56,7 +56,10 @@ func (s *Store) Mend(v *Version, kv []byte) bool {
 	}
 	oldLoc := s.external.slot(handle.slot).Load()
 	newLoc := *oldLoc
-	newLoc.kv, newLoc.piece, newLoc.baseSlot, newLoc.baseMain = kv, Piece{}, 0, 0
+	newLoc.kv = kv
+	newLoc.piece = Piece{}
+	newLoc.baseSlot = 0
+	newLoc.baseMain = 0
 	s.external.replace(handle.slot, oldLoc, &newLoc)
 	return true
 }

@@ -77,7 +77,10 @@ func (v *Version) copyChainFrom(original *Version) {
 func (s *Store) installSlim(blockID uint32, slim *slimBlock, live int) {
 	b := &s.blockStates[blockID]
 	s.totalWords += len(slim.words) - len(b.words)
-	b.words, b.slim, b.filled, b.live = slim.words, slim, len(slim.words), live
+	b.words = slim.words
+	b.slim = slim
+	b.filled = len(slim.words)
+	b.live = live
 	s.slimBlocks.set(blockID, slim) // first: readers look here once blocks has nil
 	s.blocks.set(blockID, nil)
 	s.maybeQueueEvacuation(blockID)

@@ -169,7 +169,8 @@ func (ext *externalValues) newPage(shortRecords *shortRecordPage) uint32 {
 	}
 	number := uint32(ext.pages.len())
 	if last := len(ext.freePages) - 1; last >= 0 {
-		number, ext.freePages = ext.freePages[last], ext.freePages[:last]
+		number = ext.freePages[last]
+		ext.freePages = ext.freePages[:last]
 	}
 	ext.pages.set(number, &slotPage{shortRecords: shortRecords})
 	return number * slotsPerPage
@@ -178,7 +179,8 @@ func (ext *externalValues) newPage(shortRecords *shortRecordPage) uint32 {
 // newSlot allocates a slot in a regular page.
 func (ext *externalValues) newSlot() (slot uint32) {
 	if last := len(ext.freeSlots) - 1; last >= 0 {
-		slot, ext.freeSlots = ext.freeSlots[last], ext.freeSlots[:last]
+		slot = ext.freeSlots[last]
+		ext.freeSlots = ext.freeSlots[:last]
 	} else {
 		if ext.nextSlot%slotsPerPage == 0 {
 			ext.nextSlot = ext.newPage(nil)

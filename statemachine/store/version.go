@@ -63,7 +63,8 @@ func (v *Version) Made() (main int64, tombstone bool) {
 	}
 	for shift := 0; ; shift += 7 {
 		i++
-		if main |= int64(b[i]&0x7f) << shift; b[i] < 0x80 {
+		main |= int64(b[i]&0x7f) << shift
+		if b[i] < 0x80 {
 			return main, tombstone
 		}
 	}

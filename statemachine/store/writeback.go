@@ -77,7 +77,8 @@ func (s *Store) Written(values []Unwritten, pieces []Piece) {
 			continue
 		}
 		newLoc := *u.location
-		newLoc.kv, newLoc.piece = nil, pieces[i]
+		newLoc.kv = nil
+		newLoc.piece = pieces[i]
 		ext.replace(u.slot, u.location, &newLoc)
 	}
 	ext.unwritten = slices.DeleteFunc(ext.unwritten, func(id locationID) bool { return !ext.isCurrent(id) })
@@ -143,7 +144,10 @@ func (s *Store) Differ(r Replaced, piece Piece) {
 	}
 	// The newer version exists too, as compaction removes the older one first.
 	newLoc := *r.olderLoc
-	newLoc.kv, newLoc.piece, newLoc.baseSlot, newLoc.baseMain = nil, piece, r.newer.slot, r.main
+	newLoc.kv = nil
+	newLoc.piece = piece
+	newLoc.baseSlot = r.newer.slot
+	newLoc.baseMain = r.main
 	ext.replace(r.older.slot, r.olderLoc, &newLoc)
 }
 

@@ -29,17 +29,20 @@ func ReadAddress(text string) (a Address, err error) {
 	if err != nil {
 		return a, fmt.Errorf("invalid URL; copy it again: %w", err)
 	}
-	if a.Scene, err = SceneNamed(cmp.Or(query.Get("scene"), Opening)); err != nil {
+	a.Scene, err = SceneNamed(cmp.Or(query.Get("scene"), Opening))
+	if err != nil {
 		return a, err
 	}
 	if query.Has("without") {
 		return a, fmt.Errorf("this URL shows a recording of a buggy build: apply %v from sim/mutants, "+
 			"and remove `without` from the URL", a.Scene.Without)
 	}
-	if a.Moment, err = time.ParseDuration(cmp.Or(query.Get("t"), "0") + "s"); err != nil || a.Moment < 0 {
+	a.Moment, err = time.ParseDuration(cmp.Or(query.Get("t"), "0") + "s")
+	if err != nil || a.Moment < 0 {
 		return a, fmt.Errorf("invalid time t=%s: use seconds since the start of the run", query.Get("t"))
 	}
-	if a.Plan, err = sim.ReadPlan(strings.NewReader(query.Get("plan"))); err != nil {
+	a.Plan, err = sim.ReadPlan(strings.NewReader(query.Get("plan")))
+	if err != nil {
 		return a, err
 	}
 	unsupported := len(a.Plan.With) > 0

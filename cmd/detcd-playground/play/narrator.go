@@ -78,7 +78,8 @@ func (n *narrator) interrupt(reason string) {
 }
 
 func (n *narrator) record(class, text string) {
-	n.ended, n.hasPrecondition = n.ended || class == "end", false
+	n.ended = n.ended || class == "end"
+	n.hasPrecondition = false
 	n.stage.Record(film.Event{Kind: film.Say, Class: class, Text: text})
 }
 

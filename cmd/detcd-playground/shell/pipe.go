@@ -58,7 +58,8 @@ func (p *pipe) read(t *thread, b []byte) (int, error) {
 		line = line[:end+1]
 	}
 	n := copy(b, line)
-	if p.buf = p.buf[n:]; p.onRead != nil {
+	p.buf = p.buf[n:]
+	if p.onRead != nil {
 		p.onRead(b[:n])
 	}
 	return n, nil

@@ -74,7 +74,8 @@ func New(config Config) (*Cluster, error) {
 			Client: addresses[3*i], peer: addresses[3*i+1], proxy: addresses[3*i+2],
 		})
 	}
-	if c.Network, err = newNetwork(c.Members); err != nil {
+	c.Network, err = newNetwork(c.Members)
+	if err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -41,7 +41,8 @@ func startAdmin(p *Phase) {
 		if c.Calm && c.conn.Kind >= way.Gzip { // these protocols take minutes on a busy machine
 			address := c.conn.Address
 			c.disconnect()
-			if c.conn, err = c.Dial(address); err != nil {
+			c.conn, err = c.Dial(address)
+			if err != nil {
 				return err
 			}
 		}

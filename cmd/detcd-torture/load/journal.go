@@ -55,7 +55,8 @@ func startJournal(p *Phase) *journal {
 	for i := range journalReaders {
 		p.spawn(p.App, 30*time.Millisecond, func(ctx context.Context, c *client) error {
 			r := c.randomRangeOptions(new(pb.RangeRequest))
-			if r.Key, r.RangeEnd = j.randomRange(c); c.oneIn(3) {
+			r.Key, r.RangeEnd = j.randomRange(c)
+			if c.oneIn(3) {
 				r.Revision = max(0, j.head.Load()-c.logUniform(1, 1000))
 			}
 			return j.read(ctx, c, journalWriters+i, r)
@@ -141,7 +142,8 @@ func (j *journal) write(ctx context.Context, c *client, w *writer) error {
 	j.log = append(j.log, linearizability.Applied{Index: uint64(revision), After: revision - 1,
 		Request: &pb.InternalRaftRequest{Txn: abbreviateValues(proto.CloneOf(w.pending))}})
 	j.head.Store(max(j.head.Load(), revision))
-	w.pending, w.written = nil, w.written+1
+	w.pending = nil
+	w.written = w.written + 1
 	return nil
 }
 

@@ -139,7 +139,8 @@ func Contents(ctx context.Context, conn *way.Conn, revision int64) (string, erro
 			fmt.Fprintln(sum, kv.Key, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease,
 				len(kv.Value))
 			sum.Write(kv.Value)
-			r.Key, keys = append(kv.Key, 0), keys+1
+			r.Key = append(kv.Key, 0)
+			keys = keys + 1
 		}
 		if !page.More {
 			return fmt.Sprintf("%d keys with the hash %.8x", keys, sum.Sum(nil)), nil

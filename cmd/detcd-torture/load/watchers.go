@@ -173,7 +173,8 @@ func (s *watchStream) maybeSendRequests(c *client) {
 	}
 	if r := pick(c, s.records[:]...); c.oneIn(100) && s.clientID > 0 && r.CancelCall == 0 {
 		s.mu.Lock()
-		r.CancelCall, r.Live = s.timestamp(), false
+		r.CancelCall = s.timestamp()
+		r.Live = false
 		s.mu.Unlock()
 		s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{
 			CancelRequest: &pb.WatchCancelRequest{WatchId: r.Request.WatchId}}})

@@ -167,15 +167,18 @@ type Judged struct {
 
 // Add adds the counts of another phase.
 func (j *Judged) Add(o Judged) {
-	j.Ordered, j.Undecided = j.Ordered+o.Ordered, j.Undecided+o.Undecided
-	j.Answers, j.Events = j.Answers+o.Answers, j.Events+o.Events
+	j.Ordered = j.Ordered + o.Ordered
+	j.Undecided = j.Undecided + o.Undecided
+	j.Answers = j.Answers + o.Answers
+	j.Events = j.Events + o.Events
 }
 
 // Judge checks the phase's operation history and watches, and removes its keys. Call it after Stop,
 // once the cluster accepts writes.
 func (p *Phase) Judge() (checked Judged, err error) {
 	defer p.watchers.close()
-	if checked.Ordered, checked.Undecided, err = p.registers.check(); err != nil {
+	checked.Ordered, checked.Undecided, err = p.registers.check()
+	if err != nil {
 		return checked, err
 	}
 	if checked.Undecided > checked.Ordered {
@@ -186,10 +189,12 @@ func (p *Phase) Judge() (checked Judged, err error) {
 		return checked, err
 	}
 	log, err := p.journal.check(p.registers.history.ops)
-	if checked.Answers = len(p.journal.history.ops); err != nil {
+	checked.Answers = len(p.journal.history.ops)
+	if err != nil {
 		return checked, err
 	}
-	if checked.Events, err = p.watchers.check(log); err != nil {
+	checked.Events, err = p.watchers.check(log)
+	if err != nil {
 		return checked, err
 	}
 	c := p.newClient(p.App)

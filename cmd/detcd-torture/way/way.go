@@ -66,20 +66,23 @@ func Dial(kind Kind, t Target) (*Conn, error) {
 	switch kind {
 	case JSON, WebSocket:
 		g := newGateway(t, c.sockets, kind == WebSocket)
-		c.ClientConnInterface, c.close = g, g.close
+		c.ClientConnInterface = g
+		c.close = g.close
 	case Etcd:
 		client, err := clientv3.New(clientv3.Config{Endpoints: []string{t.Address}, TLS: t.TLS,
 			Logger: zap.NewNop(), DialOptions: options})
 		if err != nil {
 			return nil, err
 		}
-		c.ClientConnInterface, c.close = client.ActiveConnection(), client.Close
+		c.ClientConnInterface = client.ActiveConnection()
+		c.close = client.Close
 	default:
 		conn, err := grpc.NewClient("passthrough:///"+t.Address, grpcOptions(kind, t, options)...)
 		if err != nil {
 			return nil, err
 		}
-		c.ClientConnInterface, c.close = conn, conn.Close
+		c.ClientConnInterface = conn
+		c.close = conn.Close
 	}
 	if t.Login != nil {
 		c.ClientConnInterface = authConn{c.ClientConnInterface, t.Login}
@@ -126,7 +129,8 @@ func NewClient(addresses []string, t *tls.Config, login *Login) (*clientv3.Clien
 	config := clientv3.Config{Endpoints: addresses, TLS: t, Logger: zap.NewNop(),
 		DialTimeout: 10 * time.Second, DialOptions: []grpc.DialOption{fastReconnect}}
 	if login != nil {
-		config.Username, config.Password = login.User, login.Password
+		config.Username = login.User
+		config.Password = login.Password
 	}
 	return clientv3.New(config)
 }

@@ -82,10 +82,12 @@ func (f *Get) Request(args []string) (*pb.RangeRequest, error) {
 
 func (f *Get) setSort(r *pb.RangeRequest) error {
 	var ok bool
-	if r.SortOrder, ok = sortOrders[strings.ToUpper(f.order)]; !ok {
+	r.SortOrder, ok = sortOrders[strings.ToUpper(f.order)]
+	if !ok {
 		return fail(BadFeature, "bad sort order %v", f.order)
 	}
-	if r.SortTarget, ok = sortTargets[strings.ToUpper(f.sortBy)]; !ok {
+	r.SortTarget, ok = sortTargets[strings.ToUpper(f.sortBy)]
+	if !ok {
 		return fail(BadFeature, "bad sort target %v", f.sortBy)
 	}
 	if r.SortTarget == pb.RangeRequest_KEY && r.SortOrder == pb.RangeRequest_ASCEND {

@@ -93,7 +93,8 @@ func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 	if err != nil {
 		return "", nil, err
 	}
-	p.Key, p.RangeEnd = []byte(key), []byte(end)
+	p.Key = []byte(key)
+	p.RangeEnd = []byte(end)
 	return args[0], p, nil
 }
 

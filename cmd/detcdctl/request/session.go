@@ -19,7 +19,8 @@ func (f *Lock) Arguments(args []string) error {
 	if len(args) == 0 {
 		return badArgs("lock takes a lock name argument and an optional command to execute")
 	}
-	f.Name, f.Command = args[0], args[1:]
+	f.Name = args[0]
+	f.Command = args[1:]
 	return nil
 }
 

@@ -17,7 +17,8 @@ import (
 func ReadTxn(input io.Reader, prompt func(section string)) (r *pb.TxnRequest, err error) {
 	in, r := bufio.NewReader(input), &pb.TxnRequest{}
 	prompt("compares")
-	if r.Compare, err = readSection(in, "compares", ParseCompare); err == nil {
+	r.Compare, err = readSection(in, "compares", ParseCompare)
+	if err == nil {
 		prompt("success requests (get, put, del)")
 		r.Success, err = readSection(in, "success requests", ParseOp)
 	}
@@ -81,7 +82,8 @@ func ParseCompare(line string) (*pb.Compare, error) {
 	base := 10
 	switch target {
 	case "val", "value":
-		c.Target, c.TargetUnion = pb.Compare_VALUE, &pb.Compare_Value{Value: []byte(value)}
+		c.Target = pb.Compare_VALUE
+		c.TargetUnion = &pb.Compare_Value{Value: []byte(value)}
 		return c, nil
 	case "lease":
 		base = 16
@@ -95,13 +97,17 @@ func ParseCompare(line string) (*pb.Compare, error) {
 	}
 	switch target {
 	case "ver", "version":
-		c.Target, c.TargetUnion = pb.Compare_VERSION, &pb.Compare_Version{Version: number}
+		c.Target = pb.Compare_VERSION
+		c.TargetUnion = &pb.Compare_Version{Version: number}
 	case "c", "create":
-		c.Target, c.TargetUnion = pb.Compare_CREATE, &pb.Compare_CreateRevision{CreateRevision: number}
+		c.Target = pb.Compare_CREATE
+		c.TargetUnion = &pb.Compare_CreateRevision{CreateRevision: number}
 	case "m", "mod":
-		c.Target, c.TargetUnion = pb.Compare_MOD, &pb.Compare_ModRevision{ModRevision: number}
+		c.Target = pb.Compare_MOD
+		c.TargetUnion = &pb.Compare_ModRevision{ModRevision: number}
 	case "lease":
-		c.Target, c.TargetUnion = pb.Compare_LEASE, &pb.Compare_Lease{Lease: number}
+		c.Target = pb.Compare_LEASE
+		c.TargetUnion = &pb.Compare_Lease{Lease: number}
 	}
 	return c, nil
 }

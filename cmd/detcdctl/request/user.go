@@ -43,7 +43,8 @@ func (f *UserAdd) Request(args []string, prompt AskPassword) (*pb.AuthUserAddReq
 	case found && name == "":
 		return nil, badArgs("empty user name is not allowed")
 	case found:
-		r.Name, r.Password = name, password
+		r.Name = name
+		r.Password = password
 	default:
 		entered, err := prompt(name, f.interactive)
 		if err != nil {

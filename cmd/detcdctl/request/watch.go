@@ -39,7 +39,8 @@ type WatchKeys struct{ Key, End string }
 func (r *Watch) Arguments(args []string, dash int, env WatchKeys) error {
 	r.rangeArgs = args
 	if dash >= 0 {
-		r.rangeArgs, r.Command = args[:dash], args[dash:]
+		r.rangeArgs = args[:dash]
+		r.Command = args[dash:]
 		if len(r.Command) == 0 {
 			return errNoCommand
 		}

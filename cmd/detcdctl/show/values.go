@@ -159,7 +159,9 @@ func (w *valueWriter) writeFieldDiff(c decode.Change, addedMark string, hide boo
 	}
 	before, after := formatLiteral(c.Before), formatLiteral(c.After)
 	if hide {
-		w.redacted, before, after = true, hiddenText, hiddenText
+		w.redacted = true
+		before = hiddenText
+		after = hiddenText
 	}
 	if existed {
 		w.writeLine("-", name+w.excerpt(before, after))
@@ -247,7 +249,9 @@ func (w *valueWriter) writeLine(mark, line string) {
 	}
 	w.linesWritten++
 	if w.limitReached() {
-		w.truncated, mark, line = true, " ", "... (more lines)"
+		w.truncated = true
+		mark = " "
+		line = "... (more lines)"
 	}
 	w.line("   ", mark, line)
 }

@@ -237,7 +237,9 @@ func (f *tarWriter) add(header tar.Header, content []byte) {
 	if parent := filepath.Dir(strings.TrimSuffix(header.Name, "/")); !f.seen[parent] {
 		f.dir(parent, 0o755, 0, 0)
 	}
-	header.ModTime, header.Size, header.Format = f.modTime, int64(len(content)), tar.FormatPAX
+	header.ModTime = f.modTime
+	header.Size = int64(len(content))
+	header.Format = tar.FormatPAX
 	if f.err == nil {
 		f.err = f.w.WriteHeader(&header)
 	}

@@ -41,7 +41,8 @@ func startWeed(t testing.TB, weed string) string {
 	}
 	cmd := exec.Command(weed, args...)
 	// SeaweedFS reads settings from its working directory, HOME and the environment.
-	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}
+	cmd.Dir = dir
+	cmd.Env = []string{"HOME=" + dir, "TMPDIR=" + dir}
 	p, err := processtest.Start(cmd, log)
 	if err != nil {
 		t.Fatal(err)

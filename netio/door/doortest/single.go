@@ -98,7 +98,8 @@ func (s *Single) applyEnvelope(e *statemachine.Envelope) statemachine.Result {
 	e.Origin = statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: s.sequence}
 	results, _ := s.Machine.Apply(s.index, 2, e, true)
 	s.Hub.Publish(s.Machine.Publish(), false)
-	s.State.Applied, s.State.Committed = s.index, s.index
+	s.State.Applied = s.index
+	s.State.Committed = s.index
 	return results[0]
 }
 

@@ -87,7 +87,9 @@ func (e *Eager) Write(b []byte) (int, error) {
 		e.pending = append(e.pending, b...)
 		return len(b), nil
 	}
-	e.data, e.n, e.err = b, 0, nil
+	e.data = b
+	e.n = 0
+	e.err = nil
 	err := e.raw.Write(e.write)
 	e.data = nil
 	if err == nil {

@@ -246,7 +246,8 @@ func (r *replayConn) Read(p []byte) (int, error) {
 		return r.Conn.Read(p)
 	}
 	n := copy(p, r.prefix)
-	if r.prefix = r.prefix[n:]; len(r.prefix) == 0 {
+	r.prefix = r.prefix[n:]
+	if len(r.prefix) == 0 {
 		r.prefix = nil
 	}
 	return n, nil

@@ -41,12 +41,15 @@ type httpExchange struct {
 // newExchange is called under the connection's lock. ended is set if the request has no body.
 func (c *conn) newExchange(r *rpc.Request, ended bool) *httpExchange {
 	x := &httpExchange{conn: c, request: r}
-	x.body.x, x.response.x = x, x
-	x.body.readable, x.body.ended = make(chan struct{}, 1), ended
+	x.body.x = x
+	x.response.x = x
+	x.body.readable = make(chan struct{}, 1)
+	x.body.ended = ended
 	x.response.writable = make(chan struct{}, 1)
 	x.large = r.Head.Length < 0 || r.Head.Length > int64(c.rpc.InitialWindow())
 	r.Owner = x
-	if x.paused = c.server.config.Budget != nil; x.paused {
+	x.paused = c.server.config.Budget != nil
+	if x.paused {
 		c.rpc.Pause(r.Stream, true)
 	}
 	return x
@@ -55,7 +58,8 @@ func (c *conn) newExchange(r *rpc.Request, ended bool) *httpExchange {
 // start runs the handler in a goroutine. The caller holds the connection's lock.
 func (x *httpExchange) start() {
 	var err error
-	if x.httpRequest, err = x.newHTTPRequest(); err != nil {
+	x.httpRequest, err = x.newHTTPRequest()
+	if err != nil {
 		x.conn.rpc.Drop(x.request, http2.ProtocolError)
 		return
 	}
@@ -137,7 +141,8 @@ func (x *httpExchange) newHTTPRequest() (*http.Request, error) {
 	}
 	var err error
 	if head.Method == http.MethodConnect {
-		r.URL, r.RequestURI = &url.URL{Host: head.Authority}, head.Authority
+		r.URL = &url.URL{Host: head.Authority}
+		r.RequestURI = head.Authority
 	} else if r.URL, err = url.ParseRequestURI(head.Path); err != nil {
 		return nil, err
 	}
@@ -303,7 +308,8 @@ func (x *httpExchange) consumed(n int) {
 		preconsumed := min(n, x.preconsumed)
 		x.preconsumed -= preconsumed
 		x.conn.rpc.Consumed(x.request.Stream, n-preconsumed)
-		if x.bytesRead += n; x.paused && x.bytesRead >= x.conn.rpc.InitialWindow()/2 {
+		x.bytesRead += n
+		if x.paused && x.bytesRead >= x.conn.rpc.InitialWindow()/2 {
 			x.paused = false
 			x.conn.rpc.Pause(x.request.Stream, false)
 		}

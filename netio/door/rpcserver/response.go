@@ -62,7 +62,8 @@ func (a *responseWriter) WriteHeader(status int) {
 		a.x.conn.mu.Lock()
 		a.status = status
 		a.x.conn.mu.Unlock()
-		a.snapHeader, a.contentLength = a.header.Clone(), -1
+		a.snapHeader = a.header.Clone()
+		a.contentLength = -1
 		if length := a.snapHeader.Get("Content-Length"); length != "" {
 			n, err := strconv.ParseUint(length, 10, 63)
 			if err != nil {
@@ -94,7 +95,8 @@ func (a *responseWriter) Write(b []byte) (int, error) {
 	if !bodyAllowed(a.status) {
 		return 0, http.ErrBodyNotAllowed
 	}
-	if a.written += int64(len(b)); a.contentLength >= 0 && a.written > a.contentLength {
+	a.written += int64(len(b))
+	if a.contentLength >= 0 && a.written > a.contentLength {
 		return 0, http.ErrContentLength
 	}
 	if a.buffer == nil {

@@ -91,7 +91,10 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	info := &grpc.ServiceInfo{Metadata: d.Metadata}
 	s.services[d.ServiceName] = info
 	add := func(m *method, name string, client, server bool) {
-		m.Path, m.Single, m.Owner, m.service = "/"+d.ServiceName+"/"+name, !client, m, service
+		m.Path = "/" + d.ServiceName + "/" + name
+		m.Single = !client
+		m.Owner = m
+		m.service = service
 		m.Unary = !client && !server
 		m.info = &grpc.StreamServerInfo{FullMethod: m.Path, IsClientStream: client, IsServerStream: server}
 		s.methods[m.Path] = m

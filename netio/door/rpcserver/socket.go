@@ -42,14 +42,16 @@ func newSocket(c net.Conn) *socket {
 	s := &socket{Conn: c}
 	if tlsConn := listen.TLS(c); tlsConn != nil {
 		s.halfCloser = tlsConn
-		if s.eager = listen.EagerBelow(c); s.eager != nil {
+		s.eager = listen.EagerBelow(c)
+		if s.eager != nil {
 			s.eager.Begin()
 		}
 	}
 	if early, inner := listen.Bare(c); inner != nil && canPoll {
 		s.halfCloser, _ = inner.(halfCloser)
 		if raw, err := inner.SyscallConn(); err == nil {
-			s.raw, s.fd.early = raw, early
+			s.raw = raw
+			s.fd.early = early
 			s.fd.init()
 		}
 	}

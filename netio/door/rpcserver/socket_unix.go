@@ -25,18 +25,23 @@ type rawSocket struct {
 	writeFunc func(fd uintptr) bool
 }
 
-func (d *rawSocket) init() { d.readFunc, d.writeFunc = d.tryRead, d.tryWrite }
+func (d *rawSocket) init() {
+	d.readFunc = d.tryRead
+	d.writeFunc = d.tryWrite
+}
 
 func (d *rawSocket) readFrom(raw syscall.RawConn) (*readBuffer, int, error) {
 	if len(d.early) > 0 {
 		rb := readBuffers.get()
 		n := copy(rb.buf[:], d.early)
-		if d.early = d.early[n:]; len(d.early) == 0 {
+		d.early = d.early[n:]
+		if len(d.early) == 0 {
 			d.early = nil
 		}
 		return rb, n, nil
 	}
-	d.readBuf, d.readErr = nil, nil
+	d.readBuf = nil
+	d.readErr = nil
 	if err := raw.Read(d.readFunc); err != nil {
 		return nil, 0, err
 	}
@@ -63,14 +68,17 @@ func (d *rawSocket) tryRead(fd uintptr) bool {
 			readBuffers.put(rb)
 			d.readErr = io.EOF
 		default:
-			d.readBuf, d.readN = rb, n
+			d.readBuf = rb
+			d.readN = n
 		}
 		return true
 	}
 }
 
 func (d *rawSocket) writeTo(raw syscall.RawConn, b []byte) (int, error) {
-	d.writeBuf, d.writeN, d.writeErr = b, 0, nil
+	d.writeBuf = b
+	d.writeN = 0
+	d.writeErr = nil
 	if err := raw.Write(d.writeFunc); err != nil {
 		return 0, err
 	}

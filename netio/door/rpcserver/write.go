@@ -134,7 +134,8 @@ func (t *taskQueue) take(done []Task) []Task {
 		return nil
 	}
 	pending := t.pending
-	t.pending, t.spare = t.spare, nil
+	t.pending = t.spare
+	t.spare = nil
 	return pending
 }
 
@@ -231,7 +232,8 @@ func (w *writerPool) waiting() int { return w.queues[highPriority].len() + w.que
 
 func (w *writerPool) suspend() {
 	w.mu.Lock()
-	w.suspended, w.next = true, highPriority
+	w.suspended = true
+	w.next = highPriority
 	w.mu.Unlock()
 }
 
@@ -311,7 +313,8 @@ func (q *connQueue) pop() *conn {
 	q.conns[q.next] = nil
 	q.next++
 	if q.next == len(q.conns) {
-		q.conns, q.next = q.conns[:0], 0
+		q.conns = q.conns[:0]
+		q.next = 0
 	}
 	return c
 }

@@ -101,7 +101,8 @@ func (in *Inside) begin(p *pipe) error {
 	}
 	if p.delivery != nil {
 		var ok bool
-		if p.memory, ok = p.delivery.TakeRequest(); !ok {
+		p.memory, ok = p.delivery.TakeRequest()
+		if !ok {
 			in.running.Done()
 			return node.ErrElsewhere
 		}

@@ -42,7 +42,8 @@ func (srv *Server) openCall(b frontend.ByteStream, peer *rpcserver.Peer, m *meth
 	if caller.Token == "" && srv.config.ClientTLS.ClientCertAuth && peer.TLS != nil {
 		chains := peer.TLS.State.VerifiedChains
 		if len(chains) > 0 && chains[0][0].Subject.CommonName != "" {
-			caller.User, caller.AuthRevision = chains[0][0].Subject.CommonName, statemachine.Certified
+			caller.User = chains[0][0].Subject.CommonName
+			caller.AuthRevision = statemachine.Certified
 		}
 	}
 	srv.recordStart(m, b.Field(rpctypes.MetadataClientAPIVersionKey))

@@ -114,7 +114,8 @@ func (p *pipe) Receive() ([]byte, bool, error) {
 }
 
 func (p *pipe) Send(m frontend.Message) error {
-	p.out, p.handedOver = m, false
+	p.out = m
+	p.handedOver = false
 	return nil
 }
 
@@ -131,7 +132,9 @@ func (p *pipe) Push() (port.Progress, error) {
 			}
 			data = response{mem.SliceBuffer(p.assembled.Bytes())}
 		}
-		p.out, p.assembled, p.handedOver = frontend.Message{}, bytes.Buffer{}, true
+		p.out = frontend.Message{}
+		p.assembled = bytes.Buffer{}
+		p.handedOver = true
 		size := data.Len()
 		p.responseInUse.Store(p.method.kind != unaryKind || p.delivery != nil && size > httpBufferSize)
 		if p.delivery != nil && size >= delivery.Large {

@@ -95,7 +95,8 @@ func New(c Config, b Backend) *Server {
 	srv := &Server{config: c, backend: b, log: c.Logger, methods: newMethodTable(c.ExtensiveMetrics)}
 	srv.gate = &srv.config.Gate
 	srv.gate.Log = logging.NewPort(c.Logger)
-	srv.slow.log, srv.host.log = c.Logger, c.Logger
+	srv.slow.log = c.Logger
+	srv.host.log = c.Logger
 	srv.budget = serve.NewBudget(serve.BudgetConfig{
 		Host: &srv.host, Log: srv.gate.Log, Fits: c.MemoryFits, StallTimeout: c.stallTimeout,
 	})
@@ -174,9 +175,11 @@ func (srv *Server) tickLoop(ctx context.Context) {
 // acks late.
 func http2Config(c *config.Member) http2.Config {
 	l := frontend.Windows()
-	l.MaxStreams, l.MinPing = c.MaxConcurrentStreams, c.KeepAliveMinTime
+	l.MaxStreams = c.MaxConcurrentStreams
+	l.MinPing = c.KeepAliveMinTime
 	if c.KeepAliveInterval > 0 && c.KeepAliveTimeout > 0 {
-		l.PingAfter, l.PingTimeout = c.KeepAliveInterval, c.KeepAliveTimeout
+		l.PingAfter = c.KeepAliveInterval
+		l.PingTimeout = c.KeepAliveTimeout
 	}
 	return l
 }

@@ -54,7 +54,10 @@ func (l *slowLog) flush() {
 		l.log.Warn("suppressed further slow request warnings", zap.Int("left-out", l.suppressed), zap.Duration("slowest", l.slowest),
 			zap.Duration("within", slowLogInterval))
 	}
-	l.timer, l.logged, l.suppressed, l.slowest = nil, 0, 0, 0
+	l.timer = nil
+	l.logged = 0
+	l.suppressed = 0
+	l.slowest = 0
 }
 
 // shouldWarnSlow reports whether to log a call as slow. It counts toward the rate limit.

@@ -39,7 +39,8 @@ func (l *waitLog) begin(n call.Need) {
 
 func (l *waitLog) end(entry uint64) {
 	w := &l.waits[l.n-1]
-	w.to, w.entry = time.Since(epoch), entry
+	w.to = time.Since(epoch)
+	w.entry = entry
 }
 
 // lastWork returns the duration of the last wait, if that was call.Work.

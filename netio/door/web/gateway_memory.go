@@ -142,7 +142,8 @@ func (m *bodyMemory) beforeRead() *status.Status {
 		claim := m.budget.RequestClaim(bodyCopies * m.size)
 		claim.Client = m.client
 		claim.Owner = m
-		claim.Mode, claim.Upload = serve.Wait, true
+		claim.Mode = serve.Wait
+		claim.Upload = true
 		if !m.budget.Reserve(r, claim) {
 			var window serve.Reservation
 			defer window.Release()

@@ -40,7 +40,8 @@ func (g stableNameGatherer) Gather() ([]*dto.MetricFamily, error) {
 		}
 		family.Type = dto.MetricType_UNTYPED.Enum()
 		for _, m := range family.GetMetric() {
-			m.Untyped, m.Counter = &dto.Untyped{Value: m.GetCounter().Value}, nil
+			m.Untyped = &dto.Untyped{Value: m.GetCounter().Value}
+			m.Counter = nil
 		}
 	}
 	return all, err

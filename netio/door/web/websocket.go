@@ -99,7 +99,9 @@ func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, streaming bool) {
 // socketRequest converts an upgrade request to a gateway request.
 func socketRequest(r *http.Request, body io.ReadCloser) *http.Request {
 	n := r.Clone(r.Context())
-	n.Method, n.Body, n.ContentLength = http.MethodPost, body, -1
+	n.Method = http.MethodPost
+	n.Body = body
+	n.ContentLength = -1
 	for name := range n.Header {
 		if name == "Connection" || name == "Upgrade" || strings.HasPrefix(name, "Sec-Websocket-") {
 			delete(n.Header, name)

@@ -51,9 +51,11 @@ func (s systemLimits) effective(configured int64) memoryLimits {
 	}
 	switch {
 	case configured > 0:
-		b.hard, soft = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}, nil
+		b.hard = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}
+		soft = nil
 	case configured < 0:
-		b.hard, soft = space.Limit{Bytes: unbounded}, nil
+		b.hard = space.Limit{Bytes: unbounded}
+		soft = nil
 	}
 	b.Limit = b.hard
 	for _, o := range soft {

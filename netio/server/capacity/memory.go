@@ -49,10 +49,15 @@ func (m *Memory) Provide(limits *node.Limits, ports *node.Ports, loadedPercent f
 	limits.StoreBytes, limits.HistoryBytes = m.Budget(), historyBudget(m.configuredBudget)
 	if limit := m.Limit().Bytes; limit < 1<<30 { // the defaults would take 150 MiB on a leader
 		part := int(max(limit/32, 4<<20))
-		limits.AppendsUnderWayBytes, limits.RunAheadBytes, limits.SwampedBytes = part, part, part
+		limits.AppendsUnderWayBytes = part
+		limits.RunAheadBytes = part
+		limits.SwampedBytes = part
 	}
 	guard := &startupGuard{memoryLimits: *m.limits.Load(), log: m.log, loadedPercent: loadedPercent}
-	ports.LogFits, ports.StateFits, ports.Budget, ports.FreeMemory = guard.logFits, guard.stateFits, m.Budget, m.free
+	ports.LogFits = guard.logFits
+	ports.StateFits = guard.stateFits
+	ports.Budget = m.Budget
+	ports.FreeMemory = m.free
 	ports.BothFit = func(stateBytes int64) error { return checkBothStatesFit(m.limits.Load().hard, stateBytes) }
 }
 
@@ -66,7 +71,8 @@ func (m *Memory) Follow() {
 		return
 	}
 	if debug.SetMemoryLimit(-1) == m.gcLimit {
-		if m.gcLimit = b.Bytes; b.Bytes != unbounded {
+		m.gcLimit = b.Bytes
+		if b.Bytes != unbounded {
 			m.gcLimit = b.Bytes / 100 * softLimitPercent
 		}
 		debug.SetMemoryLimit(m.gcLimit)

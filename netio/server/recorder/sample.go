@@ -199,7 +199,8 @@ func (f *diskUsageCache) size(now time.Time, dirs ...string) float64 {
 	if now.Sub(f.measuredAt) < diskUsageInterval {
 		return f.bytes
 	}
-	f.measuredAt, f.bytes = now, 0
+	f.measuredAt = now
+	f.bytes = 0
 	for _, dir := range dirs {
 		if dir == "" {
 			continue

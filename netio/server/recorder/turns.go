@@ -64,7 +64,8 @@ func (t *turnRow) idle() bool { return t.applied == 0 && max(t.took, t.late) < s
 
 func (t *turnRow) add(next *turnRow) {
 	t.count += next.count
-	t.took, t.late = max(t.took, next.took), max(t.late, next.late)
+	t.took = max(t.took, next.took)
+	t.late = max(t.late, next.late)
 	t.load.Writes += next.load.Writes
 	t.load.WriteBytes += next.load.WriteBytes
 	t.load.Reads += next.load.Reads
@@ -108,8 +109,11 @@ func (t *Turns) TurnBegins(at time.Time, late time.Duration, load driver.Load) {
 func (t *Turns) TurnEnded(took time.Duration, timers int, s *driver.Status) {
 	t.mu.Lock()
 	turn := &t.current
-	turn.took, turn.timers, turn.pending = took, timers, s.PendingProposals
-	turn.applied, t.applied = s.Applied-min(t.applied, s.Applied), s.Applied
+	turn.took = took
+	turn.timers = timers
+	turn.pending = s.PendingProposals
+	turn.applied = s.Applied - min(t.applied, s.Applied)
+	t.applied = s.Applied
 	t.recent.add(turn)
 	t.detectStall(turn)
 	turn.count = 0
@@ -174,7 +178,8 @@ func (t *Turns) lines(now time.Time) []string {
 		b.WriteString("\n")
 	}
 	rows := recent.inOrder()
-	if current.took = now.Sub(current.start); current.count > 0 && current.took >= slowTurnThreshold {
+	current.took = now.Sub(current.start)
+	if current.count > 0 && current.took >= slowTurnThreshold {
 		b.WriteString("Latest turns. The last turn has not ended.\n")
 		rows = append(rows, current)
 	} else {

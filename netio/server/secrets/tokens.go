@@ -54,7 +54,8 @@ func NewTokens(text string, ttl time.Duration, cluster uint64) (_ call.Tokens, e
 		case key == "sign-method":
 			o.Method = value
 		case key == "ttl":
-			if o.TTL, err = time.ParseDuration(value); err == nil && o.TTL <= 0 {
+			o.TTL, err = time.ParseDuration(value)
+			if err == nil && o.TTL <= 0 {
 				err = errors.New("the token TTL must be positive")
 			}
 		case key == "pub-key":

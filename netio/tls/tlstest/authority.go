@@ -32,7 +32,8 @@ func NewAuthority(t testing.TB, name string) *Authority {
 	t.Helper()
 	a := &Authority{t: t, dir: t.TempDir()}
 	pair := a.sign(name, &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign})
-	a.File, a.Cert = pair.CertFile, pair.Cert
+	a.File = pair.CertFile
+	a.Cert = pair.Cert
 	return a
 }
 
@@ -84,7 +85,9 @@ func (a *Authority) sign(name string, c *x509.Certificate) Pair {
 	}
 	parent, signer := a.Cert, a.key
 	if parent == nil {
-		parent, signer, a.key = c, key, key
+		parent = c
+		signer = key
+		a.key = key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
 	check(a.t, err)

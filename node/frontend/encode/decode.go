@@ -34,7 +34,8 @@ func appendEvents(m *pb.WatchResponse, b []byte) error {
 	r := pbfield.Read(b)
 	for r.Next() {
 		e := &mvccpb.Event{}
-		if m.Events = append(m.Events, e); r.Field != responseEvents || !readEvent(r.Bytes, e) {
+		m.Events = append(m.Events, e)
+		if r.Field != responseEvents || !readEvent(r.Bytes, e) {
 			return errWire
 		}
 	}

@@ -52,14 +52,16 @@ func (p *lazyRange) next() (_ []byte, err error) {
 
 // append encodes more of the message, until b has at least minLen bytes or the message ends.
 func (p *lazyRange) append(b []byte, minLen int) (_ []byte, err error) {
-	b, p.before = append(b, p.before...), nil
+	b = append(b, p.before...)
+	p.before = nil
 	for ; p.nextKV < p.result.Len() && len(b) < minLen; p.nextKV++ {
 		if b, err = p.result.AppendUnpacked(b, p.nextKV); err != nil {
 			return nil, err
 		}
 	}
 	if p.nextKV == p.result.Len() {
-		b, p.after = append(b, p.after...), nil
+		b = append(b, p.after...)
+		p.after = nil
 	}
 	return b, nil
 }

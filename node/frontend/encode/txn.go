@@ -114,7 +114,8 @@ func TooManyOps(data []byte, limit int) bool {
 			counts[r.Field-(pbfield.Bytes|1)]++
 		}
 	}
-	if limit -= slices.Max(counts[:]); limit < 0 {
+	limit -= slices.Max(counts[:])
+	if limit < 0 {
 		return true
 	}
 	for r := pbfield.Read(data); r.Next(); {

@@ -34,8 +34,10 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 }
 
 func (e *WatchEncoder) headerAt(h Header, revision int64) []byte {
-	if h.Revision = revision; h != e.cachedHeader {
-		e.header, e.cachedHeader = h.appendFields(e.header[:0]), h
+	h.Revision = revision
+	if h != e.cachedHeader {
+		e.header = h.appendFields(e.header[:0])
+		e.cachedHeader = h
 	}
 	return e.header
 }

@@ -230,7 +230,8 @@ func (c *Client) handleFrame(f http2.Frame) {
 		a.Heads = append(a.Heads, c.Fields(f))
 	case *http2.DataFrame:
 		a := c.openAnswer(f, f.StreamEnded())
-		if a.Body = append(a.Body, f.Data()...); len(a.Heads) != 1 {
+		a.Body = append(a.Body, f.Data()...)
+		if len(a.Heads) != 1 {
 			c.t.Errorf("stream %d has data after %d header blocks", f.StreamID, len(a.Heads))
 		}
 	case *http2.RSTStreamFrame:

@@ -130,7 +130,8 @@ func (c *Client) Frame(kind, flags byte, id uint32, payload []byte) {
 			s = &Stream{ID: id, contentLength: -1, sendWindow: c.initialSendWindow, recvWindow: c.initialRecvWindow}
 			c.Streams = append(c.Streams, s)
 		}
-		if c.openBlock = id; flags&flagEndHeaders != 0 {
+		c.openBlock = id
+		if flags&flagEndHeaders != 0 {
 			c.openBlock = 0
 		}
 	case kind == Continuation && flags&flagEndHeaders != 0:

@@ -48,7 +48,8 @@ func (c *Client) handleFrame(kind, flags byte, id uint32, p []byte) {
 	switch kind {
 	case Data:
 		c.recvWindow -= len(p)
-		if s.recvWindow -= len(p); len(p) > 0 && (c.recvWindow < 0 || s.recvWindow < 0) {
+		s.recvWindow -= len(p)
+		if len(p) > 0 && (c.recvWindow < 0 || s.recvWindow < 0) {
 			c.t.Fatalf("%d bytes on stream %d exceed a window: stream %d, connection %d", len(p), id, s.recvWindow, c.recvWindow)
 		}
 		s.Body = append(s.Body, p...)
@@ -98,7 +99,8 @@ func (c *Client) handleReset(s *Stream, id, code uint32) {
 	case c.Legal && s.Over && code != NoError:
 		c.t.Fatalf("stream %d is reset with code %d after its response", id, code)
 	case !s.Reset:
-		s.Reset, s.Code = true, code
+		s.Reset = true
+		s.Code = code
 	}
 }
 
@@ -110,7 +112,8 @@ func (c *Client) handleSettings(flags byte, p []byte) {
 		for _, s := range c.Streams {
 			s.recvWindow += c.unackedWindows[0] - c.initialRecvWindow
 		}
-		c.initialRecvWindow, c.unackedWindows = c.unackedWindows[0], c.unackedWindows[1:]
+		c.initialRecvWindow = c.unackedWindows[0]
+		c.unackedWindows = c.unackedWindows[1:]
 		return
 	}
 	for ; len(p) >= 6; p = p[6:] {
@@ -128,11 +131,13 @@ func (c *Client) handleGoAway(last, code uint32, reason []byte) {
 	if last > c.LastServed {
 		c.t.Fatalf("GOAWAY raises the last stream id from %d to %d", c.LastServed, last)
 	}
-	c.Leaving, c.LastServed = true, last
+	c.Leaving = true
+	c.LastServed = last
 	if code == NoError {
 		return
 	}
-	if c.Ended = true; c.Legal {
+	c.Ended = true
+	if c.Legal {
 		c.t.Fatalf("GOAWAY with code %d, although the client obeyed the protocol: %s", code, reason)
 	}
 }

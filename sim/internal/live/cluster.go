@@ -139,11 +139,15 @@ func (c *Cluster) bootstrap() {
 func newSetup(config Config) setup.Setup {
 	const us = time.Microsecond
 	s := setup.Plain()
-	s.Seed, s.Members, s.Publishing = config.Seed, config.Members, true
+	s.Seed = config.Seed
+	s.Members = config.Members
+	s.Publishing = true
 	s.Drift = make([]int64, s.Members)
-	s.Fair.DelayLeast, s.Fair.DelayMost = 200*us, 1000*us
+	s.Fair.DelayLeast = 200 * us
+	s.Fair.DelayMost = 1000 * us
 	s.Fair.BulkBytesPerSecond = 100 << 20
-	s.DiskLeast, s.DiskMost = 500*us, 2000*us
+	s.DiskLeast = 500 * us
+	s.DiskMost = 2000 * us
 	s.Node = node.Config{TickInterval: heartbeatInterval, ElectionTicks: electionTicks,
 		RequestTimeout: requestTimeout, SegmentBytes: 256 << 10}
 	s.Limits.MinLeaseTTL = call.MinLeaseTTL(heartbeatInterval, electionTicks)

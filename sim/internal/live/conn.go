@@ -88,7 +88,8 @@ func (n *conn) abort() {
 	if n.aborted {
 		return
 	}
-	n.broken, n.aborted = true, true
+	n.broken = true
+	n.aborted = true
 	n.atMember((*session).close)
 	c := n.host.cluster
 	c.lastAbort = max(c.lastAbort, c.sim.World.Now()) + abortGap

@@ -118,7 +118,9 @@ func (h *Host) abortAll() {
 
 func (h *Host) heal() {
 	held := h.held
-	h.partitioned, h.held, h.flaky = false, nil, false
+	h.partitioned = false
+	h.held = nil
+	h.flaky = false
 	h.hooks = slices.DeleteFunc(h.hooks, func(k *hook) bool { return k.fault != "" })
 	for _, arrive := range held {
 		arrive()

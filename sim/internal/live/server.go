@@ -54,7 +54,9 @@ func serverOf(p *cluster.Process) *server { return cluster.Local[server](p) }
 
 func (c *Cluster) startServer(p *cluster.Process) {
 	f := serverOf(p)
-	f.Member, f.cluster, f.process = p.Member, c, p
+	f.Member = p.Member
+	f.cluster = c
+	f.process = p
 	now := func() time.Time { return cluster.CalendarBegins.Add(c.sim.World.Now()) }
 	f.api = frontend.NewServer(serve.Config{
 		Budget: serve.NewBudget(serve.BudgetConfig{Host: f, Bytes: poolBytes}),

@@ -60,7 +60,8 @@ func (s *session) Flush() {
 		s.conn.toClient(data, s.receipts)
 		s.receipts = nil
 	}
-	if s.front.Drained(); s.front.RPC.Err() != nil {
+	s.front.Drained()
+	if s.front.RPC.Err() != nil {
 		s.conn.reset()
 	}
 }

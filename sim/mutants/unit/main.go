@@ -304,7 +304,8 @@ func (p *target) profileTests() (all []test, err error) {
 		if !passed {
 			return nil, fmt.Errorf("%s fails without a mutation", name)
 		}
-		if t.reached, err = os.ReadFile(coverageFile); err != nil {
+		t.reached, err = os.ReadFile(coverageFile)
+		if err != nil {
 			return nil, err
 		}
 		t.cost = cost

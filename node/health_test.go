@@ -230,32 +230,42 @@ func TestHandover_ALeaderWithHungCatchUpReadsLeaves(t *testing.T) {
 }
 
 func TestHandover_ALeaderThatCannotCatchUpAQuorumStepsDown(t *testing.T) {
-	c := newCluster(t, 3, keepOnDisk)
-	l, f := c.elect(1).raised(), c.seat(3)
-	term := l.member.Status().Term
-	lagBehind(l, f, time.Hour, l)
-	c.lose = func(from, to port.MemberID, _ []byte) bool { return from != f.id && to != f.id }
-	l.propose(put("lost", 0))
-	c.run(8 * time.Second)
-	if s := c.seat(2).member.Status(); !c.seat(2).leads() || s.Term != term+1 {
-		t.Fatalf("member %d leads term %d, after term %d", s.Leader, s.Term, term)
+	for _, walHangs := range []bool{false, true} {
+		c := newCluster(t, 3, keepOnDisk)
+		l, f := c.elect(1).raised(), c.seat(3)
+		term := l.member.Status().Term
+		lagBehind(l, f, time.Hour, l)
+		if walHangs {
+			l.stall(time.Hour)
+		}
+		c.lose = func(from, to port.MemberID, _ []byte) bool { return from != f.id && to != f.id }
+		l.propose(put("lost", 0))
+		c.run(8 * time.Second)
+		if s := c.seat(2).member.Status(); !c.seat(2).leads() || s.Term != term+1 {
+			t.Fatalf("member %d leads term %d, after term %d", s.Leader, s.Term, term)
+		}
+		f.apply(put("k", 0))
 	}
-	f.apply(put("k", 0))
 }
 
 // After another election, the leader could commit nothing in its term, and so serve no renewal.
 func TestHandover_AStalledLeaderStaysIfNoOtherCanLead(t *testing.T) {
-	c := newCluster(t, 3, keepOnDisk)
-	l := c.elect(1).raised()
-	l.apply(grant(7, 600))
-	lagBehind(l, c.seat(3), time.Hour, l)
-	c.seat(2).kill()
-	l.propose(put("k", 0))
-	for range 30 {
-		renewal := l.renew(7)
-		c.run(time.Second)
-		if !renewal.come() || renewal.err != nil {
-			t.Fatalf("at %v, a renewal has %+v", c.now(), renewal)
+	for name, disable := range map[string]func(*seat){
+		"dead":     (*seat).kill,
+		"hung WAL": func(s *seat) { s.stall(time.Hour) },
+	} {
+		c := newCluster(t, 3, keepOnDisk)
+		l := c.elect(1).raised()
+		l.apply(grant(7, 600))
+		lagBehind(l, c.seat(3), time.Hour, l)
+		disable(c.seat(2))
+		l.propose(put("k", 0))
+		for range 30 {
+			renewal := l.renew(7)
+			c.run(time.Second)
+			if !renewal.come() || renewal.err != nil {
+				t.Fatalf("%s: at %v, a renewal has %+v", name, c.now(), renewal)
+			}
 		}
 	}
 }

@@ -17,8 +17,8 @@ type CatchUpLane struct {
 	slowest, total int
 }
 
-// stallTimeouts is how many election timeouts any job may take. Jobs read megabytes.
-const stallTimeouts = 3
+// A job may take between this many election timeouts. Jobs read megabytes.
+const minStallTimeouts, maxStallTimeouts = 3, 60
 
 // Run implements port.Lane.
 func (l *CatchUpLane) Run(work, done func()) {
@@ -38,10 +38,11 @@ func (l *CatchUpLane) Run(work, done func()) {
 // limit grows with the time already spent, and with the slowest job. Otherwise members whose disks
 // are slow, or pause now and then, would pass leadership around and never finish a catch-up.
 func (l *CatchUpLane) tick(electionTicks int) (stalled bool) {
-	limit := max(stallTimeouts*electionTicks, 2*l.slowest)
+	ceiling := maxStallTimeouts * electionTicks
+	limit := min(max(minStallTimeouts*electionTicks, 2*l.slowest), ceiling)
 	if l.pending > 0 {
 		l.running++
-		return l.running > max(limit, l.total/4)
+		return l.running > max(limit, min(l.total/4, ceiling))
 	}
 	l.idle++
 	if l.idle > 4*limit {

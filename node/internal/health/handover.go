@@ -123,13 +123,15 @@ func (h *Handover) Tick(now port.Instant) {
 		cause = DiskFull // another leader may find a quorum with space
 	}
 	h.trackCommit(now)
-	if cause != WALStalled && m.catchUpStalled && h.hasLaggingFollower() {
+	if cause != Healthy {
+		h.leaveUnhealthy(now, cause)
+	}
+	if h.attempt.to == 0 && m.catchUpStalled && h.hasLaggingFollower() {
 		h.leaveStalled(now)
 		return
 	}
 	if cause != Healthy {
 		m.survey = survey{}
-		h.leaveUnhealthy(now, cause)
 		return
 	}
 	slow := m.quorumRTT > h.slowRTT()

@@ -26,6 +26,8 @@ type peer struct {
 	// unreportedSince is when its first heartbeat or response since its last report arrived, or 0.
 	// unreportedAt is when the last such message did.
 	unreportedSince, unreportedAt port.Instant
+	// walStalled is set if its last pong showed a WAL write too slow for an election.
+	walStalled bool
 	// due is set if the next heartbeat or response to it takes a report.
 	due bool
 }
@@ -168,9 +170,11 @@ func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
 	switch {
 	case err != nil:
 	case r.flags.has(pong):
-		m.peer(from).noteEcho(r.echo, m.env.Now())
+		p := m.peer(from)
+		p.noteEcho(r.echo, m.env.Now())
+		p.walStalled = r.walLatency > m.env.ElectionTimeout()/2
 	default:
-		m.sendPing(from, report{echo: r.stamp, flags: pong})
+		m.sendPing(from, report{echo: r.stamp, flags: pong, walLatency: m.hooks.WALWait()})
 	}
 	return err
 }

@@ -74,14 +74,15 @@ func (h *Handover) reportsOtherQuorum(id uint64) bool {
 	return h.monitor.isFresh(p) && p.report.flags.has(otherQuorum)
 }
 
-// reachesOtherQuorum reports whether a quorum without the leader responds to this follower's survey.
+// reachesOtherQuorum reports whether a quorum without the leader responds to this follower's
+// survey. A member with a stalled WAL does not count, as it could not store its vote.
 func (m *Monitor) reachesOtherQuorum(now port.Instant) bool {
-	if !m.survey.active || m.env.IsLeader() {
+	if !m.survey.active || m.env.IsLeader() || m.hooks.WALWait() > m.env.ElectionTimeout()/2 {
 		return false
 	}
 	leader := m.peer(m.env.Leader())
 	return m.quorumMax(func(p *peer) time.Duration {
-		if p == leader || p.echoedAt == 0 {
+		if p == leader || p.echoedAt == 0 || p.walStalled {
 			return Forever
 		}
 		return now.Sub(p.echoedAt)

@@ -84,11 +84,11 @@ func (l *heartbeatLoad) run(ctx context.Context, c *cluster, started func()) ([]
 }
 
 // awaitWatches waits until each watch has received the latest revision of its kind.
-func (r *heartbeatClients) awaitWatches(ctx context.Context) error {
+func (c *heartbeatClients) awaitWatches(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	for i, w := range r.watches {
-		newest := slices.Max(append(r.client.store.revision[kubeKind(i%int(kubeKinds))], 0))
+	for i, w := range c.watches {
+		newest := slices.Max(append(c.client.store.revision[kubeKind(i%int(kubeKinds))], 0))
 		for w.lastRevision.Load() < newest {
 			select {
 			case <-w.stream.done:

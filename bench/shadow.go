@@ -69,9 +69,9 @@ func (l shadowLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 }
 
 // progress returns the consumer's revision and, for a shadow, its CPU time so far.
-func (f *consumer) progress(ctx context.Context) (revision int64, cpu time.Duration, err error) {
-	if revision, err = f.revision(ctx); err == nil && f.shadow != nil {
-		cpu, _, err = f.shadow.usage()
+func (c *consumer) progress(ctx context.Context) (revision int64, cpu time.Duration, err error) {
+	if revision, err = c.revision(ctx); err == nil && c.shadow != nil {
+		cpu, _, err = c.shadow.usage()
 	}
 	return revision, cpu, err
 }

@@ -46,7 +46,7 @@ type steadyRound struct {
 	firstErr       atomic.Pointer[error]
 }
 
-func (m *steadyRound) fail(err error) { m.firstErr.CompareAndSwap(nil, &err) }
+func (r *steadyRound) fail(err error) { r.firstErr.CompareAndSwap(nil, &err) }
 
 func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
 	m := &steadyRound{load: l}
@@ -126,8 +126,8 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 
 // call makes one random call, or a lease's sequence of calls. The first call's latency counts from
 // due, to avoid coordinated omission.
-func (m *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseClient, due time.Time) error {
-	key, value := keyAt(rand.IntN(m.load.keys)), make([]byte, m.load.valueBytes)
+func (r *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseClient, due time.Time) error {
+	key, value := keyAt(rand.IntN(r.load.keys)), make([]byte, r.load.valueBytes)
 	record := func(h *histogram, err error) error {
 		h.record(time.Since(due))
 		due = time.Now()
@@ -137,45 +137,45 @@ func (m *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseCl
 	case n < 60:
 		fillValue(value)
 		_, err := kv.Put(ctx, &pb.PutRequest{Key: key, Value: value})
-		return record(&m.writes, err)
+		return record(&r.writes, err)
 	case n < 70:
 		_, err := kv.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: key})
-		return record(&m.writes, err)
+		return record(&r.writes, err)
 	case n < 95:
 		_, err := kv.Range(ctx, &pb.RangeRequest{Key: key})
-		return record(&m.reads, err)
+		return record(&r.reads, err)
 	}
 	granted, err := lease.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: steadyTTL})
-	if err = record(&m.writes, err); err != nil {
+	if err = record(&r.writes, err); err != nil {
 		return fmt.Errorf("grant: %w", err)
 	}
 	_, err = kv.Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "leased/%d", granted.ID), Value: value, Lease: granted.ID})
-	if err = record(&m.writes, err); err != nil {
+	if err = record(&r.writes, err); err != nil {
 		return fmt.Errorf("put with a lease: %w", err)
 	}
 	if rand.IntN(2) == 0 {
 		return nil // it expires
 	}
 	_, err = lease.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: granted.ID})
-	return record(&m.writes, err)
+	return record(&r.writes, err)
 }
 
 // awaitWatches waits until each watch has reached the current revision.
-func (m *steadyRound) awaitWatches(ctx context.Context) error {
+func (r *steadyRound) awaitWatches(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	resp, err := pb.NewKVClient(m.conns[0]).Range(ctx, &pb.RangeRequest{Key: []byte{0}, CountOnly: true})
+	resp, err := pb.NewKVClient(r.conns[0]).Range(ctx, &pb.RangeRequest{Key: []byte{0}, CountOnly: true})
 	if err != nil {
 		return err
 	}
-	for i := range m.watchRevisions {
-		for m.watchRevisions[i].Load() < resp.Header.Revision {
-			if m.firstErr.Load() != nil {
+	for i := range r.watchRevisions {
+		for r.watchRevisions[i].Load() < resp.Header.Revision {
+			if r.firstErr.Load() != nil {
 				return nil // the failure is already recorded
 			}
 			sleep(ctx, 10*time.Millisecond)
 			if ctx.Err() != nil {
-				return fmt.Errorf("watch is at revision %d, want %d", m.watchRevisions[i].Load(), resp.Header.Revision)
+				return fmt.Errorf("watch is at revision %d, want %d", r.watchRevisions[i].Load(), resp.Header.Revision)
 			}
 		}
 	}
@@ -184,7 +184,7 @@ func (m *steadyRound) awaitWatches(ctx context.Context) error {
 
 // watch reads all events from a revision until ctx is done. Every revision has an event, so it
 // checks that none is skipped.
-func (m *steadyRound) watch(ctx context.Context, conn *grpc.ClientConn, from int64, lastRevision *atomic.Int64) error {
+func (r *steadyRound) watch(ctx context.Context, conn *grpc.ClientConn, from int64, lastRevision *atomic.Int64) error {
 	stream, err := pb.NewWatchClient(conn).Watch(ctx)
 	if err != nil {
 		return err
@@ -208,6 +208,6 @@ func (m *steadyRound) watch(ctx context.Context, conn *grpc.ClientConn, from int
 			last = e.Kv.ModRevision
 		}
 		lastRevision.Store(last)
-		m.events.Add(int64(len(resp.Events)))
+		r.events.Add(int64(len(resp.Events)))
 	}
 }

@@ -242,17 +242,17 @@ func (w watchLoad) startWriters(ctx context.Context, addrs []string, streams []*
 }
 
 // issueTokens keeps the writers at most w.maxAhead puts ahead of the average watcher.
-func (p *watchWriters) issueTokens(w watchLoad, streams []*watchStream) {
+func (ww *watchWriters) issueTokens(w watchLoad, streams []*watchStream) {
 	for issued := uint64(0); ; {
 		for limit := totalDelivered(streams)/uint64(w.watchers) + uint64(w.maxAhead); issued < limit; issued++ {
 			select {
-			case p.tokens <- struct{}{}:
-			case <-p.quit:
+			case ww.tokens <- struct{}{}:
+			case <-ww.quit:
 				return
 			}
 		}
 		select {
-		case <-p.quit:
+		case <-ww.quit:
 			return
 		case <-time.After(500 * time.Microsecond):
 		}
@@ -260,13 +260,13 @@ func (p *watchWriters) issueTokens(w watchLoad, streams []*watchStream) {
 }
 
 // stop stops the writers, and waits for their puts in flight.
-func (p *watchWriters) stop() error {
-	p.once.Do(func() { close(p.quit) })
-	p.wg.Wait()
-	for _, c := range p.conns {
+func (ww *watchWriters) stop() error {
+	ww.once.Do(func() { close(ww.quit) })
+	ww.wg.Wait()
+	for _, c := range ww.conns {
 		c.close()
 	}
-	return p.err
+	return ww.err
 }
 
 // newWatchedPut encodes a put into the watched range. key and timestamp alias the key's digits and

@@ -14,21 +14,21 @@ import (
 // tasks are a member's background tasks, in the order in which they run.
 type tasks []core.Task
 
-func (l tasks) beginTerm(term uint64) {
-	for _, task := range l {
+func (t tasks) beginTerm(term uint64) {
+	for _, task := range t {
 		task.BeginTerm(term)
 	}
 }
 
-func (l tasks) tick(now port.Instant) {
-	for _, task := range l {
+func (t tasks) tick(now port.Instant) {
+	for _, task := range t {
 		task.Tick(now)
 	}
 }
 
 // appliers returns the tasks that have work in each turn.
-func (l tasks) appliers() (result []core.Applier) {
-	for _, task := range l {
+func (t tasks) appliers() (result []core.Applier) {
+	for _, task := range t {
 		if a, ok := task.(core.Applier); ok {
 			result = append(result, a)
 		}
@@ -36,8 +36,8 @@ func (l tasks) appliers() (result []core.Applier) {
 	return result
 }
 
-func (l tasks) stop() {
-	for _, task := range l {
+func (t tasks) stop() {
+	for _, task := range t {
 		task.Stop()
 	}
 }

@@ -30,16 +30,16 @@ type MarkTotal struct {
 const maxLowestSeeds = 3
 
 // add records the marks that a run reached.
-func (l *Marks) add(seed uint64, reached []string) {
-	if *l == nil {
+func (ma *Marks) add(seed uint64, reached []string) {
+	if *ma == nil {
 		for _, m := range mark.All() {
 			file, line := m.Where()
-			*l = append(*l, MarkTotal{Name: m.Name, Rare: m.Rare, Staged: m.Staged,
+			*ma = append(*ma, MarkTotal{Name: m.Name, Rare: m.Rare, Staged: m.Staged,
 				Where: fmt.Sprintf("%s:%d", file, line)})
 		}
 	}
-	for i := range *l {
-		m := &(*l)[i]
+	for i := range *ma {
+		m := &(*ma)[i]
 		if !slices.Contains(reached, m.Name) {
 			continue
 		}
@@ -55,8 +55,8 @@ const ManySeeds = 3000
 
 // Missing returns the unreached marks that the fixed seeds must reach or, if many is set, that
 // ManySeeds must.
-func (l Marks) Missing(many bool) Marks {
-	return slices.DeleteFunc(slices.Clone(l), func(m MarkTotal) bool {
+func (ma Marks) Missing(many bool) Marks {
+	return slices.DeleteFunc(slices.Clone(ma), func(m MarkTotal) bool {
 		return m.Seeds > 0 || m.Staged || m.Rare && !many
 	})
 }
@@ -66,12 +66,12 @@ const maxRarestMarks = 8
 
 // Table lists the marks, unreached ones first and then the rarest. Unless full is set, it omits the
 // rest.
-func (l Marks) Table(full bool) string {
-	sorted := slices.Clone(l)
+func (ma Marks) Table(full bool) string {
+	sorted := slices.Clone(ma)
 	slices.SortStableFunc(sorted, func(a, b MarkTotal) int { return cmp.Compare(a.Seeds, b.Seeds) })
 	unreached := sort.Search(len(sorted), func(i int) bool { return sorted[i].Seeds > 0 })
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d of %d reached", len(l)-unreached, len(l))
+	fmt.Fprintf(&b, "%d of %d reached", len(ma)-unreached, len(ma))
 	if !full {
 		sorted = sorted[:min(len(sorted), unreached+maxRarestMarks)]
 		b.WriteString("; the rarest, with the number of seeds that reached them (-marks lists all):")
@@ -96,9 +96,9 @@ func (m *MarkTotal) seedsNote() string {
 
 // WriteRare writes a line for each seed that reached a rarely reached mark, with its replay command
 // and those marks.
-func (l Marks) WriteRare(to io.Writer) error {
+func (ma Marks) WriteRare(to io.Writer) error {
 	names := map[uint64][]string{}
-	for _, m := range l {
+	for _, m := range ma {
 		if m.Seeds > maxLowestSeeds {
 			continue
 		}

@@ -57,47 +57,47 @@ func NewRestorer(known format.Version, o Outside) *Restorer {
 
 // Write consumes the next chunk, and does not retain it. It may wait for the disk. Its errors are
 // those of Restore and Outside.Write. After an error the restorer is unusable.
-func (s *Restorer) Write(p []byte) (int, error) { return s.splitter.Write(p) }
+func (r *Restorer) Write(p []byte) (int, error) { return r.splitter.Write(p) }
 
 // Finish returns the machine, after the last chunk.
-func (s *Restorer) Finish() (*Machine, error) {
-	if err := s.splitter.finish(); err != nil {
+func (r *Restorer) Finish() (*Machine, error) {
+	if err := r.splitter.finish(); err != nil {
 		return nil, err
 	}
-	m, err := s.builder.Build()
+	m, err := r.builder.Build()
 	if err != nil {
 		return nil, snapshotError("%v", err)
 	}
-	if got, want := m.StateHash(), s.splitter.stateHash; got != want {
+	if got, want := m.StateHash(), r.splitter.stateHash; got != want {
 		return nil, snapshotError("the hash of its state is %016x, its trailer says %016x", got, want)
 	}
 	return m, nil
 }
 
 // handleRecord decodes a record, and adds it to the builder.
-func (s *Restorer) handleRecord(body []byte) error {
+func (r *Restorer) handleRecord(body []byte) error {
 	item := Item{kind: body[0]}
 	var err error
 	switch item.kind {
 	case headItem:
-		item.head, err = s.decodeHeader(body[1:])
+		item.head, err = r.decodeHeader(body[1:])
 	case baseItem, eventItem:
-		item.change, err = s.decodeChange(body[1:])
+		item.change, err = r.decodeChange(body[1:])
 	case baseItem + referenceKindOffset, eventItem + referenceKindOffset:
-		if !s.hasValueFiles {
+		if !r.hasValueFiles {
 			return errors.New("statemachine: the snapshot references external values, but there " +
 				"are no value files")
 		}
 		item.kind -= referenceKindOffset
-		item.change, err = s.decodeReference(body[1:])
+		item.change, err = r.decodeReference(body[1:])
 	default:
 		item.row = body
 	}
 	if err == nil {
-		err = s.builder.Add(item)
+		err = r.builder.Add(item)
 	}
-	if err == nil && s.AfterRecord != nil {
-		return s.AfterRecord(s.builder.m)
+	if err == nil && r.AfterRecord != nil {
+		return r.AfterRecord(r.builder.m)
 	}
 	if err == nil {
 		return nil
@@ -108,7 +108,7 @@ func (s *Restorer) handleRecord(body []byte) error {
 	if writeErr := (*store.WriteError)(nil); errors.As(err, &writeErr) {
 		return writeErr.Unwrap()
 	}
-	return snapshotError("record %d: %v", s.splitter.count, err)
+	return snapshotError("record %d: %v", r.splitter.count, err)
 }
 
 // SnapshotFiles reads a snapshot, and returns the sorted numbers of the value files that it
@@ -137,30 +137,30 @@ type recordDecoder struct {
 }
 
 // decodeHeader decodes the header, whose first field is the format version.
-func (s *recordDecoder) decodeHeader(body []byte) (*stateHeader, error) {
+func (r *recordDecoder) decodeHeader(body []byte) (*stateHeader, error) {
 	d := codec.NewDecoder(body)
 	version := d.Uvarint()
 	switch {
 	case d.Failed() || version < uint64(format.Oldest) || version > math.MaxUint8:
 		return nil, codec.ErrMalformed
-	case version > uint64(s.known):
-		return nil, &format.NewerError{What: "the snapshot", Version: format.Version(version), Known: s.known}
+	case version > uint64(r.known):
+		return nil, &format.NewerError{What: "the snapshot", Version: format.Version(version), Known: r.known}
 	}
 	h := decodeHead(d, format.Version(version))
-	s.signed = h.format.Parts().State >= format.Authors
+	r.signed = h.format.Parts().State >= format.Authors
 	return &h, d.Err()
 }
 
 // decodeChange decodes a change with a complete key-value.
-func (s *recordDecoder) decodeChange(body []byte) (store.Change, error) {
-	c, rest, err := s.decodeChangePrefix(body)
+func (r *recordDecoder) decodeChange(body []byte) (store.Change, error) {
+	c, rest, err := r.decodeChangePrefix(body)
 	c.KV = rest
 	return c, err
 }
 
 // decodeReference decodes a change that references a value file.
-func (s *recordDecoder) decodeReference(body []byte) (store.Change, error) {
-	c, rest, err := s.decodeChangePrefix(body)
+func (r *recordDecoder) decodeReference(body []byte) (store.Change, error) {
+	c, rest, err := r.decodeChangePrefix(body)
 	if err != nil {
 		return c, err
 	}
@@ -171,11 +171,11 @@ func (s *recordDecoder) decodeReference(body []byte) (store.Change, error) {
 }
 
 // decodeChangePrefix decodes the output of appendChangePrefix, and returns the rest.
-func (s *recordDecoder) decodeChangePrefix(body []byte) (c store.Change, rest []byte, err error) {
+func (r *recordDecoder) decodeChangePrefix(body []byte) (c store.Change, rest []byte, err error) {
 	d := codec.NewDecoder(body)
 	sub := d.Uvarint()
 	rest, ok := d.Rest(), !d.Failed()
-	if ok && s.signed {
+	if ok && r.signed {
 		c.Signature, rest, ok = store.ReadSignature(rest)
 	}
 	if !ok || sub >= store.SubsMost {

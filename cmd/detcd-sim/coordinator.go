@@ -51,19 +51,19 @@ func runMany(f flags, out io.Writer) error {
 }
 
 // missedMarks returns the coverage marks that so many passing seeds should have reached.
-func (m *coordinator) missedMarks() sim.Marks {
-	if m.flags.seeds < sim.ManySeeds || m.flags.mixed || len(m.failed) > 0 {
+func (c *coordinator) missedMarks() sim.Marks {
+	if c.flags.seeds < sim.ManySeeds || c.flags.mixed || len(c.failed) > 0 {
 		return nil
 	}
-	return m.sum.Totals.Marks.Missing(true)
+	return c.sum.Totals.Marks.Missing(true)
 }
 
 // missedFloors describes the checks that a batch of passing seeds has skipped too often.
-func (m *coordinator) missedFloors() []string {
-	if m.flags.mixed || len(m.failed) > 0 {
+func (c *coordinator) missedFloors() []string {
+	if c.flags.mixed || len(c.failed) > 0 {
 		return nil
 	}
-	return m.sum.Totals.MissedFloors()
+	return c.sum.Totals.MissedFloors()
 }
 
 // summary is the result of all seeds, as -json prints it.
@@ -111,40 +111,40 @@ func (s speed) ratio() float64 {
 	return s.simulated.Seconds() / s.cpu.Seconds()
 }
 
-func (m *coordinator) work() {
+func (c *coordinator) work() {
 	for {
-		m.mu.Lock()
-		remaining := m.flags.from + m.flags.seeds - m.next
-		share := remaining / uint64(2*max(1, m.flags.procs))
-		from, n := m.next, min(remaining, max(minBatch, min(maxBatch, share)))
-		m.next += n
-		stop := m.stop
-		m.mu.Unlock()
+		c.mu.Lock()
+		remaining := c.flags.from + c.flags.seeds - c.next
+		share := remaining / uint64(2*max(1, c.flags.procs))
+		from, n := c.next, min(remaining, max(minBatch, min(maxBatch, share)))
+		c.next += n
+		stop := c.stop
+		c.mu.Unlock()
 		if n == 0 || stop {
 			return
 		}
-		for n > 0 && !m.stopped() {
-			done, err := m.runWorker(from, n)
+		for n > 0 && !c.stopped() {
+			done, err := c.runWorker(from, n)
 			from, n = from+done, n-done
 			if err != nil {
-				m.addMissing(from, err)
+				c.addMissing(from, err)
 				from, n = from+1, max(n, 1)-1
 			}
 		}
 	}
 }
 
-func (m *coordinator) stopped() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.stop
+func (c *coordinator) stopped() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stop
 }
 
 // runWorker runs n seeds in a new process, and returns how many it reported. It kills the process
 // if a seed times out.
-func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
-	cmd := exec.Command(m.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+m.flags.outputDir, fmt.Sprintf("-mixed=%v", m.flags.mixed), "-without="+m.flags.without)
-	cmd.Args = append(cmd.Args, "-limit="+m.flags.limit.String())
+func (c *coordinator) runWorker(from, n uint64) (done uint64, err error) {
+	cmd := exec.Command(c.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+c.flags.outputDir, fmt.Sprintf("-mixed=%v", c.flags.mixed), "-without="+c.flags.without)
+	cmd.Args = append(cmd.Args, "-limit="+c.flags.limit.String())
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
@@ -154,7 +154,7 @@ func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 		return 0, err
 	}
 	var hung atomic.Bool
-	watchdog := time.AfterFunc(m.flags.limit, func() {
+	watchdog := time.AfterFunc(c.flags.limit, func() {
 		hung.Store(true)
 		_ = cmd.Process.Kill() // it may have just exited
 	})
@@ -164,10 +164,10 @@ func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 		if err = dec.Decode(&r); err != nil {
 			break
 		}
-		watchdog.Reset(m.flags.limit)
+		watchdog.Reset(c.flags.limit)
 		done++
-		m.addReport(r)
-		if m.stopped() {
+		c.addReport(r)
+		if c.stopped() {
 			watchdog.Stop()
 			_ = cmd.Process.Kill() // it may have just exited
 			_ = cmd.Wait()
@@ -179,77 +179,77 @@ func (m *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	}
 	waitErr := cmd.Wait()
 	if hung.Load() {
-		return done, fmt.Errorf("took more than %v", m.flags.limit)
+		return done, fmt.Errorf("took more than %v", c.flags.limit)
 	}
 	return done, errors.Join(err, waitErr)
 }
 
 // addReport adds one seed's report to the summary.
-func (m *coordinator) addReport(r report) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.sum.Totals.Add(r.Result)
-	m.sum.CPU += r.CPU
+func (c *coordinator) addReport(r report) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sum.Totals.Add(r.Result)
+	c.sum.CPU += r.CPU
 	if r.Result.Members == 3 {
-		m.threeMembers.add(&r)
+		c.threeMembers.add(&r)
 	}
 	if r.Result.Counts.Posts > 0 {
-		m.viaGRPC.add(&r)
+		c.viaGRPC.add(&r)
 	} else {
-		m.direct.add(&r)
+		c.direct.add(&r)
 	}
 	if r.Result.Failure != nil {
-		m.fail(r.Result.Seed, r.Line+"\n"+r.Story)
+		c.fail(r.Result.Seed, r.Line+"\n"+r.Story)
 	}
-	m.progress.advance(len(m.failed))
+	c.progress.advance(len(c.failed))
 }
 
 // addMissing counts a seed without a report as failed.
-func (m *coordinator) addMissing(seed uint64, err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	r := sim.Result{Seed: seed, Mixed: m.flags.mixed}
-	m.fail(seed, fmt.Sprintf("seed=%d result=FAILED: its process gave no result: %v\n"+
+func (c *coordinator) addMissing(seed uint64, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := sim.Result{Seed: seed, Mixed: c.flags.mixed}
+	c.fail(seed, fmt.Sprintf("seed=%d result=FAILED: its process gave no result: %v\n"+
 		"replay it with: %s", seed, err, r.Replay()))
-	m.sum.Hung++
-	m.progress.advance(len(m.failed))
+	c.sum.Hung++
+	c.progress.advance(len(c.failed))
 }
 
 // fail prints the report of a failed seed. The caller holds mu.
-func (m *coordinator) fail(seed uint64, report string) {
-	m.progress.clear()
+func (c *coordinator) fail(seed uint64, report string) {
+	c.progress.clear()
 	fmt.Fprintln(os.Stderr, report)
-	m.failed = append(m.failed, seed)
-	m.stop = m.stop || !m.flags.keepGoing
+	c.failed = append(c.failed, seed)
+	c.stop = c.stop || !c.flags.keepGoing
 }
 
-func (m *coordinator) writeSummary() error {
-	s := &m.sum
+func (c *coordinator) writeSummary() error {
+	s := &c.sum
 	if s.CPU > 0 {
 		s.PerCPUSecond = float64(s.Totals.SimulatedSeconds) / s.CPU.Seconds()
 	}
-	s.PerCPUSecondOfThree = m.threeMembers.ratio()
-	s.PerCPUSecondAsBytes, s.PerCPUSecondDirect = m.viaGRPC.ratio(), m.direct.ratio()
-	if m.flags.asJSON {
-		enc := json.NewEncoder(m.out)
+	s.PerCPUSecondOfThree = c.threeMembers.ratio()
+	s.PerCPUSecondAsBytes, s.PerCPUSecondDirect = c.viaGRPC.ratio(), c.direct.ratio()
+	if c.flags.asJSON {
+		enc := json.NewEncoder(c.out)
 		enc.SetIndent("", "  ")
 		return enc.Encode(s)
 	}
-	_, err := io.WriteString(m.out, s.text(m.flags.marks)+m.verdict())
+	_, err := io.WriteString(c.out, s.text(c.flags.marks)+c.verdict())
 	return err
 }
 
 // writeRareMarks writes the seeds that reached rare marks to the -rare file.
-func (m *coordinator) writeRareMarks() error {
-	if m.flags.rareFile == "" {
+func (c *coordinator) writeRareMarks() error {
+	if c.flags.rareFile == "" {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(m.flags.rareFile), 0o777); err != nil {
+	if err := os.MkdirAll(filepath.Dir(c.flags.rareFile), 0o777); err != nil {
 		return err
 	}
-	file, err := os.Create(m.flags.rareFile)
+	file, err := os.Create(c.flags.rareFile)
 	if err != nil {
 		return err
 	}
-	return errors.Join(m.sum.Totals.Marks.WriteRare(file), file.Close())
+	return errors.Join(c.sum.Totals.Marks.WriteRare(file), file.Close())
 }

@@ -123,30 +123,30 @@ type workerPool struct {
 	err         error
 }
 
-func (s *workerPool) stop() {
-	for _, w := range s.workers {
+func (wp *workerPool) stop() {
+	for _, w := range wp.workers {
 		w.stop()
 	}
 }
 
 // try implements shrink.Trial.
-func (s *workerPool) try(plans []*plan.Plan) int {
-	for from := 0; from < len(plans); from += len(s.workers) {
-		batch := plans[from:min(len(plans), from+len(s.workers))]
+func (wp *workerPool) try(plans []*plan.Plan) int {
+	for from := 0; from < len(plans); from += len(wp.workers) {
+		batch := plans[from:min(len(plans), from+len(wp.workers))]
 		kinds := make([]string, len(batch))
 		errs := make([]error, len(batch))
 		var wg sync.WaitGroup
 		for i, p := range batch {
-			wg.Go(func() { kinds[i], errs[i] = s.workers[i].run(p) })
+			wg.Go(func() { kinds[i], errs[i] = wp.workers[i].run(p) })
 		}
 		wg.Wait()
-		s.runs += len(batch)
+		wp.runs += len(batch)
 		if err := errors.Join(errs...); err != nil {
-			s.err = err
+			wp.err = err
 			return -1
 		}
 		for i, kind := range kinds {
-			if kind == s.failureKind {
+			if kind == wp.failureKind {
 				return from + i
 			}
 		}

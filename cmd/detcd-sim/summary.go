@@ -91,34 +91,34 @@ func (s *summary) details(b *table) {
 const maxFailedListed = 10
 
 // verdict returns the last lines of the output.
-func (m *coordinator) verdict() string {
-	ran := m.sum.Totals.Runs + m.sum.Hung
-	missed := len(m.missedMarks())
+func (c *coordinator) verdict() string {
+	ran := c.sum.Totals.Runs + c.sum.Hung
+	missed := len(c.missedMarks())
 	switch {
 	case ran == 0:
 		return "\nNo seeds were run.\n"
 	case missed > 0:
 		return fmt.Sprintf("\nFAIL: all %d seeds passed, but missed %d of the coverage marks. "+
 			"See \"What the seeds reach\" in sim/DESIGN.md\n", ran, missed)
-	case len(m.missedFloors()) > 0:
+	case len(c.missedFloors()) > 0:
 		return fmt.Sprintf("\nFAIL: all %d seeds passed, but checked too little:\n  %s\n", ran,
-			strings.Join(m.missedFloors(), "\n  "))
-	case len(m.failed) == 0:
+			strings.Join(c.missedFloors(), "\n  "))
+	case len(c.failed) == 0:
 		return fmt.Sprintf("\nPASS: %d of %d seeds (%d to %d)\n",
-			ran, m.flags.seeds, m.flags.from, m.flags.from+ran-1)
+			ran, c.flags.seeds, c.flags.from, c.flags.from+ran-1)
 	}
-	failed := slices.Sorted(slices.Values(m.failed))
-	first := sim.Result{Seed: failed[0], Mixed: m.flags.mixed, Without: m.flags.without}
+	failed := slices.Sorted(slices.Values(c.failed))
+	first := sim.Result{Seed: failed[0], Mixed: c.flags.mixed, Without: c.flags.without}
 	text := fmt.Sprintf("\nReproduce: %s\n", first.Replay())
-	if ran < m.flags.seeds {
-		text += fmt.Sprintf("Stopped early; -keep-going runs all %d seeds.\n", m.flags.seeds)
+	if ran < c.flags.seeds {
+		text += fmt.Sprintf("Stopped early; -keep-going runs all %d seeds.\n", c.flags.seeds)
 	}
 	list := strings.Trim(fmt.Sprint(failed[:min(len(failed), maxFailedListed)]), "[]")
 	if len(failed) > maxFailedListed {
 		list += " …"
 	}
-	if m.sum.Hung > 0 {
-		list += fmt.Sprintf(" (%d timed out or crashed)", m.sum.Hung)
+	if c.sum.Hung > 0 {
+		list += fmt.Sprintf(" (%d timed out or crashed)", c.sum.Hung)
 	}
 	return text + fmt.Sprintf("FAIL: %d of %d seeds failed: %s\n", len(failed), ran, list)
 }

@@ -22,17 +22,17 @@ func activeAlarms(ctx context.Context, conn *way.Conn) ([]*pb.AlarmMember, error
 
 // clearAlarms follows docs/maintenance.md if a storm has exceeded the quota. detcd clears its alarm
 // after the compaction; etcd must also be defragmented and disarmed.
-func (s *testbed) clearAlarms() error {
-	return s.retry("clear the alarms", s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
+func (t *testbed) clearAlarms() error {
+	return t.retry("clear the alarms", t.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
 		alarms, alarmErr := activeAlarms(ctx, conn)
 		if len(alarms) == 0 {
 			return alarmErr
 		}
-		if err := s.world.CompactAll(ctx, conn); err != nil || s.world.Detcd {
+		if err := t.world.CompactAll(ctx, conn); err != nil || t.world.Detcd {
 			return errors.Join(err, alarmErr)
 		}
-		for _, m := range s.cluster.Members {
-			alarmErr = errors.Join(alarmErr, s.defragment(ctx, m))
+		for _, m := range t.cluster.Members {
+			alarmErr = errors.Join(alarmErr, t.defragment(ctx, m))
 		}
 		for _, a := range alarms {
 			_, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{
@@ -43,8 +43,8 @@ func (s *testbed) clearAlarms() error {
 	})
 }
 
-func (s *testbed) defragment(ctx context.Context, m *cluster.Member) error {
-	return s.withConn(m, func(conn *way.Conn) error {
+func (t *testbed) defragment(ctx context.Context, m *cluster.Member) error {
+	return t.withConn(m, func(conn *way.Conn) error {
 		_, err := pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
 		return err
 	})

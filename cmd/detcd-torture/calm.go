@@ -60,9 +60,9 @@ func (r *run) calm(round int) error {
 }
 
 // checkAllServe runs load.Polite against each member.
-func (s *testbed) checkAllServe() error {
-	for _, m := range s.cluster.Members {
-		err := s.withConn(m, func(conn *way.Conn) error { return load.Polite(s.runCtx, conn) })
+func (t *testbed) checkAllServe() error {
+	for _, m := range t.cluster.Members {
+		err := t.withConn(m, func(conn *way.Conn) error { return load.Polite(t.runCtx, conn) })
 		if err != nil {
 			return fmt.Errorf("%s failed the smoke test: %w", m.Name, err)
 		}
@@ -70,9 +70,9 @@ func (s *testbed) checkAllServe() error {
 	return nil
 }
 
-func (s *testbed) checkLeasesExpire() error {
+func (t *testbed) checkLeasesExpire() error {
 	const desc = "all leases expire"
-	return s.retry(desc, s.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
+	return t.retry(desc, t.undamagedMember(), func(ctx context.Context, conn *way.Conn) error {
 		resp, err := pb.NewLeaseClient(conn).LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
 		if n := len(resp.GetLeases()); n > 0 {
 			return fmt.Errorf("%d are left, such as %x", n, resp.Leases[0].ID)
@@ -83,9 +83,9 @@ func (s *testbed) checkLeasesExpire() error {
 
 // checkHashes checks that all members have the same KV hash. No client may be writing or
 // compacting.
-func (s *testbed) checkHashes() error {
+func (t *testbed) checkHashes() error {
 	var first *pb.HashKVResponse
-	for _, m := range s.cluster.Members {
+	for _, m := range t.cluster.Members {
 		var hash *pb.HashKVResponse
 		getHash := func(ctx context.Context, conn *way.Conn) error {
 			revision, err := load.Revision(ctx, conn)
@@ -100,7 +100,7 @@ func (s *testbed) checkHashes() error {
 			}
 			return err
 		}
-		switch err := s.retry(m.Name+" returns its hash", m, getHash); {
+		switch err := t.retry(m.Name+" returns its hash", m, getHash); {
 		case err != nil:
 			return err
 		case first == nil:
@@ -180,8 +180,8 @@ func (r *run) restore(ctx context.Context, command []string, revision int64) (st
 	return got, errors.Join(err, r.checkMemory(s.cluster.Members[0]))
 }
 
-func (s *testbed) contentHash(ctx context.Context, revision int64) (hash string, err error) {
-	err = s.withConn(s.undamagedMember(), func(conn *way.Conn) error {
+func (t *testbed) contentHash(ctx context.Context, revision int64) (hash string, err error) {
+	err = t.withConn(t.undamagedMember(), func(conn *way.Conn) error {
 		hash, err = load.Contents(ctx, conn, revision)
 		return err
 	})

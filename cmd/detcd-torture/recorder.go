@@ -34,46 +34,46 @@ func newRecorder(progress io.Writer) *recorder {
 	return &recorder{progress: progress, start: time.Now(), errors: map[string]report.Error{}}
 }
 
-func (c *recorder) elapsed() time.Duration { return time.Since(c.start) }
+func (r *recorder) elapsed() time.Duration { return time.Since(r.start) }
 
-func (c *recorder) logf(format string, args ...any) {
-	fmt.Fprintf(c.progress, "%9v  %s\n", c.elapsed().Round(time.Second), fmt.Sprintf(format, args...))
+func (r *recorder) logf(format string, args ...any) {
+	fmt.Fprintf(r.progress, "%9v  %s\n", r.elapsed().Round(time.Second), fmt.Sprintf(format, args...))
 }
 
 // beginSpan logs the start of a phase or fault. The returned function records its end.
-func (c *recorder) beginSpan(desc string) (end func()) {
-	c.logf("%s", desc)
-	i := len(c.spans)
-	c.spans = append(c.spans, report.Span{What: desc, From: c.elapsed()})
-	return func() { c.spans[i].Until = c.elapsed() }
+func (r *recorder) beginSpan(desc string) (end func()) {
+	r.logf("%s", desc)
+	i := len(r.spans)
+	r.spans = append(r.spans, report.Span{What: desc, From: r.elapsed()})
+	return func() { r.spans[i].Until = r.elapsed() }
 }
 
-func (c *recorder) beginFault(format string, args ...any) (end func()) {
-	end = c.beginSpan(fmt.Sprintf(format, args...))
-	c.spans[len(c.spans)-1].Fault = true
-	c.faults++
+func (r *recorder) beginFault(format string, args ...any) (end func()) {
+	end = r.beginSpan(fmt.Sprintf(format, args...))
+	r.spans[len(r.spans)-1].Fault = true
+	r.faults++
 	return end
 }
 
-func (c *recorder) recordPhase(checked load.Judged, calm bool, kinds map[string]int) {
-	c.checked.Add(checked)
+func (r *recorder) recordPhase(checked load.Judged, calm bool, kinds map[string]int) {
+	r.checked.Add(checked)
 	for kind, n := range kinds {
-		e := c.errors[kind]
+		e := r.errors[kind]
 		e.Kind = kind
 		if calm {
 			e.Calm += n
 		} else {
 			e.Storm += n
 		}
-		c.errors[kind] = e
+		r.errors[kind] = e
 	}
 }
 
-func (c *recorder) summary() string {
-	j := c.checked
+func (r *recorder) summary() string {
+	j := r.checked
 	return fmt.Sprintf("%v, %d faults; Porcupine linearized %d requests (%d undecided); "+
 		"%d responses and %d events match the model",
-		c.elapsed().Round(time.Second), c.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
+		r.elapsed().Round(time.Second), r.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
 }
 
 // startSampling checks the members' memory every 100 ms, and records a sample each second. The
@@ -106,15 +106,15 @@ func (r *run) startSampling(s *testbed) (end func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-func (c *recorder) recordSample(s *testbed, now, interval time.Duration) {
+func (r *recorder) recordSample(s *testbed, now, interval time.Duration) {
 	t := s.world.Tally
 	for i, n := range []int64{t.Answered.Swap(0), t.Failed.Swap(0), t.GivenUp.Swap(0)} {
-		c.rates[i].Add(now, float64(n)/interval.Seconds())
+		r.rates[i].Add(now, float64(n)/interval.Seconds())
 	}
 	for i, m := range s.cluster.Members {
 		memory, _ := m.Memory()
-		c.memory[i].Add(now, float64(memory)/mib)
-		c.disk[i].Add(now, float64(m.DiskBytes())/mib)
+		r.memory[i].Add(now, float64(memory)/mib)
+		r.disk[i].Add(now, float64(m.DiskBytes())/mib)
 	}
 }
 

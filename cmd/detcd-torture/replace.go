@@ -13,16 +13,16 @@ import (
 )
 
 // replace replaces a member that has lost its data, following docs/disaster-recovery.md.
-func (s *testbed) replace(m *cluster.Member) error {
+func (t *testbed) replace(m *cluster.Member) error {
 	m.Kill()
-	other := s.cluster.Members[0]
+	other := t.cluster.Members[0]
 	if other == m {
-		other = s.cluster.Members[1]
+		other = t.cluster.Members[1]
 	}
 	// reconfigure retries a change, and checks the member list first, as a response may be lost.
 	reconfigure := func(desc string, done func(*pb.Member) bool,
 		apply func(context.Context, pb.ClusterClient, *pb.Member) error) error {
-		return s.retry(m.Name+" is "+desc, other, func(ctx context.Context, conn *way.Conn) error {
+		return t.retry(m.Name+" is "+desc, other, func(ctx context.Context, conn *way.Conn) error {
 			members := pb.NewClusterClient(conn)
 			list, err := members.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
 			if err != nil {
@@ -45,7 +45,7 @@ func (s *testbed) replace(m *cluster.Member) error {
 			_, err := c.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: listed.ID})
 			return err
 		})
-	if err = errors.Join(err, context.Cause(s.runCtx)); err != nil {
+	if err = errors.Join(err, context.Cause(t.runCtx)); err != nil {
 		return err // keep the old data for debugging
 	}
 	if err := m.Wipe(); err != nil {
@@ -61,10 +61,10 @@ func (s *testbed) replace(m *cluster.Member) error {
 		return err
 	}
 	// A new etcd member exits if the peer that it contacts has not applied its addition yet.
-	for _, o := range s.cluster.Members {
+	for _, o := range t.cluster.Members {
 		if o != m {
-			err = errors.Join(err, load.Eventually(s.runCtx, o.Name+" serves",
-				func(ctx context.Context) error { return s.checkServing(ctx, o) }))
+			err = errors.Join(err, load.Eventually(t.runCtx, o.Name+" serves",
+				func(ctx context.Context) error { return t.checkServing(ctx, o) }))
 		}
 	}
 	if err = errors.Join(err, m.Start()); err != nil {
@@ -81,5 +81,5 @@ func (s *testbed) replace(m *cluster.Member) error {
 	if err != nil {
 		return err
 	}
-	return s.recoverCluster()
+	return t.recoverCluster()
 }

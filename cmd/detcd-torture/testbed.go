@@ -52,8 +52,8 @@ func (r *run) newTestbed(name string, program cluster.Program, members int) (*te
 }
 
 // withConn calls do with a new connection to m, as root.
-func (s *testbed) withConn(m *cluster.Member, do func(*way.Conn) error) error {
-	conn, err := s.world.Dial(m.Client)
+func (t *testbed) withConn(m *cluster.Member, do func(*way.Conn) error) error {
+	conn, err := t.world.Dial(m.Client)
 	if err != nil {
 		return err
 	}
@@ -62,34 +62,34 @@ func (s *testbed) withConn(m *cluster.Member, do func(*way.Conn) error) error {
 }
 
 // retry repeats withConn until it succeeds, or load.Eventually times out.
-func (s *testbed) retry(
+func (t *testbed) retry(
 	desc string,
 	m *cluster.Member,
 	do func(context.Context, *way.Conn) error,
 ) error {
-	return load.Eventually(s.runCtx, desc, func(ctx context.Context) error {
-		return s.withConn(m, func(conn *way.Conn) error { return do(ctx, conn) })
+	return load.Eventually(t.runCtx, desc, func(ctx context.Context) error {
+		return t.withConn(m, func(conn *way.Conn) error { return do(ctx, conn) })
 	})
 }
 
 // bootstrap starts a new cluster, and fills it.
-func (s *testbed) bootstrap(auth bool) error {
-	if err := s.recoverCluster(); err != nil {
+func (t *testbed) bootstrap(auth bool) error {
+	if err := t.recoverCluster(); err != nil {
 		return err
 	}
 	if auth {
-		if err := s.enableAuth(); err != nil {
+		if err := t.enableAuth(); err != nil {
 			return fmt.Errorf("enable authentication: %w", err)
 		}
 	}
-	return s.fill()
+	return t.fill()
 }
 
-func (s *testbed) fill() error {
-	return s.withConn(s.cluster.Members[0], func(conn *way.Conn) error {
-		ctx, cancel := context.WithTimeout(s.runCtx, 10*load.Patience)
+func (t *testbed) fill() error {
+	return t.withConn(t.cluster.Members[0], func(conn *way.Conn) error {
+		ctx, cancel := context.WithTimeout(t.runCtx, 10*load.Patience)
 		defer cancel()
-		if err := s.world.Fill(ctx, conn); err != nil {
+		if err := t.world.Fill(ctx, conn); err != nil {
 			return fmt.Errorf("fill the store: %w", err)
 		}
 		return nil
@@ -97,16 +97,16 @@ func (s *testbed) fill() error {
 }
 
 // setLogins makes clients authenticate.
-func (s *testbed) setLogins() {
-	s.world.Root = way.NewLogin("root", "root")
-	s.world.App = way.NewLogin("app", "app")
+func (t *testbed) setLogins() {
+	t.world.Root = way.NewLogin("root", "root")
+	t.world.App = way.NewLogin("app", "app")
 }
 
-func (s *testbed) enableAuth() error {
-	ctx, cancel := context.WithTimeout(s.runCtx, load.Patience)
+func (t *testbed) enableAuth() error {
+	ctx, cancel := context.WithTimeout(t.runCtx, load.Patience)
 	defer cancel()
-	defer s.setLogins()
-	return s.withConn(s.cluster.Members[0], func(conn *way.Conn) (errs error) {
+	defer t.setLogins()
+	return t.withConn(t.cluster.Members[0], func(conn *way.Conn) (errs error) {
 		auth := pb.NewAuthClient(conn)
 		collect := func(_ any, err error) { errs = errors.Join(errs, err) }
 		for _, name := range []string{"root", "app"} {
@@ -127,10 +127,10 @@ func (s *testbed) enableAuth() error {
 }
 
 // checkServing checks that a member is a voter, and serves a linearizable read.
-func (s *testbed) checkServing(ctx context.Context, m *cluster.Member) error {
+func (t *testbed) checkServing(ctx context.Context, m *cluster.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	return s.withConn(m, func(conn *way.Conn) error {
+	return t.withConn(m, func(conn *way.Conn) error {
 		if _, err := load.Revision(ctx, conn); err != nil {
 			return err
 		}
@@ -144,16 +144,16 @@ func (s *testbed) checkServing(ctx context.Context, m *cluster.Member) error {
 
 // recoverCluster starts stopped members, and waits until all serve. It replaces a damaged member
 // that refuses to run.
-func (s *testbed) recoverCluster() error {
-	if err := s.cluster.Start(); err != nil {
+func (t *testbed) recoverCluster() error {
+	if err := t.cluster.Start(); err != nil {
 		return err
 	}
 	var failed *cluster.Member
-	err := load.Eventually(s.runCtx, "all members serve", func(ctx context.Context) error {
-		for _, m := range s.cluster.Members {
+	err := load.Eventually(t.runCtx, "all members serve", func(ctx context.Context) error {
+		for _, m := range t.cluster.Members {
 			if m.Damaged() && !m.Runs() {
 				failed = m
-			} else if err := s.checkServing(ctx, m); err != nil {
+			} else if err := t.checkServing(ctx, m); err != nil {
 				return fmt.Errorf("%s: %w", m.Name, err)
 			}
 		}
@@ -162,22 +162,22 @@ func (s *testbed) recoverCluster() error {
 	if err != nil || failed == nil {
 		return err
 	}
-	defer s.rec.beginFault("%s refuses to run, and is replaced", failed.Name)()
-	return s.replace(failed)
+	defer t.rec.beginFault("%s refuses to run, and is replaced", failed.Name)()
+	return t.replace(failed)
 }
 
 // restart stops a member gracefully, and starts it with program.
-func (s *testbed) restart(m *cluster.Member, program cluster.Program) error {
+func (t *testbed) restart(m *cluster.Member, program cluster.Program) error {
 	if err := m.Stop(); err != nil {
 		return err
 	}
 	m.Program = program
-	return s.recoverCluster()
+	return t.recoverCluster()
 }
 
 // damagedMember returns the member with corrupted files, or nil. There is at most one.
-func (s *testbed) damagedMember() *cluster.Member {
-	for _, m := range s.cluster.Members {
+func (t *testbed) damagedMember() *cluster.Member {
+	for _, m := range t.cluster.Members {
 		if m.Damaged() {
 			return m
 		}
@@ -186,18 +186,18 @@ func (s *testbed) damagedMember() *cluster.Member {
 }
 
 // undamagedMember returns a member that will not exit because of corruption.
-func (s *testbed) undamagedMember() *cluster.Member {
-	if first := s.cluster.Members[0]; !first.Damaged() {
+func (t *testbed) undamagedMember() *cluster.Member {
+	if first := t.cluster.Members[0]; !first.Damaged() {
 		return first
 	}
-	return s.cluster.Members[1]
+	return t.cluster.Members[1]
 }
 
 // status returns a member's status, or nil if the call fails or times out.
-func (s *testbed) status(m *cluster.Member) (status *pb.StatusResponse) {
-	ctx, cancel := context.WithTimeout(s.runCtx, 5*time.Second)
+func (t *testbed) status(m *cluster.Member) (status *pb.StatusResponse) {
+	ctx, cancel := context.WithTimeout(t.runCtx, 5*time.Second)
 	defer cancel()
-	_ = s.withConn(m, func(conn *way.Conn) (err error) {
+	_ = t.withConn(m, func(conn *way.Conn) (err error) {
 		status, err = pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
 		return err
 	})
@@ -205,9 +205,9 @@ func (s *testbed) status(m *cluster.Member) (status *pb.StatusResponse) {
 }
 
 // leader returns a member that reports itself as the leader, or nil.
-func (s *testbed) leader() *cluster.Member {
-	for _, m := range s.cluster.Members {
-		if status := s.status(m); status != nil && status.Leader == status.Header.MemberId {
+func (t *testbed) leader() *cluster.Member {
+	for _, m := range t.cluster.Members {
+		if status := t.status(m); status != nil && status.Leader == status.Header.MemberId {
 			return m
 		}
 	}

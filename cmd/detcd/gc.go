@@ -111,16 +111,16 @@ type idleDetector struct {
 
 // shouldRelease reports whether to release free memory to the OS now. allocated is the total of
 // bytes ever allocated.
-func (r *idleDetector) shouldRelease(allocated uint64) bool {
-	r.ticks++
-	if allocated-r.allocated > idleBytes {
-		r.ticks = 0
+func (d *idleDetector) shouldRelease(allocated uint64) bool {
+	d.ticks++
+	if allocated-d.allocated > idleBytes {
+		d.ticks = 0
 	}
-	r.allocated = allocated
-	if r.ticks < idleTicks || allocated-r.allocatedAtRelease < minReleaseBytes {
+	d.allocated = allocated
+	if d.ticks < idleTicks || allocated-d.allocatedAtRelease < minReleaseBytes {
 		return false
 	}
-	r.allocatedAtRelease = allocated
+	d.allocatedAtRelease = allocated
 	return true
 }
 

@@ -216,7 +216,7 @@ func (a *app) endpointHashKV(cmd *cobra.Command, cluster bool, revision int64) e
 // endpointError is the error of the last endpoint that failed. Others may have succeeded.
 type endpointError struct{ error }
 
-func (f endpointError) Unwrap() error { return f.error }
+func (e endpointError) Unwrap() error { return e.error }
 
 // forEachEndpoint queries the endpoints in sequence, and reports failures on stderr.
 func (a *app) forEachEndpoint(cmd *cobra.Command, cluster bool, resultName string, query func(context.Context, *clientv3.Client, string) error) error {

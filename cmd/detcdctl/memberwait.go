@@ -102,43 +102,43 @@ func (a *app) printFinalState(s waitState) error {
 }
 
 // poll returns the member's progress. An error ends the wait.
-func (n *memberWaiter) poll(ctx context.Context) (waitState, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.app.global.commandTimeout)
+func (w *memberWaiter) poll(ctx context.Context) (waitState, error) {
+	ctx, cancel := context.WithTimeout(ctx, w.app.global.commandTimeout)
 	defer cancel()
-	list, err := n.client.MemberList(ctx)
+	list, err := w.client.MemberList(ctx)
 	if err != nil {
-		return n.handleError(err)
+		return w.handleError(err)
 	}
-	i := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return m.ID == n.id })
+	i := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return m.ID == w.id })
 	if i < 0 {
-		return waitState{}, fmt.Errorf("member %x was removed from the cluster", n.id)
+		return waitState{}, fmt.Errorf("member %x was removed from the cluster", w.id)
 	}
 	member := list.Members[i]
 	if member.Name == "" {
-		return waitState{summary: n.name + " has not started yet"}, nil
+		return waitState{summary: w.name + " has not started yet"}, nil
 	}
-	cluster := n.status(ctx, n.client.Endpoints())
+	cluster := w.status(ctx, w.client.Endpoints())
 	if cluster == nil {
 		return waitState{summary: "the cluster did not report its Raft index"}, nil
 	}
-	memberStatus := n.status(ctx, member.ClientURLs)
+	memberStatus := w.status(ctx, member.ClientURLs)
 	if memberStatus == nil {
-		return waitState{summary: n.name + " has started, but does not serve clients yet", detail: n.sentBytesText(ctx, list.Members, cluster)}, nil
+		return waitState{summary: w.name + " has started, but does not serve clients yet", detail: w.sentBytesText(ctx, list.Members, cluster)}, nil
 	}
 	if memberStatus.RaftAppliedIndex*100 < cluster.RaftIndex*readyPercent {
-		return waitState{summary: n.name + " is catching up", detail: fmt.Sprintf(": it has applied %s of %s log entries", humanize.Comma(int64(memberStatus.RaftAppliedIndex)), humanize.Comma(int64(cluster.RaftIndex)))}, nil
+		return waitState{summary: w.name + " is catching up", detail: fmt.Sprintf(": it has applied %s of %s log entries", humanize.Comma(int64(memberStatus.RaftAppliedIndex)), humanize.Comma(int64(cluster.RaftIndex)))}, nil
 	}
 	if !member.IsLearner {
-		return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready, and is a voting member", n.id)}, nil
+		return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready, and is a voting member", w.id)}, nil
 	}
-	if n.promote {
-		return n.tryPromote(ctx)
+	if w.promote {
+		return w.tryPromote(ctx)
 	}
-	return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready: promote it with `%s member promote %x`", n.id, n.app.name, n.id)}, nil
+	return waitState{ready: true, summary: fmt.Sprintf("Member %16x is ready: promote it with `%s member promote %x`", w.id, w.app.name, w.id)}, nil
 }
 
 // handleError converts a transient error into a waitState. Other errors end the wait.
-func (n *memberWaiter) handleError(err error) (waitState, error) {
+func (w *memberWaiter) handleError(err error) (waitState, error) {
 	code := status.Code(err)
 	var etcdErr rpctypes.EtcdError // status.Code does not see its code
 	if errors.As(err, &etcdErr) {
@@ -151,11 +151,11 @@ func (n *memberWaiter) handleError(err error) (waitState, error) {
 }
 
 // status returns the status from the first URL that responds, or nil.
-func (n *memberWaiter) status(ctx context.Context, urls []string) *clientv3.StatusResponse {
+func (w *memberWaiter) status(ctx context.Context, urls []string) *clientv3.StatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, memberPollTimeout)
 	defer cancel()
 	for _, u := range urls {
-		if s, err := n.client.Status(ctx, u); err == nil {
+		if s, err := w.client.Status(ctx, u); err == nil {
 			return s
 		}
 	}
@@ -163,20 +163,20 @@ func (n *memberWaiter) status(ctx context.Context, urls []string) *clientv3.Stat
 }
 
 // tryPromote promotes the member. If the cluster is not ready, the next poll retries.
-func (n *memberWaiter) tryPromote(ctx context.Context) (waitState, error) {
-	r, err := n.client.MemberPromote(ctx, n.id)
+func (w *memberWaiter) tryPromote(ctx context.Context) (waitState, error) {
+	r, err := w.client.MemberPromote(ctx, w.id)
 	switch {
 	case err == nil:
-		return waitState{ready: true, summary: fmt.Sprintf("Member %16x promoted in cluster %16x", n.id, r.Header.ClusterId)}, nil
+		return waitState{ready: true, summary: fmt.Sprintf("Member %16x promoted in cluster %16x", w.id, r.Header.ClusterId)}, nil
 	case errors.Is(err, rpctypes.ErrMemberLearnerNotReady), errors.Is(err, rpctypes.ErrUnhealthy), errors.Is(err, rpctypes.ErrMemberNotLearner):
-		return waitState{summary: n.name + " is not promoted yet: " + err.Error()}, nil
+		return waitState{summary: w.name + " is not promoted yet: " + err.Error()}, nil
 	}
-	return n.handleError(err)
+	return w.handleError(err)
 }
 
 // sentBytesText describes how much the leader has sent to the member, or is empty if the leader's
 // metrics are unavailable. During a snapshot transfer, this is the only sign of progress.
-func (n *memberWaiter) sentBytesText(ctx context.Context, members []*pb.Member, cluster *clientv3.StatusResponse) string {
+func (w *memberWaiter) sentBytesText(ctx context.Context, members []*pb.Member, cluster *clientv3.StatusResponse) string {
 	i := slices.IndexFunc(members, func(m *pb.Member) bool { return m.ID == cluster.Leader })
 	if i < 0 || len(members[i].ClientURLs) == 0 {
 		return ""
@@ -187,7 +187,7 @@ func (n *memberWaiter) sentBytesText(ctx context.Context, members []*pb.Member, 
 	if err != nil {
 		return ""
 	}
-	transport := &http.Transport{TLSClientConfig: n.config.TLS}
+	transport := &http.Transport{TLSClientConfig: w.config.TLS}
 	defer transport.CloseIdleConnections()
 	resp, err := (&http.Client{Transport: transport}).Do(request)
 	if err != nil {
@@ -195,7 +195,7 @@ func (n *memberWaiter) sentBytesText(ctx context.Context, members []*pb.Member, 
 	}
 	defer resp.Body.Close()
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
-		if text, ok := strings.CutPrefix(lines.Text(), fmt.Sprintf(`etcd_network_peer_sent_bytes_total{To="%x"} `, n.id)); ok {
+		if text, ok := strings.CutPrefix(lines.Text(), fmt.Sprintf(`etcd_network_peer_sent_bytes_total{To="%x"} `, w.id)); ok {
 			if bytes, err := strconv.ParseFloat(text, 64); err == nil {
 				return fmt.Sprintf(": the leader has sent %s, and the database size is %s", humanize.Bytes(uint64(bytes)), humanize.Bytes(uint64(cluster.DbSizeInUse)))
 			}

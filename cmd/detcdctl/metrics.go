@@ -27,23 +27,23 @@ const maxMetricsBytes = 16 << 20
 
 // fetchMetrics returns the metrics of a member that lacks quorum for a login. It returns nil for
 // other members, and if the endpoint serves no metrics.
-func (m *prober) fetchMetrics(ctx context.Context, member *probedMember) memberMetrics {
+func (pr *prober) fetchMetrics(ctx context.Context, member *probedMember) memberMetrics {
 	if !member.err.loginUnavailable || strings.HasPrefix(member.endpoint, "unix") {
 		return nil
 	}
 	url := member.endpoint
-	if !strings.Contains(url, "://") && m.config.TLS != nil {
+	if !strings.Contains(url, "://") && pr.config.TLS != nil {
 		url = "https://" + url
 	} else if !strings.Contains(url, "://") {
 		url = "http://" + url
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.timeout)
+	ctx, cancel := context.WithTimeout(ctx, pr.timeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", nil)
 	if err != nil {
 		return nil
 	}
-	transport := &http.Transport{TLSClientConfig: m.config.TLS, DisableKeepAlives: true}
+	transport := &http.Transport{TLSClientConfig: pr.config.TLS, DisableKeepAlives: true}
 	resp, err := transport.RoundTrip(r)
 	if err != nil {
 		return nil
@@ -58,8 +58,8 @@ func (m *prober) fetchMetrics(ctx context.Context, member *probedMember) memberM
 }
 
 // value returns a gauge's value, or the lowest if it has several series.
-func (o memberMetrics) value(name string) (lowest float64, known bool) {
-	for _, metric := range o[name].GetMetric() {
+func (m memberMetrics) value(name string) (lowest float64, known bool) {
+	for _, metric := range m[name].GetMetric() {
 		if value := metric.GetGauge().GetValue(); !known || value < lowest {
 			lowest, known = value, true
 		}
@@ -67,14 +67,14 @@ func (o memberMetrics) value(name string) (lowest float64, known bool) {
 	return lowest, known
 }
 
-func (o memberMetrics) isSet(name string) bool {
-	value, _ := o.value(name)
+func (m memberMetrics) isSet(name string) bool {
+	value, _ := m.value(name)
 	return value == 1
 }
 
 // memberID returns the member's ID, or 0 if the metric is missing.
-func (o memberMetrics) memberID() (id uint64) {
-	for _, metric := range o["etcd_server_id"].GetMetric() {
+func (m memberMetrics) memberID() (id uint64) {
+	for _, metric := range m["etcd_server_id"].GetMetric() {
 		id, _ = strconv.ParseUint(labelValue(metric, "server_id"), 16, 64)
 	}
 	return id
@@ -100,27 +100,27 @@ var seriesMetrics = [][2]string{
 }
 
 // toResponses reconstructs partial Status and Activity responses from the metrics.
-func (o memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityResponse) {
+func (m memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityResponse) {
 	s := &pb.StatusResponse{
-		Header: &pb.ResponseHeader{MemberId: o.memberID()}, IsLearner: o.isSet("etcd_server_is_learner"),
+		Header: &pb.ResponseHeader{MemberId: m.memberID()}, IsLearner: m.isSet("etcd_server_is_learner"),
 	}
-	if o.isSet("etcd_server_is_leader") {
-		s.Leader = o.memberID()
+	if m.isSet("etcd_server_is_leader") {
+		s.Leader = m.memberID()
 	}
-	revision, _ := o.value("etcd_debugging_mvcc_current_revision")
+	revision, _ := m.value("etcd_debugging_mvcc_current_revision")
 	a := &inspectpb.ActivityResponse{Revision: int64(revision)}
 	for _, g := range seriesMetrics {
-		if value, known := o.value(g[1]); known {
+		if value, known := m.value(g[1]); known {
 			a.Series = append(a.Series, &inspectpb.Series{Name: g[0], Values: []float64{value}})
 		}
 	}
-	a.Members = []*inspectpb.Peer{{Id: o.memberID(), Learner: s.IsLearner, Reached: true}}
-	if foreign, _ := o.value("detcd_foreign_peers"); foreign > 0 {
+	a.Members = []*inspectpb.Peer{{Id: m.memberID(), Learner: s.IsLearner, Reached: true}}
+	if foreign, _ := m.value("detcd_foreign_peers"); foreign > 0 {
 		a.Problems = append(a.Problems, &inspectpb.Problem{
 			Text: "A peer" + differentHistorySuffix, Advice: adviceSplitHistory, Urgent: true,
 		})
 	}
-	for _, metric := range o["detcd_unhealthy"].GetMetric() {
+	for _, metric := range m["detcd_unhealthy"].GetMetric() {
 		if metric.GetGauge().GetValue() == 1 {
 			a.Problems = append(a.Problems, &inspectpb.Problem{
 				Text:   unhealthyPrefix + labelValue(metric, "cause") + ").",
@@ -128,7 +128,7 @@ func (o memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityRes
 			})
 		}
 	}
-	for _, peer := range o["etcd_network_active_peers"].GetMetric() {
+	for _, peer := range m["etcd_network_active_peers"].GetMetric() {
 		id, _ := strconv.ParseUint(labelValue(peer, "Remote"), 16, 64)
 		a.Members = append(a.Members, &inspectpb.Peer{Id: id, Reached: peer.GetGauge().GetValue() != 0})
 		if peer.GetGauge().GetValue() == 0 {
@@ -142,10 +142,10 @@ func (o memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityRes
 }
 
 // redacted returns the metrics that are safe to include in a report.
-func (o memberMetrics) redacted() string {
+func (m memberMetrics) redacted() string {
 	var all []*dto.MetricFamily
-	for _, name := range slices.Sorted(maps.Keys(o)) {
-		all = append(all, o[name])
+	for _, name := range slices.Sorted(maps.Keys(m)) {
+		all = append(all, m[name])
 	}
 	return harmless.Metrics(all)
 }

@@ -72,13 +72,13 @@ func (a *app) newProber(cmd *cobra.Command, cluster bool) (*prober, error) {
 	return m, nil
 }
 
-func (m *prober) close() {
-	m.cancel()
-	m.disconnect()
+func (pr *prober) close() {
+	pr.cancel()
+	pr.disconnect()
 }
 
-func (m *prober) disconnect() {
-	for _, member := range m.members {
+func (pr *prober) disconnect() {
+	for _, member := range pr.members {
 		if member.client != nil {
 			_ = member.client.Close()
 		}
@@ -111,13 +111,13 @@ func queryAll[T any](m *prober, query func(context.Context, *probedMember) T) []
 
 // discover replaces the endpoints with the first member list to arrive. If none arrives, it returns
 // false, and every endpoint has been probed.
-func (m *prober) discover() bool {
-	ctx, cancel := context.WithCancel(m.ctx)
+func (pr *prober) discover() bool {
+	ctx, cancel := context.WithCancel(pr.ctx)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, member := range m.members {
+	for _, member := range pr.members {
 		wg.Go(func() {
-			m.probe(ctx, member)
+			pr.probe(ctx, member)
 			if len(member.memberList) > 0 {
 				cancel()
 			}
@@ -125,7 +125,7 @@ func (m *prober) discover() bool {
 	}
 	wg.Wait()
 	var all []*probedMember
-	for _, info := range m.newestMemberList() {
+	for _, info := range pr.newestMemberList() {
 		for _, url := range info.GetClientURLs() {
 			all = append(all, &probedMember{endpoint: url, info: info})
 		}
@@ -133,16 +133,16 @@ func (m *prober) discover() bool {
 	if len(all) == 0 {
 		return false
 	}
-	m.disconnect()
-	m.members = all
-	m.needsDiscovery = false
+	pr.disconnect()
+	pr.members = all
+	pr.needsDiscovery = false
 	return true
 }
 
 // newestMemberList returns the member list of the member with the highest applied index.
-func (m *prober) newestMemberList() (list []*pb.Member) {
+func (pr *prober) newestMemberList() (list []*pb.Member) {
 	var newest uint64
-	for _, member := range m.members {
+	for _, member := range pr.members {
 		if applied := member.status.GetRaftAppliedIndex(); len(member.memberList) > 0 && applied >= newest {
 			newest, list = applied, member.memberList
 		}
@@ -151,9 +151,9 @@ func (m *prober) newestMemberList() (list []*pb.Member) {
 }
 
 // identify matches endpoints to members, so that an unresponsive one has a name too.
-func (m *prober) identify() {
-	for _, info := range m.newestMemberList() {
-		for _, member := range m.members {
+func (pr *prober) identify() {
+	for _, info := range pr.newestMemberList() {
+		for _, member := range pr.members {
 			matchesEndpoint := func(url string) bool { return hostOf(url) == hostOf(member.endpoint) }
 			if member.status.GetHeader().GetMemberId() == info.GetID() ||
 				member.status == nil && slices.ContainsFunc(info.GetClientURLs(), matchesEndpoint) {
@@ -172,21 +172,21 @@ func hostOf(endpoint string) string {
 }
 
 // probe checks that a member is reachable and accepts this user.
-func (m *prober) probe(ctx context.Context, member *probedMember) {
+func (pr *prober) probe(ctx context.Context, member *probedMember) {
 	member.status = nil
 	member.memberList = nil
 	member.err = nil
-	err := m.connect(member)
+	err := pr.connect(member)
 	if err == nil {
-		err = m.fetchStatus(ctx, member)
+		err = pr.fetchStatus(ctx, member)
 	}
 	// Logging in second distinguishes a hung member from one without quorum.
-	if m.needsLogin(member, err) {
-		if loginErr := m.login(ctx, member); loginErr == nil {
-			err = m.fetchStatus(ctx, member)
+	if pr.needsLogin(member, err) {
+		if loginErr := pr.login(ctx, member); loginErr == nil {
+			err = pr.fetchStatus(ctx, member)
 		} else if !errors.Is(loginErr, rpctypes.ErrAuthNotEnabled) {
 			// Without quorum, a status obtained without a login is enough.
-			if reason := m.explainLogin(loginErr); err != nil || !reason.loginUnavailable || m.certHasNoUser(ctx, member) {
+			if reason := pr.explainLogin(loginErr); err != nil || !reason.loginUnavailable || pr.certHasNoUser(ctx, member) {
 				member.status = nil
 				member.memberList = nil
 				member.err = reason
@@ -195,48 +195,48 @@ func (m *prober) probe(ctx context.Context, member *probedMember) {
 		}
 	}
 	if err != nil {
-		member.err = m.explain(err, m.timeout)
+		member.err = pr.explain(err, pr.timeout)
 		if reason, broken := connectionError(err); broken && member.err.advice == "" {
-			member.err.advice = m.app.connectionAdvice(ctx, member.endpoint, reason)
+			member.err.advice = pr.app.connectionAdvice(ctx, member.endpoint, reason)
 		}
 	}
 }
 
 // needsLogin reports whether to log in after the Status call returned err.
-func (m *prober) needsLogin(member *probedMember, err error) bool {
+func (pr *prober) needsLogin(member *probedMember, err error) bool {
 	switch {
-	case m.config.Username == "" || m.config.Password == "":
+	case pr.config.Username == "" || pr.config.Password == "":
 		return false
 	case err == nil: // a certificate may have sufficed, but --user takes precedence
-		return member.token == "" && !(m.needsDiscovery && len(member.memberList) > 0)
+		return member.token == "" && !(pr.needsDiscovery && len(member.memberList) > 0)
 	}
 	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrInvalidAuthToken) ||
 		errors.Is(err, rpctypes.ErrAuthOldRevision) || errors.Is(err, rpctypes.ErrPermissionDenied)
 }
 
 // connect creates a client that neither waits for its connection nor logs in.
-func (m *prober) connect(member *probedMember) (err error) {
+func (pr *prober) connect(member *probedMember) (err error) {
 	if member.client != nil {
 		return nil
 	}
-	c := diagnosticConfig(m.config, member.endpoint)
+	c := diagnosticConfig(pr.config, member.endpoint)
 	c.MaxUnaryRetries = 1
 	c.Username = ""
 	c.Password = ""
-	if !m.app.global.debug { // the command reports failures
+	if !pr.app.global.debug { // the command reports failures
 		c.Logger = zap.NewNop()
 	}
 	// A constant backoff detects a member's return quickly, even after a long outage.
 	c.DialOptions = append(slices.Clip(c.DialOptions), grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: time.Second, Multiplier: 1, MaxDelay: time.Second},
-		MinConnectTimeout: max(m.timeout, m.app.global.commandTimeout),
+		MinConnectTimeout: max(pr.timeout, pr.app.global.commandTimeout),
 	}))
 	member.client, err = clientv3.New(c)
 	return err
 }
 
-func (m *prober) fetchStatus(ctx context.Context, member *probedMember) (err error) {
-	ctx, cancel := context.WithTimeout(member.withToken(ctx), m.timeout)
+func (pr *prober) fetchStatus(ctx context.Context, member *probedMember) (err error) {
+	ctx, cancel := context.WithTimeout(member.withToken(ctx), pr.timeout)
 	defer cancel()
 	conn := member.client.ActiveConnection()
 	member.status, err = pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
@@ -250,8 +250,8 @@ func (m *prober) fetchStatus(ctx context.Context, member *probedMember) (err err
 }
 
 // certHasNoUser reports whether the client certificate names no user, and so permits only Status.
-func (m *prober) certHasNoUser(ctx context.Context, member *probedMember) bool {
-	ctx, cancel := context.WithTimeout(ctx, m.timeout)
+func (pr *prober) certHasNoUser(ctx context.Context, member *probedMember) bool {
+	ctx, cancel := context.WithTimeout(ctx, pr.timeout)
 	defer cancel()
 	inspect := inspectpb.NewInspectClient(member.client.ActiveConnection())
 	_, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{})
@@ -259,10 +259,10 @@ func (m *prober) certHasNoUser(ctx context.Context, member *probedMember) bool {
 }
 
 // login obtains a token. It fails at once if the member has no leader.
-func (m *prober) login(ctx context.Context, member *probedMember) error {
-	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), m.timeout)
+func (pr *prober) login(ctx context.Context, member *probedMember) error {
+	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), pr.timeout)
 	defer cancel()
-	req := &pb.AuthenticateRequest{Name: m.config.Username, Password: m.config.Password}
+	req := &pb.AuthenticateRequest{Name: pr.config.Username, Password: pr.config.Password}
 	resp, err := pb.NewAuthClient(member.client.ActiveConnection()).Authenticate(ctx, req)
 	member.token = resp.GetToken()
 	return rpctypes.Error(err)

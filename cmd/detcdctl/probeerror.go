@@ -37,7 +37,7 @@ func (e *probeError) Error() string {
 }
 
 // explain classifies the error of a call that had the given timeout.
-func (m *prober) explain(err error, timeout time.Duration) *probeError {
+func (pr *prober) explain(err error, timeout time.Duration) *probeError {
 	err = rpctypes.Error(err)
 	e := &probeError{code: codeOf(err)}
 	e.denied = errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) ||
@@ -64,28 +64,28 @@ func (m *prober) explain(err error, timeout time.Duration) *probeError {
 		e.down = true
 	case isUnknownMethod(err):
 		e.reason = needsDetcdMessage
-		e.advice = "`" + m.app.name + " endpoint status` works with it."
+		e.advice = "`" + pr.app.name + " endpoint status` works with it."
 	case errors.Is(err, rpctypes.ErrUserEmpty):
-		e.reason, e.advice = "authentication required", m.app.adviceFor(err)
+		e.reason, e.advice = "authentication required", pr.app.adviceFor(err)
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
 		e.reason = "the root role is required"
 		e.advice = "Pass --user root."
 	default:
-		e.detail, e.advice = status.Convert(err).Message(), m.app.adviceFor(err)
+		e.detail, e.advice = status.Convert(err).Message(), pr.app.adviceFor(err)
 	}
 	return e
 }
 
 // explainLogin is explain for a login at a member that has just responded.
-func (m *prober) explainLogin(err error) *probeError {
+func (pr *prober) explainLogin(err error) *probeError {
 	e := &probeError{code: codeOf(err), loginUnavailable: true}
 	switch {
 	case errors.Is(err, rpctypes.ErrNoLeader), errors.Is(err, inspectpb.ErrStarting):
 		e.reason = "login needs quorum, and there is no leader"
 	case isTimeout(err), errors.Is(err, rpctypes.ErrTimeout):
-		e.reason = fmt.Sprintf("login needs quorum, and timed out after %v", m.timeout)
+		e.reason = fmt.Sprintf("login needs quorum, and timed out after %v", pr.timeout)
 	default:
-		return m.explain(err, m.timeout)
+		return pr.explain(err, pr.timeout)
 	}
 	e.advice = "Without quorum, authenticate with a client certificate (--cert, --key) or an " +
 		"existing token (--auth-jwt-token)."
@@ -104,12 +104,12 @@ func codeOf(err error) codes.Code {
 
 // problems derives problems from the last probe. The members themselves need seconds to detect hung
 // peers. pending lists the voters that do not count toward quorum yet.
-func (m *prober) problems(pending []uint64) (problems []show.TopProblem) {
+func (pr *prober) problems(pending []uint64) (problems []show.TopProblem) {
 	voters, down := 0, 0
-	for _, info := range m.newestMemberList() {
+	for _, info := range pr.newestMemberList() {
 		if !info.GetIsLearner() && !slices.Contains(pending, info.GetID()) {
 			voters++
-			if m.isDown(info.GetID()) {
+			if pr.isDown(info.GetID()) {
 				down++
 			}
 		}
@@ -121,18 +121,18 @@ func (m *prober) problems(pending []uint64) (problems []show.TopProblem) {
 			Advice: adviceRestoreQuorum, Urgent: true,
 		})
 	}
-	for _, member := range m.members {
+	for _, member := range pr.members {
 		if downgrade := member.status.GetDowngradeInfo(); downgrade.GetEnabled() {
 			problems = append(problems, show.TopProblem{
 				Text: fmt.Sprintf("A downgrade to %s is enabled, which blocks format upgrades.",
 					downgrade.GetTargetVersion()),
-				Advice: "Once you no longer need a rollback, run `" + m.app.name + " downgrade cancel`.",
+				Advice: "Once you no longer need a rollback, run `" + pr.app.name + " downgrade cancel`.",
 			})
 			break
 		}
 	}
 	isUp := func(member *probedMember) bool { return member.err == nil || member.err.loginUnavailable }
-	if m.needsDiscovery && slices.ContainsFunc(m.members, isUp) {
+	if pr.needsDiscovery && slices.ContainsFunc(pr.members, isUp) {
 		problems = append(problems, show.TopProblem{
 			Text:   "The member list is unavailable, so only --endpoints were queried.",
 			Advice: "Make sure that --endpoints lists all members.",
@@ -142,8 +142,8 @@ func (m *prober) problems(pending []uint64) (problems []show.TopProblem) {
 }
 
 // isDown reports whether a member was probed and none of its endpoints responded.
-func (m *prober) isDown(id uint64) (down bool) {
-	for _, member := range m.members {
+func (pr *prober) isDown(id uint64) (down bool) {
+	for _, member := range pr.members {
 		if member.info.GetID() == id {
 			if down = member.err != nil && member.err.down; !down {
 				break

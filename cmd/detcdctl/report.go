@@ -102,16 +102,16 @@ func (a *app) writeReport(path string, r show.Report) error {
 }
 
 // report collects a report. summary names members and addresses, so it is only for the operator.
-func (m *prober) report() (r show.Report, summary show.Top) {
+func (pr *prober) report() (r show.Report, summary show.Top) {
 	r.Time = time.Now().UTC().Format(time.RFC3339)
 	r.About = []show.Setting{
 		{Name: "version", Value: build.Version}, {Name: "commit", Value: build.Commit()},
 		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH},
 	}
-	r.Members = queryAll(m, m.memberReport)
-	r.Problems = m.problems(nil)
+	r.Members = queryAll(pr, pr.memberReport)
+	r.Problems = pr.problems(nil)
 	summary.Problems = slices.Clone(r.Problems)
-	for i, member := range m.members {
+	for i, member := range pr.members {
 		part := &r.Members[i]
 		if part.ID == "" && member.info != nil {
 			part.ID = fmt.Sprintf("%x", member.info.GetID())
@@ -132,16 +132,16 @@ func (m *prober) report() (r show.Report, summary show.Top) {
 }
 
 // memberReport returns a member's section of the report. It records a failure in member.err.
-func (m *prober) memberReport(ctx context.Context, member *probedMember) (report show.ReportMember) {
+func (pr *prober) memberReport(ctx context.Context, member *probedMember) (report show.ReportMember) {
 	if member.err != nil {
-		if metrics := m.fetchMetrics(ctx, member); metrics != nil {
+		if metrics := pr.fetchMetrics(ctx, member); metrics != nil {
 			report.ID, report.Metrics = fmt.Sprintf("%x", metrics.memberID()), metrics.redacted()
 		}
 		return report
 	}
 	report, err := fetchMemberReport(ctx, member.client, member.status)
 	if err != nil {
-		member.err = m.explain(err, m.app.global.commandTimeout)
+		member.err = pr.explain(err, pr.app.global.commandTimeout)
 	}
 	return report
 }

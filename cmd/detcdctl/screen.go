@@ -41,7 +41,7 @@ const (
 var styles = map[show.TopKind]string{show.TopHead: "\x1b[7m", show.TopUrgent: "\x1b[1;31m"}
 
 // runTopScreen refreshes the display until the user presses q or Ctrl-C.
-func (m *prober) runTopScreen(s *screen, interval time.Duration) error {
+func (pr *prober) runTopScreen(s *screen, interval time.Duration) error {
 	fd := int(s.in.Fd())
 	oldState, err := term.MakeRaw(fd)
 	if err != nil {
@@ -64,7 +64,7 @@ func (m *prober) runTopScreen(s *screen, interval time.Duration) error {
 			}
 			select {
 			case keys <- buf[0]:
-			case <-m.ctx.Done():
+			case <-pr.ctx.Done():
 				return
 			}
 		}
@@ -72,19 +72,19 @@ func (m *prober) runTopScreen(s *screen, interval time.Duration) error {
 	updates := make(chan show.Top)
 	go func() {
 		defer close(updates)
-		for m.ctx.Err() == nil {
+		for pr.ctx.Err() == nil {
 			select {
-			case updates <- m.top():
-			case <-m.ctx.Done():
+			case updates <- pr.top():
+			case <-pr.ctx.Done():
 			}
 			select {
 			case <-time.After(interval):
-			case <-m.ctx.Done():
+			case <-pr.ctx.Done():
 			}
 		}
 	}()
 	defer func() {
-		m.cancel()
+		pr.cancel()
 		for range updates { // wait for the polling goroutine
 		}
 	}()

@@ -91,11 +91,11 @@ type memberResponse struct {
 const topSeconds = 1
 
 // top queries the members and merges their responses.
-func (m *prober) top() (t show.Top) {
-	all := queryAll(m, m.fetchActivity)
+func (pr *prober) top() (t show.Top) {
+	all := queryAll(pr, pr.fetchActivity)
 	var newest *inspectpb.ActivityResponse
 	for i, resp := range all {
-		t.Members = append(t.Members, topMember(resp, m.members[i].info))
+		t.Members = append(t.Members, topMember(resp, pr.members[i].info))
 		if resp.err == nil && resp.activity.GetRevision() > newest.GetRevision() {
 			newest = resp.activity
 		}
@@ -103,13 +103,13 @@ func (m *prober) top() (t show.Top) {
 			t.Shadow, t.ShadowBehindMs = true, max(t.ShadowBehindMs, a.GetShadowBehindMs())
 		}
 	}
-	t.Problems = append(m.problems(pendingVoters(all)), collectProblems(all)...)
+	t.Problems = append(pr.problems(pendingVoters(all)), collectProblems(all)...)
 	slices.SortStableFunc(t.Problems, func(a, b show.TopProblem) int {
 		return -cmp.Compare(urgency(a), urgency(b))
 	})
 	verdict, rest := verdictOf(all, t)
 	t.Verdict = verdict
-	if m.app.terminal && m.app.printer.Simple() {
+	if pr.app.terminal && pr.app.printer.Simple() {
 		t.Terminal = true
 		t.Problems = rest
 		for i, resp := range all {
@@ -130,10 +130,10 @@ func (m *prober) top() (t show.Top) {
 	return t
 }
 
-func (m *prober) fetchActivity(ctx context.Context, member *probedMember) memberResponse {
+func (pr *prober) fetchActivity(ctx context.Context, member *probedMember) memberResponse {
 	resp := memberResponse{endpoint: member.endpoint, err: member.err, status: member.status}
 	if member.err != nil {
-		if metrics := m.fetchMetrics(ctx, member); metrics != nil {
+		if metrics := pr.fetchMetrics(ctx, member); metrics != nil {
 			resp.status, resp.activity = metrics.toResponses()
 			resp.activity.Problems = append(resp.activity.Problems, &inspectpb.Problem{
 				Text:   fmt.Sprintf("Only /metrics is available from this member: %v.", member.err),
@@ -142,12 +142,12 @@ func (m *prober) fetchActivity(ctx context.Context, member *probedMember) member
 		}
 		return resp
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.timeout) // the display waits for all members
+	ctx, cancel := context.WithTimeout(ctx, pr.timeout) // the display waits for all members
 	defer cancel()
 	inspect := inspectpb.NewInspectClient(member.client.ActiveConnection())
 	activity, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{Seconds: topSeconds})
 	if err != nil {
-		resp.err = m.explain(err, m.timeout)
+		resp.err = pr.explain(err, pr.timeout)
 		return resp
 	}
 	resp.activity = activity

@@ -159,24 +159,24 @@ func (a *app) newFailoverConn() (*failoverConn, error) {
 	return f, nil
 }
 
-func (s *failoverConn) close() {
-	for _, c := range s.clients {
+func (f *failoverConn) close() {
+	for _, c := range f.clients {
 		_ = c.Close()
 	}
 }
 
-func (s *failoverConn) currentConn() (*grpc.ClientConn, uint32) {
-	index := s.current.Load()
-	return s.clients[int(index)%len(s.clients)].ActiveConnection(), index
+func (f *failoverConn) currentConn() (*grpc.ClientConn, uint32) {
+	index := f.current.Load()
+	return f.clients[int(index)%len(f.clients)].ActiveConnection(), index
 }
 
 // handleError fails over to the next endpoint if the one at index is unavailable or not connected.
 // It rewords gRPC's connection errors for the web UI.
-func (s *failoverConn) handleError(index uint32, err error) error {
-	c := s.clients[int(index)%len(s.clients)]
+func (f *failoverConn) handleError(index uint32, err error) error {
+	c := f.clients[int(index)%len(f.clients)]
 	notReady := err != nil && c.ActiveConnection().GetState() != connectivity.Ready
 	if status.Code(err) == codes.Unavailable || notReady {
-		s.current.CompareAndSwap(index, index+1)
+		f.current.CompareAndSwap(index, index+1)
 	}
 	reason, broken := connectionError(err)
 	if !broken && !isConnectionLost(err) {
@@ -194,24 +194,24 @@ const currentEndpointHeadStart = 300 * time.Millisecond
 
 // selectEndpoint switches to the first endpoint that responds, preferring the current one. Hung
 // members keep their connections, and probing several in sequence would take too long.
-func (s *failoverConn) selectEndpoint(ctx context.Context) {
+func (f *failoverConn) selectEndpoint(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	index := s.current.Load()
+	index := f.current.Load()
 	var wg sync.WaitGroup
 	var first sync.Once
-	for i := range uint32(len(s.clients)) {
+	for i := range uint32(len(f.clients)) {
 		wg.Go(func() {
 			select {
 			case <-time.After(time.Duration(min(i, 1)) * currentEndpointHeadStart):
 			case <-ctx.Done():
 				return
 			}
-			conn := s.clients[int(index+i)%len(s.clients)].ActiveConnection()
+			conn := f.clients[int(index+i)%len(f.clients)].ActiveConnection()
 			_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
 			// a rejection is a response too
 			if ctx.Err() == nil && status.Code(err) != codes.Unavailable {
-				first.Do(func() { s.current.Store(index + i) })
+				first.Do(func() { f.current.Store(index + i) })
 				cancel()
 			}
 		})
@@ -220,17 +220,17 @@ func (s *failoverConn) selectEndpoint(ctx context.Context) {
 }
 
 // Invoke implements grpc.ClientConnInterface.
-func (s *failoverConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	if method == pb.Maintenance_Status_FullMethodName && len(s.clients) > 1 {
-		s.selectEndpoint(ctx) // the web UI polls Status
+func (f *failoverConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	if method == pb.Maintenance_Status_FullMethodName && len(f.clients) > 1 {
+		f.selectEndpoint(ctx) // the web UI polls Status
 	}
-	conn, index := s.currentConn()
-	return s.handleError(index, conn.Invoke(ctx, method, args, reply, opts...))
+	conn, index := f.currentConn()
+	return f.handleError(index, conn.Invoke(ctx, method, args, reply, opts...))
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (s *failoverConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	conn, index := s.currentConn()
+func (f *failoverConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	conn, index := f.currentConn()
 	stream, err := conn.NewStream(ctx, d, method, opts...)
-	return stream, s.handleError(index, err)
+	return stream, f.handleError(index, err)
 }

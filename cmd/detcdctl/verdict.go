@@ -87,29 +87,29 @@ func summarizeMembers(all []memberResponse, rows []show.TopMember) (c memberSumm
 	return c
 }
 
-func (c *memberSummary) quorumLost() bool {
-	return c.missingVoters > 0 && c.voters-c.missingVoters <= c.voters/2
+func (s *memberSummary) quorumLost() bool {
+	return s.missingVoters > 0 && s.voters-s.missingVoters <= s.voters/2
 }
 
 // missingText returns a clause such as "m2 and m3 are down".
-func (c *memberSummary) missingText() string {
-	subject := english.WordSeries(c.missing, "and") + english.PluralWord(len(c.missing), " is", " are")
-	if c.unqueried {
-		return subject + " unreachable from " + english.WordSeries(c.responding, "and")
+func (s *memberSummary) missingText() string {
+	subject := english.WordSeries(s.missing, "and") + english.PluralWord(len(s.missing), " is", " are")
+	if s.unqueried {
+		return subject + " unreachable from " + english.WordSeries(s.responding, "and")
 	}
 	return subject + " down"
 }
 
 // covers reports whether the verdict already states a problem. Problems have no codes, so it
 // matches their texts, including those of earlier server versions.
-func (c *memberSummary) covers(p show.TopProblem) bool {
+func (s *memberSummary) covers(p show.TopProblem) bool {
 	if strings.HasPrefix(p.Text, "No leader") {
-		return c.leader == "" || c.quorumLost()
+		return s.leader == "" || s.quorumLost()
 	}
 	if p.Advice == adviceRestoreQuorum {
-		return c.quorumLost()
+		return s.quorumLost()
 	}
-	return slices.ContainsFunc(c.missing, func(name string) bool {
+	return slices.ContainsFunc(s.missing, func(name string) bool {
 		return p.Text == "Member "+name+" is unreachable." || p.Text == "Member "+name+" is not reached."
 	})
 }

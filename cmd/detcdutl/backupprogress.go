@@ -44,27 +44,27 @@ type syncWriter struct {
 	lastRetry time.Time
 }
 
-func (n *syncWriter) Write(p []byte) (int, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.out.Write(p)
+func (w *syncWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.out.Write(p)
 }
 
 // reportRetry is rate-limited, as an outage fails all downloads at once.
-func (n *syncWriter) reportRetry(err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if time.Since(n.lastRetry) >= progressInterval {
-		n.lastRetry = time.Now()
-		fmt.Fprintf(n.out, "Retrying: %v\n", err)
+func (w *syncWriter) reportRetry(err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.lastRetry) >= progressInterval {
+		w.lastRetry = time.Now()
+		fmt.Fprintf(w.out, "Retrying: %v\n", err)
 	}
 }
 
 // mute silences downloads that outlive the command.
-func (n *syncWriter) mute() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.out = io.Discard
+func (w *syncWriter) mute() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.out = io.Discard
 }
 
 func (p *progressBucket) startObject(o archive.Object) {

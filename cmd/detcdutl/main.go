@@ -34,7 +34,7 @@ type exitCodeError struct {
 	error
 }
 
-func (f exitCodeError) Unwrap() error { return f.error }
+func (e exitCodeError) Unwrap() error { return e.error }
 
 func main() {
 	capacity.NewMemory(0, 0, zap.NewNop()) // keeps the heap below the container's memory limit
@@ -60,8 +60,8 @@ type output struct {
 	format string
 }
 
-func (p *output) print(a show.Answer) error {
-	printer, ok := show.New(p.out, show.Options{Format: p.format})
+func (o *output) print(a show.Answer) error {
+	printer, ok := show.New(o.out, show.Options{Format: o.format})
 	if !ok {
 		return exitCodeError{exitBadFeature, errors.New("unsupported output format")}
 	}

@@ -36,13 +36,13 @@ func (i *Int64) CompareAndSwap(old, new int64) bool {
 // Uint32 is atomic.Uint32.
 type Uint32 struct{ v atomic.Uint32 }
 
-func (i *Uint32) Load() uint32         { interleave.Point(); return i.v.Load() }
-func (i *Uint32) Store(v uint32)       { interleave.Point(); i.v.Store(v) }
-func (i *Uint32) Add(d uint32) uint32  { interleave.Point(); return i.v.Add(d) }
-func (i *Uint32) Swap(v uint32) uint32 { interleave.Point(); return i.v.Swap(v) }
-func (i *Uint32) CompareAndSwap(old, new uint32) bool {
+func (u *Uint32) Load() uint32         { interleave.Point(); return u.v.Load() }
+func (u *Uint32) Store(v uint32)       { interleave.Point(); u.v.Store(v) }
+func (u *Uint32) Add(d uint32) uint32  { interleave.Point(); return u.v.Add(d) }
+func (u *Uint32) Swap(v uint32) uint32 { interleave.Point(); return u.v.Swap(v) }
+func (u *Uint32) CompareAndSwap(old, new uint32) bool {
 	interleave.Point()
-	return i.v.CompareAndSwap(old, new)
+	return u.v.CompareAndSwap(old, new)
 }
 
 // Pointer is atomic.Pointer.

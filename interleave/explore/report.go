@@ -30,17 +30,17 @@ const (
 )
 
 // capture records the stack of the caller of interleave.Reached.
-func (p *callStack) capture() { p.n = runtime.Callers(3, p.pcs[:]) }
+func (s *callStack) capture() { s.n = runtime.Callers(3, s.pcs[:]) }
 
 // ignoredPrefixes match the functions that reports omit.
 var ignoredPrefixes = []string{interleavePackage, "sync.", "runtime."}
 
 // location returns the innermost function that is not ignored, and its position.
-func (p *callStack) location() (function, position string) {
-	if p.n == 0 {
+func (s *callStack) location() (function, position string) {
+	if s.n == 0 {
 		return "", ""
 	}
-	frames := runtime.CallersFrames(p.pcs[:p.n])
+	frames := runtime.CallersFrames(s.pcs[:s.n])
 	for {
 		f, more := frames.Next()
 		if f.Function != "" && !slices.ContainsFunc(ignoredPrefixes, func(prefix string) bool { return strings.HasPrefix(f.Function, prefix) }) {

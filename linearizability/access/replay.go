@@ -31,27 +31,27 @@ type replay struct {
 
 func newReplay(t *linearizability.Truth) *replay { return &replay{truth: t} }
 
-func (p *replay) add(d *decision) { p.pending = append(p.pending, d) }
+func (r *replay) add(d *decision) { r.pending = append(r.pending, d) }
 
 // stateAfter returns the state after an entry.
-func (p *replay) stateAfter(index uint64) int {
-	log := p.truth.Log()
+func (r *replay) stateAfter(index uint64) int {
+	log := r.truth.Log()
 	return sort.Search(len(log), func(i int) bool { return log[i].Index > index })
 }
 
-func (p *replay) run() *linearizability.Violation {
-	slices.SortStableFunc(p.pending, func(a, b *decision) int { return cmp.Compare(a.from, b.from) })
+func (r *replay) run() *linearizability.Violation {
+	slices.SortStableFunc(r.pending, func(a, b *decision) int { return cmp.Compare(a.from, b.from) })
 	var active []*decision
-	state, log, revision := model.New(), p.truth.Log(), uint64(0)
+	state, log, revision := model.New(), r.truth.Log(), uint64(0)
 	for n := 0; ; n++ {
 		enabled, current := state.Auth()
-		p.authEnabled = append(p.authEnabled, enabled)
-		changed := current != revision || n > 0 && enabled != p.authEnabled[n-1]
+		r.authEnabled = append(r.authEnabled, enabled)
+		changed := current != revision || n > 0 && enabled != r.authEnabled[n-1]
 		revision = current
 		firstNew := len(active)
-		for len(p.pending) > 0 && p.pending[0].from <= n {
-			active = append(active, p.pending[0])
-			p.pending = p.pending[1:]
+		for len(r.pending) > 0 && r.pending[0].from <= n {
+			active = append(active, r.pending[0])
+			r.pending = r.pending[1:]
 		}
 		unmatched := active[:0]
 		for i, d := range active {

@@ -7,39 +7,39 @@ const invariantNotEarly = "no lease ends early"
 // checkNoEarlyExpiry checks that an unrevoked lease lives for at least its TTL after the grant
 // request, by any clock within the drift bound. checkRenewals does the same for renewals. A grant
 // whose client never learned the lease id cannot be checked.
-func (l *checker) checkNoEarlyExpiry(lt lifetime) *linearizability.Violation {
-	end := l.endTime(lt)
-	if end == Forever || l.mayBeRevoked(lt, end) {
+func (ch *checker) checkNoEarlyExpiry(lt lifetime) *linearizability.Violation {
+	end := ch.endTime(lt)
+	if end == Forever || ch.mayBeRevoked(lt, end) {
 		return nil
 	}
-	for _, r := range l.recordsByID[lt.id] {
-		if !l.grantMatches(r, lt) {
+	for _, r := range ch.recordsByID[lt.id] {
+		if !ch.grantMatches(r, lt) {
 			continue
 		}
-		if deadline := r.Grant.Asked + l.bounds.AtLeast(lt.ttl); end < deadline {
-			return l.violation(lt, invariantNotEarly, "it was requested at %s, so it had to live until %s", linearizability.Clock(r.Grant.Asked), linearizability.Clock(deadline))
+		if deadline := r.Grant.Asked + ch.bounds.AtLeast(lt.ttl); end < deadline {
+			return ch.violation(lt, invariantNotEarly, "it was requested at %s, so it had to live until %s", linearizability.Clock(r.Grant.Asked), linearizability.Clock(deadline))
 		}
 	}
 	return nil
 }
 
 // grantMatches reports whether a record's grant may have started lt.
-func (l *checker) grantMatches(r *Record, lt lifetime) bool {
+func (ch *checker) grantMatches(r *Record, lt lifetime) bool {
 	if r.Index > 0 {
-		return l.isAt(lt.grantPos, r.Index, r.Position)
+		return ch.isAt(lt.grantPos, r.Index, r.Position)
 	}
-	at := l.truth.When(lt.grantPos).Time
+	at := ch.truth.When(lt.grantPos).Time
 	return r.Grant.Outcome != linearizability.Refused && r.Grant.Asked <= at && at <= r.Grant.Until
 }
 
 // checkRenewals checks that a lease with an acknowledged renewal existed, and lives for at least
 // its TTL after the renewal request. No renewal may report a lease as missing while it is
 // guaranteed to live.
-func (l *checker) checkRenewals(r *Record) *linearizability.Violation {
+func (ch *checker) checkRenewals(r *Record) *linearizability.Violation {
 	for _, a := range r.Renewals {
-		v := l.checkNotFound(r, a.Act)
+		v := ch.checkNotFound(r, a.Act)
 		if a.Outcome == linearizability.Answered {
-			v = l.checkSurvives(r.ID, a, a.TTL)
+			v = ch.checkSurvives(r.ID, a, a.TTL)
 		}
 		if v != nil {
 			return v
@@ -50,11 +50,11 @@ func (l *checker) checkRenewals(r *Record) *linearizability.Violation {
 
 // checkTimeToLive checks TimeToLive responses. The granted TTL must be right, and the lease must
 // live for the reported time, less one second for rounding.
-func (l *checker) checkTimeToLive(r *Record) *linearizability.Violation {
+func (ch *checker) checkTimeToLive(r *Record) *linearizability.Violation {
 	for _, a := range r.Looks {
-		v := l.checkNotFound(r, a.Act)
+		v := ch.checkNotFound(r, a.Act)
 		if a.Outcome == linearizability.Answered {
-			v = l.checkSurvives(r.ID, a, max(a.Remaining-1, 0))
+			v = ch.checkSurvives(r.ID, a, max(a.Remaining-1, 0))
 			if a.Remaining < 0 || a.Remaining > a.TTL {
 				v = linearizability.Broken(invariantNotEarly, nil, "lease %x was reported at %s to have %d s left of %d s", r.ID, linearizability.Clock(a.Until), a.Remaining, a.TTL).
 					About(subject(r.ID, a.Asked, a.Until))
@@ -69,16 +69,16 @@ func (l *checker) checkTimeToLive(r *Record) *linearizability.Violation {
 
 // checkSurvives checks that some lifetime of the lease fits a response: it has that TTL, and lasts
 // the given seconds after the request.
-func (l *checker) checkSurvives(id int64, a Answer, seconds int64) *linearizability.Violation {
-	deadline := a.Asked + l.bounds.AtLeast(seconds)
+func (ch *checker) checkSurvives(id int64, a Answer, seconds int64) *linearizability.Violation {
+	deadline := a.Asked + ch.bounds.AtLeast(seconds)
 	var tooShort *lifetime
-	for i := range l.lifetimes {
-		lt := &l.lifetimes[i]
-		end := l.endTime(*lt)
-		if lt.id != id || lt.ttl != a.TTL || l.truth.When(lt.grantPos).Time > a.Until || end < a.Asked {
+	for i := range ch.lifetimes {
+		lt := &ch.lifetimes[i]
+		end := ch.endTime(*lt)
+		if lt.id != id || lt.ttl != a.TTL || ch.truth.When(lt.grantPos).Time > a.Until || end < a.Asked {
 			continue
 		}
-		if end == Forever || l.mayBeRevoked(*lt, end) || end >= deadline {
+		if end == Forever || ch.mayBeRevoked(*lt, end) || end >= deadline {
 			return nil
 		}
 		tooShort = lt
@@ -87,13 +87,13 @@ func (l *checker) checkSurvives(id int64, a Answer, seconds int64) *linearizabil
 		return linearizability.Broken(invariantNotEarly, nil, "lease %x with TTL %d s was reported alive between %s and %s, but did not exist",
 			id, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until)).About(subject(id, a.Asked, a.Until))
 	}
-	return l.violation(*tooShort, invariantNotEarly, "by the response at %s to a request at %s, it had to live until %s", linearizability.Clock(a.Until),
+	return ch.violation(*tooShort, invariantNotEarly, "by the response at %s to a request at %s, it had to live until %s", linearizability.Clock(a.Until),
 		linearizability.Clock(a.Asked), linearizability.Clock(deadline))
 }
 
 // checkNotFound checks that a lease reported as missing was revoked, or had outlived the TTL of its
 // grant and of all renewals acknowledged earlier.
-func (l *checker) checkNotFound(r *Record, notFound Act) *linearizability.Violation {
+func (ch *checker) checkNotFound(r *Record, notFound Act) *linearizability.Violation {
 	if notFound.Outcome != linearizability.Refused {
 		return nil
 	}
@@ -101,15 +101,15 @@ func (l *checker) checkNotFound(r *Record, notFound Act) *linearizability.Violat
 	for _, a := range r.Renewals {
 		extensions = append(extensions, a.Act)
 	}
-	for _, lt := range l.lifetimes {
-		if lt.id != r.ID || l.truth.When(lt.grantPos).Time > notFound.Asked || l.endTime(lt) <= notFound.Until || !l.grantMatches(r, lt) ||
-			l.revokeRequested(r.ID, notFound.Until) {
+	for _, lt := range ch.lifetimes {
+		if lt.id != r.ID || ch.truth.When(lt.grantPos).Time > notFound.Asked || ch.endTime(lt) <= notFound.Until || !ch.grantMatches(r, lt) ||
+			ch.revokeRequested(r.ID, notFound.Until) {
 			continue
 		}
 		for _, a := range extensions {
-			deadline := a.Asked + l.bounds.AtLeast(lt.ttl)
+			deadline := a.Asked + ch.bounds.AtLeast(lt.ttl)
 			if a.Outcome == linearizability.Answered && a.Until < notFound.Asked && notFound.Until < deadline {
-				return l.violation(lt, invariantNotEarly, "after the grant or renewal at %s it had to live until %s, but was not found at %s",
+				return ch.violation(lt, invariantNotEarly, "after the grant or renewal at %s it had to live until %s, but was not found at %s",
 					linearizability.Clock(a.Asked), linearizability.Clock(deadline), linearizability.Clock(notFound.Until)).About(subject(r.ID, notFound.Asked, notFound.Until))
 			}
 		}
@@ -118,8 +118,8 @@ func (l *checker) checkNotFound(r *Record, notFound Act) *linearizability.Violat
 }
 
 // revokeRequested reports whether a client had requested a lease's revocation by a time.
-func (l *checker) revokeRequested(id, by int64) bool {
-	for _, r := range l.recordsByID[id] {
+func (ch *checker) revokeRequested(id, by int64) bool {
+	for _, r := range ch.recordsByID[id] {
 		for _, a := range r.Revokes {
 			if a.Asked <= by {
 				return true

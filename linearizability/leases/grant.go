@@ -4,11 +4,11 @@ import "github.com/detcd/detcd/linearizability"
 
 // checkGrant checks that a lease has the requested id, and the requested or the minimum TTL. An id
 // that the server chose must be positive and never used before.
-func (l *checker) checkGrant(r *Record) *linearizability.Violation {
+func (ch *checker) checkGrant(r *Record) *linearizability.Violation {
 	if r.Asked == nil || r.Grant.Outcome != linearizability.Answered {
 		return nil
 	}
-	if want := max(r.Asked.GetTTL(), l.bounds.LeastTTL); r.TTL != want {
+	if want := max(r.Asked.GetTTL(), ch.bounds.LeastTTL); r.TTL != want {
 		return linearizability.Broken("a lease is granted as asked", nil, "lease %x: requested TTL %d s, granted %d s, want %d s", r.ID, r.Asked.GetTTL(), r.TTL, want)
 	}
 	if id := r.Asked.GetID(); id != 0 && id != r.ID {
@@ -17,8 +17,8 @@ func (l *checker) checkGrant(r *Record) *linearizability.Violation {
 		return nil
 	}
 	grants := 0
-	for _, lt := range l.lifetimes {
-		if lt.id == r.ID && l.truth.When(lt.grantPos).Time <= r.Grant.Until {
+	for _, lt := range ch.lifetimes {
+		if lt.id == r.ID && ch.truth.When(lt.grantPos).Time <= r.Grant.Until {
 			grants++
 		}
 	}

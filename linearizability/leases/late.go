@@ -5,22 +5,22 @@ import "github.com/detcd/detcd/linearizability"
 // checkExpiresInTime checks that a lease expires within a bound after its last possible renewal.
 // There is no bound if the run ends too early, if the last renewal may take effect at any time, or
 // if no leader lasted long enough.
-func (l *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
-	end := min(l.endTime(lt), l.bounds.Now)
-	base := l.truth.When(lt.grantPos).Time
-	for _, r := range l.recordsByID[lt.id] {
+func (ch *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
+	end := min(ch.endTime(lt), ch.bounds.Now)
+	base := ch.truth.When(lt.grantPos).Time
+	for _, r := range ch.recordsByID[lt.id] {
 		for _, a := range r.Renewals {
 			if a.Outcome != linearizability.Refused && a.Asked <= end {
 				base = max(base, a.Until)
 			}
 		}
 	}
-	deadline := l.bounds.expiryDeadline(lt.ttl, base)
-	if l.bounds.Expired != nil && l.endTime(lt) != Forever && !l.mayBeRevoked(lt, end) {
-		l.bounds.Expired(deadline != Forever)
+	deadline := ch.bounds.expiryDeadline(lt.ttl, base)
+	if ch.bounds.Expired != nil && ch.endTime(lt) != Forever && !ch.mayBeRevoked(lt, end) {
+		ch.bounds.Expired(deadline != Forever)
 	}
 	if end > deadline {
-		return l.violation(lt, "every lease ends", "it was not renewed after %s, so it had to expire by %s", linearizability.Clock(base), linearizability.Clock(deadline)).
+		return ch.violation(lt, "every lease ends", "it was not renewed after %s, so it had to expire by %s", linearizability.Clock(base), linearizability.Clock(deadline)).
 			About(subject(lt.id, base, deadline))
 	}
 	return nil

@@ -141,10 +141,10 @@ type checker struct {
 }
 
 // scanLog collects the lifetimes, and checks that a revoked lease has no keys left.
-func (l *checker) scanLog() *linearizability.Violation {
+func (ch *checker) scanLog() *linearizability.Violation {
 	leaseOf, keyCount := make(map[string]int64), make(map[int64]int) // of existing keys; by lease
-	for pos, a := range l.truth.Log() {
-		for _, e := range l.truth.ChangesOf(pos) {
+	for pos, a := range ch.truth.Log() {
+		for _, e := range ch.truth.ChangesOf(pos) {
 			key := string(e.GetKv().GetKey())
 			if oldLease, exists := leaseOf[key]; exists {
 				keyCount[oldLease]--
@@ -157,42 +157,42 @@ func (l *checker) scanLog() *linearizability.Violation {
 		}
 		grant, revoke := a.Request.GetLeaseGrant(), a.Request.GetLeaseRevoke()
 		switch {
-		case l.truth.Answer(pos) == nil:
+		case ch.truth.Answer(pos) == nil:
 		case grant != nil:
-			l.lifetimes = append(l.lifetimes, lifetime{id: grant.GetID(), ttl: grant.GetTTL(), grantPos: pos, endPos: linearizability.Nowhere})
+			ch.lifetimes = append(ch.lifetimes, lifetime{id: grant.GetID(), ttl: grant.GetTTL(), grantPos: pos, endPos: linearizability.Nowhere})
 		case revoke != nil:
-			l.recordEnd(pos, revoke.GetID())
+			ch.recordEnd(pos, revoke.GetID())
 			if n := keyCount[revoke.GetID()]; n > 0 {
 				return linearizability.Broken("a lease takes its keys with it", nil, "lease %x ended in %s, but still holds %d keys",
-					revoke.GetID(), l.truth.At(pos), n).About(linearizability.Subject{Leases: []int64{revoke.GetID()}, Entries: []uint64{a.Index}})
+					revoke.GetID(), ch.truth.At(pos), n).About(linearizability.Subject{Leases: []int64{revoke.GetID()}, Entries: []uint64{a.Index}})
 			}
 		}
 	}
 	return nil
 }
 
-func (l *checker) recordEnd(pos int, id int64) {
-	for i := len(l.lifetimes) - 1; i >= 0; i-- {
-		if l.lifetimes[i].id == id {
-			l.lifetimes[i].endPos = pos
+func (ch *checker) recordEnd(pos int, id int64) {
+	for i := len(ch.lifetimes) - 1; i >= 0; i-- {
+		if ch.lifetimes[i].id == id {
+			ch.lifetimes[i].endPos = pos
 			return
 		}
 	}
 }
 
 // endTime returns when the first member applied the end of lt.
-func (l *checker) endTime(lt lifetime) int64 {
+func (ch *checker) endTime(lt lifetime) int64 {
 	if lt.endPos == linearizability.Nowhere {
 		return Forever
 	}
-	return l.truth.When(lt.endPos).Time
+	return ch.truth.When(lt.endPos).Time
 }
 
 // mayBeRevoked reports whether a client may have revoked lt, which ended at time by.
-func (l *checker) mayBeRevoked(lt lifetime, by int64) bool {
-	for _, r := range l.recordsByID[lt.id] {
+func (ch *checker) mayBeRevoked(lt lifetime, by int64) bool {
+	for _, r := range ch.recordsByID[lt.id] {
 		for _, a := range r.Revokes {
-			revokedOther := a.Index > 0 && lt.endPos != linearizability.Nowhere && !l.isAt(lt.endPos, a.Index, a.Position)
+			revokedOther := a.Index > 0 && lt.endPos != linearizability.Nowhere && !ch.isAt(lt.endPos, a.Index, a.Position)
 			if a.Outcome != linearizability.Refused && !revokedOther && a.Asked <= by && by <= a.Until {
 				return true
 			}
@@ -202,8 +202,8 @@ func (l *checker) mayBeRevoked(lt lifetime, by int64) bool {
 }
 
 // isAt reports whether pos is the log position that a response named.
-func (l *checker) isAt(pos int, index uint64, position uint32) bool {
-	at := &l.truth.Log()[pos]
+func (ch *checker) isAt(pos int, index uint64, position uint32) bool {
+	at := &ch.truth.Log()[pos]
 	return at.Index == index && at.Position == position
 }
 
@@ -221,10 +221,10 @@ func (b *Bounds) maxTrueDuration(d int64) int64 {
 	return d/slowestRate*1_000_000 + (d%slowestRate*1_000_000+slowestRate-1)/slowestRate
 }
 
-func (l *checker) violation(lt lifetime, invariant, format string, args ...any) *linearizability.Violation {
-	end := min(l.endTime(lt), l.bounds.Now)
-	return linearizability.Broken(invariant, nil, "%s: %s", l.describe(lt), fmt.Sprintf(format, args...)).
-		About(subject(lt.id, l.truth.When(lt.grantPos).Time, end))
+func (ch *checker) violation(lt lifetime, invariant, format string, args ...any) *linearizability.Violation {
+	end := min(ch.endTime(lt), ch.bounds.Now)
+	return linearizability.Broken(invariant, nil, "%s: %s", ch.describe(lt), fmt.Sprintf(format, args...)).
+		About(subject(lt.id, ch.truth.When(lt.grantPos).Time, end))
 }
 
 // subject returns the Subject for a lease between two times.
@@ -232,10 +232,10 @@ func subject(id, from, until int64) linearizability.Subject {
 	return linearizability.Subject{Leases: []int64{id}, From: uint64(from), Until: uint64(until)}
 }
 
-func (l *checker) describe(lt lifetime) string {
+func (ch *checker) describe(lt lifetime) string {
 	end := "still exists"
 	if lt.endPos != linearizability.Nowhere {
-		end = "ended in " + l.truth.At(lt.endPos)
+		end = "ended in " + ch.truth.At(lt.endPos)
 	}
-	return fmt.Sprintf("lease %x with TTL %d s, granted in %s, %s", lt.id, lt.ttl, l.truth.At(lt.grantPos), end)
+	return fmt.Sprintf("lease %x with TTL %d s, granted in %s, %s", lt.id, lt.ttl, ch.truth.At(lt.grantPos), end)
 }

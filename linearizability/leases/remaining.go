@@ -3,19 +3,19 @@ package leases
 import "github.com/detcd/detcd/linearizability"
 
 // leaderAppliedAt returns when a leader last applied the request at pos, which starts its timer.
-func (l *checker) leaderAppliedAt(pos int) int64 {
-	if l.bounds.Led == nil {
+func (ch *checker) leaderAppliedAt(pos int) int64 {
+	if ch.bounds.Led == nil {
 		return 0
 	}
-	return l.bounds.Led(l.truth.Log()[pos].Index)
+	return ch.bounds.Led(ch.truth.Log()[pos].Index)
 }
 
 // checkTTLDecreases checks that a reported remaining TTL is at most the TTL minus the time since
 // the grant or the last possible renewal. A new leader may restart the TTL and extend it. Seconds
 // may be rounded up. Zero is always valid, as an expired lease exists until its revocation commits.
-func (l *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
+func (ch *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 	const second = 1_000_000_000
-	if l.bounds.Begun == nil {
+	if ch.bounds.Begun == nil {
 		return nil
 	}
 	for _, a := range r.Looks {
@@ -23,24 +23,24 @@ func (l *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 			continue
 		}
 		base, extension := int64(0), int64(0)
-		for _, lt := range l.lifetimes {
-			if at := l.truth.When(lt.grantPos).Time; lt.id == r.ID && at <= a.Until {
-				base = max(base, at, min(l.leaderAppliedAt(lt.grantPos), a.Until))
+		for _, lt := range ch.lifetimes {
+			if at := ch.truth.When(lt.grantPos).Time; lt.id == r.ID && at <= a.Until {
+				base = max(base, at, min(ch.leaderAppliedAt(lt.grantPos), a.Until))
 			}
 		}
-		for _, record := range l.recordsByID[r.ID] {
+		for _, record := range ch.recordsByID[r.ID] {
 			for _, renewal := range record.Renewals {
 				if renewal.Outcome != linearizability.Refused && renewal.Asked <= a.Until {
 					base = max(base, min(renewal.Until, a.Until))
 				}
 			}
 		}
-		for _, at := range l.bounds.Begun {
+		for _, at := range ch.bounds.Begun {
 			if at >= base && at <= a.Until { // even in the turn that applied the grant
-				base, extension = at, l.bounds.Promotion
+				base, extension = at, ch.bounds.Promotion
 			}
 		}
-		elapsed := max(0, a.Asked-base) / 1_000_000 * (1_000_000 - l.bounds.Drift)
+		elapsed := max(0, a.Asked-base) / 1_000_000 * (1_000_000 - ch.bounds.Drift)
 		if maxRemaining := a.TTL*second + extension - elapsed; (a.Remaining-1)*second > maxRemaining {
 			return linearizability.Broken("a lease's time runs out", nil, "lease %x with TTL %d s was reported between %s and %s to have %d s left, but was not renewed since %s",
 				r.ID, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until), a.Remaining, linearizability.Clock(base)).About(subject(r.ID, base, a.Until))

@@ -37,11 +37,11 @@ type leaseState struct {
 // checkReportedState checks lease lists and attached keys. A list names exactly the leases that
 // existed at some time between call and response, once each. The reported keys of a lease are
 // exactly those attached to it then. The header's revision is of the same time.
-func (l *checker) checkReportedState(records []*Record, lists []List) *linearizability.Violation {
+func (ch *checker) checkReportedState(records []*Record, lists []List) *linearizability.Violation {
 	var claims []*claim
 	for _, list := range lists {
 		ids := slices.Sorted(slices.Values(list.IDs))
-		claims = append(claims, &claim{from: l.truth.Known(list.Call), to: l.truth.Known(list.Return), revision: list.Revision,
+		claims = append(claims, &claim{from: ch.truth.Known(list.Call), to: ch.truth.Known(list.Return), revision: list.Revision,
 			holds: func(ls *leaseState) bool {
 				return len(ids) == len(ls.keys) && slices.Equal(ids, slices.Sorted(maps.Keys(ls.keys)))
 			},
@@ -54,14 +54,14 @@ func (l *checker) checkReportedState(records []*Record, lists []List) *lineariza
 	for _, r := range records {
 		for _, a := range slices.Concat(r.Renewals, r.Looks) {
 			if a.Outcome == linearizability.Answered {
-				claims = append(claims, l.aliveClaim(r.ID, a))
+				claims = append(claims, ch.aliveClaim(r.ID, a))
 			}
 		}
 		for _, a := range r.Looks {
 			if !a.WithKeys || a.Outcome != linearizability.Answered {
 				continue
 			}
-			claims = append(claims, &claim{from: l.truth.Known(a.Call), to: l.truth.Known(a.Return), revision: a.Revision,
+			claims = append(claims, &claim{from: ch.truth.Known(a.Call), to: ch.truth.Known(a.Return), revision: a.Revision,
 				holds: func(ls *leaseState) bool {
 					attached, exists := ls.keys[r.ID]
 					return exists && slices.Equal(slices.Sorted(maps.Keys(attached)), slices.Sorted(slices.Values(a.Keys)))
@@ -72,18 +72,18 @@ func (l *checker) checkReportedState(records []*Record, lists []List) *lineariza
 				}})
 		}
 	}
-	return l.checkClaims(claims)
+	return ch.checkClaims(claims)
 }
 
 // aliveClaim returns the claim that a lease existed at the response's header revision, or later.
 // Otherwise a client could find the lease's keys deleted at an older revision, and blame another
 // client.
-func (l *checker) aliveClaim(id int64, a Answer) *claim {
+func (ch *checker) aliveClaim(id int64, a Answer) *claim {
 	from := 0
-	if pos := l.truth.PlaceOf(a.Revision); pos != linearizability.Nowhere {
+	if pos := ch.truth.PlaceOf(a.Revision); pos != linearizability.Nowhere {
 		from = pos + 1
 	}
-	return &claim{from: from, to: l.truth.KnownBy(a.Until), revision: a.Revision, orLater: true,
+	return &claim{from: from, to: ch.truth.KnownBy(a.Until), revision: a.Revision, orLater: true,
 		holds: func(ls *leaseState) bool { return ls.keys[id] != nil },
 		violation: func() *linearizability.Violation {
 			return linearizability.Broken("a lease that is said to live did so at the revision told", nil, "a response at %s, as of revision %d, reported lease %x alive; it had ended before that revision",
@@ -92,7 +92,7 @@ func (l *checker) aliveClaim(id int64, a Answer) *claim {
 }
 
 // checkClaims finds a state for each claim, in one pass over the log.
-func (l *checker) checkClaims(claims []*claim) *linearizability.Violation {
+func (ch *checker) checkClaims(claims []*claim) *linearizability.Violation {
 	if len(claims) == 0 {
 		return nil
 	}
@@ -105,17 +105,17 @@ func (l *checker) checkClaims(claims []*claim) *linearizability.Violation {
 		}
 		for i := 0; i < len(active); i++ {
 			switch c := active[i]; {
-			case (c.revision == l.truth.RevisionOf(state) || c.orLater) && c.holds(ls):
+			case (c.revision == ch.truth.RevisionOf(state) || c.orLater) && c.holds(ls):
 				active = slices.Delete(active, i, i+1)
 				i--
 			case c.to <= state:
 				return c.violation()
 			}
 		}
-		if state == len(l.truth.Log()) {
+		if state == len(ch.truth.Log()) {
 			return nil
 		}
-		ls.apply(l.truth, state)
+		ls.apply(ch.truth, state)
 	}
 }
 

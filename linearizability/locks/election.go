@@ -106,39 +106,39 @@ func CheckObserversCaughtUp(t *linearizability.Truth, observers []*ObserveRecord
 }
 
 // findError describes why a response fits no state in [from, to], or returns "".
-func (c *ElectionRecord) findError(q *queue, from, to int) string {
+func (r *ElectionRecord) findError(q *queue, from, to int) string {
 	switch {
-	case c.Outcome == linearizability.Unknown:
-	case c.Kind == Campaign && c.Outcome == linearizability.Answered:
-		if !q.wasOwner(c.Key, c.Revision, from, to) {
+	case r.Outcome == linearizability.Unknown:
+	case r.Kind == Campaign && r.Outcome == linearizability.Answered:
+		if !q.wasOwner(r.Key, r.Revision, from, to) {
 			return "its key was never the leader between call and response"
 		}
-	case c.Kind == Proclaim && c.Outcome == linearizability.Answered:
+	case r.Kind == Proclaim && r.Outcome == linearizability.Answered:
 		for _, own := range q.ownerships {
-			if own.from > from && own.from <= to && c.matchesLeaderKey(own.kv) && bytes.Equal(own.kv.GetValue(), c.Value) {
+			if own.from > from && own.from <= to && r.matchesLeaderKey(own.kv) && bytes.Equal(own.kv.GetValue(), r.Value) {
 				return ""
 			}
 		}
 		return "the leader's value was not set to it between call and response"
-	case c.Kind == Proclaim && !q.wasAbsent(c.Key, c.Revision, from, to):
+	case r.Kind == Proclaim && !q.wasAbsent(r.Key, r.Revision, from, to):
 		return "it was rejected, but its key existed throughout the call"
-	case c.Kind == Resign && c.Outcome == linearizability.Answered && !q.wasAbsent(c.Key, c.Revision, from, to):
+	case r.Kind == Resign && r.Outcome == linearizability.Answered && !q.wasAbsent(r.Key, r.Revision, from, to):
 		return "its key existed throughout the call"
-	case c.Kind == Leader && c.Outcome == linearizability.Answered:
+	case r.Kind == Leader && r.Outcome == linearizability.Answered:
 		for _, own := range q.ownerships {
-			if own.overlaps(from, to) && proto.Equal(own.kv, c.KV) {
+			if own.overlaps(from, to) && proto.Equal(own.kv, r.KV) {
 				return ""
 			}
 		}
 		return "that was never the leader between call and response"
-	case c.Kind == Leader && !q.wasEmpty(from, to):
+	case r.Kind == Leader && !q.wasEmpty(from, to):
 		return "there was a leader throughout the call"
 	}
 	return ""
 }
 
-func (c *ElectionRecord) matchesLeaderKey(kv *mvccpb.KeyValue) bool {
-	return bytes.Equal(kv.GetKey(), c.Key) && kv.GetCreateRevision() == c.Revision
+func (r *ElectionRecord) matchesLeaderKey(kv *mvccpb.KeyValue) bool {
+	return bytes.Equal(kv.GetKey(), r.Key) && kv.GetCreateRevision() == r.Revision
 }
 
 // findError describes an error in an observer's responses, or returns "". It must receive the
@@ -164,23 +164,23 @@ func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
 	return ""
 }
 
-func (c *ElectionRecord) String() string {
-	text := fmt.Sprintf("%v of client %d in %q, from %s to %s", c.Kind, c.Client, c.Name, linearizability.Clock(c.Call), linearizability.Clock(c.Return))
-	if len(c.Key) > 0 {
-		text += fmt.Sprintf(", key %q of revision %d", c.Key, c.Revision)
+func (r *ElectionRecord) String() string {
+	text := fmt.Sprintf("%v of client %d in %q, from %s to %s", r.Kind, r.Client, r.Name, linearizability.Clock(r.Call), linearizability.Clock(r.Return))
+	if len(r.Key) > 0 {
+		text += fmt.Sprintf(", key %q of revision %d", r.Key, r.Revision)
 	}
-	if len(c.Value) > 0 {
-		text += fmt.Sprintf(", value %q", c.Value)
+	if len(r.Value) > 0 {
+		text += fmt.Sprintf(", value %q", r.Value)
 	}
-	if c.KV != nil {
-		text += ", reported leader " + linearizability.Text(c.KV)
+	if r.KV != nil {
+		text += ", reported leader " + linearizability.Text(r.KV)
 	}
-	return text + ", " + c.Outcome.String()
+	return text + ", " + r.Outcome.String()
 }
 
 // subject returns the call's Subject: the client and the election's keys.
-func (c *ElectionRecord) subject() linearizability.Subject {
-	return linearizability.Subject{Clients: []int{c.Client}, Keys: []linearizability.Range{queueRange(c.Name)}, From: c.Call, Until: c.Return}
+func (r *ElectionRecord) subject() linearizability.Subject {
+	return linearizability.Subject{Clients: []int{r.Client}, Keys: []linearizability.Range{queueRange(r.Name)}, From: r.Call, Until: r.Return}
 }
 
 // queueRange returns the range of keys under a name.

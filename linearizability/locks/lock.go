@@ -91,12 +91,12 @@ func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Vio
 // the response. It ends when the client releases the lock, requests the lease's revocation or
 // learns of its loss, or when the lease may have expired. The TTL counts from the request of the
 // last renewal that was acknowledged in time.
-func (l *Record) heldInterval(b leases.Bounds) leases.Tenure {
-	if l.Outcome != linearizability.Answered || l.Lease == nil {
+func (r *Record) heldInterval(b leases.Bounds) leases.Tenure {
+	if r.Outcome != linearizability.Answered || r.Lease == nil {
 		return leases.Tenure{}
 	}
-	acks := []leases.Act{l.Lease.Grant}
-	for _, a := range l.Lease.Renewals {
+	acks := []leases.Act{r.Lease.Grant}
+	for _, a := range r.Lease.Renewals {
 		if a.Outcome == linearizability.Answered {
 			acks = append(acks, a.Act)
 		}
@@ -105,19 +105,19 @@ func (l *Record) heldInterval(b leases.Bounds) leases.Tenure {
 	validUntil := int64(0)
 	for i, a := range acks {
 		if i == 0 || a.Until < validUntil {
-			validUntil = max(validUntil, a.Asked+b.AtLeast(l.Lease.TTL))
+			validUntil = max(validUntil, a.Asked+b.AtLeast(r.Lease.TTL))
 		}
 	}
-	to := min(l.Until, validUntil)
-	for _, a := range l.Lease.Revokes {
+	to := min(r.Until, validUntil)
+	for _, a := range r.Lease.Revokes {
 		to = min(to, a.Asked)
 	}
-	for _, a := range l.Lease.Renewals {
+	for _, a := range r.Lease.Renewals {
 		if a.Outcome == linearizability.Refused {
 			to = min(to, a.Until)
 		}
 	}
-	return leases.Tenure{From: l.From, To: to}
+	return leases.Tenure{From: r.From, To: to}
 }
 
 // checkGrantOrder checks that a granted key was the oldest in its queue at some time between call
@@ -145,12 +145,12 @@ func checkKeysRequested(t *linearizability.Truth, q *queue, locks []*Record) *li
 }
 
 // mayHaveCreated reports whether the call may have created a key.
-func (l *Record) mayHaveCreated(lt keyLifetime) bool {
-	key, hasPrefix := bytes.CutPrefix(lt.key, append(bytes.Clone(l.Name), '/'))
-	if l.Lease == nil || l.Lease.ID == 0 {
+func (r *Record) mayHaveCreated(lt keyLifetime) bool {
+	key, hasPrefix := bytes.CutPrefix(lt.key, append(bytes.Clone(r.Name), '/'))
+	if r.Lease == nil || r.Lease.ID == 0 {
 		return hasPrefix // the lease that the service created is unknown
 	}
-	return hasPrefix && lt.lease == l.Lease.ID && string(key) == strconv.FormatInt(l.Lease.ID, 16)
+	return hasPrefix && lt.lease == r.Lease.ID && string(key) == strconv.FormatInt(r.Lease.ID, 16)
 }
 
 // checkFencing checks that once a holder's fenced transaction succeeds, none of an earlier holder
@@ -172,31 +172,31 @@ func checkFencing(t *linearizability.Truth, fences []fence, name string) *linear
 	return nil
 }
 
-func (l *Record) String() string {
-	text := fmt.Sprintf("client %d requested lock %s at %s", l.Client, l.Name, linearizability.Clock(l.Call))
-	if l.Outcome != linearizability.Answered {
+func (r *Record) String() string {
+	text := fmt.Sprintf("client %d requested lock %s at %s", r.Client, r.Name, linearizability.Clock(r.Call))
+	if r.Outcome != linearizability.Answered {
 		return text + ", and has not acquired it"
 	}
-	text += fmt.Sprintf(", and acquired it at %s with the key %s", linearizability.Clock(l.Return), l.Key)
-	if l.Revision != 0 {
-		text += fmt.Sprintf(" of revision %d", l.Revision)
+	text += fmt.Sprintf(", and acquired it at %s with the key %s", linearizability.Clock(r.Return), r.Key)
+	if r.Revision != 0 {
+		text += fmt.Sprintf(" of revision %d", r.Revision)
 	}
-	if l.Until < leases.Forever {
-		text += ". It released it at " + linearizability.Clock(l.Until)
+	if r.Until < leases.Forever {
+		text += ". It released it at " + linearizability.Clock(r.Until)
 	}
 	return text
 }
 
-func (l *Record) subject() linearizability.Subject {
-	s := linearizability.Subject{Clients: []int{l.Client}, From: l.Call}
-	if l.Until < leases.Forever {
-		s.Until = uint64(l.Until)
+func (r *Record) subject() linearizability.Subject {
+	s := linearizability.Subject{Clients: []int{r.Client}, From: r.Call}
+	if r.Until < leases.Forever {
+		s.Until = uint64(r.Until)
 	}
-	if l.Lease != nil {
-		s.Leases = []int64{l.Lease.ID}
+	if r.Lease != nil {
+		s.Leases = []int64{r.Lease.ID}
 	}
-	if len(l.Key) > 0 {
-		s.Keys = []linearizability.Range{{Key: l.Key}}
+	if len(r.Key) > 0 {
+		s.Keys = []linearizability.Range{{Key: r.Key}}
 	}
 	return s
 }

@@ -109,9 +109,9 @@ type byTarget struct {
 	less     func(a, b *version) bool
 }
 
-func (s *byTarget) Len() int           { return len(s.versions) }
-func (s *byTarget) Less(i, j int) bool { return s.less(s.versions[i], s.versions[j]) }
-func (s *byTarget) Swap(i, j int)      { s.versions[i], s.versions[j] = s.versions[j], s.versions[i] }
+func (t *byTarget) Len() int           { return len(t.versions) }
+func (t *byTarget) Less(i, j int) bool { return t.less(t.versions[i], t.versions[j]) }
+func (t *byTarget) Swap(i, j int)      { t.versions[i], t.versions[j] = t.versions[j], t.versions[i] }
 
 // rangeResult returns a version as Range reports it. With keys_only, etcd reads its key index,
 // which has no leases, unless it sorts by value.

@@ -47,33 +47,33 @@ func HashOf(password string) string { return "hash of " + password }
 // Auth returns whether authentication is enabled, and the auth revision.
 func (s *State) Auth() (on bool, revision uint64) { return s.auth.enabled, s.auth.revision }
 
-func (u *authStore) user(name string) *user {
-	for i := range u.users {
-		if u.users[i].name == name {
-			return &u.users[i]
+func (s *authStore) user(name string) *user {
+	for i := range s.users {
+		if s.users[i].name == name {
+			return &s.users[i]
 		}
 	}
 	return nil
 }
 
-func (u *authStore) role(name string) *role {
-	for i := range u.roles {
-		if u.roles[i].name == name {
-			return &u.roles[i]
+func (s *authStore) role(name string) *role {
+	for i := range s.roles {
+		if s.roles[i].name == name {
+			return &s.roles[i]
 		}
 	}
 	return nil
 }
 
 // bumpRevision increments the auth revision and returns it.
-func (u *authStore) bumpRevision() uint64 {
-	u.revision++
-	return u.revision
+func (s *authStore) bumpRevision() uint64 {
+	s.revision++
+	return s.revision
 }
 
-func (u *authStore) invalidateTokens(name string) {
-	revision := u.bumpRevision()
-	u.invalidations = append(slices.Clip(u.invalidations), tokenInvalidation{revision, name})
+func (s *authStore) invalidateTokens(name string) {
+	revision := s.bumpRevision()
+	s.invalidations = append(slices.Clip(s.invalidations), tokenInvalidation{revision, name})
 }
 
 // applyAuth applies an auth write, or returns ErrNotModelled. It copies the slices first, so that
@@ -121,77 +121,77 @@ func responseOrError(m proto.Message, err error) (proto.Message, error) {
 	return m, nil
 }
 
-func (u *authStore) enable() error {
-	if u.enabled {
+func (s *authStore) enable() error {
+	if s.enabled {
 		return nil
 	}
-	root := u.user(rootName)
+	root := s.user(rootName)
 	if root == nil {
 		return rpctypes.ErrGRPCRootUserNotExist
 	}
 	if !slices.Contains(root.roles, rootName) {
 		return rpctypes.ErrGRPCRootRoleNotExist
 	}
-	u.enabled = true
+	s.enabled = true
 	return nil
 }
 
-func (u *authStore) addUser(r *pb.AuthUserAddRequest) error {
+func (s *authStore) addUser(r *pb.AuthUserAddRequest) error {
 	if r.GetName() == "" {
 		return rpctypes.ErrGRPCUserEmpty
 	}
-	if u.user(r.GetName()) != nil {
+	if s.user(r.GetName()) != nil {
 		return rpctypes.ErrGRPCUserAlreadyExist
 	}
-	u.users = append(u.users, user{name: r.GetName(), hash: r.GetHashedPassword()})
-	u.invalidateTokens(r.GetName())
+	s.users = append(s.users, user{name: r.GetName(), hash: r.GetHashedPassword()})
+	s.invalidateTokens(r.GetName())
 	return nil
 }
 
-func (u *authStore) deleteUser(name string) error {
-	if u.enabled && name == rootName {
+func (s *authStore) deleteUser(name string) error {
+	if s.enabled && name == rootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	if u.user(name) == nil {
+	if s.user(name) == nil {
 		return rpctypes.ErrGRPCUserNotFound
 	}
-	u.users = slices.DeleteFunc(u.users, func(usr user) bool { return usr.name == name })
-	u.invalidateTokens(name)
+	s.users = slices.DeleteFunc(s.users, func(usr user) bool { return usr.name == name })
+	s.invalidateTokens(name)
 	return nil
 }
 
-func (u *authStore) changePassword(r *pb.AuthUserChangePasswordRequest) error {
-	usr := u.user(r.GetName())
+func (s *authStore) changePassword(r *pb.AuthUserChangePasswordRequest) error {
+	usr := s.user(r.GetName())
 	if usr == nil {
 		return rpctypes.ErrGRPCUserNotFound
 	}
 	if usr.hash != "" {
 		usr.hash = r.GetHashedPassword()
 	}
-	u.invalidateTokens(usr.name)
+	s.invalidateTokens(usr.name)
 	return nil
 }
 
-func (u *authStore) grantRole(r *pb.AuthUserGrantRoleRequest) error {
-	usr := u.user(r.GetUser())
+func (s *authStore) grantRole(r *pb.AuthUserGrantRoleRequest) error {
+	usr := s.user(r.GetUser())
 	if usr == nil {
 		return rpctypes.ErrGRPCUserNotFound
 	}
-	if r.GetRole() != rootName && u.role(r.GetRole()) == nil {
+	if r.GetRole() != rootName && s.role(r.GetRole()) == nil {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
 	if !slices.Contains(usr.roles, r.GetRole()) {
 		usr.roles = append(slices.Clone(usr.roles), r.GetRole())
-		u.bumpRevision()
+		s.bumpRevision()
 	}
 	return nil
 }
 
-func (u *authStore) revokeRole(r *pb.AuthUserRevokeRoleRequest) error {
-	if u.enabled && r.GetName() == rootName && r.GetRole() == rootName {
+func (s *authStore) revokeRole(r *pb.AuthUserRevokeRoleRequest) error {
+	if s.enabled && r.GetName() == rootName && r.GetRole() == rootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	usr := u.user(r.GetName())
+	usr := s.user(r.GetName())
 	if usr == nil {
 		return rpctypes.ErrGRPCUserNotFound
 	}
@@ -199,7 +199,7 @@ func (u *authStore) revokeRole(r *pb.AuthUserRevokeRoleRequest) error {
 		return rpctypes.ErrGRPCRoleNotGranted
 	}
 	usr.roles = without(usr.roles, r.GetRole())
-	u.bumpRevision()
+	s.bumpRevision()
 	return nil
 }
 
@@ -207,34 +207,34 @@ func without(names []string, name string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == name })
 }
 
-func (u *authStore) addRole(name string) error {
+func (s *authStore) addRole(name string) error {
 	if name == "" {
 		return rpctypes.ErrGRPCRoleEmpty
 	}
-	if u.role(name) != nil {
+	if s.role(name) != nil {
 		return rpctypes.ErrGRPCRoleAlreadyExist
 	}
-	u.roles = append(u.roles, role{name: name})
-	u.bumpRevision()
+	s.roles = append(s.roles, role{name: name})
+	s.bumpRevision()
 	return nil
 }
 
-func (u *authStore) deleteRole(name string) error {
-	if u.enabled && name == rootName {
+func (s *authStore) deleteRole(name string) error {
+	if s.enabled && name == rootName {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	if u.role(name) == nil {
+	if s.role(name) == nil {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
-	u.roles = slices.DeleteFunc(u.roles, func(rl role) bool { return rl.name == name })
-	for i := range u.users {
-		u.users[i].roles = without(u.users[i].roles, name)
+	s.roles = slices.DeleteFunc(s.roles, func(rl role) bool { return rl.name == name })
+	for i := range s.users {
+		s.users[i].roles = without(s.users[i].roles, name)
 	}
-	u.bumpRevision()
+	s.bumpRevision()
 	return nil
 }
 
-func (u *authStore) grantPermission(r *pb.AuthRoleGrantPermissionRequest) error {
+func (s *authStore) grantPermission(r *pb.AuthRoleGrantPermissionRequest) error {
 	p := r.GetPerm()
 	key, end := p.GetKey(), p.GetRangeEnd()
 	noUpperBound := len(end) == 0 || bytes.Equal(end, []byte{0})
@@ -244,17 +244,17 @@ func (u *authStore) grantPermission(r *pb.AuthRoleGrantPermissionRequest) error 
 	if len(key) == 0 || !noUpperBound && bytes.Compare(end, key) <= 0 || p.GetPermType() > authpb.Permission_READWRITE {
 		return rpctypes.ErrGRPCInvalidAuthMgmt
 	}
-	rl := u.role(r.GetName())
+	rl := s.role(r.GetName())
 	if rl == nil {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
 	rl.permissions = append(withoutRange(rl.permissions, key, end), p)
-	u.bumpRevision()
+	s.bumpRevision()
 	return nil
 }
 
-func (u *authStore) revokePermission(r *pb.AuthRoleRevokePermissionRequest) error {
-	rl := u.role(r.GetRole())
+func (s *authStore) revokePermission(r *pb.AuthRoleRevokePermissionRequest) error {
+	rl := s.role(r.GetRole())
 	if rl == nil {
 		return rpctypes.ErrGRPCRoleNotFound
 	}
@@ -263,7 +263,7 @@ func (u *authStore) revokePermission(r *pb.AuthRoleRevokePermissionRequest) erro
 		return rpctypes.ErrGRPCPermissionNotGranted
 	}
 	rl.permissions = remaining
-	u.bumpRevision()
+	s.bumpRevision()
 	return nil
 }
 

@@ -17,20 +17,20 @@ type Equality struct {
 type hashReport struct{ member, hash uint64 }
 
 // At returns the state hash after an entry, if a member has reported it.
-func (r *Equality) At(index uint64) (hash uint64, known bool) {
-	s, known := r.seen[index]
+func (e *Equality) At(index uint64) (hash uint64, known bool) {
+	s, known := e.seen[index]
 	return s.hash, known
 }
 
 // Observe checks a member's state hash after it applies the entry at index, or installs a snapshot
 // up to it.
-func (r *Equality) Observe(member, index, hash uint64) *linearizability.Violation {
-	if r.seen == nil {
-		r.seen = make(map[uint64]hashReport)
+func (e *Equality) Observe(member, index, hash uint64) *linearizability.Violation {
+	if e.seen == nil {
+		e.seen = make(map[uint64]hashReport)
 	}
-	first, known := r.seen[index]
+	first, known := e.seen[index]
 	if !known {
-		r.seen[index] = hashReport{member, hash}
+		e.seen[index] = hashReport{member, hash}
 		return nil
 	}
 	if first.hash != hash {

@@ -227,9 +227,9 @@ type byTarget struct {
 	compare func(a, b key) int
 }
 
-func (s byTarget) Len() int           { return len(s.keys) }
-func (s byTarget) Less(i, j int) bool { return s.compare(s.keys[i], s.keys[j]) < 0 }
-func (s byTarget) Swap(i, j int)      { s.keys[i], s.keys[j] = s.keys[j], s.keys[i] }
+func (t byTarget) Len() int           { return len(t.keys) }
+func (t byTarget) Less(i, j int) bool { return t.compare(t.keys[i], t.keys[j]) < 0 }
+func (t byTarget) Swap(i, j int)      { t.keys[i], t.keys[j] = t.keys[j], t.keys[i] }
 
 // applyKeysOnly applies keys_only: it drops values, and also leases unless the range sorts by
 // value.

@@ -54,12 +54,12 @@ type clientWrites struct {
 }
 
 // isMemberWrite reports whether a member made an unclaimed request.
-func (s *clientWrites) isMemberWrite(r *pb.InternalRaftRequest) bool {
+func (w *clientWrites) isMemberWrite(r *pb.InternalRaftRequest) bool {
 	switch {
 	case unwrapRequest(r) == nil, r.GetLeaseGrant() != nil:
 		return false
 	case r.GetLeaseRevoke() != nil, r.GetCompaction() != nil && model.ByItself(r):
 		return true
 	}
-	return !s.unknown[requestKey(r)]
+	return !w.unknown[requestKey(r)]
 }

@@ -143,16 +143,16 @@ func (s *search) equal(a, b stateSet) bool {
 }
 
 // hash does not depend on the order in which the states were found.
-func (a stateSet) hash() (sum uint64) {
-	for _, st := range a {
+func (s stateSet) hash() (sum uint64) {
+	for _, st := range s {
 		sum ^= st.hash
 	}
 	return sum
 }
 
-func (a stateSet) String() string {
-	texts := make([]string, len(a))
-	for i, st := range a {
+func (s stateSet) String() string {
+	texts := make([]string, len(s))
+	for i, st := range s {
 		texts[i] = st.keys.String()
 	}
 	return strings.Join(texts, ", or ")

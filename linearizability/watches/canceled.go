@@ -32,16 +32,16 @@ func checkCancelOrder(t *linearizability.Truth, watches []*Record) *linearizabil
 func freesID(t Told) bool { return t.Response.GetCanceled() && t.Response.GetCompactRevision() == 0 }
 
 // Compacted reports whether a compaction has canceled the watch.
-func (w *Record) Compacted() bool {
-	return len(w.Told) > 0 && w.Told[len(w.Told)-1].Response.GetCompactRevision() > 0
+func (re *Record) Compacted() bool {
+	return len(re.Told) > 0 && re.Told[len(re.Told)-1].Response.GetCompactRevision() > 0
 }
 
 // Release records the only response that may follow a compaction response: the one to the client's
 // cancel request. It returns false for any other response.
-func (w *Record) Release(t Told) bool {
-	if !w.Compacted() || w.CancelCall == 0 || w.cancelResponse != nil || !freesID(t) {
+func (re *Record) Release(t Told) bool {
+	if !re.Compacted() || re.CancelCall == 0 || re.cancelResponse != nil || !freesID(t) {
 		return false
 	}
-	w.cancelResponse = &t
+	re.cancelResponse = &t
 	return true
 }

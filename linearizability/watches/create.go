@@ -31,15 +31,15 @@ func Forbidden(reason string) bool {
 
 // Wrong reports whether the request is invalid: its range is empty, or its start revision is
 // negative.
-func (w *Record) Wrong() bool { return len(w.rejectReasons()) > 0 }
+func (re *Record) Wrong() bool { return len(re.rejectReasons()) > 0 }
 
 // rejectReasons returns the reasons to reject the request, regardless of other watches.
-func (w *Record) rejectReasons() (reasons []string) {
-	r := w.Request
+func (re *Record) rejectReasons() (reasons []string) {
+	r := re.Request
 	if r.GetStartRevision() < 0 {
 		reasons = append(reasons, rpctypes.ErrorDesc(rpctypes.ErrGRPCCompacted))
 	}
-	if end := r.GetRangeEnd(); len(end) > 0 && !bytes.Equal(end, []byte{0}) && bytes.Compare(w.key(), end) >= 0 {
+	if end := r.GetRangeEnd(); len(end) > 0 && !bytes.Equal(end, []byte{0}) && bytes.Compare(re.key(), end) >= 0 {
 		reasons = append(reasons, reasonEmptyRange)
 	}
 	return reasons

@@ -71,17 +71,17 @@ func (s streamWatches) checkLatency(t *linearizability.Truth, calm linearizabili
 const never = int64(1<<63 - 1)
 
 // endedAt returns when the client received the canceled response.
-func (w *Record) endedAt() int64 {
-	if n := len(w.Told); n > 0 && w.Told[n-1].Response.GetCanceled() {
-		return w.Told[n-1].Time
+func (re *Record) endedAt() int64 {
+	if n := len(re.Told); n > 0 && re.Told[n-1].Response.GetCanceled() {
+		return re.Told[n-1].Time
 	}
 	return never
 }
 
 // createdAt returns when the client received the created response.
-func (w *Record) createdAt() int64 {
-	if len(w.Told) > 0 {
-		return w.Told[0].Time
+func (re *Record) createdAt() int64 {
+	if len(re.Told) > 0 {
+		return re.Told[0].Time
 	}
 	return never
 }
@@ -97,11 +97,11 @@ func (w *parsedWatch) checkCreateAndCancelLatency(calm linearizability.Calm) *li
 }
 
 // activeUntil returns when the watch's obligation to deliver ends.
-func (w *Record) activeUntil() int64 {
-	if w.CancelCall > 0 {
-		return min(w.CancelAsked, w.endedAt())
+func (re *Record) activeUntil() int64 {
+	if re.CancelCall > 0 {
+		return min(re.CancelAsked, re.endedAt())
 	}
-	return w.endedAt()
+	return re.endedAt()
 }
 
 // checkEventLatency assumes that the received events are the expected ones, in order: see Check.
@@ -143,8 +143,8 @@ func (w *parsedWatch) checkProgressNotify(calm linearizability.Calm) *linearizab
 	return nil
 }
 
-func (w *Record) receivedBetween(from, to int64, match func(*pb.WatchResponse) bool) bool {
-	for _, received := range w.Told {
+func (re *Record) receivedBetween(from, to int64, match func(*pb.WatchResponse) bool) bool {
+	for _, received := range re.Told {
 		if received.Time > from && received.Time <= to && match(received.Response) {
 			return true
 		}

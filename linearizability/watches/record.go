@@ -91,9 +91,9 @@ func Check(t *linearizability.Truth, watches []*Record) *linearizability.Violati
 
 // Next returns the revision to resume from, after all complete responses. 0 means that nothing is
 // known yet, and the watch starts over.
-func (w *Record) Next() int64 {
-	next := w.Request.GetStartRevision()
-	for _, m := range mergeFragments(w) {
+func (re *Record) Next() int64 {
+	next := re.Request.GetStartRevision()
+	for _, m := range mergeFragments(re) {
 		switch {
 		case !m.complete || m.canceled:
 		case m.created && next == 0:
@@ -213,8 +213,8 @@ func (w *parsedWatch) interruptsFragments(i int) bool {
 }
 
 // key returns the start of the range. An empty key means the smallest key.
-func (w *Record) key() []byte {
-	if k := w.Request.GetKey(); len(k) > 0 {
+func (re *Record) key() []byte {
+	if k := re.Request.GetKey(); len(k) > 0 {
 		return k
 	}
 	return []byte{0}

@@ -22,26 +22,26 @@ type dirMonitor struct {
 }
 
 // withLock calls fn with the state locked.
-func (h *dirMonitor) withLock(fn func(*datadir.Home)) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	fn(&h.state)
+func (m *dirMonitor) withLock(fn func(*datadir.Home)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	fn(&m.state)
 }
 
 // check returns an error if the files are not in place. closed means that callers must not wait for
 // their return.
-func (h *dirMonitor) check() (closed bool, err error) {
+func (m *dirMonitor) check() (closed bool, err error) {
 	var probe func() error
-	h.withLock(func(state *datadir.Home) { probe = state.Look() })
+	m.withLock(func(state *datadir.Home) { probe = state.Look() })
 	probeErr := probe()
-	h.withLock(func(state *datadir.Home) { closed, err = state.Found(probeErr) })
+	m.withLock(func(state *datadir.Home) { closed, err = state.Found(probeErr) })
 	return closed, err
 }
 
 // openMoved opens a file in the disk's original directory, wherever that is now.
-func (h *dirMonitor) openMoved(name string, dirErr error) (*os.File, error) {
+func (m *dirMonitor) openMoved(name string, dirErr error) (*os.File, error) {
 	var handle datadir.Place
-	h.withLock(func(state *datadir.Home) { handle = state.Own() })
+	m.withLock(func(state *datadir.Home) { handle = state.Own() })
 	if handle == nil {
 		return nil, dirErr
 	}
@@ -80,17 +80,17 @@ func openDirHandle(path string) datadir.Place {
 }
 
 // Close implements datadir.Place.
-func (p *dirHandle) Close() {
-	_ = p.dir.Close() // read-only, so an error loses nothing
+func (h *dirHandle) Close() {
+	_ = h.dir.Close() // read-only, so an error loses nothing
 }
 
 // Holds implements datadir.Place.
-func (p *dirHandle) Holds() datadir.Sight {
-	held, err := p.dir.Stat()
+func (h *dirHandle) Holds() datadir.Sight {
+	held, err := h.dir.Stat()
 	if err != nil {
 		return datadir.Itself
 	}
-	atPath, err := os.Stat(p.path)
+	atPath, err := os.Stat(h.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return datadir.Nothing

@@ -45,7 +45,7 @@ func OpenReadOnly(path, walDir string) (_ *ReadOnly, err error) {
 
 // lock takes a shared lock, which excludes members but not other readers. A copied directory may
 // have no lock file; then no member uses it.
-func (l *ReadOnly) lock(dir string) error {
+func (o *ReadOnly) lock(dir string) error {
 	path := filepath.Join(dir, datadir.LockName)
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +54,7 @@ func (l *ReadOnly) lock(dir string) error {
 	if err != nil {
 		return &Error{Op: "lock", Path: path, Err: err}
 	}
-	l.locks = append(l.locks, f)
+	o.locks = append(o.locks, f)
 	if err = lockFileShared(f); errors.Is(err, errLockHeld) {
 		return fmt.Errorf("%s: %w: stop the member first. Do not copy its files while it runs: "+
 			"such a copy is usually torn (see docs/offline.md#copy-a-running-member)",
@@ -67,12 +67,12 @@ func (l *ReadOnly) lock(dir string) error {
 }
 
 // Close lets members start again.
-func (l *ReadOnly) Close() error {
+func (o *ReadOnly) Close() error {
 	var errs []error
-	for _, f := range l.locks {
+	for _, f := range o.locks {
 		errs = append(errs, f.Close())
 	}
-	l.locks = nil
+	o.locks = nil
 	return errors.Join(errs...)
 }
 

@@ -61,142 +61,142 @@ type inbox struct {
 	maxBytes, maxMessages int
 }
 
-func (b *inbox) init(maxBytes, maxMessages int) {
-	b.wake = make(chan struct{}, 1)
-	b.notFull.L = &b.mu
-	b.maxBytes = maxBytes
-	b.maxMessages = maxMessages
+func (i *inbox) init(maxBytes, maxMessages int) {
+	i.wake = make(chan struct{}, 1)
+	i.notFull.L = &i.mu
+	i.maxBytes = maxBytes
+	i.maxMessages = maxMessages
 }
 
 // push adds an item without blocking. If the inbox is closed, it drops the item and returns false.
-func (b *inbox) push(it item) bool {
-	if !b.lockAndAdd(it) {
+func (i *inbox) push(it item) bool {
+	if !i.lockAndAdd(it) {
 		return false
 	}
-	b.unlockAndWake()
+	i.unlockAndWake()
 	return true
 }
 
 // submit is like push, but may run an inline turn.
-func (b *inbox) submit(it item) (open, ranTurn bool) {
-	if !b.lockAndAdd(it) {
+func (i *inbox) submit(it item) (open, ranTurn bool) {
+	if !i.lockAndAdd(it) {
 		return false, false
 	}
-	return true, b.unlockAndDispatch()
+	return true, i.unlockAndDispatch()
 }
 
 // lockAndAdd adds an item and leaves the inbox locked, unless it is closed.
-func (b *inbox) lockAndAdd(it item) bool {
-	b.mu.Lock()
-	if b.closed {
-		b.mu.Unlock()
+func (i *inbox) lockAndAdd(it item) bool {
+	i.mu.Lock()
+	if i.closed {
+		i.mu.Unlock()
 		return false
 	}
-	b.items = append(b.items, it)
+	i.items = append(i.items, it)
 	return true
 }
 
 // submitMessage is submit for a peer message. It blocks while the inbox is full.
-func (b *inbox) submitMessage(from port.MemberID, payload []byte) (ranTurn bool) {
-	b.mu.Lock()
-	for !b.closed && b.messages > 0 && (b.messages >= b.maxMessages || b.bytes+len(payload) > b.maxBytes) {
-		b.blockedSenders++
-		b.notFull.Wait()
-		b.blockedSenders--
+func (i *inbox) submitMessage(from port.MemberID, payload []byte) (ranTurn bool) {
+	i.mu.Lock()
+	for !i.closed && i.messages > 0 && (i.messages >= i.maxMessages || i.bytes+len(payload) > i.maxBytes) {
+		i.blockedSenders++
+		i.notFull.Wait()
+		i.blockedSenders--
 	}
-	if b.closed {
-		b.mu.Unlock()
+	if i.closed {
+		i.mu.Unlock()
 		return false
 	}
-	b.items = append(b.items, item{kind: itemMessage, from: from, payload: payload})
-	b.messages++
-	b.bytes += len(payload)
-	return b.unlockAndDispatch()
+	i.items = append(i.items, item{kind: itemMessage, from: from, payload: payload})
+	i.messages++
+	i.bytes += len(payload)
+	return i.unlockAndDispatch()
 }
 
 // unlockAndDispatch ensures that the queued items are handled. If the loop goroutine sleeps, the
 // caller runs one inline turn: for a single request, that is cheaper than a wakeup. Items that
 // arrive during that turn are left to the loop goroutine.
-func (b *inbox) unlockAndDispatch() (ranTurn bool) {
-	if !b.sleeping || b.inlineTurn == nil {
-		b.unlockAndWake()
+func (i *inbox) unlockAndDispatch() (ranTurn bool) {
+	if !i.sleeping || i.inlineTurn == nil {
+		i.unlockAndWake()
 		return false
 	}
-	b.sleeping = false
-	b.inlineRunning = true
-	if b.underLoad {
-		b.mu.Unlock()
-		b.yield()
-		b.mu.Lock()
+	i.sleeping = false
+	i.inlineRunning = true
+	if i.underLoad {
+		i.mu.Unlock()
+		i.yield()
+		i.mu.Lock()
 	}
-	items := b.takeLocked(b.spare)
-	b.mu.Unlock()
-	wakeLoop := b.inlineTurn(items)
-	b.recycle(items)
-	b.mu.Lock()
-	b.inlineRunning = false
-	if wakeLoop || b.timerFired || b.closed || len(b.items) > 0 {
-		b.timerFired = false
-		b.mu.Unlock()
-		b.wake <- struct{}{}
+	items := i.takeLocked(i.spare)
+	i.mu.Unlock()
+	wakeLoop := i.inlineTurn(items)
+	i.recycle(items)
+	i.mu.Lock()
+	i.inlineRunning = false
+	if wakeLoop || i.timerFired || i.closed || len(i.items) > 0 {
+		i.timerFired = false
+		i.mu.Unlock()
+		i.wake <- struct{}{}
 		return true
 	}
-	b.sleeping = true
-	b.mu.Unlock()
+	i.sleeping = true
+	i.mu.Unlock()
 	return true
 }
 
 // empty reports whether no item is queued.
-func (b *inbox) empty() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.items) == 0
+func (i *inbox) empty() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return len(i.items) == 0
 }
 
 // yield lets runnable goroutines submit first. Under load, larger turns with fewer WAL writes saved
 // a fifth of the CPU per request. It does not help when items arrive singly.
-func (b *inbox) yield() { runtime.Gosched() }
+func (i *inbox) yield() { runtime.Gosched() }
 
 // unlockAndWake wakes the loop goroutine, once per sleep. If it is awake, it rechecks the inbox
 // anyway.
-func (b *inbox) unlockAndWake() {
-	wake := b.sleeping
-	b.sleeping = false
-	b.mu.Unlock()
+func (i *inbox) unlockAndWake() {
+	wake := i.sleeping
+	i.sleeping = false
+	i.mu.Unlock()
 	if wake {
-		b.wake <- struct{}{}
+		i.wake <- struct{}{}
 	}
 }
 
 // take waits for items, and returns all of them. It returns none if a timer of c is due, or an
 // inline turn has requested a wakeup. It may reuse a slice that it returned earlier. open is false
 // once the inbox is closed.
-func (b *inbox) take(c *clock) (items []item, open bool) {
-	b.mu.Lock()
-	underLoad := b.underLoad
-	b.mu.Unlock()
+func (i *inbox) take(c *clock) (items []item, open bool) {
+	i.mu.Lock()
+	underLoad := i.underLoad
+	i.mu.Unlock()
 	if underLoad {
-		b.yield()
+		i.yield()
 	}
 	for slept := false; ; slept = true {
-		b.mu.Lock()
-		if b.closed {
-			b.mu.Unlock()
+		i.mu.Lock()
+		if i.closed {
+			i.mu.Unlock()
 			return nil, false
 		}
-		if len(b.items) > 0 {
-			items = b.takeLocked(b.spare)
-			b.mu.Unlock()
+		if len(i.items) > 0 {
+			items = i.takeLocked(i.spare)
+			i.mu.Unlock()
 			return items, true
 		}
 		if slept {
-			b.mu.Unlock()
+			i.mu.Unlock()
 			return nil, true
 		}
 		// Read the timers under the lock, before an inline turn can start.
 		d, hasTimer := c.untilNext()
 		if hasTimer && d <= 0 {
-			b.mu.Unlock()
+			i.mu.Unlock()
 			return nil, true
 		}
 		var timerC <-chan time.Time
@@ -205,68 +205,68 @@ func (b *inbox) take(c *clock) (items []item, open bool) {
 		} else {
 			c.disarm()
 		}
-		b.sleeping = true
-		b.mu.Unlock()
-		b.sleep(c, timerC)
+		i.sleeping = true
+		i.mu.Unlock()
+		i.sleep(c, timerC)
 	}
 }
 
 // takeLocked takes all items and leaves spare to be filled next.
-func (b *inbox) takeLocked(spare []item) []item {
-	items := b.items
-	b.underLoad = len(items) > 1 || len(items) == 1 && items[0].call != nil && items[0].call.nextInGroup != nil
-	b.items = spare
-	b.bytes = 0
-	b.messages = 0
-	b.spare = nil
-	if b.blockedSenders > 0 {
-		b.notFull.Broadcast()
+func (i *inbox) takeLocked(spare []item) []item {
+	items := i.items
+	i.underLoad = len(items) > 1 || len(items) == 1 && items[0].call != nil && items[0].call.nextInGroup != nil
+	i.items = spare
+	i.bytes = 0
+	i.messages = 0
+	i.spare = nil
+	if i.blockedSenders > 0 {
+		i.notFull.Broadcast()
 	}
 	return items
 }
 
 // recycle keeps a slice from take for reuse.
-func (b *inbox) recycle(items []item) {
+func (i *inbox) recycle(items []item) {
 	clear(items)
 	if cap(items) <= maxSpareItems {
-		b.mu.Lock()
-		b.spare = items[:0]
-		b.mu.Unlock()
+		i.mu.Lock()
+		i.spare = items[:0]
+		i.mu.Unlock()
 	}
 }
 
 // sleep waits for wake or the wake timer. After either, the loop goroutine runs a turn, even
 // without items.
-func (b *inbox) sleep(c *clock, timerC <-chan time.Time) {
+func (i *inbox) sleep(c *clock, timerC <-chan time.Time) {
 	select {
-	case <-b.wake:
+	case <-i.wake:
 		return
 	case <-timerC:
 	}
-	b.mu.Lock()
+	i.mu.Lock()
 	switch {
-	case b.inlineRunning:
-		b.timerFired = true
-		b.mu.Unlock()
-		<-b.wake
-	case b.sleeping:
-		b.sleeping = false
-		b.mu.Unlock()
+	case i.inlineRunning:
+		i.timerFired = true
+		i.mu.Unlock()
+		<-i.wake
+	case i.sleeping:
+		i.sleeping = false
+		i.mu.Unlock()
 	default:
 		// Another goroutine cleared the flag, and has sent the wakeup or is about to.
-		b.mu.Unlock()
-		<-b.wake
+		i.mu.Unlock()
+		<-i.wake
 	}
 	c.markFired()
 }
 
 // close closes the inbox, and returns the queued items.
-func (b *inbox) close() []item {
-	b.mu.Lock()
-	items := b.items
-	b.items = nil
-	b.closed = true
-	b.notFull.Broadcast()
-	b.unlockAndWake()
+func (i *inbox) close() []item {
+	i.mu.Lock()
+	items := i.items
+	i.items = nil
+	i.closed = true
+	i.notFull.Broadcast()
+	i.unlockAndWake()
 	return items
 }

@@ -32,16 +32,16 @@ func newReplayer(m *statemachine.Machine, proposer uint64, tokenKey func(*statem
 }
 
 // propose applies an envelope as the next entry.
-func (t *replayer) propose(e *statemachine.Envelope) {
-	index, term := t.machine.Applied()
-	t.origin.Sequence++
-	e.Origin = t.origin
-	t.machine.Apply(index+1, term, e, false)
+func (re *replayer) propose(e *statemachine.Envelope) {
+	index, term := re.machine.Applied()
+	re.origin.Sequence++
+	e.Origin = re.origin
+	re.machine.Apply(index+1, term, e, false)
 }
 
 // apply applies one entry, and rejects the requests that etcd rejected. It returns an error if the
 // entry's effect in etcd is unknown.
-func (t *replayer) apply(e *raftpb.Entry) error {
+func (re *replayer) apply(e *raftpb.Entry) error {
 	if len(e.GetData()) == 0 || isV2Request(e.GetData()) {
 		return nil
 	}
@@ -55,18 +55,18 @@ func (t *replayer) apply(e *raftpb.Entry) error {
 	if r.ClusterVersionSet != nil || r.ClusterMemberAttrSet != nil || r.DowngradeInfoSet != nil {
 		return nil // these concern the old cluster
 	}
-	caller, ok := t.caller(r)
+	caller, ok := re.caller(r)
 	if !ok {
 		return nil
 	}
-	if r.Txn != nil && dependsOnVersion(t.machine.Publish(), caller, r.Txn) {
+	if r.Txn != nil && dependsOnVersion(re.machine.Publish(), caller, r.Txn) {
 		return errors.New("it is a transaction that some etcd versions accept and others reject")
 	}
 	id := r.GetHeader().GetID()
 	caller.Sign(r)
 	switch {
 	case r.AuthEnable != nil:
-		r.Authenticate = &pb.InternalAuthenticateRequest{SimpleToken: t.tokenKey(t.machine.Publish())}
+		r.Authenticate = &pb.InternalAuthenticateRequest{SimpleToken: re.tokenKey(re.machine.Publish())}
 	case r.AuthUserAdd.GetOptions().GetNoPassword():
 		r.AuthUserAdd.HashedPassword = ""
 	case r.AuthUserAdd != nil:
@@ -74,13 +74,13 @@ func (t *replayer) apply(e *raftpb.Entry) error {
 	case r.AuthUserChangePassword != nil:
 		change := r.AuthUserChangePassword
 		change.HashedPassword, ok = passwordHash(e, id, change)
-		old, _ := t.machine.Publish().PasswordHash(change.GetName())
+		old, _ := re.machine.Publish().PasswordHash(change.GetName())
 		ok = ok || len(old) == 0 // etcd does not decode the hash for a --no-password user
 	}
 	if !ok {
 		return nil
 	}
-	t.propose(statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r}))
+	re.propose(statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r}))
 	return nil
 }
 
@@ -111,8 +111,8 @@ func dependsOnVersion(v *statemachine.View, caller statemachine.Caller, r *pb.Tx
 
 // caller returns a request's caller. It returns false if etcd rejects the request for an old auth
 // revision: key requests fail after any change of users or roles.
-func (t *replayer) caller(r *pb.InternalRaftRequest) (statemachine.Caller, bool) {
-	view := t.machine.Publish()
+func (re *replayer) caller(r *pb.InternalRaftRequest) (statemachine.Caller, bool) {
+	view := re.machine.Publish()
 	authEnabled, revision := view.Auth()
 	caller := statemachine.Caller{User: r.GetHeader().GetUsername(), AuthRevision: math.MaxUint64}
 	touchesKeys := r.Put != nil || r.DeleteRange != nil || r.Txn != nil

@@ -98,9 +98,9 @@ func segmentsAfter(dir string, index uint64) (paths []string, err error) {
 }
 
 // visitEntries visits the entries after an index, in order.
-func (l *etcdWAL) visitEntries(after uint64, visit func(*raftpb.Entry) error) error {
-	wanted := l.liveRecords[after-l.startIndex:]
-	return l.visitRecords(func(number int, r *walpb.Record) error {
+func (w *etcdWAL) visitEntries(after uint64, visit func(*raftpb.Entry) error) error {
+	wanted := w.liveRecords[after-w.startIndex:]
+	return w.visitRecords(func(number int, r *walpb.Record) error {
 		if _, found := slices.BinarySearch(wanted, number); !found {
 			return nil
 		}
@@ -113,16 +113,16 @@ func (l *etcdWAL) visitEntries(after uint64, visit func(*raftpb.Entry) error) er
 }
 
 // visitRecords visits all but the CRC records. A torn write ends the WAL.
-func (l *etcdWAL) visitRecords(visit func(number int, r *walpb.Record) error) (err error) {
+func (w *etcdWAL) visitRecords(visit func(number int, r *walpb.Record) error) (err error) {
 	number, crc := 0, uint32(0)
-	for i, path := range l.paths {
+	for i, path := range w.paths {
 		crc, err = readSegment(path, crc, func(r *walpb.Record) error {
 			number++
 			return visit(number, r)
 		})
 		switch {
 		case !errors.Is(err, errTorn):
-		case i == len(l.paths)-1:
+		case i == len(w.paths)-1:
 			return nil
 		default: // etcd fsyncs a segment before it starts the next
 			return fmt.Errorf("%s is damaged: %w, and it is not the last WAL file. Use another "+

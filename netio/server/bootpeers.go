@@ -57,33 +57,33 @@ type bootPeers struct {
 var _ boot.Others = bootPeers{}
 
 // Prepare implements boot.Others. The peers may require a certificate.
-func (a bootPeers) Prepare() error { return a.selfSign() }
+func (p bootPeers) Prepare() error { return p.selfSign() }
 
 // Inquire implements boot.Others.
-func (a bootPeers) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
-	return a.fetchClusterInfo(a.ctx, url)
+func (p bootPeers) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
+	return p.fetchClusterInfo(p.ctx, url)
 }
 
 // AskToBeReplaced implements boot.Others.
-func (a bootPeers) AskToBeReplaced(url string, cluster uint64, old port.MemberID, req boot.Wish) (string, error) {
-	ctx, cancel := context.WithTimeout(a.ctx, transport.ReplaceTimeoutFor(a.config.ElectionTimeout))
+func (p bootPeers) AskToBeReplaced(url string, cluster uint64, old port.MemberID, req boot.Wish) (string, error) {
+	ctx, cancel := context.WithTimeout(p.ctx, transport.ReplaceTimeoutFor(p.config.ElectionTimeout))
 	defer cancel()
-	resp, err := transport.AskToBeReplaced(ctx, url, a.sockets.tls, cluster, old, req.Encode())
+	resp, err := transport.AskToBeReplaced(ctx, url, p.sockets.tls, cluster, old, req.Encode())
 	return string(resp), err
 }
 
 // Wait implements boot.Others.
-func (a bootPeers) Wait(delay time.Duration) error {
+func (p bootPeers) Wait(delay time.Duration) error {
 	select {
 	case <-time.After(delay):
 		return nil
-	case <-a.ctx.Done():
-		return a.ctx.Err()
+	case <-p.ctx.Done():
+		return p.ctx.Err()
 	}
 }
 
 // Now implements boot.Others. It is never 0.
-func (a bootPeers) Now() port.Instant { return port.Instant(time.Since(a.start)) + 1 }
+func (p bootPeers) Now() port.Instant { return port.Instant(time.Since(p.start)) + 1 }
 
 // peerCheckDelay is how long a member that is not ready waits before it checks its peers' cluster
 // id and its own peer URLs.

@@ -65,13 +65,13 @@ type failureObserver struct {
 }
 
 // Failed implements node.Observer.
-func (t failureObserver) Failed(err error) { t.s.fail(err) }
+func (o failureObserver) Failed(err error) { o.s.fail(err) }
 
 // Damaged implements node.Observer.
-func (t failureObserver) Damaged(file string, _ int64, repaired bool) {
+func (o failureObserver) Damaged(file string, _ int64, repaired bool) {
 	// value files never block a start
-	if !repaired && t.repairCommand != "" && !values.IsFile(file) {
-		t.s.log.Warn("if this member exits before the damaged data is rewritten, it will refuse "+
-			"to start; in that case, repair it with this command", zap.String("command", t.repairCommand))
+	if !repaired && o.repairCommand != "" && !values.IsFile(file) {
+		o.s.log.Warn("if this member exits before the damaged data is rewritten, it will refuse "+
+			"to start; in that case, repair it with this command", zap.String("command", o.repairCommand))
 	}
 }

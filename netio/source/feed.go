@@ -112,7 +112,7 @@ func (f *feed) receive(ctx context.Context, conn *grpc.ClientConn, fragment bool
 // not retried with a new token.
 type partialRevisionError struct{ error }
 
-func (m partialRevisionError) Unwrap() error { return m.error }
+func (e partialRevisionError) Unwrap() error { return e.error }
 
 // Next implements port.Feed.
 func (f *feed) Next(done func([]*pb.WatchResponse, error)) {

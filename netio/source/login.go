@@ -51,8 +51,8 @@ func newAuthenticator(user, passwordFile string) *authenticator {
 
 // callWithToken runs do with the token. If that is rejected, the call had no effect, and is retried
 // once with a new token.
-func (l *authenticator) callWithToken(ctx context.Context, conn *grpc.ClientConn, do callFunc) error {
-	if l.user == "" {
+func (a *authenticator) callWithToken(ctx context.Context, conn *grpc.ClientConn, do callFunc) error {
+	if a.user == "" {
 		err := do(ctx, conn)
 		if matchesMessage(err, rpctypes.ErrGRPCUserEmpty) {
 			return fmt.Errorf("the source requires a user; set --follow-user and "+
@@ -62,7 +62,7 @@ func (l *authenticator) callWithToken(ctx context.Context, conn *grpc.ClientConn
 	}
 	var refused *session
 	for {
-		s, err := l.session(ctx, conn, refused)
+		s, err := a.session(ctx, conn, refused)
 		if err != nil {
 			return err
 		}
@@ -95,19 +95,19 @@ func isAuthError(err error) bool {
 }
 
 // session returns the cached session, or logs in if that is unusable.
-func (l *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (
+func (a *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refused *session) (
 	*session, error) {
 	select {
-	case l.lock <- struct{}{}:
-		defer func() { <-l.lock }()
+	case a.lock <- struct{}{}:
+		defer func() { <-a.lock }()
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
-	last := l.last
+	last := a.last
 	if last != nil && last != refused && last.deniedErr == nil {
 		return last, nil
 	}
-	password, err := readPassword(l.passwordFile)
+	password, err := readPassword(a.passwordFile)
 	if err != nil {
 		return nil, err
 	}
@@ -117,37 +117,37 @@ func (l *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refu
 	}
 	ctx, cancel := context.WithTimeout(ctx, port.SourcePatience) // a watch's ctx has no deadline
 	defer cancel()
-	request := &pb.AuthenticateRequest{Name: l.user, Password: password}
-	r, err := l.authenticate(requireLeader(ctx), conn, request)
+	request := &pb.AuthenticateRequest{Name: a.user, Password: password}
+	r, err := a.authenticate(requireLeader(ctx), conn, request)
 	s := &session{createdAt: time.Now(), token: r.GetToken()}
 	switch {
 	case err == nil:
-		l.tokens.Add(1)
+		a.tokens.Add(1)
 	case matchesMessage(err, rpctypes.ErrGRPCAuthFailed):
 		s.password = password
 		s.deniedErr = fmt.Errorf("can't log in; check --follow-user and --follow-password-file: %w", err)
 	case err != nil && !matchesMessage(err, rpctypes.ErrGRPCAuthNotEnabled):
 		return nil, err
 	}
-	l.last = s
+	a.last = s
 	return s, s.deniedErr
 }
 
 // authenticate logs in at another member if this one is a learner. A learner rejects logins, but
 // requires a token for Status. The others are tried round-robin, so one that hangs does not block
 // every attempt.
-func (l *authenticator) authenticate(ctx context.Context, conn *grpc.ClientConn,
+func (a *authenticator) authenticate(ctx context.Context, conn *grpc.ClientConn,
 	request *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	r, err := pb.NewAuthClient(conn).Authenticate(ctx, request)
 	if !matchesMessage(err, rpctypes.ErrGRPCNotSupportedForLearner) {
 		return r, err
 	}
-	for range l.others {
-		conn, err = l.others[l.next].connection()
+	for range a.others {
+		conn, err = a.others[a.next].connection()
 		if err != nil {
 			return nil, err
 		}
-		l.next = (l.next + 1) % len(l.others)
+		a.next = (a.next + 1) % len(a.others)
 		r, err = pb.NewAuthClient(conn).Authenticate(ctx, request)
 		if err == nil || ctx.Err() != nil ||
 			matchesMessage(err, rpctypes.ErrGRPCAuthFailed, rpctypes.ErrGRPCAuthNotEnabled) {

@@ -94,4 +94,4 @@ type snapshotFile struct {
 }
 
 // Close does not block, as deleting a large file is slow.
-func (d snapshotFile) Close() { d.remove() }
+func (f snapshotFile) Close() { f.remove() }

@@ -136,13 +136,13 @@ func Open(c Config, log port.Logger) (*Credentials, error) {
 
 // Server wraps an accepted connection. The caller starts the handshake. protocols are the ALPN
 // protocols to offer, in order of preference.
-func (s *Credentials) Server(conn net.Conn, protocols ...string) *Conn {
-	return tls.Server(conn, s.serverConfig(protocols))
+func (cr *Credentials) Server(conn net.Conn, protocols ...string) *Conn {
+	return tls.Server(conn, cr.serverConfig(protocols))
 }
 
 // Listener wraps l with TLS. Each connection performs its handshake on first use.
-func (s *Credentials) Listener(l net.Listener) net.Listener {
-	return tls.NewListener(l, s.serverConfig(nil))
+func (cr *Credentials) Listener(l net.Listener) net.Listener {
+	return tls.NewListener(l, cr.serverConfig(nil))
 }
 
 type helloKey struct{}
@@ -154,31 +154,31 @@ func OnHello(ctx context.Context, onHello func()) context.Context {
 }
 
 // serverConfig returns a server configuration that rereads the files at each handshake.
-func (s *Credentials) serverConfig(protocols []string) *tls.Config {
+func (cr *Credentials) serverConfig(protocols []string) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if onHello, ok := hello.Context().Value(helloKey{}).(func()); ok {
 			onHello()
 		}
-		if s.serverCert == nil {
+		if cr.serverCert == nil {
 			return nil, fmt.Errorf("there is no certificate yet")
 		}
-		cert, generation := s.currentCert(s.serverCert)
+		cert, generation := cr.currentCert(cr.serverCert)
 		generations := []uint64{generation}
-		c := s.baseConfig()
+		c := cr.baseConfig()
 		c.NextProtos = protocols
 		c.Certificates = []tls.Certificate{*cert}
-		if s.trusted != nil || s.config.ClientCertAuth {
+		if cr.trusted != nil || cr.config.ClientCertAuth {
 			c.ClientAuth = tls.RequireAndVerifyClientCert
 		}
-		if s.trusted != nil {
-			trusted, generation := s.trusted.load()
+		if cr.trusted != nil {
+			trusted, generation := cr.trusted.load()
 			c.ClientCAs = trusted.clients
 			generations = append(generations, generation)
 		}
-		s.enableResumption(c, generations)
+		cr.enableResumption(c, generations)
 		c.VerifyConnection = func(state tls.ConnectionState) error {
-			err := s.verify(state)
-			if err == nil && s.config.CheckAddress {
+			err := cr.verify(state)
+			if err == nil && cr.config.CheckAddress {
 				err = verifyAddress(hello.Context(), state, hello.Conn.RemoteAddr())
 			}
 			return err
@@ -189,14 +189,14 @@ func (s *Credentials) serverConfig(protocols []string) *tls.Config {
 
 // enableResumption lets clients resume sessions that began with the same generations of the files.
 // The ticket keys must outlive c, which serves only one connection.
-func (s *Credentials) enableResumption(c *tls.Config, generations []uint64) {
+func (cr *Credentials) enableResumption(c *tls.Config, generations []uint64) {
 	tag := fmt.Appendf(nil, "detcd editions %d", generations)
 	c.WrapSession = func(state tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
 		session.Extra = append(session.Extra, tag)
-		return s.tickets.EncryptTicket(state, session)
+		return cr.tickets.EncryptTicket(state, session)
 	}
 	c.UnwrapSession = func(ticket []byte, state tls.ConnectionState) (*tls.SessionState, error) {
-		session, err := s.tickets.DecryptTicket(ticket, state)
+		session, err := cr.tickets.DecryptTicket(ticket, state)
 		if session == nil || !slices.ContainsFunc(session.Extra, func(e []byte) bool { return bytes.Equal(e, tag) }) {
 			return nil, err
 		}
@@ -206,23 +206,23 @@ func (s *Credentials) enableResumption(c *tls.Config, generations []uint64) {
 
 // Client performs the client handshake on conn, a connection to host. On failure, conn stays open.
 // protocols are the ALPN protocols to offer.
-func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, protocols ...string) (
+func (cr *Credentials) Client(ctx context.Context, conn net.Conn, host string, protocols ...string) (
 	*Conn, error) {
-	c := s.baseConfig()
+	c := cr.baseConfig()
 	c.NextProtos = protocols
-	c.ServerName = cmp.Or(s.config.ServerName, host)
-	if s.clientCert != nil {
+	c.ServerName = cmp.Or(cr.config.ServerName, host)
+	if cr.clientCert != nil {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			cert, _ := s.currentCert(s.clientCert)
+			cert, _ := cr.currentCert(cr.clientCert)
 			return cert, nil
 		}
 	}
-	if s.trusted != nil {
-		c.RootCAs = s.trusted.get().servers
+	if cr.trusted != nil {
+		c.RootCAs = cr.trusted.get().servers
 	}
 	// This applies before SelfSign too: a pod queries its peers before writing its data directory.
-	c.InsecureSkipVerify = s.config.Auto && s.config.CertFile == "" && s.trusted == nil
-	c.VerifyConnection = s.verify
+	c.InsecureSkipVerify = cr.config.Auto && cr.config.CertFile == "" && cr.trusted == nil
+	c.VerifyConnection = cr.verify
 	secure := tls.Client(conn, c)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return nil, stableError(err)
@@ -232,11 +232,11 @@ func (s *Credentials) Client(ctx context.Context, conn net.Conn, host string, pr
 
 // currentCert returns a local certificate and its generation. It warns if the certificate has
 // expired, since the remote side's rejection may go unnoticed.
-func (s *Credentials) currentCert(source *reloader[certificate]) (*tls.Certificate, uint64) {
+func (cr *Credentials) currentCert(source *reloader[certificate]) (*tls.Certificate, uint64) {
 	c, generation := source.load()
 	if time.Now().After(c.Leaf.NotAfter) {
-		if _, ok := s.expiredLogLimiter.Allow(""); ok {
-			s.log.Log(port.Warn, "this member's certificate has expired; replace the files, no restart "+
+		if _, ok := cr.expiredLogLimiter.Allow(""); ok {
+			cr.log.Log(port.Warn, "this member's certificate has expired; replace the files, no restart "+
 				"is needed (see docs/security.md#rotate-certificates)", append([]any{"files", source.files}, c.logFields()...)...)
 		}
 	}
@@ -244,14 +244,14 @@ func (s *Credentials) currentCert(source *reloader[certificate]) (*tls.Certifica
 }
 
 // baseConfig returns the settings that servers and clients share.
-func (s *Credentials) baseConfig() *tls.Config {
-	minVersion := s.config.MinVersion
+func (cr *Credentials) baseConfig() *tls.Config {
+	minVersion := cr.config.MinVersion
 	if minVersion == 0 {
 		minVersion = tls.VersionTLS12
 	}
-	c := &tls.Config{MinVersion: minVersion, MaxVersion: s.config.MaxVersion}
-	if len(s.config.CipherSuites) > 0 {
-		c.CipherSuites = s.config.CipherSuites // an empty non-nil list would disable TLS 1.2
+	c := &tls.Config{MinVersion: minVersion, MaxVersion: cr.config.MaxVersion}
+	if len(cr.config.CipherSuites) > 0 {
+		c.CipherSuites = cr.config.CipherSuites // an empty non-nil list would disable TLS 1.2
 	}
 	return c
 }

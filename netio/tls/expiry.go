@@ -7,12 +7,12 @@ import (
 
 // Expires returns the earliest expiry of the local certificates, and of their issuing CA if that is
 // trusted here. ok is false without a local certificate.
-func (s *Credentials) Expires() (first time.Time, ok bool) {
-	for _, source := range []*reloader[certificate]{s.serverCert, s.clientCert} {
+func (cr *Credentials) Expires() (first time.Time, ok bool) {
+	for _, source := range []*reloader[certificate]{cr.serverCert, cr.clientCert} {
 		if source == nil {
 			continue
 		}
-		if expiry := s.expiry(source.get()); !ok || expiry.Before(first) {
+		if expiry := cr.expiry(source.get()); !ok || expiry.Before(first) {
 			first, ok = expiry, true
 		}
 	}
@@ -21,7 +21,7 @@ func (s *Credentials) Expires() (first time.Time, ok bool) {
 
 // expiry returns when a certificate stops being accepted. Of several chains to a CA, the one that
 // lasts longest counts.
-func (s *Credentials) expiry(cert certificate) time.Time {
+func (cr *Credentials) expiry(cert certificate) time.Time {
 	chain, intermediates := []*x509.Certificate{cert.Leaf}, x509.NewCertPool()
 	for _, der := range cert.Certificate.Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil {
@@ -29,10 +29,10 @@ func (s *Credentials) expiry(cert certificate) time.Time {
 			intermediates.AddCert(c)
 		}
 	}
-	if s.trusted == nil {
+	if cr.trusted == nil {
 		return earliestExpiry(chain)
 	}
-	verifiedChains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: s.trusted.get().servers, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	verifiedChains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: cr.trusted.get().servers, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil { // expired, or issued by a CA that is not trusted here
 		return earliestExpiry(chain)
 	}

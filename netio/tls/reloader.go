@@ -45,43 +45,43 @@ func newReloader[T interface{ logFields() []any }](log port.Logger, parse func(c
 }
 
 // get returns the files' current contents, or the last valid ones.
-func (k *reloader[T]) get() T {
-	value, _ := k.load()
+func (r *reloader[T]) get() T {
+	value, _ := r.load()
 	return value
 }
 
 // load is like get, and also returns the generation. It reads the files each time, which is cheap
 // next to a handshake, but parses them only after a change. Modification times would not do: a file
 // may change twice within their resolution.
-func (k *reloader[T]) load() (T, uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	contents, err := k.read()
+func (r *reloader[T]) load() (T, uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	contents, err := r.read()
 	if err == nil {
-		if equalContents(contents, k.contents) {
-			k.lastWarning = ""
-			return k.value, k.generation
+		if equalContents(contents, r.contents) {
+			r.lastWarning = ""
+			return r.value, r.generation
 		}
-		k.contents = contents
+		r.contents = contents
 		var value T
-		if value, err = k.parse(contents); err == nil {
-			k.value = value
-			k.lastWarning = ""
-			k.generation++
-			k.log.Log(port.Info, "reloaded TLS files", append([]any{"files", k.files}, value.logFields()...)...)
-			return value, k.generation
+		if value, err = r.parse(contents); err == nil {
+			r.value = value
+			r.lastWarning = ""
+			r.generation++
+			r.log.Log(port.Info, "reloaded TLS files", append([]any{"files", r.files}, value.logFields()...)...)
+			return value, r.generation
 		}
 	}
-	if text := err.Error(); text != k.lastWarning {
-		k.lastWarning = text
-		k.log.Log(port.Warn, "failed to reload TLS files; keeping the previous ones", "files", k.files, "error", err)
+	if text := err.Error(); text != r.lastWarning {
+		r.lastWarning = text
+		r.log.Log(port.Warn, "failed to reload TLS files; keeping the previous ones", "files", r.files, "error", err)
 	}
-	return k.value, k.generation
+	return r.value, r.generation
 }
 
-func (k *reloader[T]) read() ([][]byte, error) {
-	contents := make([][]byte, len(k.files))
-	for i, f := range k.files {
+func (r *reloader[T]) read() ([][]byte, error) {
+	contents := make([][]byte, len(r.files))
+	for i, f := range r.files {
 		var err error
 		contents[i], err = os.ReadFile(f)
 		if err != nil {
@@ -155,7 +155,7 @@ func parseCAPools(contents [][]byte) (caPools, error) {
 	return a, err
 }
 
-func (a caPools) logFields() []any { return []any{"authorities", a.count} }
+func (p caPools) logFields() []any { return []any{"authorities", p.count} }
 
 // revocations is the set of revoked serial numbers. As in etcd, the issuer is ignored, so a CRL
 // applies even if its issuer's name differs from the certificate's.

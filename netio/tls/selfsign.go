@@ -18,35 +18,35 @@ import (
 // SelfSign provides a self-signed certificate, if Config.Auto is set and no certificate is
 // configured. The certificate is stored in dir, and generated at the first start. hosts are its
 // host:port names.
-func (s *Credentials) SelfSign(dir string, hosts []string) error {
-	if !s.config.Auto || s.selfSigned {
+func (cr *Credentials) SelfSign(dir string, hosts []string) error {
+	if !cr.config.Auto || cr.selfSigned {
 		return nil
 	}
-	if s.serverCert != nil {
-		s.log.Log(port.Warn, "ignoring auto TLS because certificates are configured", "cert-file", s.config.CertFile)
+	if cr.serverCert != nil {
+		cr.log.Log(port.Warn, "ignoring auto TLS because certificates are configured", "cert-file", cr.config.CertFile)
 		return nil
 	}
-	if err := s.removeUnusable(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")); err != nil {
+	if err := cr.removeUnusable(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")); err != nil {
 		return err
 	}
-	info, err := transport.SelfCert(zap.NewNop(), dir, hosts, s.config.AutoYears, x509.ExtKeyUsageClientAuth)
+	info, err := transport.SelfCert(zap.NewNop(), dir, hosts, cr.config.AutoYears, x509.ExtKeyUsageClientAuth)
 	if err != nil {
 		return err
 	}
-	s.serverCert, err = newReloader(s.log, parseCertificate, info.CertFile, info.KeyFile)
+	cr.serverCert, err = newReloader(cr.log, parseCertificate, info.CertFile, info.KeyFile)
 	if err != nil {
 		return err
 	}
-	if s.clientCert == nil {
-		s.clientCert = s.serverCert
+	if cr.clientCert == nil {
+		cr.clientCert = cr.serverCert
 	}
-	s.selfSigned = true
-	s.log.Log(port.Info, "serving with a self-signed certificate", append([]any{"cert-file", info.CertFile}, s.serverCert.get().logFields()...)...)
+	cr.selfSigned = true
+	cr.log.Log(port.Info, "serving with a self-signed certificate", append([]any{"cert-file", info.CertFile}, cr.serverCert.get().logFields()...)...)
 	return nil
 }
 
 // removeUnusable removes a self-signed certificate that has expired, or that a crash has damaged.
-func (s *Credentials) removeUnusable(certFile, keyFile string) error {
+func (cr *Credentials) removeUnusable(certFile, keyFile string) error {
 	cert, err := tls.LoadX509KeyPair(certFile, keyFile)
 	var pathErr *fs.PathError
 	var reason string
@@ -62,6 +62,6 @@ func (s *Credentials) removeUnusable(certFile, keyFile string) error {
 	default:
 		return nil
 	}
-	s.log.Log(port.Warn, "the self-signed certificate is unusable; generating a new one", "cert-file", certFile, "reason", reason)
+	cr.log.Log(port.Warn, "the self-signed certificate is unusable; generating a new one", "cert-file", certFile, "reason", reason)
 	return errors.Join(os.Remove(certFile), os.Remove(keyFile))
 }

@@ -24,12 +24,12 @@ func verificationError(state tls.ConnectionState, format string, args ...any) er
 
 // verify adds to the CA's checks: the remote certificate must not be revoked, and its name must be
 // allowed. It also runs when a session is resumed.
-func (s *Credentials) verify(state tls.ConnectionState) error {
+func (cr *Credentials) verify(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
 		return nil
 	}
-	if s.revoked != nil {
-		revoked := s.revoked.get()
+	if cr.revoked != nil {
+		revoked := cr.revoked.get()
 		for _, c := range state.PeerCertificates {
 			if revoked[c.SerialNumber.String()] {
 				return verificationError(state, "certificate serial %x revoked", c.SerialNumber)
@@ -37,11 +37,11 @@ func (s *Credentials) verify(state tls.ConnectionState) error {
 		}
 	}
 	leaf := state.PeerCertificates[0]
-	if names := s.config.AllowedCNs; len(names) > 0 && !slices.Contains(names, leaf.Subject.CommonName) {
+	if names := cr.config.AllowedCNs; len(names) > 0 && !slices.Contains(names, leaf.Subject.CommonName) {
 		return verificationError(state, "client certificate authentication failed: its common name is not "+
 			"in %q", names)
 	}
-	if names := s.config.AllowedHostnames; len(names) > 0 && !slices.ContainsFunc(names, func(h string) bool { return leaf.VerifyHostname(h) == nil }) {
+	if names := cr.config.AllowedHostnames; len(names) > 0 && !slices.ContainsFunc(names, func(h string) bool { return leaf.VerifyHostname(h) == nil }) {
 		return verificationError(state, "client certificate authentication failed: it is not valid for any "+
 			"of the hosts %q", names)
 	}

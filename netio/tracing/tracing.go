@@ -193,8 +193,8 @@ type metadataCarrier struct{ ctx context.Context }
 var _ propagation.TextMapCarrier = metadataCarrier{}
 
 // Get implements propagation.TextMapCarrier.
-func (i metadataCarrier) Get(key string) string {
-	if v := metadata.ValueFromIncomingContext(i.ctx, key); len(v) > 0 {
+func (c metadataCarrier) Get(key string) string {
+	if v := metadata.ValueFromIncomingContext(c.ctx, key); len(v) > 0 {
 		return v[0]
 	}
 	return ""

@@ -60,10 +60,10 @@ type responseBuffer struct {
 	body   bytes.Buffer
 }
 
-func (p *responseBuffer) Header() http.Header         { return p.header }
-func (p *responseBuffer) Write(b []byte) (int, error) { return p.body.Write(b) }
-func (p *responseBuffer) WriteHeader(code int) {
-	if p.code == 0 {
-		p.code = code
+func (r *responseBuffer) Header() http.Header         { return r.header }
+func (r *responseBuffer) Write(b []byte) (int, error) { return r.body.Write(b) }
+func (r *responseBuffer) WriteHeader(code int) {
+	if r.code == 0 {
+		r.code = code
 	}
 }

@@ -25,16 +25,16 @@ type pendingConn = links.Newcomer[net.Conn]
 
 // enter adds conn, waiting until a slot is free or a connection can be evicted. It returns nil if
 // ctx ends first.
-func (l *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
+func (c *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
 	n := &pendingConn{Conn: conn, Host: logging.HostOf(conn.RemoteAddr())}
 	for {
-		l.mu.Lock()
-		victim, wait := l.lobby.Enter(l.now(), n)
-		l.mu.Unlock()
+		c.mu.Lock()
+		victim, wait := c.lobby.Enter(c.now(), n)
+		c.mu.Unlock()
 		if wait == 0 {
 			if victim != nil {
 				_ = rawConn(victim.Conn).Close()
-				l.onEvict(victim)
+				c.onEvict(victim)
 			}
 			return n
 		}
@@ -47,17 +47,17 @@ func (l *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
 }
 
 // markTLSStarted records that n has begun its TLS handshake.
-func (l *pendingConns) markTLSStarted(n *pendingConn) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (c *pendingConns) markTLSStarted(n *pendingConn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	n.Handshaking = true
 }
 
 // leave removes n, and reports whether it had been evicted.
-func (l *pendingConns) leave(n *pendingConn) (evicted bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.lobby.Leave(n)
+func (c *pendingConns) leave(n *pendingConn) (evicted bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lobby.Leave(n)
 }
 
 // rawConn returns the socket under a TLS connection. Closing the TLS connection itself sends an

@@ -154,63 +154,63 @@ func decodeUint64(b []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-func (a *metadataReader) readMeta(key, value []byte) (err error) {
+func (mr *metadataReader) readMeta(key, value []byte) (err error) {
 	switch string(key) {
 	case indexRow:
-		a.Index, err = decodeUint64(value)
+		mr.Index, err = decodeUint64(value)
 	case termRow:
-		a.Term, err = decodeUint64(value)
+		mr.Term, err = decodeUint64(value)
 	case scheduledRow, finishedRow:
 		// A scheduled compaction applies to readers even before it has finished.
 		var r statemachine.Revision
 		r, _, err = decodeRevision(value)
-		a.Compacted = max(a.Compacted, r.Main)
+		mr.Compacted = max(mr.Compacted, r.Main)
 	case confStateRow:
 		confState := new(raftpb.ConfState)
 		if err := json.Unmarshal(value, confState); err != nil {
 			return err
 		}
-		a.ConfState = encode(confState)
+		mr.ConfState = encode(confState)
 	}
 	return err
 }
 
-func (a *metadataReader) readCluster(key, value []byte) error {
+func (mr *metadataReader) readCluster(key, value []byte) error {
 	switch string(key) {
 	case versionRow:
-		a.ClusterVersion = string(value)
+		mr.ClusterVersion = string(value)
 	case downgradeRow:
 		var d downgrade
 		if err := json.Unmarshal(value, &d); err != nil {
 			return err
 		}
 		if d.Enabled {
-			a.Downgrade = statemachine.Downgrade{Enabled: true, Target: d.Target}
+			mr.Downgrade = statemachine.Downgrade{Enabled: true, Target: d.Target}
 		}
 	}
 	return nil
 }
 
-func (a *metadataReader) readMember(_, value []byte) error {
+func (mr *metadataReader) readMember(_, value []byte) error {
 	var m member
 	err := json.Unmarshal(value, &m)
-	a.Members = append(a.Members, statemachine.MemberInfo{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.Learner})
+	mr.Members = append(mr.Members, statemachine.MemberInfo{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.Learner})
 	return err
 }
 
-func (a *metadataReader) readRemoved(key, _ []byte) error {
+func (mr *metadataReader) readRemoved(key, _ []byte) error {
 	id, err := strconv.ParseUint(string(key), 16, 64)
-	a.Removed = append(a.Removed, id)
+	mr.Removed = append(mr.Removed, id)
 	return err
 }
 
-func (a *metadataReader) readAlarm(key, _ []byte) error {
+func (mr *metadataReader) readAlarm(key, _ []byte) error {
 	alarm := new(pb.AlarmMember)
-	a.Alarms = append(a.Alarms, alarm)
+	mr.Alarms = append(mr.Alarms, alarm)
 	return proto.Unmarshal(key, alarm)
 }
 
-func (a *metadataReader) readLease(key, value []byte) error {
+func (mr *metadataReader) readLease(key, value []byte) error {
 	id, err := decodeUint64(key)
 	if err != nil {
 		return err
@@ -232,23 +232,23 @@ func (a *metadataReader) readLease(key, value []byte) error {
 	if fields[1] != id {
 		return fmt.Errorf("mismatched lease ID %x", fields[1])
 	}
-	a.Leases = append(a.Leases, statemachine.Lease{ID: int64(id), TTL: int64(fields[2]), Remaining: int64(fields[3])})
+	mr.Leases = append(mr.Leases, statemachine.Lease{ID: int64(id), TTL: int64(fields[2]), Remaining: int64(fields[3])})
 	return nil
 }
 
-func (a *metadataReader) readAuth(key, value []byte) (err error) {
+func (mr *metadataReader) readAuth(key, value []byte) (err error) {
 	switch string(key) {
 	case authEnabledRow:
-		a.Auth.Enabled = len(value) == 1 && value[0] == 1
+		mr.Auth.Enabled = len(value) == 1 && value[0] == 1
 	case authRevisionRow:
-		a.Auth.Revision, err = decodeUint64(value)
+		mr.Auth.Revision, err = decodeUint64(value)
 	}
 	return err
 }
 
-func (a *metadataReader) readUser(_, value []byte) error {
+func (mr *metadataReader) readUser(_, value []byte) error {
 	user := new(authpb.User)
-	a.Auth.Users = append(a.Auth.Users, user)
+	mr.Auth.Users = append(mr.Auth.Users, user)
 	if err := proto.Unmarshal(value, user); err != nil {
 		return err
 	}
@@ -258,8 +258,8 @@ func (a *metadataReader) readUser(_, value []byte) error {
 	return nil
 }
 
-func (a *metadataReader) readRole(_, value []byte) error {
+func (mr *metadataReader) readRole(_, value []byte) error {
 	role := new(authpb.Role)
-	a.Auth.Roles = append(a.Auth.Roles, role)
+	mr.Auth.Roles = append(mr.Auth.Roles, role)
 	return proto.Unmarshal(value, role)
 }

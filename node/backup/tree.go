@@ -38,28 +38,28 @@ type element struct {
 }
 
 // fits reports whether an element of n bytes fits without another overflow page.
-func (r *pageBuilder) fits(n int) bool {
-	capacity := (r.size() + pageBytes - 1) / pageBytes * pageBytes
-	return r.size()+elementBytes+n <= capacity
+func (b *pageBuilder) fits(n int) bool {
+	capacity := (b.size() + pageBytes - 1) / pageBytes * pageBytes
+	return b.size()+elementBytes+n <= capacity
 }
 
-func (r *pageBuilder) size() int { return pageHeaderBytes + r.bytes }
+func (b *pageBuilder) size() int { return pageHeaderBytes + b.bytes }
 
-func (r *pageBuilder) add(key, value []byte, child uint64, countOnly bool) {
-	if len(r.elements) == 0 {
-		r.firstKey = append(r.firstKey[:0], key...)
+func (b *pageBuilder) add(key, value []byte, child uint64, countOnly bool) {
+	if len(b.elements) == 0 {
+		b.firstKey = append(b.firstKey[:0], key...)
 	}
-	r.elements = append(r.elements, element{len(key), len(value), child})
-	r.bytes += elementBytes + len(key) + len(value)
+	b.elements = append(b.elements, element{len(key), len(value), child})
+	b.bytes += elementBytes + len(key) + len(value)
 	if !countOnly {
-		r.data = append(append(r.data, key...), value...)
+		b.data = append(append(b.data, key...), value...)
 	}
 }
 
-func (r *pageBuilder) clear() {
-	r.elements = r.elements[:0]
-	r.data = r.data[:0]
-	r.bytes = 0
+func (b *pageBuilder) clear() {
+	b.elements = b.elements[:0]
+	b.data = b.data[:0]
+	b.bytes = 0
 }
 
 // write encodes a page, and returns its id.

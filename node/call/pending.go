@@ -95,9 +95,9 @@ var _ Replica = (*node.Member)(nil)
 type exemptReplica struct{ Replica }
 
 // Propose implements Replica.
-func (o exemptReplica) Propose(rank node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
+func (e exemptReplica) Propose(rank node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
 	rank.Owed = true
-	o.Replica.Propose(rank, r, done)
+	e.Replica.Propose(rank, r, done)
 }
 
 // Question submits a call's needs to its member, one at a time. It is reusable, and allocates each

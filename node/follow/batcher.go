@@ -18,33 +18,33 @@ const changeOverhead = 16
 func sizeOf(c *statemachine.Followed) int { return len(c.Key) + len(c.Value) + changeOverhead }
 
 // nextBatch takes the next batch from the queue. It returns false if it needs more changes.
-func (p *batcher) nextBatch(maxBytes int) (c statemachine.Changes, ok bool) {
+func (b *batcher) nextBatch(maxBytes int) (c statemachine.Changes, ok bool) {
 	n, complete, size := 0, 0, 0
-	for n < len(p.queue) && size < maxBytes {
-		size += sizeOf(&p.queue[n])
+	for n < len(b.queue) && size < maxBytes {
+		size += sizeOf(&b.queue[n])
 		n++
-		if n == len(p.queue) && !p.incomplete || n < len(p.queue) && p.queue[n].Mod != p.queue[n-1].Mod {
+		if n == len(b.queue) && !b.incomplete || n < len(b.queue) && b.queue[n].Mod != b.queue[n-1].Mod {
 			complete = n
 		}
 	}
-	c = statemachine.Changes{After: p.after, Piece: p.staged}
+	c = statemachine.Changes{After: b.after, Piece: b.staged}
 	switch {
 	case complete > 0:
 		n = complete
-		p.after = p.queue[complete-1].Mod
-		p.staged = 0
-	case n < len(p.queue):
+		b.after = b.queue[complete-1].Mod
+		b.staged = 0
+	case n < len(b.queue):
 		c.More = true
-		p.staged++
+		b.staged++
 	case n > 1 && size >= maxBytes:
 		// Keep one change back: only a nonempty batch can end the revision.
 		n = n - 1
 		c.More = true
-		p.staged++
+		b.staged++
 	default:
 		return c, false
 	}
-	c.List = p.queue[:n:n]
-	p.queue = p.queue[n:]
+	c.List = b.queue[:n:n]
+	b.queue = b.queue[n:]
 	return c, true
 }

@@ -134,70 +134,70 @@ type hashVote struct {
 	lastErr    error
 }
 
-func (b *hashVote) isMajority(votes int) bool { return votes > len(b.voters)/2 }
+func (v *hashVote) isMajority(votes int) bool { return votes > len(v.voters)/2 }
 
 // poll queries the voters from index i on, one at a time, so that the source keeps a working
 // quorum.
-func (b *hashVote) poll(i int, check func(endpoint string, vote func(error))) {
-	if i == len(b.voters) || !b.pollAll && len(b.mismatches) == 0 && b.isMajority(b.matches) {
-		b.tally()
+func (v *hashVote) poll(i int, check func(endpoint string, vote func(error))) {
+	if i == len(v.voters) || !v.pollAll && len(v.mismatches) == 0 && v.isMajority(v.matches) {
+		v.tally()
 		return
 	}
-	check(b.voters[i], func(err error) {
+	check(v.voters[i], func(err error) {
 		switch {
 		case err == nil:
-			b.matches++
+			v.matches++
 		case errors.As(err, new(errHashMismatch)):
-			b.mismatches = append(b.mismatches, err.Error())
+			v.mismatches = append(v.mismatches, err.Error())
 		case isTransient(err):
-			b.lastErr = err
+			v.lastErr = err
 		default:
-			b.done(err)
+			v.done(err)
 			return
 		}
-		b.poll(i+1, check)
+		v.poll(i+1, check)
 	})
 }
 
 // tally acts on the votes. It stops the shadow if a majority differs twice in a row.
-func (b *hashVote) tally() {
-	details := strings.Join(b.mismatches, "; ")
+func (v *hashVote) tally() {
+	details := strings.Join(v.mismatches, "; ")
 	if details != "" {
 		markHashMismatch.Hit()
-		b.Logger.Log(port.Warn, "hash mismatch between a source member and the shadow", "how", details)
+		v.Logger.Log(port.Warn, "hash mismatch between a source member and the shadow", "how", details)
 	}
-	switch outvoted := b.isMajority(len(b.mismatches)); {
-	case b.isMajority(b.matches):
+	switch outvoted := v.isMajority(len(v.mismatches)); {
+	case v.isMajority(v.matches):
 		markHashMatch.Hit()
-		b.disagreement = ""
-		b.outvoted = false
-		b.recordEqual(details)
-	case details == "" && b.lastErr != nil && b.promoting: // retries would keep the source hashing
-		b.done(errCancel("no majority of the source returned a hash: " + b.lastErr.Error()))
+		v.disagreement = ""
+		v.outvoted = false
+		v.recordEqual(details)
+	case details == "" && v.lastErr != nil && v.promoting: // retries would keep the source hashing
+		v.done(errCancel("no majority of the source returned a hash: " + v.lastErr.Error()))
 	case details == "":
-		b.done(cmp.Or(b.lastErr, errRetry))
-	case outvoted && b.outvoted:
-		b.done(errDiverged(details))
+		v.done(cmp.Or(v.lastErr, errRetry))
+	case outvoted && v.outvoted:
+		v.done(errDiverged(details))
 	default:
-		b.disagreement = details
-		b.outvoted = outvoted
-		b.compareStarted = b.compareStarted && !outvoted // repeat at once
-		b.done(errors.New(details))
+		v.disagreement = details
+		v.outvoted = outvoted
+		v.compareStarted = v.compareStarted && !outvoted // repeat at once
+		v.done(errors.New(details))
 	}
 }
 
 // recordEqual repeats a promotion's preflight first. Hashing can take minutes, and from this entry
 // on a CORRUPT alarm counts as the promotion's own.
-func (b *hashVote) recordEqual(dissent string) {
+func (v *hashVote) recordEqual(dissent string) {
 	record := func() {
-		b.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: b.step,
-			Revision: b.revision, Text: dissent}, b.done)
+		v.propose(&statemachine.Follow{Kind: statemachine.FollowEqual, Step: v.step,
+			Revision: v.revision, Text: dissent}, v.done)
 	}
-	if !b.promoting {
+	if !v.promoting {
 		record()
 		return
 	}
-	b.requirePreflight(then(b.done, record))
+	v.requirePreflight(then(v.done, record))
 }
 
 // findBump fetches a snapshot to learn bumpRevision, and makes the next comparison due.

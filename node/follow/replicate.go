@@ -158,70 +158,70 @@ type watchReplicator struct {
 }
 
 // next proposes a batch, or waits for more events.
-func (p *watchReplicator) next() {
-	v := p.View()
+func (w *watchReplicator) next() {
+	v := w.View()
 	f := v.Following()
-	if p.Leader.feed != p.feed || f.Stopped != "" || v.Revision() != p.after {
-		p.done(nil)
+	if w.Leader.feed != w.feed || f.Stopped != "" || v.Revision() != w.after {
+		w.done(nil)
 		return
 	}
-	if f.Phase == statemachine.Copying && p.after >= p.catchUpRevision {
-		p.proposePhase(f.Step, statemachine.Shadowing, then(p.done, p.next))
+	if f.Phase == statemachine.Copying && w.after >= w.catchUpRevision {
+		w.proposePhase(f.Step, statemachine.Shadowing, then(w.done, w.next))
 		return
 	}
-	if c, ok := p.nextBatch(p.PieceBytes); ok {
-		p.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: c},
-			then(p.done, p.next))
+	if c, ok := w.nextBatch(w.PieceBytes); ok {
+		w.propose(&statemachine.Follow{Kind: statemachine.FollowChanges, Changes: c},
+			then(w.done, w.next))
 		return
 	}
-	if p.cancelResponse != nil {
-		p.done(p.handleCancel(p.cancelResponse))
+	if w.cancelResponse != nil {
+		w.done(w.handleCancel(w.cancelResponse))
 		return
 	}
-	p.waiting, p.waitingSince, p.expectedRevision = true, p.Now(), p.head
-	p.feed.Next(func(responses []*pb.WatchResponse, err error) {
-		p.waiting = false
-		if p.closed {
+	w.waiting, w.waitingSince, w.expectedRevision = true, w.Now(), w.head
+	w.feed.Next(func(responses []*pb.WatchResponse, err error) {
+		w.waiting = false
+		if w.closed {
 			return
 		}
 		if err != nil {
-			p.failOver(p.feedEndpoint)
-			err = fmt.Errorf("the watch at %s: %w", p.feedEndpoint, err)
+			w.failOver(w.feedEndpoint)
+			err = fmt.Errorf("the watch at %s: %w", w.feedEndpoint, err)
 		}
 		for i := 0; i < len(responses) && err == nil; i++ {
-			err = p.handleResponse(responses[i])
+			err = w.handleResponse(responses[i])
 		}
-		then(p.done, p.next)(err)
+		then(w.done, w.next)(err)
 	})
 }
 
 // handleResponse queues the events of a response.
-func (p *watchReplicator) handleResponse(r *pb.WatchResponse) error {
+func (w *watchReplicator) handleResponse(r *pb.WatchResponse) error {
 	if r.GetCanceled() || r.GetCompactRevision() > 0 {
-		p.cancelResponse = r
+		w.cancelResponse = r
 		return nil
 	}
-	if err := checkCluster(r.GetHeader(), p.state()); err != nil {
+	if err := checkCluster(r.GetHeader(), w.state()); err != nil {
 		return err
 	}
 	for _, e := range r.GetEvents() {
 		c := changeFromEvent(e)
 		switch {
-		case c.Mod < p.startRevision && !p.pastOverlap: // already in the snapshot
-		case c.Mod == p.startRevision && !p.pastOverlap:
-			p.overlapHash = statemachine.ChangesHash(p.overlapHash, []statemachine.Followed{c})
+		case c.Mod < w.startRevision && !w.pastOverlap: // already in the snapshot
+		case c.Mod == w.startRevision && !w.pastOverlap:
+			w.overlapHash = statemachine.ChangesHash(w.overlapHash, []statemachine.Followed{c})
 		default:
-			if err := p.checkOverlap(); err != nil {
+			if err := w.checkOverlap(); err != nil {
 				return err
 			}
-			p.queue = append(p.queue, c)
-			p.pastOverlap = true
-			p.stalls = 0
+			w.queue = append(w.queue, c)
+			w.pastOverlap = true
+			w.stalls = 0
 		}
 	}
-	p.incomplete = r.GetFragment()
-	if !p.incomplete && p.overlapHash != 0 {
-		return p.checkOverlap()
+	w.incomplete = r.GetFragment()
+	if !w.incomplete && w.overlapHash != 0 {
+		return w.checkOverlap()
 	}
 	return nil
 }
@@ -237,20 +237,20 @@ func changeFromEvent(e *mvccpb.Event) statemachine.Followed {
 
 // checkOverlap checks that the source still has the shadow's last revision. A compaction at that
 // revision may have altered it, so only a second consecutive mismatch counts.
-func (p *watchReplicator) checkOverlap() error {
-	if !p.overlaps {
+func (w *watchReplicator) checkOverlap() error {
+	if !w.overlaps {
 		return nil
 	}
-	mismatchedBefore := p.overlapMismatched
-	p.overlaps = false
-	p.overlapMismatched = p.overlapHash != p.wantHash
+	mismatchedBefore := w.overlapMismatched
+	w.overlaps = false
+	w.overlapMismatched = w.overlapHash != w.wantHash
 	switch {
-	case !p.overlapMismatched:
+	case !w.overlapMismatched:
 		return nil
 	case !mismatchedBefore:
 		return errRetry
 	}
-	return errRestored(p.startRevision)
+	return errRestored(w.startRevision)
 }
 
 func errRestored(revision int64) error {
@@ -261,21 +261,21 @@ func errRestored(revision int64) error {
 var markRecopy = mark.Rare("the source compacts past a copy, and another snapshot is taken")
 
 // handleCancel returns the error for a watch that the source has cancelled.
-func (p *watchReplicator) handleCancel(r *pb.WatchResponse) error {
+func (w *watchReplicator) handleCancel(r *pb.WatchResponse) error {
 	compacted := r.GetCompactRevision()
 	if compacted == 0 {
-		p.failOver(p.feedEndpoint)
-		return fmt.Errorf("%s has ended the watch: %s", p.feedEndpoint, r.GetCancelReason())
+		w.failOver(w.feedEndpoint)
+		return fmt.Errorf("%s has ended the watch: %s", w.feedEndpoint, r.GetCancelReason())
 	}
-	p.compacted = max(p.compacted, compacted)
+	w.compacted = max(w.compacted, compacted)
 	switch {
-	case compacted <= p.after+1: // only the repeated revision is gone; the next watch skips it
+	case compacted <= w.after+1: // only the repeated revision is gone; the next watch skips it
 		return errRetry
-	case p.state().Phase == statemachine.Copying:
+	case w.state().Phase == statemachine.Copying:
 		markRecopy.Hit()
-		p.needsRecopy = true
+		w.needsRecopy = true
 		return errRetry
 	}
 	return errDiverged(fmt.Sprintf("the source has compacted to revision %d, but the shadow is only "+
-		"at %d", compacted, p.after))
+		"at %d", compacted, w.after))
 }

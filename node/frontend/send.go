@@ -25,8 +25,8 @@ type outboundMessage struct {
 	compressed *bytes.Buffer
 }
 
-func (s *outboundMessage) begin(m Message, compressed bool) error {
-	*s = outboundMessage{message: m, prefix: rpc.Prefix(m.remaining, compressed)}
+func (o *outboundMessage) begin(m Message, compressed bool) error {
+	*o = outboundMessage{message: m, prefix: rpc.Prefix(m.remaining, compressed)}
 	if m.framed {
 		return nil
 	}
@@ -35,7 +35,7 @@ func (s *outboundMessage) begin(m Message, compressed bool) error {
 			"grpc: trying to send message larger than max (%d vs. %d); use a limit, or RangeStream",
 			m.remaining, uint32(math.MaxUint32))
 	}
-	s.unsentPrefix = s.prefix[:]
+	o.unsentPrefix = o.prefix[:]
 	return nil
 }
 
@@ -53,16 +53,16 @@ func (s *Stream) Send(m Message) (err error) {
 
 // compressChunk compresses a chunk of the response. Nothing can be sent until the compressed size
 // is known.
-func (s *outboundMessage) compressChunk() error {
-	if err := s.message.WriteSome(s.compressor); err != nil || s.message.remaining > 0 {
+func (o *outboundMessage) compressChunk() error {
+	if err := o.message.WriteSome(o.compressor); err != nil || o.message.remaining > 0 {
 		return err
 	}
-	err := s.compressor.Close()
-	s.message.Free()
+	err := o.compressor.Close()
+	o.message.Free()
 	if err != nil {
 		return compressionError(err)
 	}
-	return s.begin(Whole(mem.BufferSlice{mem.SliceBuffer(s.compressed.Bytes())}), true)
+	return o.begin(Whole(mem.BufferSlice{mem.SliceBuffer(o.compressed.Bytes())}), true)
 }
 
 func compressionError(err error) error {

@@ -207,7 +207,7 @@ func (l *Lessor) Hold(now port.Instant, id int64) {
 }
 
 // expiry returns the time at which the lease is revoked.
-func (e *lease) expiry() port.Instant { return max(e.deadline, e.heldUntil) }
+func (l *lease) expiry() port.Instant { return max(l.deadline, l.heldUntil) }
 
 // Clearing begins a checkpoint reset: the caller then proposes a checkpoint of 0. It returns a
 // token for Cleared, or 0 if a reset is already pending.

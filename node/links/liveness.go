@@ -15,22 +15,22 @@ type liveness struct {
 	firstRefusalAt port.Instant
 }
 
-func (p *liveness) recordFailure(now port.Instant, reason Failure) {
+func (l *liveness) recordFailure(now port.Instant, reason Failure) {
 	if reason != NobodyListens {
-		p.refusals = 0
+		l.refusals = 0
 		return
 	}
-	if p.refusals == 0 {
-		p.firstRefusalAt = now
+	if l.refusals == 0 {
+		l.firstRefusalAt = now
 	}
-	p.refusals++
+	l.refusals++
 }
 
 // recordDisconnect records that the last connection has closed. Refusals that began over maxAge
 // ago, while the peer was connected, are no evidence of an exit.
-func (p *liveness) recordDisconnect(now port.Instant, maxAge time.Duration) {
-	if p.refusals > 0 && now.Sub(p.firstRefusalAt) > maxAge {
-		p.wasConnected = false
+func (l *liveness) recordDisconnect(now port.Instant, maxAge time.Duration) {
+	if l.refusals > 0 && now.Sub(l.firstRefusalAt) > maxAge {
+		l.wasConnected = false
 	}
 }
 

@@ -48,15 +48,15 @@ func StateAt(config node.Config, ports node.Ports, at Moment) (*statemachine.Mac
 
 // replayTo implements StateAt. The result has lost values only if no snapshot yields a complete
 // state.
-func (c *replayer) replayTo(at Moment) (*replay, error) {
-	snapshots, err := snapshot.List(c.ports.SnapshotDisk)
+func (re *replayer) replayTo(at Moment) (*replay, error) {
+	snapshots, err := snapshot.List(re.ports.SnapshotDisk)
 	if err != nil {
 		return nil, err
 	}
 	if !at.Time.IsZero() {
-		at.Index, err = c.indexAtTime(at.Time, snapshots)
+		at.Index, err = re.indexAtTime(at.Time, snapshots)
 		if err != nil {
-			return nil, c.withTimelineHint(err, at.Index)
+			return nil, re.withTimelineHint(err, at.Index)
 		}
 	}
 	// Try the newest snapshot before the target first. If it or the WAL after it is damaged, an
@@ -65,10 +65,10 @@ func (c *replayer) replayTo(at Moment) (*replay, error) {
 	var lossy *snapshot.Info   // newest snapshot that reaches the target with lost values
 	var loss statemachine.Loss // of the last replay that reached the target
 	for _, start := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
-		if c.likelyReferencesLoss(start, loss) {
+		if re.likelyReferencesLoss(start, loss) {
 			continue
 		}
-		r, err := replayFromSnapshotTo(c, start, newestSnapshotEnd(snapshots), at)
+		r, err := replayFromSnapshotTo(re, start, newestSnapshotEnd(snapshots), at)
 		if r != nil {
 			if loss, err = r.findLostValues(); err == nil && !loss.Any() {
 				return r, nil
@@ -86,7 +86,7 @@ func (c *replayer) replayTo(at Moment) (*replay, error) {
 		}
 	}
 	if lossy != nil {
-		return replayFromSnapshotTo(c, *lossy, newestSnapshotEnd(snapshots), at)
+		return replayFromSnapshotTo(re, *lossy, newestSnapshotEnd(snapshots), at)
 	}
 	// from the start of the WAL, which is tried last
 	if last := len(errs) - 1; last >= 0 && errors.Is(errs[last], wal.ErrGone) {
@@ -105,11 +105,11 @@ var (
 
 // withTimelineHint adds to errNoTimestamps the revision that this member had at the time. Other
 // members' data may be no more precise, and the operator may know that this member was up to date.
-func (c *replayer) withTimelineHint(err error, index uint64) error {
+func (re *replayer) withTimelineHint(err error, index uint64) error {
 	if !errors.Is(err, errNoTimestamps) {
 		return err
 	}
-	r, replayErr := c.replayTo(Moment{Index: index})
+	r, replayErr := re.replayTo(Moment{Index: index})
 	if replayErr != nil {
 		return err
 	}
@@ -122,8 +122,8 @@ func (c *replayer) withTimelineHint(err error, index uint64) error {
 // a later one that was proposed before t. The timeline alone is not enough, as the member may have
 // lagged, been stopped, or recorded none. So the next write must have a later timestamp. With
 // errNoTimestamps, it returns the last index that is certain.
-func (c *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, error) {
-	marks, err := timeline.Read(c.ports.SnapshotDisk)
+func (re *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, error) {
+	marks, err := timeline.Read(re.ports.SnapshotDisk)
 	if err != nil {
 		return 0, err
 	}
@@ -138,12 +138,12 @@ func (c *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, 
 	index, last := checkpoint.Index, checkpoint.Index
 	newest := newestSnapshotEnd(snapshots)
 	var uncertainty error // why entries after index may also precede t
-	err = wal.ReplayAfter(c.ports.WALDisk, checkpoint.Index, newest, func(e *raftpb.Entry) error {
+	err = wal.ReplayAfter(re.ports.WALDisk, checkpoint.Index, newest, func(e *raftpb.Entry) error {
 		if e.GetIndex() != last+1 {
 			uncertainty = cmp.Or(uncertainty, errReplacedBySnapshot)
 		}
 		last = e.GetIndex()
-		batch, err := decodeEntry(e, c.config.KnownFormat)
+		batch, err := decodeEntry(e, re.config.KnownFormat)
 		switch {
 		case err != nil:
 			return err
@@ -241,8 +241,8 @@ func replayFromSnapshotTo(c *replayer, start snapshot.Info, newest wal.LogEnd, a
 
 // snapshotIdentity returns the owner of a snapshot. It returns wal.ErrIdentity if the WAL has
 // another owner.
-func (c *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
-	r, err := snapshot.Open(c.ports.SnapshotDisk, info.Index, info.Term)
+func (re *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
+	r, err := snapshot.Open(re.ports.SnapshotDisk, info.Index, info.Term)
 	if err != nil {
 		return wal.Identity{}, err
 	}
@@ -251,7 +251,7 @@ func (c *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
 		return id, err
 	}
 	// Other WAL errors surface during the replay.
-	if log, _, _, err := wal.Whose(c.ports.WALDisk); err == nil && log != id {
+	if log, _, _, err := wal.Whose(re.ports.WALDisk); err == nil && log != id {
 		return id, fmt.Errorf("%w: the WAL belongs to cluster %x member %x, but %s to cluster %x "+
 			"member %x: specify the directories of the same member",
 			wal.ErrIdentity, log.Cluster, log.Member, info.Name, id.Cluster, id.Member)
@@ -261,11 +261,11 @@ func (c *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
 
 // likelyReferencesLoss reports whether a snapshot is at or after the oldest lost value's revision.
 // Such snapshots are skipped, because trying hundreds would be slow.
-func (c *replayer) likelyReferencesLoss(info snapshot.Info, loss statemachine.Loss) bool {
+func (re *replayer) likelyReferencesLoss(info snapshot.Info, loss statemachine.Loss) bool {
 	if !loss.Any() || info.Index == 0 {
 		return false
 	}
-	later, _ := isAfterTarget(c, info, Moment{Revision: loss.Values[0].Revision.Main - 1})
+	later, _ := isAfterTarget(re, info, Moment{Revision: loss.Values[0].Revision.Main - 1})
 	return later
 }
 

@@ -80,8 +80,8 @@ func replayMember(config node.Config, ports node.Ports) (*replayedMember, error)
 
 // applyTo applies an entry to an offline state machine, as a running member would, stopping at
 // revision until.
-func (c *replayer) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
-	envelope, err := decodeEntry(e, c.config.KnownFormat)
+func (re *replayer) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
+	envelope, err := decodeEntry(e, re.config.KnownFormat)
 	if err != nil {
 		return err
 	}

@@ -51,10 +51,10 @@ func newReplayer(config node.Config, ports node.Ports) (*replayer, error) {
 }
 
 // replayFrom starts a replay at a snapshot. Values in a truncated or missing file count as damaged.
-func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
-	disk := c.ports.SnapshotDisk
-	r := &replay{replayer: c, machine: statemachine.New(), start: start}
-	r.scratch.create = c.ports.Scratch
+func (re *replayer) replayFrom(start snapshot.Info) (*replay, error) {
+	disk := re.ports.SnapshotDisk
+	r := &replay{replayer: re, machine: statemachine.New(), start: start}
+	r.scratch.create = re.ports.Scratch
 	var id wal.Identity
 	if start.Index > 0 {
 		file, err := snapshot.OpenMarked(disk, start.Index, start.Term)
@@ -77,10 +77,10 @@ func (c *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 		return r, nil
 	}
 	mark := wal.SnapshotMark{Index: start.Index, Term: start.Term}
-	r.machine, _, err = snapshot.LoadWith(disk, mark, c.config.KnownFormat, r.valueStorage())
+	r.machine, _, err = snapshot.LoadWith(disk, mark, re.config.KnownFormat, r.valueStorage())
 	if err != nil {
 		r.close()
-		return nil, c.config.ExplainOutdated(err)
+		return nil, re.config.ExplainOutdated(err)
 	}
 	return r, nil
 }
@@ -138,16 +138,16 @@ func (r *replay) apply(e *raftpb.Entry, until int64) error {
 }
 
 // replayLog loads the WAL's snapshot, and applies all entries after it.
-func (c *replayer) replayLog(log *wal.Recovered) (*replay, error) {
+func (re *replayer) replayLog(log *wal.Recovered) (*replay, error) {
 	var start snapshot.Info
 	if s := log.Snapshot; s != nil {
 		start = snapshot.Info{Index: s.Index, Term: s.Term}
 	}
-	r, err := c.replayFrom(start)
+	r, err := re.replayFrom(start)
 	if err != nil {
 		return nil, fmt.Errorf("load the snapshot: %w", err)
 	}
-	err = errors.Join(node.CheckRecovered(log, r.machine), c.config.CheckReadable(log.Entries))
+	err = errors.Join(node.CheckRecovered(log, r.machine), re.config.CheckReadable(log.Entries))
 	for i := 0; err == nil && i < len(log.Entries); i++ {
 		err = r.apply(log.Entries[i], math.MaxInt64)
 	}

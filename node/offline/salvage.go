@@ -93,32 +93,32 @@ var markSalvageStopsEarly = mark.Staged("a salvage stops before an entry that de
 
 // salvageFrom replays from a snapshot, or from the start of the WAL if start is zero. It stops
 // before end, unless that is nil.
-func (c *replayer) salvageFrom(
+func (re *replayer) salvageFrom(
 	start snapshot.Info, newest wal.LogEnd, end *unreplayableEntry,
 ) (_ *Salvage, err error) {
 	s := &Salvage{}
 	if start.Index > 0 {
-		id, err := c.snapshotIdentity(start)
+		id, err := re.snapshotIdentity(start)
 		if err != nil {
 			return nil, err
 		}
 		s.Member = port.MemberID(id.Member)
 		s.Cluster = id.Cluster
 	}
-	s.state, err = c.replayFrom(start)
+	s.state, err = re.replayFrom(start)
 	if err != nil {
 		return nil, err
 	}
 	machine := s.state.machine
 	var lastAttempted uint64
-	log, err := wal.SalvageAfter(c.ports.WALDisk, start.Index, newest, func(e *raftpb.Entry) error {
+	log, err := wal.SalvageAfter(re.ports.WALDisk, start.Index, newest, func(e *raftpb.Entry) error {
 		if end != nil && e.GetIndex() >= end.index {
 			return nil // keep reading, to find the highest term
 		}
 		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
 			return fmt.Errorf("%w: entries %d to %d are missing", wal.ErrCorrupt, last+1, e.GetIndex()-1)
 		}
-		if err := c.config.CheckReadable([]*raftpb.Entry{e}); err != nil {
+		if err := re.config.CheckReadable([]*raftpb.Entry{e}); err != nil {
 			return err
 		}
 		lastAttempted = e.GetIndex()
@@ -132,7 +132,7 @@ func (c *replayer) salvageFrom(
 	if errors.As(err, new(*statemachine.ValueError)) {
 		markSalvageStopsEarly.Hit()
 		s.Close()
-		return c.salvageFrom(start, newest, &unreplayableEntry{lastAttempted, err})
+		return re.salvageFrom(start, newest, &unreplayableEntry{lastAttempted, err})
 	}
 	s.Damage = errors.Join(err, log.Damage) // entries applied before an error are intact
 	if end != nil {

@@ -13,16 +13,16 @@ import (
 
 // scratchValues returns value files that vanish with the process, and a function that frees them.
 // Where no temporary file can be created, as in a read-only container, values stay in memory.
-func (c *replayer) scratchValues() (statemachine.Outside, func(), error) {
-	disk := &scratchDisk{create: c.ports.Scratch, files: map[string]port.File{}}
+func (re *replayer) scratchValues() (statemachine.Outside, func(), error) {
+	disk := &scratchDisk{create: re.ports.Scratch, files: map[string]port.File{}}
 	if !disk.writable() {
 		return statemachine.Outside{}, func() {}, nil
 	}
-	files, err := node.OpenValues(c.config, disk)
+	files, err := node.OpenValues(re.config, disk)
 	if err != nil {
 		return statemachine.Outside{}, nil, err
 	}
-	outside := node.OutsideOf(&c.config.Limits, files)
+	outside := node.OutsideOf(&re.config.Limits, files)
 	outside.Filed = true
 	return outside, func() { _ = files.Undo() }, nil // the content is no longer needed
 }

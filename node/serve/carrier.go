@@ -74,14 +74,14 @@ func New(c Config) *Carrier {
 }
 
 // semaphoreFor returns the semaphore for work of an effort, or nil if it needs no permit.
-func (k *Carrier) semaphoreFor(e call.Effort) *semaphore {
+func (ca *Carrier) semaphoreFor(e call.Effort) *semaphore {
 	switch e {
 	case call.Long:
-		return &k.long
+		return &ca.long
 	case call.Hashing:
-		return &k.hashing
+		return &ca.hashing
 	case call.Backup:
-		return &k.backups
+		return &ca.backups
 	}
 	return nil
 }
@@ -112,8 +112,8 @@ func (m *Method) newJob() job {
 }
 
 // Open initializes c as a call of m. It may then be woken, but does not run before Begin.
-func (k *Carrier) Open(c *Call, m *Method, caller call.Caller, link Link) {
-	c.carrier, c.link, c.job, c.caller = k, link, m.newJob(), caller
+func (ca *Carrier) Open(c *Call, m *Method, caller call.Caller, link Link) {
+	c.carrier, c.link, c.job, c.caller = ca, link, m.newJob(), caller
 	c.caller.Patience, c.caller.Pace, c.client = c, c, caller.Client()
 	c.jobPool = m.Spare
 	c.waits = c.waitsBuf[:0]
@@ -124,18 +124,18 @@ func (k *Carrier) Open(c *Call, m *Method, caller call.Caller, link Link) {
 // member at once. By then each call has read its request, if that has arrived. The exception is a
 // call with buffered responses (call.Caller.Copies), which is always offloaded. waits is a scratch
 // buffer, and is returned.
-func (k *Carrier) Begin(calls []*Call, waits []call.Wait) []call.Wait {
+func (ca *Carrier) Begin(calls []*Call, waits []call.Wait) []call.Wait {
 	waits = waits[:0]
 	for _, c := range calls {
 		c.offloaded = c.caller.Copies > 0
 		if c.offloaded {
-			k.Host.Aside(c)
+			ca.Host.Aside(c)
 			continue
 		}
 		waits = c.run(waits)
 	}
 	if len(waits) > 0 {
-		k.Member.Ask(waits)
+		ca.Member.Ask(waits)
 	}
 	clear(waits)
 	return waits
@@ -143,14 +143,14 @@ func (k *Carrier) Begin(calls []*Call, waits []call.Wait) []call.Wait {
 
 // Waiting returns the clients that wait for a permit: for long work, a backup, or to send a large
 // response. The longest waiting is first.
-func (k *Carrier) Waiting() []Queue {
-	all := k.sending.appendWaiting(k.backups.appendWaiting(k.long.appendWaiting(nil)))
+func (ca *Carrier) Waiting() []Queue {
+	all := ca.sending.appendWaiting(ca.backups.appendWaiting(ca.long.appendWaiting(nil)))
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Oldest, a.Oldest) })
 	return all
 }
 
 // PlacesTaken returns how many calls hold or await a permit.
-func (k *Carrier) PlacesTaken() int {
-	return k.long.inUse() + k.hashing.inUse() + k.backups.inUse() + k.sending.inUse() +
-		k.reading.inUse()
+func (ca *Carrier) PlacesTaken() int {
+	return ca.long.inUse() + ca.hashing.inUse() + ca.backups.inUse() + ca.sending.inUse() +
+		ca.reading.inUse()
 }

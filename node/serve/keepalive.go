@@ -108,9 +108,9 @@ func (k *keepAliveJob) release(*Call) {
 type streamBase struct{ opened bool }
 
 // open admits the stream on its first call.
-func (e *streamBase) open(c *Call, s *call.Stream) (err error) {
-	if !e.opened {
-		e.opened = true
+func (b *streamBase) open(c *Call, s *call.Stream) (err error) {
+	if !b.opened {
+		b.opened = true
 		c.caller, err = c.carrier.Gate.Open(c.caller, c.carrier.Member, s)
 	}
 	return err

@@ -53,24 +53,24 @@ func newCompressor(chunkBytes int) *compressor {
 
 // next returns a chunk's data and its uncompressed size. The data is at most chunkBytes long,
 // unless chunkBytes is tiny.
-func (p *compressor) next(state io.Reader) (data []byte, n int, err error) {
-	p.compressed.Reset()
-	p.encoder.Reset(&p.compressed)
-	for more := true; more && err == nil; more = p.hasSpace(n) {
+func (c *compressor) next(state io.Reader) (data []byte, n int, err error) {
+	c.compressed.Reset()
+	c.encoder.Reset(&c.compressed)
+	for more := true; more && err == nil; more = c.hasSpace(n) {
 		var k int
-		k, err = fill(state, p.raw)
+		k, err = fill(state, c.raw)
 		n += k
-		_, _ = p.encoder.Write(p.raw[:k]) // writes to a bytes.Buffer cannot fail
-		_ = p.encoder.Flush()
+		_, _ = c.encoder.Write(c.raw[:k]) // writes to a bytes.Buffer cannot fail
+		_ = c.encoder.Flush()
 	}
-	_ = p.encoder.Close()
-	return bytes.Clone(p.compressed.Bytes()), n, err
+	_ = c.encoder.Close()
+	return bytes.Clone(c.compressed.Bytes()), n, err
 }
 
 // hasSpace reports whether a chunk with n bytes of content can take another step, even an
 // incompressible one.
-func (p *compressor) hasSpace(n int) bool {
-	return p.compressed.Len()+len(p.raw)+frameOverhead <= p.chunkBytes && n+len(p.raw) <= maxContentBytes
+func (c *compressor) hasSpace(n int) bool {
+	return c.compressed.Len()+len(c.raw)+frameOverhead <= c.chunkBytes && n+len(c.raw) <= maxContentBytes
 }
 
 type decompressor struct {
@@ -93,14 +93,14 @@ func newDecompressor() *decompressor {
 var errDamaged = errors.New("a chunk of the snapshot is damaged")
 
 // decompress returns a chunk's content, which is valid until the next call.
-func (u *decompressor) decompress(data []byte) ([]byte, error) {
+func (d *decompressor) decompress(data []byte) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, errDamaged // the decoder would accept empty input
 	}
-	content, err := u.decoder.DecodeAll(data, u.content[:0])
+	content, err := d.decoder.DecodeAll(data, d.content[:0])
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
-	u.content = content
+	d.content = content
 	return content, nil
 }

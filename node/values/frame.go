@@ -26,27 +26,27 @@ type location struct {
 }
 
 // checksum returns the CRC of a frame, excluding its CRC field.
-func (p location) checksum(frame []byte) uint32 {
+func (l location) checksum(frame []byte) uint32 {
 	var salt [32]byte
-	order.PutUint64(salt[:], p.id.Cluster)
-	order.PutUint64(salt[8:], p.id.Member)
-	order.PutUint64(salt[16:], uint64(p.number))
-	order.PutUint64(salt[24:], uint64(p.offset))
+	order.PutUint64(salt[:], l.id.Cluster)
+	order.PutUint64(salt[8:], l.id.Member)
+	order.PutUint64(salt[16:], uint64(l.number))
+	order.PutUint64(salt[24:], uint64(l.offset))
 	return crc32.Update(crc32.Checksum(salt[:], castagnoli), castagnoli, frame[4:])
 }
 
 // seal fills in the header of a frame whose payload is complete.
-func (p location) seal(frame []byte, kind byte) {
+func (l location) seal(frame []byte, kind byte) {
 	order.PutUint32(frame[4:], uint32(len(frame)-frameBytes))
 	frame[8] = kind
-	order.PutUint32(frame, p.checksum(frame))
+	order.PutUint32(frame, l.checksum(frame))
 }
 
 // intact reports whether frame has the right length and checksum for this location.
-func (p location) intact(frame []byte) bool {
+func (l location) intact(frame []byte) bool {
 	return len(frame) >= frameBytes &&
 		uint64(order.Uint32(frame[4:])) == uint64(len(frame)-frameBytes) &&
-		order.Uint32(frame) == p.checksum(frame)
+		order.Uint32(frame) == l.checksum(frame)
 }
 
 // appendHeader appends the first frame of a file.

@@ -84,24 +84,24 @@ func inspect(d port.Disk, visit func(Record) error) (*Summary, error) {
 }
 
 // summary replays the segments, and summarizes the result. old lists the earlier segments.
-func (p *replay) summary(old []segment) (*Summary, error) {
-	if err := p.run(); err != nil {
+func (re *replay) summary(old []segment) (*Summary, error) {
+	if err := re.run(); err != nil {
 		return nil, err
 	}
-	if err := p.file.Close(); err != nil {
+	if err := re.file.Close(); err != nil {
 		return nil, fmt.Errorf("wal: close: %w", err)
 	}
-	s := &Summary{Identity: p.header.id, Incarnation: p.incarnation, Term: p.state.term, Vote: p.state.vote, Commit: p.state.commit,
-		Snapshot: p.state.snapshot, Entries: uint64(len(p.entries)), LastIndex: p.state.last, LastTerm: p.state.lastTerm, Batch: p.batch, TornBytes: p.dirtyEnd - p.end}
+	s := &Summary{Identity: re.header.id, Incarnation: re.incarnation, Term: re.state.term, Vote: re.state.vote, Commit: re.state.commit,
+		Snapshot: re.state.snapshot, Entries: uint64(len(re.entries)), LastIndex: re.state.last, LastTerm: re.state.lastTerm, Batch: re.batch, TornBytes: re.dirtyEnd - re.end}
 	for i := range old {
 		s.History = append(s.History, old[i].name())
 	}
-	for i := range p.segments {
-		s.Segments = append(s.Segments, p.segments[i].name())
-		s.Stop = Place{p.segments[i].name(), p.end}
+	for i := range re.segments {
+		s.Segments = append(s.Segments, re.segments[i].name())
+		s.Stop = Place{re.segments[i].name(), re.end}
 	}
-	if len(p.entries) > 0 {
-		s.FirstIndex = p.entries[0].GetIndex()
+	if len(re.entries) > 0 {
+		s.FirstIndex = re.entries[0].GetIndex()
 	}
 	return s, nil
 }

@@ -78,20 +78,20 @@ func (exam *Examination) examineSegment(d port.Disk, s segment, nextSeq uint64, 
 }
 
 // replaySingle replays p's only segment.
-func (p *replay) replaySingle(nextSeq uint64) error {
-	r, err := p.open(&p.segments[0])
+func (re *replay) replaySingle(nextSeq uint64) error {
+	r, err := re.open(&re.segments[0])
 	if err != nil {
 		return err
 	}
 	defer r.file.Close() // read-only, so a Close error is harmless
-	stopOffset, err := p.readHeader(r, 0, 0)
+	stopOffset, err := re.readHeader(r, 0, 0)
 	if err == nil {
-		stopOffset, err = p.replayRecords(r, &p.segments[0], stopOffset)
+		stopOffset, err = re.replayRecords(r, &re.segments[0], stopOffset)
 	}
 	if err != nil || nextSeq == 0 {
 		return err
 	}
-	nextReader, err := openSegment(p.disk, nextSeq)
+	nextReader, err := openSegment(re.disk, nextSeq)
 	if err != nil {
 		return err
 	}
@@ -104,9 +104,9 @@ func (p *replay) replaySingle(nextSeq uint64) error {
 	switch {
 	case err != nil || reason != "":
 		return err
-	case rec.chain != p.syncedCRC || rec.batch != p.batch:
-		return &CorruptError{File: r.name, Offset: stopOffset, Reason: endsEarlyReason(nextReader.name, rec.batch, p.batch)}
-	case !p.state.equal(&h.state) || h.incarnation < p.incarnation || h.id != p.header.id:
+	case rec.chain != re.syncedCRC || rec.batch != re.batch:
+		return &CorruptError{File: r.name, Offset: stopOffset, Reason: endsEarlyReason(nextReader.name, rec.batch, re.batch)}
+	case !re.state.equal(&h.state) || h.incarnation < re.incarnation || h.id != re.header.id:
 		return &CorruptError{File: nextReader.name, Reason: "segment header contradicts the segment before"}
 	}
 	return nil

@@ -77,27 +77,27 @@ func ReplayAfter(
 // emitUncommitted emits the uncommitted entries, unless the WAL has another term at the committed
 // entry. In that case a leader had replaced them, and that write was lost, or had yet to follow its
 // snapshot.
-func (p *replay) emitUncommitted(committed LogEnd) error {
+func (re *replay) emitUncommitted(committed LogEnd) error {
 	mark := SnapshotMark{Index: committed.Index, Term: committed.Term}
-	if mark.Term != 0 && mark.Index <= p.state.last && p.state.contradicts(&mark) {
+	if mark.Term != 0 && mark.Index <= re.state.last && re.state.contradicts(&mark) {
 		return nil
 	}
-	return p.emitEntries(math.MaxUint64)
+	return re.emitEntries(math.MaxUint64)
 }
 
 // emitEntries emits the entries up to an index, and drops them.
-func (p *replay) emitEntries(upTo uint64) error {
-	if p.emit == nil {
+func (re *replay) emitEntries(upTo uint64) error {
+	if re.emit == nil {
 		return nil
 	}
 	n := 0
-	for ; n < len(p.entries) && p.entries[n].GetIndex() <= upTo; n++ {
-		if err := p.emit(p.entries[n]); err != nil {
+	for ; n < len(re.entries) && re.entries[n].GetIndex() <= upTo; n++ {
+		if err := re.emit(re.entries[n]); err != nil {
 			return err
 		}
 	}
 	if n > 0 {
-		p.dropEntries(p.entries[n-1].GetIndex(), false)
+		re.dropEntries(re.entries[n-1].GetIndex(), false)
 	}
 	return nil
 }

@@ -182,9 +182,9 @@ func (l *Log) startIncarnation() error {
 	return l.writeAndSync()
 }
 
-func (p *replay) recovered(incarnation uint64, tornBytes int64) *Recovered {
-	r := &Recovered{Entries: p.entries, Incarnation: incarnation, CutBytes: tornBytes}
-	s := &p.state
+func (re *replay) recovered(incarnation uint64, tornBytes int64) *Recovered {
+	r := &Recovered{Entries: re.entries, Incarnation: incarnation, CutBytes: tornBytes}
+	s := &re.state
 	if s.hasHardState {
 		term, vote, commit := s.term, s.vote, s.commit
 		r.HardState = &raftpb.HardState{Term: &term, Vote: &vote, Commit: &commit}
@@ -193,6 +193,6 @@ func (p *replay) recovered(incarnation uint64, tornBytes int64) *Recovered {
 		r.Snapshot = &SnapshotMark{Index: s.snapshot.Index, Term: s.snapshot.Term, ConfState: append([]byte(nil), s.snapshot.ConfState...)}
 	}
 	r.Empty = r.HardState == nil && r.Snapshot == nil && s.last == 0
-	r.None = len(p.segments) == 0
+	r.None = len(re.segments) == 0
 	return r
 }

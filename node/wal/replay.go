@@ -91,33 +91,33 @@ func listSegments(d port.Disk) (segments []segment, temps []string, err error) {
 }
 
 // run replays all segments. On success, file is left open.
-func (p *replay) run() (err error) {
+func (re *replay) run() (err error) {
 	var stopOffset int64 // where reading of the previous segment stopped
-	for i := range p.segments {
-		s := &p.segments[i]
-		p.current = i
-		r, err := p.open(s)
+	for i := range re.segments {
+		s := &re.segments[i]
+		re.current = i
+		r, err := re.open(s)
 		if err != nil {
 			return err
 		}
-		if i == len(p.segments)-1 {
-			p.uncacheTail(r)
+		if i == len(re.segments)-1 {
+			re.uncacheTail(r)
 		}
-		off, err := p.readHeader(r, i, stopOffset)
+		off, err := re.readHeader(r, i, stopOffset)
 		if err == nil {
-			stopOffset, err = p.replayRecords(r, s, off)
+			stopOffset, err = re.replayRecords(r, s, off)
 		}
-		if err == nil && i == len(p.segments)-1 {
-			p.file = r.file
-			if err = p.checkTail(r, stopOffset); err == nil && p.emit == nil && p.skipThrough != math.MaxUint64 {
-				err = p.checkFirstEntry()
+		if err == nil && i == len(re.segments)-1 {
+			re.file = r.file
+			if err = re.checkTail(r, stopOffset); err == nil && re.emit == nil && re.skipThrough != math.MaxUint64 {
+				err = re.checkFirstEntry()
 			}
 			if err == nil {
-				err = p.checkWatermark(r, stopOffset)
+				err = re.checkWatermark(r, stopOffset)
 			}
 		}
-		if err != nil || r.file != p.file {
-			p.file = nil
+		if err != nil || r.file != re.file {
+			re.file = nil
 			if e := r.file.Close(); e != nil && err == nil {
 				err = fmt.Errorf("wal: close %s: %w", r.name, e)
 			}
@@ -132,10 +132,10 @@ func (p *replay) run() (err error) {
 // uncacheTail evicts the pages that are not known to be durable, so that they are read from the
 // disk. After a failed fsync, Linux marks pages clean but still serves them. If startup accepted
 // such a batch, it would append after a hole, as no later fsync writes those pages.
-func (p *replay) uncacheTail(r *reader) {
+func (re *replay) uncacheTail(r *reader) {
 	var from int64
-	if p.watermark != nil && p.watermark.Seq == r.seq {
-		from = p.watermark.Offset &^ (pageBytesMax - 1)
+	if re.watermark != nil && re.watermark.Seq == r.seq {
+		from = re.watermark.Offset &^ (pageBytesMax - 1)
 	}
 	port.Uncache(r.file, from, r.size-from)
 }
@@ -143,20 +143,20 @@ func (p *replay) uncacheTail(r *reader) {
 // pageBytesMax is the largest page size of a page cache, which evicts only whole pages.
 const pageBytesMax = 2 << 20
 
-func (p *replay) open(s *segment) (*reader, error) {
-	r, err := openSegment(p.disk, s.seq)
+func (re *replay) open(s *segment) (*reader, error) {
+	r, err := openSegment(re.disk, s.seq)
 	if err != nil {
 		return nil, err
 	}
 	s.size = r.size
-	r.readBytes = p.readBytes
-	r.salvage = p.salvage
+	r.readBytes = re.readBytes
+	r.salvage = re.salvage
 	return r, nil
 }
 
 // readHeader reads segment i's header, and checks that it continues the previous segment, which was
 // read up to stopOffset.
-func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err error) {
+func (re *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err error) {
 	corrupt := func(reason string) (int64, error) {
 		return 0, &CorruptError{File: r.name, Reason: reason}
 	}
@@ -175,179 +175,179 @@ func (p *replay) readHeader(r *reader, i int, stopOffset int64) (next int64, err
 	if reason != "" || h.seq != r.seq {
 		return corrupt(reason + " (or of another segment)")
 	}
-	if p.id != nil && h.id != *p.id {
+	if re.id != nil && h.id != *re.id {
 		return 0, fmt.Errorf("%w: %s belongs to cluster %x member %x, not cluster %x member %x", ErrIdentity, r.name,
-			h.id.Cluster, h.id.Member, p.id.Cluster, p.id.Member)
+			h.id.Cluster, h.id.Member, re.id.Cluster, re.id.Member)
 	}
 	if i == 0 {
-		p.state = h.state
-		p.incarnation = h.incarnation
-		p.batch = rec.batch
-		p.firstBatch = rec.batch
+		re.state = h.state
+		re.incarnation = h.incarnation
+		re.batch = rec.batch
+		re.firstBatch = rec.batch
 	} else {
-		if rec.chain != p.syncedCRC || rec.batch != p.batch {
+		if rec.chain != re.syncedCRC || rec.batch != re.batch {
 			// The header refers to missing batches: the previous segment ends too early.
-			if p.readErr != nil {
-				return 0, p.readErr
+			if re.readErr != nil {
+				return 0, re.readErr
 			}
-			return 0, &CorruptError{File: p.segments[i-1].name(), Offset: stopOffset,
-				Reason: endsEarlyReason(r.name, rec.batch, p.batch)}
+			return 0, &CorruptError{File: re.segments[i-1].name(), Offset: stopOffset,
+				Reason: endsEarlyReason(r.name, rec.batch, re.batch)}
 		}
-		if !p.state.equal(&h.state) || h.incarnation < p.incarnation || h.id != p.header.id {
+		if !re.state.equal(&h.state) || h.incarnation < re.incarnation || h.id != re.header.id {
 			return corrupt("segment header contradicts the segments before")
 		}
-		p.incarnation = h.incarnation
+		re.incarnation = h.incarnation
 	}
 	createdSize := h.size
 	if createdSize == 0 {
-		createdSize = p.legacySize
+		createdSize = re.legacySize
 	}
 	if r.size < createdSize {
 		return 0, &CorruptError{File: r.name, Offset: r.size, Reason: fmt.Sprintf("the file ends here, but was created with %d bytes", createdSize)}
 	}
-	p.segments[i].prevIndex = h.state.last
-	p.segments[i].prevTerm = h.state.lastTerm
-	p.header = h
-	p.syncedCRC = rec.crc
-	p.pending = p.pending[:0]
+	re.segments[i].prevIndex = h.state.last
+	re.segments[i].prevTerm = h.state.lastTerm
+	re.header = h
+	re.syncedCRC = rec.crc
+	re.pending = re.pending[:0]
 	next = recordBytes(len(rec.payload))
-	p.headerEnd = next
-	if err := p.matchWatermark(r, 0); err != nil {
+	re.headerEnd = next
+	if err := re.matchWatermark(r, 0); err != nil {
 		return 0, err
 	}
-	return next, p.visitRecord(r, &rec)
+	return next, re.visitRecord(r, &rec)
 }
 
 // matchWatermark checks the CRC against the watermark, if replay has just reached it. The header or
 // complete batch that was just read starts at off.
-func (p *replay) matchWatermark(r *reader, off int64) error {
-	watermark := p.watermark
-	if watermark == nil || r.seq != watermark.Seq || p.batch != watermark.Batch {
+func (re *replay) matchWatermark(r *reader, off int64) error {
+	watermark := re.watermark
+	if watermark == nil || r.seq != watermark.Seq || re.batch != watermark.Batch {
 		return nil
 	}
-	if p.syncedCRC != watermark.CRC {
+	if re.syncedCRC != watermark.CRC {
 		return &CorruptError{File: r.name, Offset: off, Other: true, Reason: fmt.Sprintf("batch %d is not the "+
 			"one that this member wrote: the WAL is from another member or another point in time",
 			watermark.Batch)}
 	}
-	p.watermarkSeen = true
+	re.watermarkSeen = true
 	return nil
 }
 
 // replayRecords replays a segment from off up to the first invalid record.
-func (p *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset int64, err error) {
-	chain := p.syncedCRC
+func (re *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset int64, err error) {
+	chain := re.syncedCRC
 	for {
 		rec, ok, err := r.record(off)
-		p.readErr = nil
-		if err != nil && p.salvage && p.current < len(p.segments)-1 {
-			p.readErr, err = err, nil // it may be the unused tail; the next header decides
+		re.readErr = nil
+		if err != nil && re.salvage && re.current < len(re.segments)-1 {
+			re.readErr, err = err, nil // it may be the unused tail; the next header decides
 		}
 		if err != nil || !ok {
 			return off, err
 		}
-		if rec.chain != chain || rec.batch != p.batch+1 || rec.kind == kindHeader {
+		if rec.chain != chain || rec.batch != re.batch+1 || rec.kind == kindHeader {
 			// A crash cannot leave a valid record out of order, as old bytes are zeroed before any
 			// new write.
-			return 0, &CorruptError{File: r.name, Offset: off, Reason: fmt.Sprintf("record of batch %d out of order after batch %d", rec.batch, p.batch)}
+			return 0, &CorruptError{File: r.name, Offset: off, Reason: fmt.Sprintf("record of batch %d out of order after batch %d", rec.batch, re.batch)}
 		}
-		if err := p.visitRecord(r, &rec); err != nil {
+		if err := re.visitRecord(r, &rec); err != nil {
 			return 0, err
 		}
-		p.pending = append(p.pending, rec)
+		re.pending = append(re.pending, rec)
 		chain = rec.crc
 		off += recordBytes(len(rec.payload))
 		if rec.flags&flagLast == 0 {
 			continue
 		}
-		for i := range p.pending {
-			if violation := p.apply(s, &p.pending[i]); violation != "" {
-				return 0, &CorruptError{File: r.name, Offset: p.pending[i].offset, Reason: violation}
+		for i := range re.pending {
+			if violation := re.apply(s, &re.pending[i]); violation != "" {
+				return 0, &CorruptError{File: r.name, Offset: re.pending[i].offset, Reason: violation}
 			}
 		}
-		batchStart := p.pending[0].offset
-		clear(p.pending)
-		p.pending = p.pending[:0]
-		p.batch = rec.batch
-		p.syncedCRC = chain
-		if err := p.matchWatermark(r, batchStart); err != nil {
+		batchStart := re.pending[0].offset
+		clear(re.pending)
+		re.pending = re.pending[:0]
+		re.batch = rec.batch
+		re.syncedCRC = chain
+		if err := re.matchWatermark(r, batchStart); err != nil {
 			return 0, err
 		}
-		if err := p.emitEntries(p.state.commit); err != nil {
+		if err := re.emitEntries(re.state.commit); err != nil {
 			return 0, err
 		}
-		if p.fits != nil {
-			p.fitsErr = p.fits(p.entryBytes)
-			if p.fitsErr != nil {
-				return 0, p.fitsErr
+		if re.fits != nil {
+			re.fitsErr = re.fits(re.entryBytes)
+			if re.fitsErr != nil {
+				return 0, re.fitsErr
 			}
 		}
 	}
 }
 
 // apply applies one record of a complete batch, or returns the rule that it violates.
-func (p *replay) apply(s *segment, rec *record) (violation string) {
+func (re *replay) apply(s *segment, rec *record) (violation string) {
 	b := rec.payload
 	switch rec.kind {
 	case kindEntry:
 		index, term := order.Uint64(b), order.Uint64(b[8:])
-		if violation = p.state.addEntry(index, term); violation != "" {
+		if violation = re.state.addEntry(index, term); violation != "" {
 			return violation
 		}
-		if index <= p.skipThrough {
-			p.dropEntries(0, true) // this entry replaces all later ones
+		if index <= re.skipThrough {
+			re.dropEntries(0, true) // this entry replaces all later ones
 			break
 		}
-		p.entryBytes += int64(len(b) - entryFixedBytes)
+		re.entryBytes += int64(len(b) - entryFixedBytes)
 		keep := 0
-		if len(p.entries) > 0 && index > p.entries[0].GetIndex() {
-			keep = int(index - p.entries[0].GetIndex())
+		if len(re.entries) > 0 && index > re.entries[0].GetIndex() {
+			keep = int(index - re.entries[0].GetIndex())
 		}
-		for _, e := range p.entries[keep:] {
-			p.entryBytes -= int64(len(e.GetData()))
+		for _, e := range re.entries[keep:] {
+			re.entryBytes -= int64(len(e.GetData()))
 		}
-		p.entries = append(p.entries[:keep], p.newEntry(index, term, raftpb.EntryType(rec.sub), b[entryFixedBytes:]))
+		re.entries = append(re.entries[:keep], re.newEntry(index, term, raftpb.EntryType(rec.sub), b[entryFixedBytes:]))
 	case kindSnapshot:
 		m := &SnapshotMark{Index: order.Uint64(b), Term: order.Uint64(b[8:]), ConfState: b[snapshotFixedBytes:]}
-		if violation = p.state.setSnapshot(m, rec.sub&subReset != 0); violation != "" {
+		if violation = re.state.setSnapshot(m, rec.sub&subReset != 0); violation != "" {
 			return violation
 		}
-		if p.emit != nil && rec.sub&subReset == 0 {
+		if re.emit != nil && rec.sub&subReset == 0 {
 			break // the entries are emitted after the batch
 		}
-		p.dropEntries(m.Index, rec.sub&subReset != 0)
+		re.dropEntries(m.Index, rec.sub&subReset != 0)
 	case kindHardState:
-		return p.state.setHardState(order.Uint64(b), order.Uint64(b[8:]), order.Uint64(b[16:]))
+		return re.state.setHardState(order.Uint64(b), order.Uint64(b[8:]), order.Uint64(b[16:]))
 	case kindStart:
 		n := order.Uint64(b)
-		if n <= p.incarnation {
-			return fmt.Sprintf("incarnation %d after %d", n, p.incarnation)
+		if n <= re.incarnation {
+			return fmt.Sprintf("incarnation %d after %d", n, re.incarnation)
 		}
-		p.incarnation = n
+		re.incarnation = n
 	}
 	return ""
 }
 
 // dropEntries drops the entries up to index, or all.
-func (p *replay) dropEntries(index uint64, all bool) {
+func (re *replay) dropEntries(index uint64, all bool) {
 	n := 0
-	for n < len(p.entries) && (all || p.entries[n].GetIndex() <= index) {
+	for n < len(re.entries) && (all || re.entries[n].GetIndex() <= index) {
 		n++
 	}
-	for _, e := range p.entries[:n] {
-		p.entryBytes -= int64(len(e.GetData()))
+	for _, e := range re.entries[:n] {
+		re.entryBytes -= int64(len(e.GetData()))
 	}
-	kept := copy(p.entries, p.entries[n:])
-	clear(p.entries[kept:]) // release the read buffers of these entries
-	p.entries = p.entries[:kept]
+	kept := copy(re.entries, re.entries[n:])
+	clear(re.entries[kept:]) // release the read buffers of these entries
+	re.entries = re.entries[:kept]
 }
 
-func (p *replay) newEntry(index, term uint64, kind raftpb.EntryType, data []byte) *raftpb.Entry {
-	if len(p.slab) == 0 {
-		p.slab = make([]entrySlot, 64)
+func (re *replay) newEntry(index, term uint64, kind raftpb.EntryType, data []byte) *raftpb.Entry {
+	if len(re.slab) == 0 {
+		re.slab = make([]entrySlot, 64)
 	}
-	s := &p.slab[0]
-	p.slab = p.slab[1:]
+	s := &re.slab[0]
+	re.slab = re.slab[1:]
 	s.index = index
 	s.term = term
 	s.kind = kind
@@ -366,43 +366,43 @@ var (
 )
 
 // checkTail classifies the end of the last segment as clean, torn or corrupt.
-func (p *replay) checkTail(r *reader, stopOffset int64) error {
-	end, chain := stopOffset, p.syncedCRC
-	for i := range p.pending {
-		if p.pending[i].kind != kindSettled {
-			end = p.pending[i].offset
+func (re *replay) checkTail(r *reader, stopOffset int64) error {
+	end, chain := stopOffset, re.syncedCRC
+	for i := range re.pending {
+		if re.pending[i].kind != kindSettled {
+			end = re.pending[i].offset
 			break
 		}
 		markEndsWithSettled.Hit()
-		chain = p.pending[i].crc // a settled record counts even if its batch was never written
+		chain = re.pending[i].crc // a settled record counts even if its batch was never written
 	}
-	dirtyEnd, hasLaterBatch, err := r.scanTail(stopOffset, p.batch+1, cmp.Or(p.scanBytes, scanBytesDefault))
+	dirtyEnd, hasLaterBatch, err := r.scanTail(stopOffset, re.batch+1, cmp.Or(re.scanBytes, scanBytesDefault))
 	if err != nil {
 		return err
 	}
 	if hasLaterBatch {
 		markLaterBatch.Hit()
-		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record of batch %d, though a later batch follows", p.batch+1)}
+		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record of batch %d, though a later batch follows", re.batch+1)}
 	}
-	if maxBytes := p.maxTornBytes(end); dirtyEnd-end > maxBytes {
+	if maxBytes := re.maxTornBytes(end); dirtyEnd-end > maxBytes {
 		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record, and %d bytes that are not zero, more than one write can leave (%d)",
 			dirtyEnd-end, maxBytes)}
 	}
-	p.end = end
-	p.chain = chain
-	p.dirtyEnd = dirtyEnd
+	re.end = end
+	re.chain = chain
+	re.dirtyEnd = dirtyEnd
 	return nil
 }
 
 // maxTornBytes returns the most bytes that an unfinished write can leave after end in the last
 // segment: one batch, and the settled record before it.
-func (p *replay) maxTornBytes(end int64) int64 {
-	h := &p.header
+func (re *replay) maxTornBytes(end int64) int64 {
+	h := &re.header
 	if h.size == 0 {
 		return math.MaxInt64 // a segment of detcd 0.1.0
 	}
 	maxBytes := h.size / largeBatchDivisor
-	if end == p.headerEnd {
+	if end == re.headerEnd {
 		maxBytes = max(maxBytes, h.firstBatchBytes)
 	}
 	return maxBytes + frameBytes
@@ -415,45 +415,45 @@ var (
 
 // checkWatermark checks that the WAL extends to the watermark. Reading stopped at stopOffset in the
 // last segment.
-func (p *replay) checkWatermark(r *reader, stopOffset int64) error {
-	watermark := p.watermark
-	if watermark == nil || p.watermarkSeen || watermark.Seq == 0 || len(p.segments) == 0 {
+func (re *replay) checkWatermark(r *reader, stopOffset int64) error {
+	watermark := re.watermark
+	if watermark == nil || re.watermarkSeen || watermark.Seq == 0 || len(re.segments) == 0 {
 		return nil
 	}
-	if p.segments[0].seq > watermark.Seq && p.firstBatch >= watermark.Batch {
+	if re.segments[0].seq > watermark.Seq && re.firstBatch >= watermark.Batch {
 		markWatermarkReleased.Hit()
 		return nil // the watermark's segment has since been released
 	}
 	markBelowWatermark.Hit()
-	watermarkSegment := fileName(watermark.Seq, p.segments[p.current].newName)
+	watermarkSegment := fileName(watermark.Seq, re.segments[re.current].newName)
 	if r.seq < watermark.Seq {
 		return &CorruptError{File: watermarkSegment, Short: true, Reason: fmt.Sprintf("segment is missing: "+
 			"this member's WAL reached batch %d at offset %d of that segment (entry %d), but "+
 			"ends with batch %d in %s",
-			watermark.Batch, watermark.Offset, watermark.Last, p.batch, r.name)}
+			watermark.Batch, watermark.Offset, watermark.Last, re.batch, r.name)}
 	}
 	return &CorruptError{File: r.name, Offset: stopOffset, Short: true, Reason: fmt.Sprintf("the WAL ends here, "+
 		"with batch %d (entry %d), but this member wrote and synced it up to batch %d at offset "+
 		"%d of %s (entry %d): it was truncated or damaged, or is an old copy, or a copy made "+
 		"while the member was running",
-		p.batch, p.state.last, watermark.Batch, watermark.Offset, watermarkSegment, watermark.Last)}
+		re.batch, re.state.last, watermark.Batch, watermark.Offset, watermarkSegment, watermark.Last)}
 }
 
 // checkFirstEntry checks that no entries are missing between the snapshot and the first entry.
-func (p *replay) checkFirstEntry() error {
-	firstIndex := p.state.last + 1
-	if len(p.entries) > 0 {
-		firstIndex = p.entries[0].GetIndex()
+func (re *replay) checkFirstEntry() error {
+	firstIndex := re.state.last + 1
+	if len(re.entries) > 0 {
+		firstIndex = re.entries[0].GetIndex()
 	}
-	if firstIndex > p.state.snapshot.Index+1 {
-		return &CorruptError{File: p.segments[0].name(), Reason: fmt.Sprintf("the WAL begins at entry %d, but its snapshot ends at %d", firstIndex, p.state.snapshot.Index)}
+	if firstIndex > re.state.snapshot.Index+1 {
+		return &CorruptError{File: re.segments[0].name(), Reason: fmt.Sprintf("the WAL begins at entry %d, but its snapshot ends at %d", firstIndex, re.state.snapshot.Index)}
 	}
 	return nil
 }
 
-func (p *replay) visitRecord(r *reader, rec *record) error {
-	if p.visit == nil {
+func (re *replay) visitRecord(r *reader, rec *record) error {
+	if re.visit == nil {
 		return nil
 	}
-	return p.visit(describe(r.name, rec))
+	return re.visit(describe(r.name, rec))
 }

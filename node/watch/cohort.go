@@ -17,7 +17,7 @@ const (
 	numEventOptions = 1 << iota
 )
 
-func (k eventOptions) has(flag eventOptions) bool { return k&flag != 0 }
+func (o eventOptions) has(flag eventOptions) bool { return o&flag != 0 }
 
 // topic groups the watchers of one stream that watch the same range.
 type topic struct {

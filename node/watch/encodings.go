@@ -42,10 +42,10 @@ type encodingKey struct {
 var markEncodingShared = mark.Rare("a watch stream reuses another stream's encoding of a large event")
 
 // encode returns e as a response's events field of the given size. It may block on the disk.
-func (s *Encodings) encode(e *statemachine.Event, prevKV bool, size int) ([]byte, error) {
+func (en *Encodings) encode(e *statemachine.Event, prevKV bool, size int) ([]byte, error) {
 	kv, prev := e.Sizes(prevKV)
 	key := encodingKey{e.Revision(), kv, prev}
-	for _, cached := range s.list() {
+	for _, cached := range en.list() {
 		if cached.key == key {
 			markEncodingShared.Hit()
 			return cached.bytes, nil
@@ -55,26 +55,26 @@ func (s *Encodings) encode(e *statemachine.Event, prevKV bool, size int) ([]byte
 		return nil, err
 	}
 	b := appendEventField(make([]byte, 0, size), *e, prevKV)
-	s.add(&encoding{key, b})
+	en.add(&encoding{key, b})
 	return b, nil
 }
 
-func (s *Encodings) list() []*encoding {
-	if list := s.recent.Load(); list != nil {
+func (en *Encodings) list() []*encoding {
+	if list := en.recent.Load(); list != nil {
 		return *list
 	}
 	return nil
 }
 
 // add prepends an encoding, and evicts the oldest ones that exceed the bounds.
-func (s *Encodings) add(e *encoding) {
+func (en *Encodings) add(e *encoding) {
 	list, bytes := append(make([]*encoding, 0, encodingsMax), e), len(e.bytes)
-	for _, older := range s.list() {
+	for _, older := range en.list() {
 		bytes += len(older.bytes)
 		if bytes > encodingsBytesMax || len(list) == encodingsMax {
 			break
 		}
 		list = append(list, older)
 	}
-	s.recent.Store(&list)
+	en.recent.Store(&list)
 }

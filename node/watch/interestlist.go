@@ -14,26 +14,26 @@ type interestList struct {
 	slotIndex int // hubList or setList
 }
 
-func (r *interestList) len() int { return len(r.items) - r.holes }
+func (l *interestList) len() int { return len(l.items) - l.holes }
 
-func (r *interestList) add(i *Interest) {
-	i.slot[r.slotIndex] = len(r.items)
-	r.items = append(r.items, i)
+func (l *interestList) add(i *Interest) {
+	i.slot[l.slotIndex] = len(l.items)
+	l.items = append(l.items, i)
 }
 
-func (r *interestList) remove(i *Interest) {
-	r.items[i.slot[r.slotIndex]] = nil
-	r.holes++
-	if r.holes < 16 || r.holes <= len(r.items)/2 {
+func (l *interestList) remove(i *Interest) {
+	l.items[i.slot[l.slotIndex]] = nil
+	l.holes++
+	if l.holes < 16 || l.holes <= len(l.items)/2 {
 		return
 	}
-	kept := make([]*Interest, 0, r.len())
-	for _, i := range r.items {
+	kept := make([]*Interest, 0, l.len())
+	for _, i := range l.items {
 		if i != nil {
-			i.slot[r.slotIndex] = len(kept)
+			i.slot[l.slotIndex] = len(kept)
 			kept = append(kept, i)
 		}
 	}
-	r.items = kept
-	r.holes = 0
+	l.items = kept
+	l.holes = 0
 }

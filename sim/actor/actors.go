@@ -81,8 +81,8 @@ func allowRepeats(r *Actors) {
 }
 
 // shouldRepeat draws whether an operator repeats its request.
-func (r *Actors) shouldRepeat() bool {
-	return r.repeatRNG != nil && !r.Healed && r.repeatRNG.Permille(400)
+func (a *Actors) shouldRepeat() bool {
+	return a.repeatRNG != nil && !a.Healed && a.repeatRNG.Permille(400)
 }
 
 // FollowPlan schedules all requests of the plan, if there is one.

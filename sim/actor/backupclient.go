@@ -42,14 +42,14 @@ func newBackupClient(r *Actors) *backupClient {
 	return &backupClient{Connection: c, compactionRNG: r.World.Stream("unfinished compactions")}
 }
 
-func (a *backupClient) scheduleNext() {
-	if a.followsPlan {
+func (c *backupClient) scheduleNext() {
+	if c.followsPlan {
 		return
 	}
-	a.Run.World.After(a.Chance.Duration(200*time.Millisecond, 8*time.Second), world.Client, func() {
-		if !a.Run.Settling() {
-			a.Move()
-			a.takeBackup()
+	c.Run.World.After(c.Chance.Duration(200*time.Millisecond, 8*time.Second), world.Client, func() {
+		if !c.Run.Settling() {
+			c.Move()
+			c.takeBackup()
 		}
 	})
 }
@@ -63,19 +63,19 @@ type backupDownload struct {
 }
 
 // takeBackup streams a snapshot. The client stalls after some chunks.
-func (a *backupClient) takeBackup() {
-	t := &backupDownload{backupClient: a, member: a.At}
+func (c *backupClient) takeBackup() {
+	t := &backupDownload{backupClient: c, member: c.At}
 	r := &pb.SnapshotRequest{}
-	e := a.Prepare(a.Chance.Duration(time.Second, 20*time.Second), r, func(p client.Reply) {
+	e := c.Prepare(c.Chance.Duration(time.Second, 20*time.Second), r, func(p client.Reply) {
 		if client.Is[*pb.SnapshotResponse](p.Value) {
 			t.restore()
 		}
-		a.scheduleNext()
+		c.scheduleNext()
 	})
 	e.Hears = func(m proto.Message) {
 		t.file, t.lastChunk = append(t.file, t.lastChunk...), bytes.Clone(m.(*pb.SnapshotResponse).GetBlob())
-		if a.Chance.Permille(500) {
-			e.Link.StallFor(a.Chance.Duration(0, 400*time.Millisecond))
+		if c.Chance.Permille(500) {
+			e.Link.StallFor(c.Chance.Duration(0, 400*time.Millisecond))
 		}
 	}
 	e.Planned(r)
@@ -83,16 +83,16 @@ func (a *backupClient) takeBackup() {
 }
 
 // restore restores a complete backup, and records its state for the final checks.
-func (t *backupDownload) restore() {
-	run := t.Run
+func (d *backupDownload) restore() {
+	run := d.Run
 	fail := func(problem string, detail any) {
-		run.Failf("what a backup restores is one state of the log", "%s of %d bytes that %s has sent %s: %v", "the backup", len(t.file), t.member.Name, problem, detail)
+		run.Failf("what a backup restores is one state of the log", "%s of %d bytes that %s has sent %s: %v", "the backup", len(d.file), d.member.Name, problem, detail)
 	}
-	if sum := sha256.Sum256(t.file); !bytes.Equal(sum[:], t.lastChunk) {
-		fail("ends with a wrong checksum", fmt.Sprintf("%x", t.lastChunk))
+	if sum := sha256.Sum256(d.file); !bytes.Equal(sum[:], d.lastChunk) {
+		fail("ends with a wrong checksum", fmt.Sprintf("%x", d.lastChunk))
 		return
 	}
-	m, err := importFile(t.file, func(imported *statemachine.Imported) error {
+	m, err := importFile(d.file, func(imported *statemachine.Imported) error {
 		imported.Auth.TokenKey = []byte("another")
 		return nil
 	})
@@ -101,7 +101,7 @@ func (t *backupDownload) restore() {
 		return
 	}
 	v := m.Published()
-	b := &replicas.Backup{Client: t.ID, Revision: v.Revision(), CompactRevision: v.CompactRevision(), Alarms: len(v.Alarms())}
+	b := &replicas.Backup{Client: d.ID, Revision: v.Revision(), CompactRevision: v.CompactRevision(), Alarms: len(v.Alarms())}
 	b.Index, _ = v.Applied()
 	b.AuthEnabled, b.AuthRevision = v.Auth()
 	v.Leases(func(l statemachine.Lease) bool {
@@ -113,9 +113,9 @@ func (t *backupDownload) restore() {
 		fail("has no hash of its newest revision", err)
 		return
 	}
-	run.Story.Say("client %d has a backup of %s: entry %d, revision %d", t.ID, t.member.Name, b.Index, b.Revision)
+	run.Story.Say("client %d has a backup of %s: entry %d, revision %d", d.ID, d.member.Name, b.Index, b.Revision)
 	run.Counts.Backups++
 	at, _ := slices.BinarySearchFunc(run.Backups, b, func(a, b *replicas.Backup) int { return int(a.Index) - int(b.Index) })
 	run.Backups = slices.Insert(run.Backups, at, b)
-	t.checkMidCompaction(v)
+	d.checkMidCompaction(v)
 }

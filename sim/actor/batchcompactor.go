@@ -37,33 +37,33 @@ func addBatchCompactor(r *Actors) {
 	g.scheduleNext()
 }
 
-func (g *batchCompactor) scheduleNext() {
-	g.actors.World.After(g.rng.Duration(100*time.Millisecond, 8*time.Second), world.Client, func() {
-		if r := g.actors; r.Healed || r.Quiet || r.HistoryFull() {
+func (b *batchCompactor) scheduleNext() {
+	b.actors.World.After(b.rng.Duration(100*time.Millisecond, 8*time.Second), world.Client, func() {
+		if r := b.actors; r.Healed || r.Quiet || r.HistoryFull() {
 			return
 		}
-		g.sendBatch()
+		b.sendBatch()
 	})
 }
 
 // sendBatch sends the requests. The compaction's revision is chosen on arrival, from the member's
 // revision.
-func (g *batchCompactor) sendBatch() {
-	puts := 2 + g.rng.Intn(maxBatchPuts-1)
-	at := g.actors.Seats[g.rng.Intn(len(g.actors.Seats))]
+func (b *batchCompactor) sendBatch() {
+	puts := 2 + b.rng.Intn(maxBatchPuts-1)
+	at := b.actors.Seats[b.rng.Intn(len(b.actors.Seats))]
 	var all []*client.Call
-	for _, c := range g.clients[:puts] {
+	for _, c := range b.clients[:puts] {
 		c.At = at
 		put := c.Workload.Put()
 		e := c.Ask(put.Message, put.Group)
 		c.Travels(e, put.Message, put.Group)
 		all = append(all, e)
 	}
-	last := g.clients[puts]
+	last := b.clients[puts]
 	last.At = at
-	guess, ahead := &pb.CompactionRequest{Revision: 1}, g.rng.Between(1, int64(puts))
+	guess, ahead := &pb.CompactionRequest{Revision: 1}, b.rng.Between(1, int64(puts))
 	all = append(all, last.Ask(guess, ""))
-	g.pending = len(all)
+	b.pending = len(all)
 	first := all[0]
 	first.LostThere = false // all travel with the first; responses may still be lost
 	first.Travel(func() {
@@ -84,9 +84,9 @@ func (g *batchCompactor) sendBatch() {
 }
 
 // onDone schedules the next batch once all requests have ended.
-func (g *batchCompactor) onDone() {
-	g.pending--
-	if g.pending == 0 {
-		g.scheduleNext()
+func (b *batchCompactor) onDone() {
+	b.pending--
+	if b.pending == 0 {
+		b.scheduleNext()
 	}
 }

@@ -27,27 +27,27 @@ func addBatchedPutPair(r *Actors) {
 	t.scheduleNext()
 }
 
-func (t *batchedPutPair) scheduleNext() {
-	r := t.patient.Run
-	r.World.After(t.patient.Chance.Duration(0, 2*r.Setup.Think), world.Client, t.put)
+func (p *batchedPutPair) scheduleNext() {
+	r := p.patient.Run
+	r.World.After(p.patient.Chance.Duration(0, 2*r.Setup.Think), world.Client, p.put)
 }
 
-func (t *batchedPutPair) put() {
-	r := t.patient.Run
+func (p *batchedPutPair) put() {
+	r := p.patient.Run
 	if r.Healed || r.HistoryFull() {
 		return
 	}
-	if t.impatient.Op >= 0 || r.QuietUntil > r.Now() {
-		r.World.After(100*time.Millisecond, world.Client, t.put)
+	if p.impatient.Op >= 0 || r.QuietUntil > r.Now() {
+		r.World.After(100*time.Millisecond, world.Client, p.put)
 		return
 	}
-	t.patient.Move()
-	t.impatient.At = t.patient.At
+	p.patient.Move()
+	p.impatient.At = p.patient.At
 	prepare := func(c *client.Client) *client.Call {
-		t.puts++
-		return c.Ask(&pb.PutRequest{Key: []byte("a/twins"), Value: fmt.Appendf(nil, "twins %d", t.puts)}, "a")
+		p.puts++
+		return c.Ask(&pb.PutRequest{Key: []byte("a/twins"), Value: fmt.Appendf(nil, "twins %d", p.puts)}, "a")
 	}
-	impatient, patient := prepare(t.impatient), prepare(t.patient)
-	r.World.After(patient.There+t.impatient.Chance.Duration(0, 20*time.Millisecond), world.Client, impatient.GiveUp)
+	impatient, patient := prepare(p.impatient), prepare(p.patient)
+	r.World.After(patient.There+p.impatient.Chance.Duration(0, 20*time.Millisecond), world.Client, impatient.GiveUp)
 	patient.Travel(func() { impatient.Arrive(); patient.Arrive() }, func() { impatient.Refuse(); patient.Refuse() })
 }

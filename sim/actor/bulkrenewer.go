@@ -39,58 +39,58 @@ func addBulkRenewer(r *Actors) {
 }
 
 // grantLeases grants leases one by one, up to the target.
-func (c *bulkRenewer) grantLeases() {
-	if c.Run.Ended() {
+func (r *bulkRenewer) grantLeases() {
+	if r.Run.Ended() {
 		return
 	}
-	if len(c.held) >= c.target || c.Run.HistoryFull() {
-		c.scheduleNext()
+	if len(r.held) >= r.target || r.Run.HistoryFull() {
+		r.scheduleNext()
 		return
 	}
-	c.Grant(&pb.LeaseGrantRequest{TTL: c.Chance.Between(10, 60)}, func(ok bool) {
-		c.Abandon()
+	r.Grant(&pb.LeaseGrantRequest{TTL: r.Chance.Between(10, 60)}, func(ok bool) {
+		r.Abandon()
 		if !ok {
-			c.Client.Move()
-			c.scheduleNext() // the held leases need renewal
+			r.Client.Move()
+			r.scheduleNext() // the held leases need renewal
 			return
 		}
-		c.held = append(c.held, c.Lease)
-		c.Run.World.After(c.Chance.Duration(0, 50*time.Millisecond), world.Client, c.grantLeases)
+		r.held = append(r.held, r.Lease)
+		r.Run.World.After(r.Chance.Duration(0, 50*time.Millisecond), world.Client, r.grantLeases)
 	})
 }
 
 // scheduleNext waits briefly, or long enough for a lease checkpoint.
-func (c *bulkRenewer) scheduleNext() {
-	wait := c.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
-	if c.Calls.Chance.Permille(300) {
+func (r *bulkRenewer) scheduleNext() {
+	wait := r.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
+	if r.Calls.Chance.Permille(300) {
 		wait += 5 * time.Second
 	}
-	c.Run.World.After(wait, world.Client, func() {
+	r.Run.World.After(wait, world.Client, func() {
 		switch {
-		case c.Run.Ended():
-		case len(c.held) > 0:
-			c.renewAll()
-		case !c.Run.HistoryFull():
-			c.grantLeases()
+		case r.Run.Ended():
+		case len(r.held) > 0:
+			r.renewAll()
+		case !r.Run.HistoryFull():
+			r.grantLeases()
 		}
 	})
 }
 
 // renewAll renews all leases, all at once on one stream.
-func (c *bulkRenewer) renewAll() {
-	held, requestedAt := c.held, c.Run.Now()
+func (r *bulkRenewer) renewAll() {
+	held, requestedAt := r.held, r.Run.Now()
 	responses, at := make([]*pb.LeaseKeepAliveResponse, len(held)), make([]int, len(held))
 	for i, rec := range held {
 		at[i] = len(rec.Renewals)
 		rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{Asked: requestedAt, Until: requestedAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
 	}
-	c.Calls.NewCall(c.Calls.Chance.Duration(500*time.Millisecond, 4*time.Second), func(e *client.Call) {
-		cred := c.Calls.Shown() // once for the stream
+	r.Calls.NewCall(r.Calls.Chance.Duration(500*time.Millisecond, 4*time.Second), func(e *client.Call) {
+		cred := r.Calls.Shown() // once for the stream
 		k := client.NewKeepAlive(e.Open(client.KeepAlivePath, call.Caller{Token: cred.Token}), func(error) { e.Answer(responses) })
 		requests := make([]proto.Message, len(held))
 		for i, rec := range held {
 			requests[i] = &pb.LeaseKeepAliveRequest{ID: rec.ID}
-			auth := c.Calls.EnterWith(cred, e.To.Process, requests[i])
+			auth := r.Calls.EnterWith(cred, e.To.Process, requests[i])
 			k.Owed = append(k.Owed, func(m proto.Message, err error) {
 				auth.Over(err)
 				responses[i], _ = m.(*pb.LeaseKeepAliveResponse)
@@ -98,20 +98,20 @@ func (c *bulkRenewer) renewAll() {
 		}
 		k.Ask(requests...)
 	}, func(p client.Reply) {
-		c.held = nil
+		r.held = nil
 		for i, rec := range held {
 			act := &rec.Renewals[at[i]]
 			if !p.Got {
 				responses[i] = nil
 			}
-			c.Renewed(rec, act, p, responses[i])
+			r.Renewed(rec, act, p, responses[i])
 			if act.Outcome != linearizability.Refused {
-				c.held = append(c.held, rec)
+				r.held = append(r.held, rec)
 			}
 		}
 		if !p.Got {
-			c.Calls.Move()
+			r.Calls.Move()
 		}
-		c.grantLeases()
+		r.grantLeases()
 	}).SetOut()
 }

@@ -41,37 +41,37 @@ func addBurstListers(r *Actors) {
 	}
 }
 
-func (w *burstLister) scheduleNext() {
-	w.Run.World.After(w.Chance.Duration(0, 20*time.Second), world.Client, func() {
-		if !w.Run.Healed {
-			w.burst()
-			w.scheduleNext()
+func (l *burstLister) scheduleNext() {
+	l.Run.World.After(l.Chance.Duration(0, 20*time.Second), world.Client, func() {
+		if !l.Run.Healed {
+			l.burst()
+			l.scheduleNext()
 		}
 	})
 }
 
 // burst sends list requests that reach one member at the same time.
-func (w *burstLister) burst() {
-	w.Move()
-	delay, n := w.Delay(), 2+w.Chance.Intn(6)
-	if w.StallsFor > 0 {
+func (l *burstLister) burst() {
+	l.Move()
+	delay, n := l.Delay(), 2+l.Chance.Intn(6)
+	if l.StallsFor > 0 {
 		n *= 3
 	}
-	w.Run.Story.SayOf(story.OfClients, "client %d sends %s %d list requests at once", w.ID, w.At.Name, n)
+	l.Run.Story.SayOf(story.OfClients, "client %d sends %s %d list requests at once", l.ID, l.At.Name, n)
 	for range n {
 		// A timeout below 1 ms is sent as 0, and the connection then responds instead of the
 		// member.
-		timeout := max(w.Chance.Duration(0, 2*time.Second+2*w.StallsFor), time.Millisecond)
-		e := w.Prepare(timeout, w.drawList(), func(client.Reply) {})
+		timeout := max(l.Chance.Duration(0, 2*time.Second+2*l.StallsFor), time.Millisecond)
+		e := l.Prepare(timeout, l.drawList(), func(client.Reply) {})
 		e.There = delay
 		e.Hasty = true
 		e.SetOut()
 	}
 }
 
-func (w *burstLister) drawList() proto.Message {
-	all := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("c"), Serializable: w.Chance.Permille(500)}
-	switch w.Chance.Weighted([]int{12, 4, 3, 1}) {
+func (l *burstLister) drawList() proto.Message {
+	all := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("c"), Serializable: l.Chance.Permille(500)}
+	switch l.Chance.Weighted([]int{12, 4, 3, 1}) {
 	case 1:
 		return &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: all}}}}
 	case 2:

@@ -30,24 +30,24 @@ func newDefragmenter(r *Actors) *defragmenter {
 	return &defragmenter{newRootConnection(r, "tidier", defragmenterID), r}
 }
 
-func (t *defragmenter) scheduleNext() {
-	t.Run.World.After(t.Chance.Duration(500*time.Millisecond, 8*time.Second), world.Client, func() {
-		if t.Run.Ended() {
+func (d *defragmenter) scheduleNext() {
+	d.Run.World.After(d.Chance.Duration(500*time.Millisecond, 8*time.Second), world.Client, func() {
+		if d.Run.Ended() {
 			return
 		}
-		t.Move()
-		if t.actors.shouldRepeat() {
-			t.defragment(func() { t.defragment(t.scheduleNext) })
+		d.Move()
+		if d.actors.shouldRepeat() {
+			d.defragment(func() { d.defragment(d.scheduleNext) })
 		} else {
-			t.defragment(t.scheduleNext)
+			d.defragment(d.scheduleNext)
 		}
 	})
 }
 
-func (t *defragmenter) defragment(done func()) {
-	t.Connection.Invoke(3*time.Second, &pb.DefragmentRequest{}, func(p client.Reply) {
+func (d *defragmenter) defragment(done func()) {
+	d.Connection.Invoke(3*time.Second, &pb.DefragmentRequest{}, func(p client.Reply) {
 		if p.Got {
-			t.Run.Counts.Tidied++
+			d.Run.Counts.Tidied++
 		}
 		done()
 	})

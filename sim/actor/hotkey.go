@@ -36,59 +36,59 @@ func addHotKeyPair(r *Actors) {
 	}
 }
 
-func (v *hotKeyPair) scheduleNext() {
-	r := v.reader.Run
-	r.World.After(v.reader.Chance.Duration(time.Second, 15*time.Second), world.Client, func() {
+func (p *hotKeyPair) scheduleNext() {
+	r := p.reader.Run
+	r.World.After(p.reader.Chance.Duration(time.Second, 15*time.Second), world.Client, func() {
 		switch {
 		case r.Ended():
 		case r.HistoryFull() || r.Quiet:
-			v.scheduleNext()
+			p.scheduleNext()
 		default:
-			v.readerPending = true
-			v.reader.Done = func(bool) { v.readerPending = false }
-			v.reader.Send(v.nextRequest(), hotKeyGroup)
-			v.write(maxHotKeyWrites)
+			p.readerPending = true
+			p.reader.Done = func(bool) { p.readerPending = false }
+			p.reader.Send(p.nextRequest(), hotKeyGroup)
+			p.write(maxHotKeyWrites)
 		}
 	})
 }
 
 // write puts the hot key until the reader has its response.
-func (v *hotKeyPair) write(remaining int) {
-	if r := v.writer.Run; remaining > 0 && v.readerPending && !r.Ended() {
-		v.lastValue = v.nextValue()
-		v.writer.Done = func(bool) { v.write(remaining - 1) }
-		v.writer.Send(&pb.PutRequest{Key: hotKey, Value: v.lastValue}, hotKeyGroup)
-	} else if v.readerPending {
-		v.reader.Done = func(bool) { v.scheduleNext() }
+func (p *hotKeyPair) write(remaining int) {
+	if r := p.writer.Run; remaining > 0 && p.readerPending && !r.Ended() {
+		p.lastValue = p.nextValue()
+		p.writer.Done = func(bool) { p.write(remaining - 1) }
+		p.writer.Send(&pb.PutRequest{Key: hotKey, Value: p.lastValue}, hotKeyGroup)
+	} else if p.readerPending {
+		p.reader.Done = func(bool) { p.scheduleNext() }
 	} else {
-		v.scheduleNext()
+		p.scheduleNext()
 	}
 }
 
 // nextValue returns a unique value. All have the same length, so that sizes decide no compare.
-func (v *hotKeyPair) nextValue() []byte {
-	v.valueCount++
-	return fmt.Appendf(nil, "%04d of rivals %04d %280s", v.valueCount*7919%10000, v.writer.ID, "")
+func (p *hotKeyPair) nextValue() []byte {
+	p.valueCount++
+	return fmt.Appendf(nil, "%04d of rivals %04d %280s", p.valueCount*7919%10000, p.writer.ID, "")
 }
 
 // nextRequest returns a transaction that compares the hot key or a range around it, or keeps its
 // value.
-func (v *hotKeyPair) nextRequest() *pb.TxnRequest {
-	rng := v.reader.Chance
+func (p *hotKeyPair) nextRequest() *pb.TxnRequest {
+	rng := p.reader.Chance
 	put := func(r *pb.PutRequest) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
 	}
-	markerOps := []*pb.RequestOp{put(&pb.PutRequest{Key: client.RivalKey, Value: v.nextValue()})}
+	markerOps := []*pb.RequestOp{put(&pb.PutRequest{Key: client.RivalKey, Value: p.nextValue()})}
 	if rng.Permille(300) {
 		return &pb.TxnRequest{Success: append(markerOps, put(&pb.PutRequest{Key: hotKey, IgnoreValue: true, PrevKv: true}))}
 	}
 	c := &pb.Compare{Key: hotKey, Target: pb.Compare_VALUE, Result: pb.Compare_CompareResult(rng.Intn(4)),
-		TargetUnion: &pb.Compare_Value{Value: v.lastValue}}
+		TargetUnion: &pb.Compare_Value{Value: p.lastValue}}
 	if rng.Permille(300) {
 		c.RangeEnd = []byte("z/i")
 	}
 	txn := &pb.TxnRequest{Compare: []*pb.Compare{c}, Success: markerOps, Failure: markerOps}
-	if v.valueCount%2 == 0 { // the proposer has to predict whether the value is needed
+	if p.valueCount%2 == 0 { // the proposer has to predict whether the value is needed
 		txn.Success = append(markerOps, put(&pb.PutRequest{Key: hotKey, IgnoreValue: true}))
 	}
 	return txn

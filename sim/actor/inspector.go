@@ -35,39 +35,39 @@ func addInspectors(r *Actors) {
 	}
 }
 
-func (q *inspector) scheduleNext() {
-	q.Run.World.After(q.Chance.Duration(0, q.Run.Setup.Trouble/75), world.Client, func() {
-		switch r := q.Run; {
+func (i *inspector) scheduleNext() {
+	i.Run.World.After(i.Chance.Duration(0, i.Run.Setup.Trouble/75), world.Client, func() {
+		switch r := i.Run; {
 		case r.Healed || r.HistoryFull():
 		case r.Quiet || r.Now() < r.QuietUntil:
-			q.scheduleNext()
-		case q.Chance.Permille(80):
-			q.Send(&pb.PutRequest{Key: []byte(oneOf(q.Chance, inspectedKeys...)),
+			i.scheduleNext()
+		case i.Chance.Permille(80):
+			i.Send(&pb.PutRequest{Key: []byte(oneOf(i.Chance, inspectedKeys...)),
 				Value: fmt.Appendf(nil, "at %d", r.Now())}, "z")
 		default:
-			if q.Chance.Permille(150) {
-				q.Move()
+			if i.Chance.Permille(150) {
+				i.Move()
 			}
-			q.Send(q.nextRequest(), "")
+			i.Send(i.nextRequest(), "")
 		}
 	})
 }
 
-func (q *inspector) nextRequest() proto.Message {
-	c := q.Chance
+func (i *inspector) nextRequest() proto.Message {
+	c := i.Chance
 	limit := func() int32 { return int32(c.Weighted([]int{1, 20, 10, 10, 5})) - 1 }
 	switch c.Weighted([]int{10, 10, 10, 2, 1}) {
 	case 0:
 		separator := oneOf(c, "", "", "/", "-", "0", "s/")
-		return &inspectpb.UsageRequest{Prefix: q.drawPrefix(), Separator: []byte(separator),
+		return &inspectpb.UsageRequest{Prefix: i.drawPrefix(), Separator: []byte(separator),
 			Parts: limit(), Largest: limit()}
 	case 1:
-		return &inspectpb.FindRequest{Pattern: q.drawPattern(), Prefix: q.drawPrefix(), From: q.drawPrefix(),
+		return &inspectpb.FindRequest{Pattern: i.drawPattern(), Prefix: i.drawPrefix(), From: i.drawPrefix(),
 			Limit:   limit(),
 			Deleted: c.Permille(500), IgnoreCase: c.Permille(500)}
 	case 2:
-		before := oneOf(c, 0, 0, q.Run.Compacted+c.Between(-1, 2), c.Between(0, q.Seen+2))
-		return &inspectpb.HistoryRequest{Key: q.drawKey(), Before: before, Limit: limit(),
+		before := oneOf(c, 0, 0, i.Run.Compacted+c.Between(-1, 2), c.Between(0, i.Seen+2))
+		return &inspectpb.HistoryRequest{Key: i.drawKey(), Before: before, Limit: limit(),
 			WithoutValues: c.Permille(300)}
 	case 3:
 		seconds := c.Between(0, 100)
@@ -77,27 +77,27 @@ func (q *inspector) nextRequest() proto.Message {
 }
 
 // drawKey draws a key that some client writes.
-func (q *inspector) drawKey() []byte {
-	if q.Chance.Permille(300) {
-		return []byte(oneOf(q.Chance, oneOf(q.Chance, inspectedKeys...),
-			oneOf(q.Chance, sharedLeaseKeys...)))
+func (i *inspector) drawKey() []byte {
+	if i.Chance.Permille(300) {
+		return []byte(oneOf(i.Chance, oneOf(i.Chance, inspectedKeys...),
+			oneOf(i.Chance, sharedLeaseKeys...)))
 	}
-	return q.Workload.Put().Message.(*pb.PutRequest).GetKey()
+	return i.Workload.Put().Message.(*pb.PutRequest).GetKey()
 }
 
 // drawPrefix draws a key prefix, which is often empty and sometimes ends in 0xff.
-func (q *inspector) drawPrefix() []byte {
-	key := q.drawKey()
-	return oneOf(q.Chance, nil, nil, key[:q.Chance.Intn(len(key)+1)], key[:min(len(key), 2)],
+func (i *inspector) drawPrefix() []byte {
+	key := i.drawKey()
+	return oneOf(i.Chance, nil, nil, key[:i.Chance.Intn(len(key)+1)], key[:min(len(key), 2)],
 		[]byte("z/\xff"))
 }
 
 // drawPattern draws a key, and truncates it, changes its case, or inserts wildcards.
-func (q *inspector) drawPattern() string {
-	c, text := q.Chance, []rune(string(q.drawKey()))
+func (i *inspector) drawPattern() string {
+	c, text := i.Chance, []rune(string(i.drawKey()))
 	if c.Permille(500) {
 		return oneOf(c, strings.ToUpper,
-			strings.ToLower)(strings.ToValidUTF8(string(q.drawPrefix()), ""))
+			strings.ToLower)(strings.ToValidUTF8(string(i.drawPrefix()), ""))
 	}
 	var b strings.Builder
 	for _, r := range text[:min(len(text), 12)] {

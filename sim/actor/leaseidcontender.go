@@ -21,25 +21,25 @@ func addLeaseIDContenders(r *Actors) {
 
 type leaseIDContender struct{ *client.Session }
 
-func (n *leaseIDContender) start(maxDelay time.Duration) {
-	n.Run.World.After(n.Chance.Duration(0, maxDelay), world.Client, func() {
-		if n.Run.Ended() || n.Run.HistoryFull() {
+func (c *leaseIDContender) start(maxDelay time.Duration) {
+	c.Run.World.After(c.Chance.Duration(0, maxDelay), world.Client, func() {
+		if c.Run.Ended() || c.Run.HistoryFull() {
 			return
 		}
-		requestedAt := n.Run.Now()
-		n.Open(func(ok bool) {
+		requestedAt := c.Run.Now()
+		c.Open(func(ok bool) {
 			if !ok {
-				if n.Chance.Permille(100) {
-					n.Client.Move()
+				if c.Chance.Permille(100) {
+					c.Client.Move()
 				}
-				n.start(800 * time.Millisecond)
+				c.start(800 * time.Millisecond)
 				return
 			}
-			n.Abandon()
-			untilExpiry := requestedAt + n.Lease.TTL*int64(time.Second) - n.Run.Now()
-			wait := max(0, untilExpiry-int64(n.Chance.Duration(0, 300*time.Millisecond)))
-			n.Run.World.After(time.Duration(wait), world.Client, func() {
-				n.Revoke(func() { n.start(300 * time.Millisecond) })
+			c.Abandon()
+			untilExpiry := requestedAt + c.Lease.TTL*int64(time.Second) - c.Run.Now()
+			wait := max(0, untilExpiry-int64(c.Chance.Duration(0, 300*time.Millisecond)))
+			c.Run.World.After(time.Duration(wait), world.Client, func() {
+				c.Revoke(func() { c.start(300 * time.Millisecond) })
 			})
 		})
 	})

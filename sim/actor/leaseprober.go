@@ -36,60 +36,60 @@ func addLeaseProber(r *Actors, i int) {
 	s.start()
 }
 
-func (s *leaseProber) start() {
-	s.Run.World.After(s.Calls.Chance.Duration(0, 3*time.Second), world.Client, func() {
-		if s.Run.Ended() || s.Run.HistoryFull() {
+func (p *leaseProber) start() {
+	p.Run.World.After(p.Calls.Chance.Duration(0, 3*time.Second), world.Client, func() {
+		if p.Run.Ended() || p.Run.HistoryFull() {
 			return
 		}
-		s.act()
+		p.act()
 	})
 }
 
-func (s *leaseProber) act() {
-	c := s.Calls.Chance
+func (p *leaseProber) act() {
+	c := p.Calls.Chance
 	if c.Permille(300) {
-		s.Calls.Move()
-		s.Client.At = s.Calls.At
+		p.Calls.Move()
+		p.Client.At = p.Calls.At
 	}
-	known := s.Run.LeaseIDs()
+	known := p.Run.LeaseIDs()
 	switch c.Weighted([]int{4, 5, 4, 4, 2}) {
 	case 0:
-		s.List()
+		p.List()
 	case 1:
-		s.LookAt(s.recordFor(s.workload.Lease(known)), c.Permille(700))
+		p.LookAt(p.recordFor(p.workload.Lease(known)), c.Permille(700))
 	case 2:
-		rec := s.recordFor(s.workload.Lease(known))
+		rec := p.recordFor(p.workload.Lease(known))
 		for range 1 + c.Intn(3) { // the renewals may be reordered
-			s.RenewOnce(rec, func(*leases.Answer) {})
+			p.RenewOnce(rec, func(*leases.Answer) {})
 		}
 	case 3:
-		s.Grant(s.workload.LeaseGrant(known), func(ok bool) {
+		p.Grant(p.workload.LeaseGrant(known), func(ok bool) {
 			switch {
 			case !ok:
-				s.Lease = nil // another client may own the id
+				p.Lease = nil // another client may own the id
 			case c.Permille(500):
-				s.Abandon()
+				p.Abandon()
 			}
-			s.start()
+			p.start()
 		})
 		return
 	case 4:
-		if s.Lease == nil || c.Permille(300) {
-			s.Lease = s.recordFor(-c.Between(100, 200)) // never granted
+		if p.Lease == nil || c.Permille(300) {
+			p.Lease = p.recordFor(-c.Between(100, 200)) // never granted
 		}
-		s.Revoke(s.start)
+		p.Revoke(p.start)
 		return
 	}
-	s.start()
+	p.start()
 }
 
 // recordFor returns the record of the prober's calls for a lease that it does not own.
-func (s *leaseProber) recordFor(id int64) *leases.Record {
-	rec := s.records[id]
+func (p *leaseProber) recordFor(id int64) *leases.Record {
+	rec := p.records[id]
 	if rec == nil {
-		rec = &leases.Record{Client: s.Client.ID, ID: id, Grant: leases.Act{Outcome: linearizability.Refused}}
-		s.records[id] = rec
-		s.Run.Leases = append(s.Run.Leases, rec)
+		rec = &leases.Record{Client: p.Client.ID, ID: id, Grant: leases.Act{Outcome: linearizability.Refused}}
+		p.records[id] = rec
+		p.Run.Leases = append(p.Run.Leases, rec)
 	}
 	return rec
 }

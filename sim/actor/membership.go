@@ -53,116 +53,116 @@ func newMembershipOperator(r *Actors) *membershipOperator {
 	return s
 }
 
-func (s *membershipOperator) scheduleNext() { s.scheduleWithin(2 * s.Run.Setup.Turnover) }
+func (mo *membershipOperator) scheduleNext() { mo.scheduleWithin(2 * mo.Run.Setup.Turnover) }
 
 // retrySoon schedules another change after one was refused or failed.
-func (s *membershipOperator) retrySoon() {
-	s.scheduleWithin(min(2*s.Run.Setup.Turnover, 2*time.Second))
+func (mo *membershipOperator) retrySoon() {
+	mo.scheduleWithin(min(2*mo.Run.Setup.Turnover, 2*time.Second))
 }
 
-func (s *membershipOperator) scheduleWithin(maxDelay time.Duration) {
-	if s.followsPlan {
+func (mo *membershipOperator) scheduleWithin(maxDelay time.Duration) {
+	if mo.followsPlan {
 		return
 	}
-	if s.growing() {
+	if mo.growing() {
 		maxDelay = min(maxDelay, time.Second)
 	}
-	s.Run.World.After(s.Chance.Duration(0, maxDelay), world.Client, func() {
-		if !s.Run.Healed {
-			s.act()
+	mo.Run.World.After(mo.Chance.Duration(0, maxDelay), world.Client, func() {
+		if !mo.Run.Healed {
+			mo.act()
 		}
 	})
 }
 
 // growing reports whether a cluster that began with one member has yet to reach its size.
-func (s *membershipOperator) growing() bool {
-	s.grown = s.grown || len(s.Run.Voters()) >= s.Run.Setup.GrowTo
-	return !s.grown
+func (mo *membershipOperator) growing() bool {
+	mo.grown = mo.grown || len(mo.Run.Voters()) >= mo.Run.Setup.GrowTo
+	return !mo.grown
 }
 
 // act makes one change, to a current or former member.
-func (s *membershipOperator) act() {
-	s.Move()
-	if s.Chance.Permille(60) {
-		s.moveLeader()
+func (mo *membershipOperator) act() {
+	mo.Move()
+	if mo.Chance.Permille(60) {
+		mo.moveLeader()
 		return
 	}
-	members := s.Run.Members
+	members := mo.Run.Members
 	if len(members) == 0 {
-		s.scheduleNext()
+		mo.scheduleNext()
 		return
 	}
-	member := members[s.Chance.Intn(len(members))]
+	member := members[mo.Chance.Intn(len(members))]
 	learner := member
 	for _, m := range members {
 		if m.Learner {
 			learner = m
 		}
 	}
-	if s.growing() && learner.Learner {
-		s.send(&pb.MemberPromoteRequest{ID: learner.ID})
+	if mo.growing() && learner.Learner {
+		mo.send(&pb.MemberPromoteRequest{ID: learner.ID})
 		return
 	}
-	if s.growing() {
-		s.send(&pb.MemberAddRequest{PeerURLs: s.drawPeerURLs(), IsLearner: s.Chance.Permille(600)})
+	if mo.growing() {
+		mo.send(&pb.MemberAddRequest{PeerURLs: mo.drawPeerURLs(), IsLearner: mo.Chance.Permille(600)})
 		return
 	}
-	if s.Chance.Permille(50) {
+	if mo.Chance.Permille(50) {
 		member = members[0]
 		// possibly a removed member
-		member.ID = uint64(s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))].Peer.ID)
+		member.ID = uint64(mo.Run.Seats[mo.Chance.Intn(len(mo.Run.Seats))].Peer.ID)
 	}
 	grow := 4
 	if len(members) >= maxMembers {
 		grow = 0
 	}
 	shrink := 4
-	if len(s.Run.Voters()) <= 3 {
+	if len(mo.Run.Voters()) <= 3 {
 		shrink = 2 // most faults need three voters
 	}
-	switch s.Chance.Weighted([]int{grow, grow, 5, shrink, 1}) {
+	switch mo.Chance.Weighted([]int{grow, grow, 5, shrink, 1}) {
 	case 0, 1:
-		s.send(&pb.MemberAddRequest{PeerURLs: s.drawPeerURLs(), IsLearner: s.Chance.Permille(600)})
+		mo.send(&pb.MemberAddRequest{PeerURLs: mo.drawPeerURLs(), IsLearner: mo.Chance.Permille(600)})
 	case 2:
-		s.send(&pb.MemberPromoteRequest{ID: learner.ID})
+		mo.send(&pb.MemberPromoteRequest{ID: learner.ID})
 	case 3:
-		s.send(&pb.MemberRemoveRequest{ID: member.ID})
+		mo.send(&pb.MemberRemoveRequest{ID: member.ID})
 	case 4:
-		moved := fmt.Sprintf("%s%d.simulated:2380", movedURLPrefix, s.Run.Now())
-		s.send(&pb.MemberUpdateRequest{ID: member.ID, PeerURLs: []string{moved}})
+		moved := fmt.Sprintf("%s%d.simulated:2380", movedURLPrefix, mo.Run.Now())
+		mo.send(&pb.MemberUpdateRequest{ID: member.ID, PeerURLs: []string{moved}})
 	}
 }
 
 // send requests a membership change.
-func (s *membershipOperator) send(request proto.Message) {
+func (mo *membershipOperator) send(request proto.Message) {
 	switch r := request.(type) {
 	case *pb.MemberAddRequest:
 		added := func(a *pb.MemberAddResponse) uint64 { return a.GetMember().GetID() }
-		requestChange(s, r, added, !r.IsLearner, r.IsLearner)
+		requestChange(mo, r, added, !r.IsLearner, r.IsLearner)
 	case *pb.MemberPromoteRequest:
 		promoted := func(*pb.MemberPromoteResponse) uint64 { return r.ID }
-		requestChange(s, r, promoted, true, false)
+		requestChange(mo, r, promoted, true, false)
 	case *pb.MemberRemoveRequest:
 		removed := func(*pb.MemberRemoveResponse) uint64 { return r.ID }
-		requestChange(s, r, removed, false, false)
+		requestChange(mo, r, removed, false, false)
 	case *pb.MemberUpdateRequest:
-		requestChange(s, r, func(*pb.MemberUpdateResponse) uint64 { return 0 }, false, false)
+		requestChange(mo, r, func(*pb.MemberUpdateResponse) uint64 { return 0 }, false, false)
 	}
 }
 
 // drawPeerURLs returns the next new member's URLs, often those of a removed member.
-func (s *membershipOperator) drawPeerURLs() []string {
+func (mo *membershipOperator) drawPeerURLs() []string {
 	var freeURLs [][]string
-	for _, o := range s.Run.Seats {
-		if urls := o.Peer.PeerURLs; o.Removed && !slices.ContainsFunc(s.Run.Members, func(m statemachine.MemberInfo) bool { return slices.Equal(m.PeerURLs, urls) }) {
+	for _, o := range mo.Run.Seats {
+		if urls := o.Peer.PeerURLs; o.Removed && !slices.ContainsFunc(mo.Run.Members, func(m statemachine.MemberInfo) bool { return slices.Equal(m.PeerURLs, urls) }) {
 			freeURLs = append(freeURLs, urls)
 		}
 	}
-	if n := len(freeURLs); n > 0 && s.urlRNG.Permille(500) {
-		return freeURLs[s.urlRNG.Intn(n)]
+	if n := len(freeURLs); n > 0 && mo.urlRNG.Permille(500) {
+		return freeURLs[mo.urlRNG.Intn(n)]
 	}
-	s.urlCount++
-	return []string{"http://spot" + strconv.Itoa(s.urlCount) + ".simulated:2380"}
+	mo.urlCount++
+	return []string{"http://spot" + strconv.Itoa(mo.urlCount) + ".simulated:2380"}
 }
 
 // requestChange requests a membership change, if the cluster survives it. On success, the member
@@ -208,8 +208,8 @@ func requestChange[Resp any](s *membershipOperator, r proto.Message, memberID fu
 }
 
 // checkRepeatedChange describes a wrong reply to a change that was already made, or returns "".
-func (s *membershipOperator) checkRepeatedChange(request proto.Message, p client.Reply) string {
-	before := s.Run.Rosters.At(max(p.Entry, 1) - 1)
+func (mo *membershipOperator) checkRepeatedChange(request proto.Message, p client.Reply) string {
+	before := mo.Run.Rosters.At(max(p.Entry, 1) - 1)
 	switch r := request.(type) {
 	case *pb.MemberPromoteRequest:
 		if client.Is[*pb.MemberPromoteResponse](p.Value) && !slices.Contains(before.Learners, r.ID) {
@@ -236,27 +236,27 @@ func (s *membershipOperator) checkRepeatedChange(request proto.Message, p client
 
 // moveLeader requests a leadership transfer. Usually a second operator concurrently requests one
 // with its own target, and a request whose target does not lead must fail.
-func (s *membershipOperator) moveLeader() {
-	if l := s.Run.Leader(); l != nil {
-		s.At = l
+func (mo *membershipOperator) moveLeader() {
+	if l := mo.Run.Leader(); l != nil {
+		mo.At = l
 	}
-	voters := s.Run.Voters()
-	if len(voters) == 0 || s.secondConn.Chance.Permille(200) {
+	voters := mo.Run.Voters()
+	if len(voters) == 0 || mo.secondConn.Chance.Permille(200) {
 		// possibly ineligible
-		s.requestTransfer(&s.Connection, s.Run.Seats[s.Chance.Intn(len(s.Run.Seats))], s.scheduleNext)
+		mo.requestTransfer(&mo.Connection, mo.Run.Seats[mo.Chance.Intn(len(mo.Run.Seats))], mo.scheduleNext)
 		return
 	}
-	s.secondConn.At = s.At
-	s.requestTransfer(&s.Connection, voters[s.Chance.Intn(len(voters))], s.scheduleNext)
-	s.requestTransfer(&s.secondConn, voters[s.secondConn.Chance.Intn(len(voters))], func() {})
+	mo.secondConn.At = mo.At
+	mo.requestTransfer(&mo.Connection, voters[mo.Chance.Intn(len(voters))], mo.scheduleNext)
+	mo.requestTransfer(&mo.secondConn, voters[mo.secondConn.Chance.Intn(len(voters))], func() {})
 }
 
 // requestTransfer calls MoveLeader, and checks that the target has led if the call succeeds.
-func (s *membershipOperator) requestTransfer(c *client.Connection, to *cluster.Seat, done func()) {
-	requestedAt, starts := s.Run.Now(), to.Starts
+func (mo *membershipOperator) requestTransfer(c *client.Connection, to *cluster.Seat, done func()) {
+	requestedAt, starts := mo.Run.Now(), to.Starts
 	c.Invoke(5*time.Second, &pb.MoveLeaderRequest{TargetID: uint64(to.Peer.ID)}, func(p client.Reply) {
 		if _, ok := p.Value.(*pb.MoveLeaderResponse); ok && to.Starts == starts && !hasLedSince(to, requestedAt) {
-			s.Run.Failf("what an administrator is told is so", "the leadership transfer to %s succeeded, but it has not led since", to.Name)
+			mo.Run.Failf("what an administrator is told is so", "the leadership transfer to %s succeeded, but it has not led since", to.Name)
 		}
 		done()
 	})

@@ -15,19 +15,19 @@ import (
 // compaction.
 
 // checkMidCompaction restores a backup again, as etcd would have written it during a compaction.
-func (t *backupDownload) checkMidCompaction(v *statemachine.View) {
-	if v.CompactRevision() < 0 || !t.compactionRNG.Permille(400) {
+func (d *backupDownload) checkMidCompaction(v *statemachine.View) {
+	if v.CompactRevision() < 0 || !d.compactionRNG.Permille(400) {
 		return
 	}
-	to := t.compactionRNG.Between(v.CompactRevision(), v.Revision())
-	removedBelow := t.compactionRNG.Between(v.CompactRevision(), to)
-	want, err := restoredHashes(t.file, func(imported *statemachine.Imported) { imported.Compacted = to })
+	to := d.compactionRNG.Between(v.CompactRevision(), v.Revision())
+	removedBelow := d.compactionRNG.Between(v.CompactRevision(), to)
+	want, err := restoredHashes(d.file, func(imported *statemachine.Imported) { imported.Compacted = to })
 	got := [2]uint64{}
 	if err == nil {
-		got, err = restoredHashes(partiallyCompact(t.file, to, removedBelow), func(*statemachine.Imported) {})
+		got, err = restoredHashes(partiallyCompact(d.file, to, removedBelow), func(*statemachine.Imported) {})
 	}
 	if err != nil || got != want {
-		t.Run.Failf("what a backup restores is one state of the log", "an etcd backup taken during a compaction to revision %d, at revision %d, restores a different state than one taken afterwards: %v", to, removedBelow, err)
+		d.Run.Failf("what a backup restores is one state of the log", "an etcd backup taken during a compaction to revision %d, at revision %d, restores a different state than one taken afterwards: %v", to, removedBelow, err)
 	}
 }
 

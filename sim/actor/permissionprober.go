@@ -34,36 +34,36 @@ func addPermissionProber(r *Actors) {
 	}
 }
 
-func (s *permissionProber) scheduleNext() {
-	s.Run.World.After(s.Chance.Duration(0, 1500*time.Millisecond), world.Client, func() {
-		switch r := s.Run; {
+func (p *permissionProber) scheduleNext() {
+	p.Run.World.After(p.Chance.Duration(0, 1500*time.Millisecond), world.Client, func() {
+		switch r := p.Run; {
 		case r.Ended() || r.Quiet:
 		case r.HistoryFull():
-			s.scheduleNext()
+			p.scheduleNext()
 		default:
-			if s.Chance.Permille(100) {
-				s.Move()
+			if p.Chance.Permille(100) {
+				p.Move()
 			}
-			if s.innerRNG.Permille(600) {
-				inner := s.Workload.Inner(workload.Known{Revision: s.Seen, Compacted: r.Compacted})
-				s.Send(inner.Message, inner.Group)
+			if p.innerRNG.Permille(600) {
+				inner := p.Workload.Inner(workload.Known{Revision: p.Seen, Compacted: r.Compacted})
+				p.Send(inner.Message, inner.Group)
 				return
 			}
-			m := s.nextRequest()
+			m := p.nextRequest()
 			group := probedGroup
 			if _, noKeys := m.(*pb.CompactionRequest); noKeys {
 				group = ""
 			}
-			s.Send(m, group)
+			p.Send(m, group)
 		}
 	})
 }
 
-func (s *permissionProber) nextRequest() proto.Message {
-	c := s.Chance
+func (p *permissionProber) nextRequest() proto.Message {
+	c := p.Chance
 	key := fmt.Appendf(nil, "%s/%02d", probedGroup, c.Intn(4))
-	s.valueCount++
-	put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "snoop %d", s.valueCount)}
+	p.valueCount++
+	put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "snoop %d", p.valueCount)}
 	rangeReq := &pb.RangeRequest{Key: key}
 	if c.Permille(500) {
 		rangeReq.RangeEnd = []byte{0}
@@ -80,7 +80,7 @@ func (s *permissionProber) nextRequest() proto.Message {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: t}}
 	}
 	lease := int64(0)
-	if known := s.Run.LeaseIDs(); len(known) > 0 {
+	if known := p.Run.LeaseIDs(); len(known) > 0 {
 		lease = known[len(known)-1-c.Intn(min(len(known), 4))]
 	}
 	switch c.Weighted([]int{4, 2, 3, 2, 3, 2, 1, 1}) {
@@ -101,5 +101,5 @@ func (s *permissionProber) nextRequest() proto.Message {
 	case 6:
 		return &pb.DeleteRangeRequest{Key: key, PrevKv: true}
 	}
-	return &pb.CompactionRequest{Revision: max(1, s.Run.Compacted)}
+	return &pb.CompactionRequest{Revision: max(1, p.Run.Compacted)}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // sendPlanned sends a planned request, during the fault phase only.
-func (s *membershipOperator) sendPlanned(e *plan.Event) {
-	r := s.Run
+func (mo *membershipOperator) sendPlanned(e *plan.Event) {
+	r := mo.Run
 	to, err := r.ToldSeat(e)
 	if err != nil || r.Healed {
 		return
@@ -23,12 +23,12 @@ func (s *membershipOperator) sendPlanned(e *plan.Event) {
 	if id := client.MemberIn(request); id != nil {
 		*id = uint64(member.Peer.ID)
 	}
-	s.At = to
-	s.Told = e
+	mo.At = to
+	mo.Told = e
 	if _, moves := request.(*pb.MoveLeaderRequest); moves {
-		s.requestTransfer(&s.Connection, member, func() {})
+		mo.requestTransfer(&mo.Connection, member, func() {})
 	} else {
-		s.send(request)
+		mo.send(request)
 	}
 }
 

@@ -34,32 +34,32 @@ func addReadAfterWrite(r *Actors) {
 }
 
 // onPut is called when a client has sent a put.
-func (e *readAfterWrite) onPut(c *client.Client, op int, put *pb.PutRequest) {
-	if e.actors.Healed || e.early.Op >= 0 || e.late.Op >= 0 || !e.rng.Permille(400) {
+func (w *readAfterWrite) onPut(c *client.Client, op int, put *pb.PutRequest) {
+	if w.actors.Healed || w.early.Op >= 0 || w.late.Op >= 0 || !w.rng.Permille(400) {
 		return
 	}
-	e.putOp, e.member = op, e.actors.Seats[e.rng.Intn(len(e.actors.Seats))]
-	if e.member == c.At {
-		e.putOp = -1
+	w.putOp, w.member = op, w.actors.Seats[w.rng.Intn(len(w.actors.Seats))]
+	if w.member == c.At {
+		w.putOp = -1
 		return
 	}
-	e.actors.World.After(e.rng.Duration(0, 4*e.actors.Setup.Fair.DelayMost+2*time.Millisecond), world.Client, func() { e.read(e.early, put, op) })
+	w.actors.World.After(w.rng.Duration(0, 4*w.actors.Setup.Fair.DelayMost+2*time.Millisecond), world.Client, func() { w.read(w.early, put, op) })
 }
 
 // onAnswer is called when a request has succeeded.
-func (e *readAfterWrite) onAnswer(op int) {
-	if e.putOp != op {
+func (w *readAfterWrite) onAnswer(op int) {
+	if w.putOp != op {
 		return
 	}
-	if put, ok := e.actors.History[op].Request.(*pb.PutRequest); ok {
-		e.read(e.late, put, op)
+	if put, ok := w.actors.History[op].Request.(*pb.PutRequest); ok {
+		w.read(w.late, put, op)
 	}
-	e.putOp = -1
+	w.putOp = -1
 }
 
-func (e *readAfterWrite) read(c *client.Client, put *pb.PutRequest, op int) {
-	if r := e.actors; c.Op < 0 && !r.Quiet && !r.HistoryFull() {
-		c.At = e.member
+func (w *readAfterWrite) read(c *client.Client, put *pb.PutRequest, op int) {
+	if r := w.actors; c.Op < 0 && !r.Quiet && !r.HistoryFull() {
+		c.At = w.member
 		c.Send(&pb.RangeRequest{Key: put.GetKey()}, r.Groups[op])
 	}
 }

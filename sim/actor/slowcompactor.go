@@ -40,43 +40,43 @@ func addSlowCompactor(r *Actors) {
 	}
 }
 
-func (l *slowCompactor) scheduleNext() {
-	l.Run.World.After(l.Chance.Duration(0, 100*time.Millisecond), world.Client, l.act)
+func (s *slowCompactor) scheduleNext() {
+	s.Run.World.After(s.Chance.Duration(0, 100*time.Millisecond), world.Client, s.act)
 }
 
-func (l *slowCompactor) act() {
-	r, c, alarms := l.Run, l.Chance, l.alarms()
+func (s *slowCompactor) act() {
+	r, c, alarms := s.Run, s.Chance, s.alarms()
 	if len(alarms) == 0 {
-		l.burstLeft = slowCompactorBurst
+		s.burstLeft = slowCompactorBurst
 	}
-	bursting := len(alarms) > 0 && l.burstLeft > 0
+	bursting := len(alarms) > 0 && s.burstLeft > 0
 	if bursting {
-		l.burstLeft = l.burstLeft - 1
-		l.hasKey = false
+		s.burstLeft = s.burstLeft - 1
+		s.hasKey = false
 	}
 	switch {
 	case r.Healed || r.HistoryFull():
 	case r.Quiet || r.Now() < r.QuietUntil || !bursting && !c.Permille(25):
-		l.scheduleNext()
+		s.scheduleNext()
 	case bursting && c.Permille(150):
-		l.Send(drawNoOpAlarmRequest(c, oneOf(c, alarms...)), "")
-	case bursting && c.Permille(600), r.Setup.Mix.Alarms && len(alarms) == 0 && !l.hasKey:
-		l.hasKey = !bursting
-		l.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())},
+		s.Send(drawNoOpAlarmRequest(c, oneOf(c, alarms...)), "")
+	case bursting && c.Permille(600), r.Setup.Mix.Alarms && len(alarms) == 0 && !s.hasKey:
+		s.hasKey = !bursting
+		s.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())},
 			"z")
 	default:
 		// Clients do not see auto-compactions, so some steps are long.
 		step := oneOf(c, 0, 1, 1, 1, 2, 3, c.Between(0, max(0, r.NewestTold()-r.Compacted)))
-		l.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)}, "")
+		s.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)}, "")
 	}
 }
 
 // alarms returns the NOSPACE alarms at the client's member, as monitoring would show them.
-func (l *slowCompactor) alarms() []*pb.AlarmMember {
-	if !l.Run.Setup.Mix.Alarms || l.At.Process == nil {
+func (s *slowCompactor) alarms() []*pb.AlarmMember {
+	if !s.Run.Setup.Mix.Alarms || s.At.Process == nil {
 		return nil
 	}
-	v := l.At.Process.Member.AcquireView()
+	v := s.At.Process.Member.AcquireView()
 	defer v.Release()
 	return slices.DeleteFunc(v.Alarms(), isCorrupt)
 }

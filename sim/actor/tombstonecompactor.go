@@ -22,20 +22,20 @@ func addTombstoneCompactor(r *Actors) {
 	(&tombstoneCompactor{r.Add()}).scheduleNext()
 }
 
-func (p *tombstoneCompactor) scheduleNext() {
-	p.Run.World.After(p.Chance.Duration(time.Second, 20*time.Second), world.Client, func() {
-		if r := p.Run; r.Healed || r.Quiet || r.HistoryFull() {
+func (c *tombstoneCompactor) scheduleNext() {
+	c.Run.World.After(c.Chance.Duration(time.Second, 20*time.Second), world.Client, func() {
+		if r := c.Run; r.Healed || r.Quiet || r.HistoryFull() {
 			return
 		}
-		p.Move()
-		put := p.Workload.Put()
+		c.Move()
+		put := c.Workload.Put()
 		deletion := &pb.DeleteRangeRequest{Key: put.Message.(*pb.PutRequest).GetKey()}
-		p.try(put.Message, put.Group, func(proto.Message) {
-			p.try(deletion, put.Group, func(resp proto.Message) {
+		c.try(put.Message, put.Group, func(proto.Message) {
+			c.try(deletion, put.Group, func(resp proto.Message) {
 				at := client.HeaderOf(resp).GetRevision()
-				p.try(&pb.CompactionRequest{Revision: at}, "", func(proto.Message) {
-					p.watchFrom(at)
-					p.scheduleNext()
+				c.try(&pb.CompactionRequest{Revision: at}, "", func(proto.Message) {
+					c.watchFrom(at)
+					c.scheduleNext()
 				})
 			})
 		})
@@ -43,21 +43,21 @@ func (p *tombstoneCompactor) scheduleNext() {
 }
 
 // try sends a request, and starts over on failure.
-func (p *tombstoneCompactor) try(m proto.Message, group string, done func(resp proto.Message)) {
+func (c *tombstoneCompactor) try(m proto.Message, group string, done func(resp proto.Message)) {
 	var op int
-	p.Done = func(ok bool) {
+	c.Done = func(ok bool) {
 		if !ok {
-			p.scheduleNext()
+			c.scheduleNext()
 			return
 		}
-		done(p.Run.History[op].Response)
+		done(c.Run.History[op].Response)
 	}
-	op = p.Send(m, group)
+	op = c.Send(m, group)
 }
 
 // watchFrom makes all connected watchers watch all keys from a revision.
-func (p *tombstoneCompactor) watchFrom(from int64) {
-	for _, w := range p.Run.Watchers {
+func (c *tombstoneCompactor) watchFrom(from int64) {
+	for _, w := range c.Run.Watchers {
 		if w.Stream != nil && w.Stream.Live() < client.WatchesMost {
 			w.Create(&pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: from}, nil)
 		}

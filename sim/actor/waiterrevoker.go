@@ -22,16 +22,16 @@ func addWaiterRevoker(r *Actors) {
 }
 
 // beforeUnlock is called when holder is about to unlock.
-func (x *waiterRevoker) beforeUnlock(holder *locker) {
-	if x == nil || x.Op >= 0 || x.Run.Ended() || x.Run.HistoryFull() || !x.Chance.Permille(400) {
+func (r *waiterRevoker) beforeUnlock(holder *locker) {
+	if r == nil || r.Op >= 0 || r.Run.Ended() || r.Run.HistoryFull() || !r.Chance.Permille(400) {
 		return
 	}
-	for _, l := range x.actors.lockers {
+	for _, l := range r.actors.lockers {
 		if l != holder && l.waiting {
-			x.Run.World.After(x.Chance.Duration(0, 2*x.Run.Setup.Fair.DelayMost+5*time.Millisecond), world.Client, func() {
-				if l.waiting && x.Op < 0 && !x.Run.HistoryFull() {
-					x.Lease = l.Lease
-					x.Revoke(func() {})
+			r.Run.World.After(r.Chance.Duration(0, 2*r.Run.Setup.Fair.DelayMost+5*time.Millisecond), world.Client, func() {
+				if l.waiting && r.Op < 0 && !r.Run.HistoryFull() {
+					r.Lease = l.Lease
+					r.Revoke(func() {})
 				}
 			})
 			return

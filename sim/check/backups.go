@@ -115,27 +115,27 @@ type checkedBucket struct {
 	cluster uint64
 }
 
-func (g checkedBucket) Put(name string, write func(io.Writer) error) (int64, error) {
-	g.checkOwner(name)
-	return g.Bucket.Put(name, write)
+func (b checkedBucket) Put(name string, write func(io.Writer) error) (int64, error) {
+	b.checkOwner(name)
+	return b.Bucket.Put(name, write)
 }
 
-func (g checkedBucket) Remove(name string) error {
-	g.checkOwner(name)
-	return g.Bucket.Remove(name)
+func (b checkedBucket) Remove(name string) error {
+	b.checkOwner(name)
+	return b.Bucket.Remove(name)
 }
 
-func (g checkedBucket) checkOwner(name string) {
+func (b checkedBucket) checkOwner(name string) {
 	o, _ := archive.Parse(name)
-	owners := g.checks.backups.owners
+	owners := b.checks.backups.owners
 	if _, known := owners[o.History]; !known {
 		exists := false // if so, it belongs to the preceding run
-		_ = g.Bucket.List(o.History+"/", "", func(string, int64) bool { exists = true; return false })
+		_ = b.Bucket.List(o.History+"/", "", func(string, int64) bool { exists = true; return false })
 		if !exists {
-			owners[o.History] = g.cluster
+			owners[o.History] = b.cluster
 		}
 	}
-	if owner, known := owners[o.History]; !known || owner != g.cluster {
-		g.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s", g.seat, name)
+	if owner, known := owners[o.History]; !known || owner != b.cluster {
+		b.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s", b.seat, name)
 	}
 }

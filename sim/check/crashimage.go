@@ -313,9 +313,9 @@ type copyNetwork struct {
 }
 
 // SetPeers implements port.Network.
-func (d copyNetwork) SetPeers(peers []port.Peer) {
-	d.owner.peers = peers
-	d.Door.SetPeers(peers)
+func (n copyNetwork) SetPeers(peers []port.Peer) {
+	n.owner.peers = peers
+	n.Door.SetPeers(peers)
 }
 
 func electionStateOf(s *cluster.Seat) *electionState { return cluster.Local[electionState](s) }

@@ -30,13 +30,13 @@ type ownSnapshot struct {
 }
 
 // WriteAt implements port.File.
-func (f ownSnapshot) WriteAt(p []byte, offset int64) (int, error) {
-	ps := f.owner
+func (s ownSnapshot) WriteAt(p []byte, offset int64) (int, error) {
+	ps := s.owner
 	ps.stepWrites++
 	if ps.stepWrites > maxStepWrites {
 		ps.checks.Failf("a snapshot does not block writes",
 			"%s writes more than %d blocks of its snapshot without yielding the lane",
 			ps.Seat.Name, maxStepWrites)
 	}
-	return f.File.WriteAt(p, offset)
+	return s.File.WriteAt(p, offset)
 }

@@ -49,44 +49,44 @@ type admissionChecker struct {
 }
 
 // observeRequest is called when the member receives the request.
-func (g *admissionChecker) observeRequest(msg proto.Message) {
-	g.learnerMustRefuse, g.leaderAtRequest = g.process.Member.Status().Learner && !servedByLearners(msg), stateOf(g.process).leader
+func (c *admissionChecker) observeRequest(msg proto.Message) {
+	c.learnerMustRefuse, c.leaderAtRequest = c.process.Member.Status().Learner && !servedByLearners(msg), stateOf(c.process).leader
 }
 
 // observeError is called with the member's result of a wait. The call may consume it much later.
-func (g *admissionChecker) observeError(err error) {
+func (c *admissionChecker) observeError(err error) {
 	if errors.Is(err, rpctypes.ErrGRPCNoLeader) {
-		g.refusedAt, g.leaderAtRefusal = g.process.Seat.Host.Clock().Now(), stateOf(g.process).leader
+		c.refusedAt, c.leaderAtRefusal = c.process.Seat.Host.Clock().Now(), stateOf(c.process).leader
 	}
 }
 
-func (g *admissionChecker) check(a Answer) {
-	subject := linearizability.Subject{Ops: []int{g.op}, Clients: []int{g.ID}}
-	if problem := g.checkRequireLeader(a); problem != "" {
-		g.Run.Fail(&cluster.Failure{Promise: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: subject,
-			Story: fmt.Sprintf("op %d returns %v. Its client requires a leader: %v. %s", g.op, a.Err, g.requiresLeader, problem)})
+func (c *admissionChecker) check(a Answer) {
+	subject := linearizability.Subject{Ops: []int{c.op}, Clients: []int{c.ID}}
+	if problem := c.checkRequireLeader(a); problem != "" {
+		c.Run.Fail(&cluster.Failure{Promise: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: subject,
+			Story: fmt.Sprintf("op %d returns %v. Its client requires a leader: %v. %s", c.op, a.Err, c.requiresLeader, problem)})
 	}
-	if refused := errors.Is(a.Err, rpctypes.ErrGRPCNotSupportedForLearner); refused != g.learnerMustRefuse {
-		g.Run.Fail(&cluster.Failure{Promise: "a learner serves what it knows itself, and nothing else", Subject: subject,
-			Story: fmt.Sprintf("op %d returns %v. The member had to refuse it as a learner: %v", g.op, a.Err, g.learnerMustRefuse)})
+	if refused := errors.Is(a.Err, rpctypes.ErrGRPCNotSupportedForLearner); refused != c.learnerMustRefuse {
+		c.Run.Fail(&cluster.Failure{Promise: "a learner serves what it knows itself, and nothing else", Subject: subject,
+			Story: fmt.Sprintf("op %d returns %v. The member had to refuse it as a learner: %v", c.op, a.Err, c.learnerMustRefuse)})
 	}
 }
 
 // checkRequireLeader describes how an answer violates the require-leader rules, or returns "".
-func (g *admissionChecker) checkRequireLeader(a Answer) string {
-	if g.refusedAt == 0 {
-		g.observeError(a.Err)
+func (c *admissionChecker) checkRequireLeader(a Answer) string {
+	if c.refusedAt == 0 {
+		c.observeError(a.Err)
 	}
-	now, state := g.refusedAt, g.leaderAtRefusal
-	electionTimeout := g.Run.Setup.ElectionTimeout()
+	now, state := c.refusedAt, c.leaderAtRefusal
+	electionTimeout := c.Run.Setup.ElectionTimeout()
 	if !errors.Is(a.Err, rpctypes.ErrGRPCNoLeader) {
-		if g.requiresLeader && a.Err == nil && g.leaderAtRequest.leader == 0 && stateOf(g.process).leader.changes == g.leaderAtRequest.changes {
+		if c.requiresLeader && a.Err == nil && c.leaderAtRequest.leader == 0 && stateOf(c.process).leader.changes == c.leaderAtRequest.changes {
 			return "The member has had no leader since the request arrived"
 		}
 		return ""
 	}
 	switch leaderless := now.Sub(state.since); {
-	case !g.requiresLeader || g.learnerMustRefuse:
+	case !c.requiresLeader || c.learnerMustRefuse:
 		return "It had to be served, or refused for another reason"
 	case state.leader != 0 && state.since < now:
 		return "The member knows of a leader"

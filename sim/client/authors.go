@@ -15,13 +15,13 @@ import (
 
 // NoteAuthors records the author of each key version in v, for requests.CheckAuthors at the end of
 // the run.
-func (r *Clients) NoteAuthors(v *statemachine.View) {
+func (cl *Clients) NoteAuthors(v *statemachine.View) {
 	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
 	if err != nil {
-		r.Fail(&cluster.Failure{Promise: "a state can be read", Story: err.Error()})
+		cl.Fail(&cluster.Failure{Promise: "a state can be read", Story: err.Error()})
 		return
 	}
-	r.authored = r.authored[:0]
+	cl.authored = cl.authored[:0]
 	for i := range all.Len() {
 		q := statemachine.PastQuery{Key: all.KeyValue(i).GetKey(), Most: 10, Bytes: 1 << 20, KeysOnly: true}
 		for more := true; more; {
@@ -32,7 +32,7 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 				if a.Known {
 					a.User, a.Time = p.Author.User, simulatedTime(p.Author.UnixMs)
 				}
-				r.authored = append(r.authored, a)
+				cl.authored = append(cl.authored, a)
 				q.Before = a.Revision
 			}
 		}
@@ -41,9 +41,9 @@ func (r *Clients) NoteAuthors(v *statemachine.View) {
 
 // observedAuthors returns the authors from NoteAuthors and from History responses. Each time is
 // corrected by the error of the clock that it was read from.
-func (r *Clients) observedAuthors(t *linearizability.Truth) []requests.Authored {
-	all := slices.Clone(r.authored)
-	for _, o := range r.History {
+func (cl *Clients) observedAuthors(t *linearizability.Truth) []requests.Authored {
+	all := slices.Clone(cl.authored)
+	for _, o := range cl.History {
 		resp, _ := o.Response.(*inspectpb.HistoryResponse)
 		for _, v := range resp.GetVersions() {
 			all = append(all, requests.Authored{
@@ -54,7 +54,7 @@ func (r *Clients) observedAuthors(t *linearizability.Truth) []requests.Authored 
 	}
 	for i := range all {
 		if pos := t.PlaceOf(all[i].Revision); pos != linearizability.Nowhere {
-			all[i].Time -= int64(r.Checks.ClockError[t.Log()[pos].Index])
+			all[i].Time -= int64(cl.Checks.ClockError[t.Log()[pos].Index])
 		}
 	}
 	return all

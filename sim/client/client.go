@@ -57,27 +57,27 @@ type Client struct {
 }
 
 // Add adds a client. In runs with users it has all permissions, unless they are revoked.
-func (r *Clients) Add() *Client {
-	c := r.addAnonymous()
+func (cl *Clients) Add() *Client {
+	c := cl.addAnonymous()
 	names := []string{RootUser, StaffUser, StaffUser}
-	if r.Healed {
+	if cl.Healed {
 		names = names[:1]
 	}
-	r.ActAs(&c.Connection, strconv.Itoa(c.ID), names...)
+	cl.ActAs(&c.Connection, strconv.Itoa(c.ID), names...)
 	return c
 }
 
 // addAnonymous adds a client that never authenticates.
-func (r *Clients) addAnonymous() *Client {
-	id := len(r.clients)
-	s := r.World.Stream("client " + strconv.Itoa(id))
-	c := &Client{Connection: Connection{Run: r, ID: id, Chance: s, Part: r.Part}, Op: -1}
-	c.requiresLeader = r.World.Stream("asks for a leader " + strconv.Itoa(id)).Permille(250)
-	c.Retries = r.World.Stream("retries " + strconv.Itoa(id)).Permille(500)
-	c.Workload = workload.New(r.Setup.Mix, r.World.Stream("requests "+strconv.Itoa(id)))
+func (cl *Clients) addAnonymous() *Client {
+	id := len(cl.clients)
+	s := cl.World.Stream("client " + strconv.Itoa(id))
+	c := &Client{Connection: Connection{Run: cl, ID: id, Chance: s, Part: cl.Part}, Op: -1}
+	c.requiresLeader = cl.World.Stream("asks for a leader " + strconv.Itoa(id)).Permille(250)
+	c.Retries = cl.World.Stream("retries " + strconv.Itoa(id)).Permille(500)
+	c.Workload = workload.New(cl.Setup.Mix, cl.World.Stream("requests "+strconv.Itoa(id)))
 	c.Workload.NameValues(strconv.Itoa(id) + ".")
 	c.Move()
-	r.clients = append(r.clients, c)
+	cl.clients = append(cl.clients, c)
 	return c
 }
 
@@ -370,7 +370,7 @@ func unwrapRequest(m proto.Message) proto.Message {
 }
 
 // newAnswer converts a call's outcome to an Answer, without the response.
-func (r *Clients) newAnswer(s *cluster.Seat, o *call.Outcome, err error, readOnly bool) Answer {
+func (cl *Clients) newAnswer(s *cluster.Seat, o *call.Outcome, err error, readOnly bool) Answer {
 	a := Answer{Err: err, index: o.Applied.Index, position: o.Applied.Position}
 	if o.View != nil {
 		a.index, _ = o.View.Applied()
@@ -389,7 +389,7 @@ func (r *Clients) newAnswer(s *cluster.Seat, o *call.Outcome, err error, readOnl
 		a.index = 0 // independent of the state
 	}
 	a.Certain = readOnly || refused || noSpace || o.Applied.Index != 0 || node.CertainlyNotApplied(err)
-	if r.checkValueError(s, err) {
+	if cl.checkValueError(s, err) {
 		a.index, a.Certain = 0, readOnly // any write was applied; only the response lacks a value
 	}
 	return a

@@ -157,22 +157,22 @@ type processState struct {
 func stateOf(p *cluster.Process) *processState { return cluster.Local[processState](p) }
 
 // CloseDoor gracefully shuts down a stopped member's client API server: every call gets a response.
-func (r *Clients) CloseDoor(p *cluster.Process, done func()) {
+func (cl *Clients) CloseDoor(p *cluster.Process, done func()) {
 	stateOf(p).runtime.Close()
 	p.Seat.Process = nil
 	p.Seat.Stopping = false
 	p.Seat.Host.Leave()
-	r.transport.drain(p, done)
+	cl.transport.drain(p, done)
 }
 
 // Holds describes a resource that a member has leaked, or returns "".
 func Holds(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks() }
 
 // AddMix adds the clients that make the requests of the mix.
-func (r *Clients) AddMix() {
-	for range r.Setup.Clients {
-		c := r.Add()
-		r.ActAs(
+func (cl *Clients) AddMix() {
+	for range cl.Setup.Clients {
+		c := cl.Add()
+		cl.ActAs(
 			&c.Connection,
 			strconv.Itoa(c.ID),
 			append([]string{StaffUser, RootUser}, Guests...)...)
@@ -184,28 +184,28 @@ func (r *Clients) AddMix() {
 }
 
 // Idle reports whether no client has pending work.
-func (r *Clients) Idle() bool {
-	return !slices.ContainsFunc(r.clients, func(c *Client) bool { return c.Op >= 0 }) &&
-		!slices.ContainsFunc(r.Watchers,
+func (cl *Clients) Idle() bool {
+	return !slices.ContainsFunc(cl.clients, func(c *Client) bool { return c.Op >= 0 }) &&
+		!slices.ContainsFunc(cl.Watchers,
 			func(w *Watcher) bool { return w.Stream == nil || !w.Stream.Settled() }) &&
-		!slices.ContainsFunc(r.Unsettled, func(describe func() string) bool { return describe() != "" })
+		!slices.ContainsFunc(cl.Unsettled, func(describe func() string) bool { return describe() != "" })
 }
 
 // Ended reports whether clients must start no new work, outside the fault and steady-state phases.
-func (r *Clients) Ended() bool { return r.Healed && !r.Calm.On }
+func (cl *Clients) Ended() bool { return cl.Healed && !cl.Calm.On }
 
 // HistoryFull reports whether the workload has used up its requests. Failed ones count only against
 // a much larger limit, which ends a run whose cluster is mostly down.
-func (r *Clients) HistoryFull() bool {
-	if r.Calm.On {
-		return len(r.History) >= r.Calm.OpsMost
+func (cl *Clients) HistoryFull() bool {
+	if cl.Calm.On {
+		return len(cl.History) >= cl.Calm.OpsMost
 	}
-	return r.succeeded >= r.Setup.OpsMost || r.sent >= 4*r.Setup.OpsMost
+	return cl.succeeded >= cl.Setup.OpsMost || cl.sent >= 4*cl.Setup.OpsMost
 }
 
 // Settling reports whether the members must converge on one state and the newest format version. No
 // downgrade may delay that.
-func (r *Clients) Settling() bool { return r.Healed || r.Quiet }
+func (cl *Clients) Settling() bool { return cl.Healed || cl.Quiet }
 
 // ServeWithin is how soon after the last fault every member must serve. AgreeWithin is how soon
 // after the last request all must have the same state. Both allow several elections, timeouts and
@@ -219,8 +219,8 @@ const (
 const AuditKey = "a/audit"
 
 // Waiting returns the operations in flight.
-func (r *Clients) Waiting() (s linearizability.Subject) {
-	for _, c := range r.clients {
+func (cl *Clients) Waiting() (s linearizability.Subject) {
+	for _, c := range cl.clients {
 		if c.Op >= 0 {
 			s.Ops, s.Clients = append(s.Ops, c.Op), append(s.Clients, c.ID)
 		}
@@ -230,8 +230,8 @@ func (r *Clients) Waiting() (s linearizability.Subject) {
 
 // Positions describes each member's progress and each waiting client, for a run that does not
 // settle.
-func (r *Clients) Positions() (text string) {
-	for _, s := range r.Seats {
+func (cl *Clients) Positions() (text string) {
+	for _, s := range cl.Seats {
 		if s.Process == nil {
 			text += s.Name + " is down; "
 			continue
@@ -239,16 +239,16 @@ func (r *Clients) Positions() (text string) {
 		st := s.Process.Member.Status()
 		text += fmt.Sprintf("%s has applied %d of %d, %d proposals and %d reads wait; ", s.Name,
 			st.Applied, st.Committed, st.PendingProposals, st.PendingReads)
-		if st.Learner && r.Setup.Node.PromoteLearners {
+		if st.Learner && cl.Setup.Node.PromoteLearners {
 			text += s.Name + " was not promoted; "
 		}
 	}
-	for _, c := range r.clients {
+	for _, c := range cl.clients {
 		if c.Op >= 0 {
 			text += fmt.Sprintf("op %d of client %d is in flight; ", c.Op, c.ID)
 		}
 	}
-	for _, w := range r.Watchers {
+	for _, w := range cl.Watchers {
 		switch {
 		case w.Stream == nil:
 			text += fmt.Sprintf("watcher %d has no stream; ", w.ID)
@@ -258,7 +258,7 @@ func (r *Clients) Positions() (text string) {
 				w.ID, len(w.Stream.pending), w.Stream.inFlight)
 		}
 	}
-	for _, describe := range r.Unsettled {
+	for _, describe := range cl.Unsettled {
 		if reason := describe(); reason != "" {
 			text += reason + "; "
 		}
@@ -268,13 +268,13 @@ func (r *Clients) Positions() (text string) {
 
 // checkValueError reports whether err is about an unreadable value. If the member's values are
 // undamaged, it fails the run.
-func (r *Clients) checkValueError(s *cluster.Seat, err error) bool {
+func (cl *Clients) checkValueError(s *cluster.Seat, err error) bool {
 	var valueErr *statemachine.ValueError
 	if !errors.As(err, &valueErr) {
 		return false
 	}
-	if !verdict.DamagedValue.If(&r.Counts, s.ValuesDamaged) {
-		r.Failf("damage is real",
+	if !verdict.DamagedValue.If(&cl.Counts, s.ValuesDamaged) {
+		cl.Failf("damage is real",
 			"%s reports an unreadable value, but its disk is undamaged: %v",
 			s.Name, err)
 	}

@@ -41,29 +41,29 @@ type Connection struct {
 func (c *Connection) Move() { c.At = c.Run.PickMember(c.Chance) }
 
 // PickMember draws an endpoint from all members, or from the first Setup.Asked.
-func (r *Clients) PickMember(rng *prng.Source) *cluster.Seat {
-	n := rng.Intn(len(r.Seats))
-	if r.Setup.Asked > 0 {
-		n %= r.Setup.Asked
-		for range r.Seats { // all known endpoints may stay down
-			if !r.Seats[n].Absent && !r.Seats[n].Closed {
+func (cl *Clients) PickMember(rng *prng.Source) *cluster.Seat {
+	n := rng.Intn(len(cl.Seats))
+	if cl.Setup.Asked > 0 {
+		n %= cl.Setup.Asked
+		for range cl.Seats { // all known endpoints may stay down
+			if !cl.Seats[n].Absent && !cl.Seats[n].Closed {
 				break
 			}
-			n = (n + 1) % len(r.Seats)
+			n = (n + 1) % len(cl.Seats)
 		}
 	}
-	for range r.Seats {
-		if s := r.Seats[n]; !s.Gone && !(r.MembersChange() && (s.Removed || s.Learner)) {
+	for range cl.Seats {
+		if s := cl.Seats[n]; !s.Gone && !(cl.MembersChange() && (s.Removed || s.Learner)) {
 			break
 		}
-		n = (n + 1) % len(r.Seats)
+		n = (n + 1) % len(cl.Seats)
 	}
-	if r.Healed && r.Seats[n].Absent { // clients learn to avoid a member that stays away
-		if voters := slices.DeleteFunc(r.Voters(), isAbsent); len(voters) > 0 {
+	if cl.Healed && cl.Seats[n].Absent { // clients learn to avoid a member that stays away
+		if voters := slices.DeleteFunc(cl.Voters(), isAbsent); len(voters) > 0 {
 			return voters[n%len(voters)]
 		}
 	}
-	return r.Seats[n]
+	return cl.Seats[n]
 }
 
 func isAbsent(s *cluster.Seat) bool { return s.Absent }
@@ -133,16 +133,16 @@ type Call struct {
 
 // Ended implements node.Patience. The member sees at once that the client gave up, as with a
 // deadline.
-func (e *Call) Ended() error {
-	if e.abandonedAt != 0 {
+func (c *Call) Ended() error {
+	if c.abandonedAt != 0 {
 		return call.ErrClientLate
 	}
 	return nil
 }
 
 // TimeLeft implements call.Timed.
-func (e *Call) TimeLeft() time.Duration {
-	return max(e.timeout-time.Duration(e.conn.Run.Now()-e.startedAt), 1)
+func (c *Call) TimeLeft() time.Duration {
+	return max(c.timeout-time.Duration(c.conn.Run.Now()-c.startedAt), 1)
 }
 
 // NewCall prepares a call without sending it. The timeout starts now.
@@ -157,114 +157,114 @@ func (c *Connection) NewCall(timeout time.Duration, begin func(*Call), done func
 }
 
 // SetOut sends the call to its member.
-func (e *Call) SetOut() {
-	if !e.conn.Run.transport.trySend(e) {
-		e.Travel(e.Arrive, e.Refuse)
+func (c *Call) SetOut() {
+	if !c.conn.Run.transport.trySend(c) {
+		c.Travel(c.Arrive, c.Refuse)
 	}
 }
 
 // Travel schedules the request's arrival in a turn of the member, or refuse if the member is down
 // then.
-func (e *Call) Travel(onArrival, refuse func()) {
-	if !e.LostThere {
-		e.To.Host.Visit(e.There, world.Request, onArrival, refuse)
+func (c *Call) Travel(onArrival, refuse func()) {
+	if !c.LostThere {
+		c.To.Host.Visit(c.There, world.Request, onArrival, refuse)
 	}
 }
 
 // Arrive starts the call at the member. It runs in a turn.
-func (e *Call) Arrive() {
-	if e.To.Process == nil || e.Over == nil && !e.runIfAbandoned {
+func (c *Call) Arrive() {
+	if c.To.Process == nil || c.Over == nil && !c.runIfAbandoned {
 		return
 	}
-	if !IsOpen(e.To) {
-		e.Refuse()
+	if !IsOpen(c.To) {
+		c.Refuse()
 		return
 	}
-	e.Epoch = e.To.Host.Epoch()
-	e.start(e)
+	c.Epoch = c.To.Host.Epoch()
+	c.start(c)
 }
 
 // Open creates the call's server side. It runs in a turn.
-func (e *Call) Open(path string, caller call.Caller) *Link {
-	l := e.conn.Link(e.To.Process, path, caller)
-	e.Link = l
-	l.deadline = e
-	l.Quit = e.GiveUp
-	l.clientPresent = func() bool { return e.Over != nil }
-	if e.wire != nil && e.wire.renewals == nil {
-		l.Sent = e.sendMessage
-		e.wire.stream.attach(l)
+func (c *Call) Open(path string, caller call.Caller) *Link {
+	l := c.conn.Link(c.To.Process, path, caller)
+	c.Link = l
+	l.deadline = c
+	l.Quit = c.GiveUp
+	l.clientPresent = func() bool { return c.Over != nil }
+	if c.wire != nil && c.wire.renewals == nil {
+		l.Sent = c.sendMessage
+		c.wire.stream.attach(l)
 	}
 	return l
 }
 
 // sendMessage sends one response message to the client. It runs in a turn.
-func (e *Call) sendMessage(m proto.Message) {
-	if e.wire != nil && e.wire.renewals == nil {
-		e.wire.stream.sendResponse(func() {})
+func (c *Call) sendMessage(m proto.Message) {
+	if c.wire != nil && c.wire.renewals == nil {
+		c.wire.stream.sendResponse(func() {})
 	}
-	if e.Hears != nil {
-		e.Hears(m)
+	if c.Hears != nil {
+		c.Hears(m)
 	}
 }
 
 // Answer sends the call's outcome to the client. It runs in a turn.
-func (e *Call) Answer(value any) {
-	r, m := e.conn.Run, e.To.Process.Member
+func (c *Call) Answer(value any) {
+	r, m := c.conn.Run, c.To.Process.Member
 	if err, failed := value.(error); failed {
-		r.checkValueError(e.To, err)
+		r.checkValueError(c.To, err)
 	}
-	reply := Reply{Value: value, Got: true, incarnation: e.Epoch, Entry: e.appliedIndex, diskStalled: r.Calm.On && m.Status().Stalled}
+	reply := Reply{Value: value, Got: true, incarnation: c.Epoch, Entry: c.appliedIndex, diskStalled: r.Calm.On && m.Status().Stalled}
 	switch {
-	case e.wire != nil:
-		e.wire.respond(reply)
-	case !e.lostBack:
-		e.sendReply(reply)
+	case c.wire != nil:
+		c.wire.respond(reply)
+	case !c.lostBack:
+		c.sendReply(reply)
 	}
 }
 
 // cancel notifies the server side that the client has gone. It runs in a turn.
-func (e *Call) cancel() {
-	if e.Link != nil && !e.Link.finished && e.onCancel != nil {
-		e.onCancel()
+func (c *Call) cancel() {
+	if c.Link != nil && !c.Link.finished && c.onCancel != nil {
+		c.onCancel()
 	}
-	e.Link.cancel()
+	c.Link.cancel()
 }
 
 // Refuse fails the call with a refused connection.
-func (e *Call) Refuse() {
-	if e.wire != nil {
-		e.wire.respond(Reply{Refused: true})
+func (c *Call) Refuse() {
+	if c.wire != nil {
+		c.wire.respond(Reply{Refused: true})
 		return
 	}
-	e.sendReply(Reply{Refused: true})
+	c.sendReply(Reply{Refused: true})
 }
 
-func (e *Call) sendReply(reply Reply) {
-	if e.Leaves != nil {
-		e.Leaves(reply)
+func (c *Call) sendReply(reply Reply) {
+	if c.Leaves != nil {
+		c.Leaves(reply)
 	}
-	e.conn.Run.World.After(e.Back, world.Answer, func() { e.End(reply) })
+	c.conn.Run.World.After(c.Back, world.Answer, func() { c.End(reply) })
 }
 
 // GiveUp cancels the call, as on a timeout.
-func (e *Call) GiveUp() {
-	if e.Epoch != 0 && e.abandonedAt == 0 {
-		e.abandonedAt = e.conn.Run.Now()
+func (c *Call) GiveUp() {
+	if c.Epoch != 0 && c.abandonedAt == 0 {
+		c.abandonedAt = c.conn.Run.Now()
 	}
-	if e.Over != nil && e.wire != nil {
-		e.wire.handleGiveUp()
-	} else if e.Over != nil && e.Link != nil && !e.Link.finished && e.Link.runtime.alive() {
-		e.To.Host.Do(0, world.Request, e.cancel)
+	if c.Over != nil && c.wire != nil {
+		c.wire.handleGiveUp()
+	} else if c.Over != nil && c.Link != nil && !c.Link.finished && c.Link.runtime.alive() {
+		c.To.Host.Do(0, world.Request, c.cancel)
 	}
-	e.End(Reply{})
+	c.End(Reply{})
 }
 
 // End delivers the outcome to the client, at most once.
-func (e *Call) End(reply Reply) {
-	if done := e.Over; done != nil {
-		e.Over = nil
-		e.conn.Run.observeReply(e, reply)
+func (c *Call) End(reply Reply) {
+	if done := c.Over; done != nil {
+		c.Over = nil
+		c.conn.Run.observeReply(c, reply)
 		done(reply)
 	}
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // observeReply records the outcome of any call, and checks its response header.
-func (r *Clients) observeReply(e *Call, reply Reply) {
-	r.Calm.recordReply(e, reply, r.Now())
+func (cl *Clients) observeReply(e *Call, reply Reply) {
+	cl.Calm.recordReply(e, reply, cl.Now())
 	response, _ := reply.Value.(proto.Message)
 	err, _ := reply.Value.(error)
 	if a, ok := reply.Value.(Answer); ok {
@@ -24,10 +24,10 @@ func (r *Clients) observeReply(e *Call, reply Reply) {
 	e.conn.Who.Heard(err)
 	if header := HeaderOf(response); header != nil {
 		member := uint64(e.To.Peer.ID)
-		v := r.Checks.Headers.Answer(member, uint64(reply.incarnation), header, e.minHeader, replicas.Kind{SameRun: reply.incarnation == e.startIncarnation, Led: dependsOnLeader(response), NoRevision: isMembershipResponse(response)})
+		v := cl.Checks.Headers.Answer(member, uint64(reply.incarnation), header, e.minHeader, replicas.Kind{SameRun: reply.incarnation == e.startIncarnation, Led: dependsOnLeader(response), NoRevision: isMembershipResponse(response)})
 		if v != nil {
 			v.Story += fmt.Sprintf("\nIt is the response to a call made at %s: %v", linearizability.Clock(e.startedAt), story.Text{Message: response})
-			r.Violated(v.About(linearizability.Subject{Leases: leaseIDsIn(response), From: uint64(e.startedAt)}))
+			cl.Violated(v.About(linearizability.Subject{Leases: leaseIDsIn(response), From: uint64(e.startedAt)}))
 		}
 	}
 }

@@ -28,11 +28,11 @@ type rpcRequest struct {
 }
 
 // headerFields returns the metadata as HTTP/2 header fields.
-func (s *rpcRequest) headerFields() (f []hpack.HeaderField) {
-	if s.credential.Token != "" {
-		f = append(f, hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: s.credential.Token})
+func (r *rpcRequest) headerFields() (f []hpack.HeaderField) {
+	if r.credential.Token != "" {
+		f = append(f, hpack.HeaderField{Name: rpctypes.TokenFieldNameGRPC, Value: r.credential.Token})
 	}
-	if s.requiresLeader {
+	if r.requiresLeader {
 		f = append(f, hpack.HeaderField{Name: rpctypes.MetadataRequireLeaderKey, Value: rpctypes.MetadataHasLeader})
 	}
 	return f
@@ -76,17 +76,17 @@ func newHTTP2Transport(r *Clients) *http2Transport {
 }
 
 // trySend sends a call over HTTP/2, and reports whether that was possible.
-func (s *http2Transport) trySend(call *Call) bool {
-	if s == nil || call.request == nil {
+func (t *http2Transport) trySend(call *Call) bool {
+	if t == nil || call.request == nil {
 		return false
 	}
 	c := &http2Call{Call: call}
 	call.wire = c
-	s.run.Counts.Posts++
+	t.run.Counts.Posts++
 	if call.request.path == KeepAlivePath {
-		s.sendRenewal(c)
+		t.sendRenewal(c)
 	} else {
-		b := s.openStream(call.conn, call.To, call.request)
+		b := t.openStream(call.conn, call.To, call.request)
 		c.stream = b
 		b.call = c
 		b.sendRequest(b.conn.encodePadded(call.request.message), c.Arrive)
@@ -99,12 +99,12 @@ func (s *http2Transport) trySend(call *Call) bool {
 
 // encodePadded encodes a request. In runs with scarce memory, an unknown field pads some into
 // uploads.
-func (w *http2Conn) encodePadded(m proto.Message) []byte {
-	b, small := encode(m), w.transport.serverConfig.InitialWindow
+func (c *http2Conn) encodePadded(m proto.Message) []byte {
+	b, small := encode(m), c.transport.serverConfig.InitialWindow
 	paddable := Is[*pb.PutRequest](m) || Is[*pb.RangeRequest](m)
-	if small > 0 && paddable && !w.transport.run.Healed && w.rng.Permille(400) {
+	if small > 0 && paddable && !c.transport.run.Healed && c.rng.Permille(400) {
 		b = protowire.AppendTag(b, 1000, protowire.BytesType)
-		b = protowire.AppendBytes(b, make([]byte, w.rng.Intn(10*small)))
+		b = protowire.AppendBytes(b, make([]byte, c.rng.Intn(10*small)))
 	}
 	return b
 }
@@ -119,20 +119,20 @@ func encode(m proto.Message) []byte {
 
 // caller returns the caller from the headers of the request being delivered, or its argument
 // without HTTP/2.
-func (s *http2Transport) caller(caller call.Caller) call.Caller {
-	if s == nil || s.delivering == nil {
+func (t *http2Transport) caller(caller call.Caller) call.Caller {
+	if t == nil || t.delivering == nil {
 		return caller
 	}
-	return frontend.Caller(s.delivering.stream, caller.Address)
+	return frontend.Caller(t.delivering.stream, caller.Address)
 }
 
 // credential returns the token of the request being delivered. Without HTTP/2, the client chooses
 // it only now.
-func (s *http2Transport) credential(id *identity) credential {
-	if s == nil || s.delivering == nil {
+func (t *http2Transport) credential(id *identity) credential {
+	if t == nil || t.delivering == nil {
 		return id.Show()
 	}
-	return s.delivering.request.credential
+	return t.delivering.request.credential
 }
 
 const invariantDelivery = "each call comes once and whole, and is answered once, with what the member has said to it"

@@ -51,9 +51,9 @@ type http2Conn struct {
 }
 
 // connFor returns a client's connection to a member, and dials one if needed.
-func (s *http2Transport) connFor(c *Connection, to *cluster.Seat) *http2Conn {
-	w := s.findOrDial(c, to)
-	if s.run.Calm.On {
+func (t *http2Transport) connFor(c *Connection, to *cluster.Seat) *http2Conn {
+	w := t.findOrDial(c, to)
+	if t.run.Calm.On {
 		w.client.SetWindow(steadyWindow)
 	}
 	return w
@@ -67,20 +67,20 @@ const steadyWindow = 1 << 16
 const steadyByteTime = time.Microsecond
 
 // WidenWindows enlarges the clients' flow control windows for the steady state.
-func (r *Clients) WidenWindows() {
-	if r.transport == nil {
+func (cl *Clients) WidenWindows() {
+	if cl.transport == nil {
 		return
 	}
-	for _, w := range r.transport.conns {
+	for _, w := range cl.transport.conns {
 		w.client.SetWindow(steadyWindow)
 		w.flushClient()
 	}
 }
 
-func (s *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn {
-	r := s.run
+func (t *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn {
+	r := t.run
 	number := c.ID % r.Setup.Posts.Lines
-	for _, w := range slices.Clone(s.conns) {
+	for _, w := range slices.Clone(t.conns) {
 		if w.to != to || w.slot != number || w.client.Closes() {
 			continue
 		}
@@ -91,177 +91,177 @@ func (s *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn 
 		return w
 	}
 	config := r.Setup.Posts.Client
-	config.LeaveOpen = config.EndApart && s.dialed%2 == 1
-	w := &http2Conn{transport: s, slot: number, to: to, rng: r.World.Stream("wire " + strconv.Itoa(s.dialed)), client: rpcclient.New(config)}
-	s.dialed++
-	s.conns = append(s.conns, w)
+	config.LeaveOpen = config.EndApart && t.dialed%2 == 1
+	w := &http2Conn{transport: t, slot: number, to: to, rng: r.World.Stream("wire " + strconv.Itoa(t.dialed)), client: rpcclient.New(config)}
+	t.dialed++
+	t.conns = append(t.conns, w)
 	return w
 }
 
 // breakSoon breaks the connection after a short delay.
-func (w *http2Conn) breakSoon() {
-	w.transport.run.World.After(w.rng.Duration(0, 3*w.transport.run.Setup.Fair.DelayMost), world.Client, w.disconnect)
+func (c *http2Conn) breakSoon() {
+	c.transport.run.World.After(c.rng.Duration(0, 3*c.transport.run.Setup.Fair.DelayMost), world.Client, c.disconnect)
 }
 
 // disconnect closes the client's side. Calls in flight have an unknown outcome.
-func (w *http2Conn) disconnect() { w.closeWith(Reply{Lost: true}) }
+func (c *http2Conn) disconnect() { c.closeWith(Reply{Lost: true}) }
 
-func (w *http2Conn) closeWith(reply Reply) {
-	if w.clientClosed {
+func (c *http2Conn) closeWith(reply Reply) {
+	if c.clientClosed {
 		return
 	}
-	w.clientClosed = true
-	w.transport.conns = slices.DeleteFunc(w.transport.conns, func(o *http2Conn) bool { return o == w })
-	for _, b := range slices.Clone(w.streams) {
+	c.clientClosed = true
+	c.transport.conns = slices.DeleteFunc(c.transport.conns, func(o *http2Conn) bool { return o == c })
+	for _, b := range slices.Clone(c.streams) {
 		if reply.Lost && b.call != nil {
-			w.transport.run.Counts.PostsLost++
+			c.transport.run.Counts.PostsLost++
 		}
 		b.closeClient(reply)
 	}
-	if onDrained := w.onDrained; onDrained != nil {
-		w.onDrained = nil
+	if onDrained := c.onDrained; onDrained != nil {
+		c.onDrained = nil
 		onDrained()
-	} else if w.process != nil && w.process == w.to.Process {
-		w.to.Host.Do(w.rng.Duration(0, time.Second), world.Request, w.front.Close)
+	} else if c.process != nil && c.process == c.to.Process {
+		c.to.Host.Do(c.rng.Duration(0, time.Second), world.Request, c.front.Close)
 	}
 }
 
-func (w *http2Conn) dropStream(b *http2Stream) {
-	w.streams = slices.DeleteFunc(w.streams, func(o *http2Stream) bool { return o == b })
+func (c *http2Conn) dropStream(b *http2Stream) {
+	c.streams = slices.DeleteFunc(c.streams, func(o *http2Stream) bool { return o == b })
 }
 
 // transmit splits b into random pieces, and calls deliver with each one's delay. No piece arrives
 // before *last, which it advances.
-func (w *http2Conn) transmit(b []byte, last *time.Duration, deliver func(after time.Duration, piece []byte, end bool)) {
-	r := w.transport.run
+func (c *http2Conn) transmit(b []byte, last *time.Duration, deliver func(after time.Duration, piece []byte, end bool)) {
+	r := c.transport.run
 	for len(b) > 0 {
 		n := len(b)
-		if w.rng.Permille(r.Setup.Posts.Cut) {
-			n = 1 + w.rng.Intn(n)
+		if c.rng.Permille(r.Setup.Posts.Cut) {
+			n = 1 + c.rng.Intn(n)
 		}
-		*last = max(*last, r.World.Now()+w.rng.Duration(r.Setup.Fair.DelayLeast, r.Setup.Fair.DelayMost))
+		*last = max(*last, r.World.Now()+c.rng.Duration(r.Setup.Fair.DelayLeast, r.Setup.Fair.DelayMost))
 		deliver(*last-r.World.Now(), b[:n:n], n == len(b))
 		b = b[n:]
 	}
 }
 
 // flushClient sends the client's pending output.
-func (w *http2Conn) flushClient() {
-	w.transmit(w.client.Output(), &w.lastToServerAt, func(after time.Duration, piece []byte, _ bool) {
-		deliver := func() { w.deliverToServer(piece) }
-		w.to.Host.Visit(after, world.Request, deliver, func() {
-			if w.onDrained != nil {
+func (c *http2Conn) flushClient() {
+	c.transmit(c.client.Output(), &c.lastToServerAt, func(after time.Duration, piece []byte, _ bool) {
+		deliver := func() { c.deliverToServer(piece) }
+		c.to.Host.Visit(after, world.Request, deliver, func() {
+			if c.onDrained != nil {
 				deliver()
 				return
 			}
-			w.refuse()
+			c.refuse()
 		})
 	})
 }
 
 // refuse closes the connection if the member is down or has restarted. If no process ever accepted
 // it, no call has had an effect.
-func (w *http2Conn) refuse() {
-	if w.refused {
+func (c *http2Conn) refuse() {
+	if c.refused {
 		return
 	}
-	w.refused = true
-	reply := Reply{Refused: w.process == nil, Lost: w.process != nil}
-	w.transport.run.World.After(w.rng.Duration(w.transport.run.Setup.Fair.DelayLeast, w.transport.run.Setup.Fair.DelayMost), world.Answer, func() { w.closeWith(reply) })
+	c.refused = true
+	reply := Reply{Refused: c.process == nil, Lost: c.process != nil}
+	c.transport.run.World.After(c.rng.Duration(c.transport.run.Setup.Fair.DelayLeast, c.transport.run.Setup.Fair.DelayMost), world.Answer, func() { c.closeWith(reply) })
 }
 
 // deliverToServer passes bytes to the member. It runs in a turn.
-func (w *http2Conn) deliverToServer(b []byte) {
+func (c *http2Conn) deliverToServer(b []byte) {
 	switch {
-	case w.clientClosed || w.refused:
+	case c.clientClosed || c.refused:
 		return
-	case w.onDrained != nil: // the process is still draining
-	case w.to.Process == nil, w.process == nil && !IsOpen(w.to), w.process != nil && w.process != w.to.Process:
-		w.refuse()
+	case c.onDrained != nil: // the process is still draining
+	case c.to.Process == nil, c.process == nil && !IsOpen(c.to), c.process != nil && c.process != c.to.Process:
+		c.refuse()
 		return
-	case w.process == nil:
-		rt := stateOf(w.to.Process).runtime
-		w.front = frontend.NewConn(w, frontend.ConnConfig{
-			Config: w.transport.serverConfig, Budget: rt.budget.Budget, Client: strconv.Itoa(w.slot)})
-		w.process, w.server, rt.conns = w.to.Process, w.front.RPC, append(rt.conns, w.front)
+	case c.process == nil:
+		rt := stateOf(c.to.Process).runtime
+		c.front = frontend.NewConn(c, frontend.ConnConfig{
+			Config: c.transport.serverConfig, Budget: rt.budget.Budget, Client: strconv.Itoa(c.slot)})
+		c.process, c.server, rt.conns = c.to.Process, c.front.RPC, append(rt.conns, c.front)
 	}
-	if len(w.unread) > 0 || w.server.Full() {
-		w.unread = append(w.unread, b...)
+	if len(c.unread) > 0 || c.server.Full() {
+		c.unread = append(c.unread, b...)
 		return
 	}
-	w.read(b)
+	c.read(b)
 }
 
 // read feeds bytes and the current time to the server.
-func (w *http2Conn) read(b []byte) {
-	w.reading = true
-	stateOf(w.process).runtime.receiveChecked(func() { w.front.Receive(w.Now(), b, &w.batch) })
-	if err := w.server.Err(); err != nil && !errors.Is(err, http2.ErrShutdown) {
-		w.fail("closed by the member: %v", err)
+func (c *http2Conn) read(b []byte) {
+	c.reading = true
+	stateOf(c.process).runtime.receiveChecked(func() { c.front.Receive(c.Now(), b, &c.batch) })
+	if err := c.server.Err(); err != nil && !errors.Is(err, http2.ErrShutdown) {
+		c.fail("closed by the member: %v", err)
 	}
-	for _, s := range w.batch.Streams {
+	for _, s := range c.batch.Streams {
 		n, _ := strconv.Atoi(s.Field(streamField))
-		w.transport.streams[n].accept(w, s)
+		c.transport.streams[n].accept(c, s)
 	}
 	clear(b) // the server must not retain b
-	w.runTasks()
-	w.armTimer()
+	c.runTasks()
+	c.armTimer()
 }
 
 // Soon implements frontend.Transport, like the methods below.
-func (w *http2Conn) Soon(t frontend.Task, _ bool) {
-	w.tasks = append(w.tasks, t)
-	if !w.reading {
-		w.runInTurn(w.runTasks)
+func (c *http2Conn) Soon(t frontend.Task, _ bool) {
+	c.tasks = append(c.tasks, t)
+	if !c.reading {
+		c.runInTurn(c.runTasks)
 	}
 }
 
-func (w *http2Conn) Now() port.Instant { return w.to.Host.Clock().Now() }
+func (c *http2Conn) Now() port.Instant { return c.to.Host.Clock().Now() }
 func (*http2Conn) Lock()               {}
 func (*http2Conn) Unlock()             {}
 
-func (w *http2Conn) runTasks() {
-	for i := 0; i < len(w.tasks); i++ {
-		w.tasks[i].Run()
+func (c *http2Conn) runTasks() {
+	for i := 0; i < len(c.tasks); i++ {
+		c.tasks[i].Run()
 	}
-	w.tasks = nil
-	w.reading = false
-	w.Flush()
+	c.tasks = nil
+	c.reading = false
+	c.Flush()
 }
 
 // runInTurn schedules fn in the connection's process. An exiting process has no turns, so fn is
 // then a plain event.
-func (w *http2Conn) runInTurn(fn func()) {
-	if w.onDrained != nil {
-		w.transport.run.World.After(0, world.Answer, fn)
-	} else if w.process == w.to.Process {
-		w.to.Host.Do(0, world.Request, fn)
+func (c *http2Conn) runInTurn(fn func()) {
+	if c.onDrained != nil {
+		c.transport.run.World.After(0, world.Answer, fn)
+	} else if c.process == c.to.Process {
+		c.to.Host.Do(0, world.Request, fn)
 	}
 }
 
-func (w *http2Conn) fail(format string, args ...any) {
-	w.transport.run.Fail(&cluster.Failure{Promise: invariantDelivery, Story: "connection to " + w.to.Name + ": " + fmt.Sprintf(format, args...)})
+func (c *http2Conn) fail(format string, args ...any) {
+	c.transport.run.Fail(&cluster.Failure{Promise: invariantDelivery, Story: "connection to " + c.to.Name + ": " + fmt.Sprintf(format, args...)})
 }
 
 // armTimer schedules a read for the server's next deadline.
-func (w *http2Conn) armTimer() {
-	at := w.server.Wake()
-	if w.timerAt != 0 && w.timerAt <= at {
+func (c *http2Conn) armTimer() {
+	at := c.server.Wake()
+	if c.timerAt != 0 && c.timerAt <= at {
 		return
 	}
-	if w.server.Err() != nil && at <= w.Now() {
+	if c.server.Err() != nil && at <= c.Now() {
 		return // as in production: a closed connection no longer handles its deadlines
 	}
-	w.timerAt = at
-	clock := w.to.Host.Clock()
+	c.timerAt = at
+	clock := c.to.Host.Clock()
 	fire := func() {
-		if w.timerAt == at && !w.clientClosed && !w.refused {
-			w.timerAt = 0
-			w.read(nil)
+		if c.timerAt == at && !c.clientClosed && !c.refused {
+			c.timerAt = 0
+			c.read(nil)
 		}
 	}
-	if w.onDrained != nil { // an exiting member has no timers
-		w.transport.run.World.After(at.Sub(clock.Now()), world.Answer, fire)
+	if c.onDrained != nil { // an exiting member has no timers
+		c.transport.run.World.After(at.Sub(clock.Now()), world.Answer, fire)
 		return
 	}
 	clock.After(at.Sub(clock.Now()), fire)
@@ -269,75 +269,75 @@ func (w *http2Conn) armTimer() {
 
 // Flush sends the server's output once the previous write has completed. Outside the steady state,
 // a write completes only when the client receives it.
-func (w *http2Conn) Flush() {
-	if w.clientClosed || w.writing {
+func (c *http2Conn) Flush() {
+	if c.clientClosed || c.writing {
 		return
 	}
-	if w.server.Pending() == 0 {
-		w.front.Drained()
-		if w.server.Err() != nil {
-			w.finishShutdown()
+	if c.server.Pending() == 0 {
+		c.front.Drained()
+		if c.server.Err() != nil {
+			c.finishShutdown()
 		}
 		return
 	}
-	out := w.front.Output(w.buffer)
-	w.buffer = nil
-	w.writing = true
+	out := c.front.Output(c.buffer)
+	c.buffer = nil
+	c.writing = true
 	// With a tiny output buffer, waiting for each delivery would allow only a few KB/s.
-	buffered := w.transport.run.Calm.On && w.transport.serverConfig.MaxOutput > 0 && w.transport.serverConfig.MaxOutput < steadyWindow/16
+	buffered := c.transport.run.Calm.On && c.transport.serverConfig.MaxOutput > 0 && c.transport.serverConfig.MaxOutput < steadyWindow/16
 	if buffered {
-		w.transport.run.World.After(time.Duration(len(out))*steadyByteTime, world.Answer, func() {
-			w.writing = false
-			w.resumeServer()
+		c.transport.run.World.After(time.Duration(len(out))*steadyByteTime, world.Answer, func() {
+			c.writing = false
+			c.resumeServer()
 		})
 	}
-	w.transmit(out, &w.lastToClientAt, func(after time.Duration, piece []byte, end bool) {
-		w.transport.run.World.After(after, world.Answer, func() {
-			if w.clientClosed {
+	c.transmit(out, &c.lastToClientAt, func(after time.Duration, piece []byte, end bool) {
+		c.transport.run.World.After(after, world.Answer, func() {
+			if c.clientClosed {
 				return
 			}
-			w.deliverToClient(piece)
+			c.deliverToClient(piece)
 			if end && !buffered {
-				w.buffer = out[:0]
-				w.writing = false
-				w.resumeServer()
+				c.buffer = out[:0]
+				c.writing = false
+				c.resumeServer()
 			}
 		})
 	})
 }
 
-func (w *http2Conn) deliverToClient(b []byte) {
-	answers, err := w.client.Receive(b)
+func (c *http2Conn) deliverToClient(b []byte) {
+	answers, err := c.client.Receive(b)
 	if err != nil {
-		w.fail("the client found a protocol error: %v", err)
+		c.fail("the client found a protocol error: %v", err)
 		return
 	}
-	w.flushClient()
+	c.flushClient()
 	for _, a := range answers {
-		if at := slices.IndexFunc(w.streams, func(b *http2Stream) bool { return b.id == a.Stream }); at >= 0 {
-			w.streams[at].handleAnswer(a)
+		if at := slices.IndexFunc(c.streams, func(b *http2Stream) bool { return b.id == a.Stream }); at >= 0 {
+			c.streams[at].handleAnswer(a)
 		}
 	}
 }
 
 // resumeServer continues writing and reading after a write completes.
-func (w *http2Conn) resumeServer() {
-	if w.onDrained == nil && w.process != w.to.Process {
+func (c *http2Conn) resumeServer() {
+	if c.onDrained == nil && c.process != c.to.Process {
 		return
 	}
-	w.Flush()
-	if !w.clientClosed && !w.server.Full() && len(w.unread) > 0 {
-		w.runInTurn(func() {
-			b := w.unread
-			w.unread = nil
-			w.read(b)
+	c.Flush()
+	if !c.clientClosed && !c.server.Full() && len(c.unread) > 0 {
+		c.runInTurn(func() {
+			b := c.unread
+			c.unread = nil
+			c.read(b)
 		})
 	}
 }
 
 // drain gracefully closes the connections of a stopped member, as its process does before it exits:
 // every call gets a response. Then it calls done.
-func (s *http2Transport) drain(process *cluster.Process, done func()) {
+func (t *http2Transport) drain(process *cluster.Process, done func()) {
 	remaining := 1
 	onDrained := func() {
 		remaining--
@@ -345,8 +345,8 @@ func (s *http2Transport) drain(process *cluster.Process, done func()) {
 			done()
 		}
 	}
-	if s != nil {
-		for _, w := range slices.Clone(s.conns) {
+	if t != nil {
+		for _, w := range slices.Clone(t.conns) {
 			if w.process == process && !w.refused {
 				remaining++
 				w.drain(onDrained)
@@ -357,11 +357,11 @@ func (s *http2Transport) drain(process *cluster.Process, done func()) {
 }
 
 // handleRestart cuts the connections that a member's previous process was still draining.
-func (s *http2Transport) handleRestart(seat *cluster.Seat) {
-	if s == nil {
+func (t *http2Transport) handleRestart(seat *cluster.Seat) {
+	if t == nil {
 		return
 	}
-	for _, w := range slices.Clone(s.conns) {
+	for _, w := range slices.Clone(t.conns) {
 		if w.to == seat && w.onDrained != nil {
 			w.disconnect()
 		}
@@ -372,45 +372,45 @@ func (s *http2Transport) handleRestart(seat *cluster.Seat) {
 // clients are then cut off.
 const drainTimeout = 3 * time.Second
 
-func (w *http2Conn) drain(onDrained func()) {
-	w.onDrained = onDrained
-	w.timerAt = 0
-	for _, b := range slices.Clone(w.streams) {
+func (c *http2Conn) drain(onDrained func()) {
+	c.onDrained = onDrained
+	c.timerAt = 0
+	for _, b := range slices.Clone(c.streams) {
 		if !b.method.Unary {
 			b.finish(rpctypes.ErrGRPCStopped, func() {})
 		}
 	}
-	w.server.Shutdown(w.to.Host.Clock().Now())
-	w.runTasks()
-	w.armTimer()
-	w.transport.run.World.After(drainTimeout, world.Client, w.disconnect)
+	c.server.Shutdown(c.to.Host.Clock().Now())
+	c.runTasks()
+	c.armTimer()
+	c.transport.run.World.After(drainTimeout, world.Client, c.disconnect)
 }
 
 // finishShutdown closes a connection after a graceful shutdown. No unary call may be left.
-func (w *http2Conn) finishShutdown() {
-	w.transport.run.Counts.Goodbyes++
-	for _, b := range w.streams {
+func (c *http2Conn) finishShutdown() {
+	c.transport.run.Counts.Goodbyes++
+	for _, b := range c.streams {
 		if b.method.Unary {
 			b.fail("no response before the graceful shutdown")
 		}
 	}
-	w.disconnect()
+	c.disconnect()
 }
 
 // maxDeliveryTime bounds how long a healthy member's responses are in flight. All streams may
 // interleave, and the windows may be small.
-func (w *http2Conn) maxDeliveryTime() time.Duration {
-	window, bytes := w.transport.run.Setup.Posts.Client.Window, 0
+func (c *http2Conn) maxDeliveryTime() time.Duration {
+	window, bytes := c.transport.run.Setup.Posts.Client.Window, 0
 	if window == 0 {
 		window = 1 << 14
 	}
-	for _, b := range w.streams {
+	for _, b := range c.streams {
 		for _, p := range b.toClient {
 			bytes += len(p.bytes)
 		}
 	}
-	trips := (2 + len(w.streams)) * (10 + 8*bytes/window)
-	return time.Second/2 + time.Duration(trips)*w.transport.run.Setup.Fair.DelayMost
+	trips := (2 + len(c.streams)) * (10 + 8*bytes/window)
+	return time.Second/2 + time.Duration(trips)*c.transport.run.Setup.Fair.DelayMost
 }
 
 const (
@@ -421,8 +421,8 @@ const (
 
 // RestConnections waits until no call is in flight. Then no connection may hold state of a call,
 // and both sides must agree exactly on the windows.
-func (r *Clients) RestConnections() {
-	s := r.transport
+func (cl *Clients) RestConnections() {
+	s := cl.transport
 	if s == nil {
 		return
 	}
@@ -437,8 +437,8 @@ func (r *Clients) RestConnections() {
 }
 
 // describeLeftovers describes a connection that is not quiescent, or returns "".
-func (s *http2Transport) describeLeftovers() string {
-	for _, w := range s.conns {
+func (t *http2Transport) describeLeftovers() string {
+	for _, w := range t.conns {
 		if w.process == nil || w.process != w.to.Process {
 			continue
 		}

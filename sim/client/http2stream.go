@@ -61,225 +61,225 @@ type trailer struct {
 // streamField is the header field that carries a stream's index in http2Transport.streams.
 const streamField = "simulated-stream"
 
-func (s *http2Transport) openStream(c *Connection, to *cluster.Seat, request *rpcRequest) *http2Stream {
-	b := &http2Stream{conn: s.connFor(c, to), name: strconv.Itoa(len(s.streams)), method: frontend.Lookup(request.path), request: request}
-	s.streams = append(s.streams, b)
+func (t *http2Transport) openStream(c *Connection, to *cluster.Seat, request *rpcRequest) *http2Stream {
+	b := &http2Stream{conn: t.connFor(c, to), name: strconv.Itoa(len(t.streams)), method: frontend.Lookup(request.path), request: request}
+	t.streams = append(t.streams, b)
 	if !b.method.Unary {
-		s.run.Counts.ByteStreams++
+		t.run.Counts.ByteStreams++
 		b.id = b.conn.client.OpenStream(request.path, b.headerFields())
 	}
 	b.conn.streams = append(b.conn.streams, b)
 	return b
 }
 
-func (b *http2Stream) fail(format string, args ...any) {
-	b.conn.fail("stream %s, %s: %s", b.name, b.method.Path, fmt.Sprintf(format, args...))
+func (h *http2Stream) fail(format string, args ...any) {
+	h.conn.fail("stream %s, %s: %s", h.name, h.method.Path, fmt.Sprintf(format, args...))
 }
 
-func (b *http2Stream) headerFields() []hpack.HeaderField {
-	return append(b.request.headerFields(), hpack.HeaderField{Name: streamField, Value: b.name})
+func (h *http2Stream) headerFields() []hpack.HeaderField {
+	return append(h.request.headerFields(), hpack.HeaderField{Name: streamField, Value: h.name})
 }
 
 // sendRequest sends a message to the member, where onArrival runs in a turn.
-func (b *http2Stream) sendRequest(message []byte, onArrival func()) {
-	if b.clientClosed {
+func (h *http2Stream) sendRequest(message []byte, onArrival func()) {
+	if h.clientClosed {
 		return
 	}
-	b.toServer = append(b.toServer, queuedMessage{message, onArrival})
-	b.conn.transport.maxRequestBytes = max(b.conn.transport.maxRequestBytes, int64(len(message)))
-	if client := b.conn.client; b.method.Unary {
-		timeout := strconv.FormatInt(b.call.timeout.Milliseconds(), 10) + "m"
-		fields := append(b.headerFields(), hpack.HeaderField{Name: "grpc-timeout", Value: timeout})
-		b.id = client.Call(b.method.Path, fields, message)
+	h.toServer = append(h.toServer, queuedMessage{message, onArrival})
+	h.conn.transport.maxRequestBytes = max(h.conn.transport.maxRequestBytes, int64(len(message)))
+	if client := h.conn.client; h.method.Unary {
+		timeout := strconv.FormatInt(h.call.timeout.Milliseconds(), 10) + "m"
+		fields := append(h.headerFields(), hpack.HeaderField{Name: "grpc-timeout", Value: timeout})
+		h.id = client.Call(h.method.Path, fields, message)
 	} else {
-		client.Say(b.id, message)
-		if b.method.Single {
-			client.SaidAll(b.id)
+		client.Say(h.id, message)
+		if h.method.Single {
+			client.SaidAll(h.id)
 		}
 	}
-	b.conn.flushClient()
+	h.conn.flushClient()
 }
 
 // closeSend half-closes the stream.
-func (b *http2Stream) closeSend() {
-	b.conn.client.SaidAll(b.id)
-	b.conn.flushClient()
+func (h *http2Stream) closeSend() {
+	h.conn.client.SaidAll(h.id)
+	h.conn.flushClient()
 }
 
 // cancel resets the stream from the client's side.
-func (b *http2Stream) cancel() {
-	if !b.clientClosed {
-		b.clientClosed = true
-		b.conn.client.GiveUp(b.id)
-		b.conn.dropStream(b)
-		b.conn.flushClient()
+func (h *http2Stream) cancel() {
+	if !h.clientClosed {
+		h.clientClosed = true
+		h.conn.client.GiveUp(h.id)
+		h.conn.dropStream(h)
+		h.conn.flushClient()
 	}
 }
 
 // closeClient notifies the client that the stream has ended.
-func (b *http2Stream) closeClient(r Reply) {
-	if !b.clientClosed {
-		b.clientClosed = true
-		b.conn.dropStream(b)
-		if b.call != nil {
-			b.call.End(r)
-		} else if b.onClosed != nil {
-			b.onClosed()
+func (h *http2Stream) closeClient(r Reply) {
+	if !h.clientClosed {
+		h.clientClosed = true
+		h.conn.dropStream(h)
+		if h.call != nil {
+			h.call.End(r)
+		} else if h.onClosed != nil {
+			h.onClosed()
 		}
 	}
 }
 
 // handleAnswer checks and delivers a message or status that the client has received.
-func (b *http2Stream) handleAnswer(a rpcclient.Answer) {
+func (h *http2Stream) handleAnswer(a rpcclient.Answer) {
 	reset := a.Refused || a.Reset
-	if a.More || b.method.Unary && !reset && len(b.toClient) > 0 {
-		if len(b.toClient) == 0 || !bytes.Equal(a.Message, b.toClient[0].bytes) {
-			b.fail("the client received an unexpected message of %d bytes, with %d in flight",
-				len(a.Message), len(b.toClient))
+	if a.More || h.method.Unary && !reset && len(h.toClient) > 0 {
+		if len(h.toClient) == 0 || !bytes.Equal(a.Message, h.toClient[0].bytes) {
+			h.fail("the client received an unexpected message of %d bytes, with %d in flight",
+				len(a.Message), len(h.toClient))
 			return
 		}
-		p := b.toClient[0]
-		b.toClient = b.toClient[1:]
+		p := h.toClient[0]
+		h.toClient = h.toClient[1:]
 		p.onArrival()
 		if a.More {
 			return
 		}
 	}
 	switch {
-	case !b.accepted && a.Refused:
-		b.closeClient(Reply{Refused: true})
-	case !b.accepted && a.Code == uint32(codes.Unavailable):
-		b.closeClient(Reply{Refused: true}) // see callRuntime.receiveChecked
-	case a.Refused && b.trailer != nil && b.trailer.Code() == codes.Unavailable:
-		b.trailer.onArrival()
-	case reset || b.accepted && b.stream == nil && b.trailer == nil:
-		if b.method.Unary && !b.call.deadlinePassed() {
-			b.fail("unexpected reset (accepted by the member: %v)", b.accepted)
+	case !h.accepted && a.Refused:
+		h.closeClient(Reply{Refused: true})
+	case !h.accepted && a.Code == uint32(codes.Unavailable):
+		h.closeClient(Reply{Refused: true}) // see callRuntime.receiveChecked
+	case a.Refused && h.trailer != nil && h.trailer.Code() == codes.Unavailable:
+		h.trailer.onArrival()
+	case reset || h.accepted && h.stream == nil && h.trailer == nil:
+		if h.method.Unary && !h.call.deadlinePassed() {
+			h.fail("unexpected reset (accepted by the member: %v)", h.accepted)
 		}
-	case b.trailer == nil || len(b.toClient) > 0 || a.Code != uint32(b.trailer.Code()) || a.Text != b.trailer.Message():
-		b.fail("ended with code %d, %q, and %d messages missing; the member's status: %v", a.Code, a.Text, len(b.toClient), b.trailer)
+	case h.trailer == nil || len(h.toClient) > 0 || a.Code != uint32(h.trailer.Code()) || a.Text != h.trailer.Message():
+		h.fail("ended with code %d, %q, and %d messages missing; the member's status: %v", a.Code, a.Text, len(h.toClient), h.trailer)
 	default:
-		b.trailer.onArrival()
+		h.trailer.onArrival()
 	}
-	b.closeClient(Reply{Lost: true})
+	h.closeClient(Reply{Lost: true})
 }
 
 // accept binds the stream to its server side. It runs in a turn.
-func (b *http2Stream) accept(w *http2Conn, s *frontend.Stream) {
+func (h *http2Stream) accept(w *http2Conn, s *frontend.Stream) {
 	token := frontend.Caller(s, "").Token
-	if b.conn != w || b.accepted || s.Method().Owner != b.method || token != b.request.credential.Token {
-		b.fail("unexpectedly arrived at %s, for %s, with token %q", w.to.Name, s.Method().Path, token)
+	if h.conn != w || h.accepted || s.Method().Owner != h.method || token != h.request.credential.Token {
+		h.fail("unexpectedly arrived at %s, for %s, with token %q", w.to.Name, s.Method().Path, token)
 		return
 	}
-	b.accepted = true
-	b.stream = s
-	s.Own(b)
-	switch p := b.call; {
+	h.accepted = true
+	h.stream = s
+	s.Own(h)
+	switch p := h.call; {
 	case p != nil && w.onDrained != nil:
 		p.Refuse()
-	case p != nil && p.Over == nil && !p.runIfAbandoned, b.process != nil && b.process != w.process, w.onDrained != nil:
-		b.abandon()
+	case p != nil && p.Over == nil && !p.runIfAbandoned, h.process != nil && h.process != w.process, w.onDrained != nil:
+		h.abandon()
 	default:
-		b.Run()
+		h.Run()
 	}
 }
 
 // Wake implements frontend.Waker.
-func (b *http2Stream) Wake() { b.conn.Soon(b, true) }
+func (h *http2Stream) Wake() { h.conn.Soon(h, true) }
 
 // Run passes the stream's requests and events to its call. It runs in a turn.
-func (b *http2Stream) Run() {
-	if b.stream != nil && b.stream.Ended() != nil {
-		b.abandon()
+func (h *http2Stream) Run() {
+	if h.stream != nil && h.stream.Ended() != nil {
+		h.abandon()
 	}
-	for b.stream != nil && b.trailer == nil {
-		message, received, err := b.stream.Receive()
-		if err == io.EOF && b.link != nil && !b.link.sendClosed {
-			b.link.Ask()
+	for h.stream != nil && h.trailer == nil {
+		message, received, err := h.stream.Receive()
+		if err == io.EOF && h.link != nil && !h.link.sendClosed {
+			h.link.Ask()
 		}
 		if !received && (err == nil || err == io.EOF) {
 			break
 		}
-		if len(b.toServer) == 0 || !bytes.Equal(message, b.toServer[0].bytes) {
-			b.fail("the member received an unexpected message of %d bytes, with %d in flight: %v",
-				len(message), len(b.toServer), err)
+		if len(h.toServer) == 0 || !bytes.Equal(message, h.toServer[0].bytes) {
+			h.fail("the member received an unexpected message of %d bytes, with %d in flight: %v",
+				len(message), len(h.toServer), err)
 			return
 		}
-		p := b.toServer[0]
-		b.toServer = b.toServer[1:]
-		b.lastRequest = p.bytes
-		b.conn.transport.delivering = b
+		p := h.toServer[0]
+		h.toServer = h.toServer[1:]
+		h.lastRequest = p.bytes
+		h.conn.transport.delivering = h
 		p.onArrival()
-		b.conn.transport.delivering = nil
+		h.conn.transport.delivering = nil
 	}
-	if b.blocked {
-		b.flush()
-		if !b.blocked {
-			b.link.wake()
+	if h.blocked {
+		h.flush()
+		if !h.blocked {
+			h.link.wake()
 		}
 	}
 }
 
 // attach makes l the call that serves the stream.
-func (b *http2Stream) attach(l *Link) {
-	b.link = l
-	l.wire = b
+func (h *http2Stream) attach(l *Link) {
+	h.link = l
+	l.wire = h
 }
 
 // sendResponse sends the call's latest response to the client, where onArrival runs. It is called
 // in a turn.
-func (b *http2Stream) sendResponse(onArrival func()) {
-	if b.stream != nil && b.trailer == nil {
-		b.unsent = append(b.unsent, queuedMessage{b.link.encoded.Bytes(), onArrival})
-		b.flush()
+func (h *http2Stream) sendResponse(onArrival func()) {
+	if h.stream != nil && h.trailer == nil {
+		h.unsent = append(h.unsent, queuedMessage{h.link.encoded.Bytes(), onArrival})
+		h.flush()
 	}
 }
 
 // finish ends the stream from the member's side, in a turn.
-func (b *http2Stream) finish(err error, onArrival func()) {
-	if b.stream != nil && b.trailer == nil {
-		b.trailer = &trailer{status.Convert(err), onArrival}
-		b.flush()
+func (h *http2Stream) finish(err error, onArrival func()) {
+	if h.stream != nil && h.trailer == nil {
+		h.trailer = &trailer{status.Convert(err), onArrival}
+		h.flush()
 	}
 }
 
 // flush sends as much as the windows allow. The status follows all messages, unless the call is
 // evicted.
-func (b *http2Stream) flush() {
-	for progress := port.Moving; progress != port.Stalled && (b.blocked || len(b.unsent) > 0); {
-		if b.stream.Ended() != nil {
-			b.Wake()
+func (h *http2Stream) flush() {
+	for progress := port.Moving; progress != port.Stalled && (h.blocked || len(h.unsent) > 0); {
+		if h.stream.Ended() != nil {
+			h.Wake()
 			return
 		}
-		if !b.blocked {
-			p := b.unsent[0]
-			b.unsent, b.toClient = b.unsent[1:], append(b.toClient, p)
-			_ = b.stream.Send(frontend.Whole(mem.BufferSlice{mem.SliceBuffer(p.bytes)}))
+		if !h.blocked {
+			p := h.unsent[0]
+			h.unsent, h.toClient = h.unsent[1:], append(h.toClient, p)
+			_ = h.stream.Send(frontend.Whole(mem.BufferSlice{mem.SliceBuffer(p.bytes)}))
 		}
-		progress, _ = b.stream.Push() // neither fails for a small message in memory
-		b.blocked = progress != port.Sent
+		progress, _ = h.stream.Push() // neither fails for a small message in memory
+		h.blocked = progress != port.Sent
 	}
-	if b.trailer != nil && (!b.blocked || errors.Is(b.trailer.Err(), serve.ErrStalled)) {
-		b.closeServer(b.trailer.Status)
+	if h.trailer != nil && (!h.blocked || errors.Is(h.trailer.Err(), serve.ErrStalled)) {
+		h.closeServer(h.trailer.Status)
 	}
-	b.conn.Flush()
+	h.conn.Flush()
 }
 
 // closeServer finishes the member's side of the stream.
-func (b *http2Stream) closeServer(s *status.Status) {
-	stream := b.stream
-	b.stream = nil
-	b.unsent = nil
-	b.blocked = false
+func (h *http2Stream) closeServer(s *status.Status) {
+	stream := h.stream
+	h.stream = nil
+	h.unsent = nil
+	h.blocked = false
 	stream.Finish(s)
-	b.link.cancel()
+	h.link.cancel()
 }
 
 // abandon ends a stream whose client has gone. It runs in a turn.
-func (b *http2Stream) abandon() {
-	b.trailer = nil
-	if b.call != nil {
-		b.call.cancel()
+func (h *http2Stream) abandon() {
+	h.trailer = nil
+	if h.call != nil {
+		h.call.cancel()
 	}
-	b.closeServer(status.New(codes.DeadlineExceeded, "abandoned"))
+	h.closeServer(status.New(codes.DeadlineExceeded, "abandoned"))
 }

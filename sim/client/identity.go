@@ -59,12 +59,12 @@ type credential struct {
 }
 
 // ActAs gives a client a user, in runs that have any.
-func (r *Clients) ActAs(c *Connection, stream string, names ...string) {
-	if !r.Setup.Users {
+func (cl *Clients) ActAs(c *Connection, stream string, names ...string) {
+	if !cl.Setup.Users {
 		return
 	}
-	s := r.World.Stream("identity " + stream)
-	c.Who = &identity{run: r, rng: s, name: names[s.Intn(len(names))]}
+	s := cl.World.Stream("identity " + stream)
+	c.Who = &identity{run: cl, rng: s, name: names[s.Intn(len(names))]}
 }
 
 // Show returns the token for the next call, occasionally an old one.
@@ -102,27 +102,27 @@ func (c credential) recordUse(r *Clients) {
 
 // tokenMayBeExpired reports whether a token may have expired by the simulated time at. A member
 // knows only the uses that it has seen.
-func (r *Clients) tokenMayBeExpired(caller model.Caller, at int64) bool {
-	issuedAt, known := r.firstLogin[caller]
-	expired := known && (at-issuedAt > int64(r.Setup.TokenTTL-tokenSlack) || issuedAt <= r.Refounded)
-	return verdict.ExpiredToken.If(&r.Counts, expired || caller.Revision == 0 && caller.User != "")
+func (cl *Clients) tokenMayBeExpired(caller model.Caller, at int64) bool {
+	issuedAt, known := cl.firstLogin[caller]
+	expired := known && (at-issuedAt > int64(cl.Setup.TokenTTL-tokenSlack) || issuedAt <= cl.Refounded)
+	return verdict.ExpiredToken.If(&cl.Counts, expired || caller.Revision == 0 && caller.User != "")
 }
 
 // Introduce logs a client in, in runs with users, so that its next request is authenticated.
-func (r *Clients) Introduce(c *Client) bool {
-	if !r.Setup.Users {
+func (cl *Clients) Introduce(c *Client) bool {
+	if !cl.Setup.Users {
 		return true
 	}
 	loggedIn := false
 	send := func() { c.Send(&pb.RangeRequest{Key: []byte(AuditKey)}, "a") }
 	c.Done = func(ok bool) {
 		if loggedIn = ok; !ok {
-			r.World.After(200*time.Millisecond, world.Client, send)
+			cl.World.After(200*time.Millisecond, world.Client, send)
 		}
 	}
 	send()
-	if !r.Advance(r.World.Now()+ServeWithin, func() bool { return loggedIn }) {
-		r.Failf("liveness", "client %d cannot log in within %v", c.ID, ServeWithin)
+	if !cl.Advance(cl.World.Now()+ServeWithin, func() bool { return loggedIn }) {
+		cl.Failf("liveness", "client %d cannot log in within %v", c.ID, ServeWithin)
 	}
 	return loggedIn
 }
@@ -223,16 +223,16 @@ func (s fakeSecrets) Key() string {
 }
 
 // newGate returns the gate of one process, which has its own token cache.
-func (r *Clients) newGate() *call.Gate {
-	if !r.Setup.Users {
-		return r.Gate
+func (cl *Clients) newGate() *call.Gate {
+	if !cl.Setup.Users {
+		return cl.Gate
 	}
-	g := *r.Gate
-	clock := func() time.Time { return time.Unix(1_800_000_000, 0).Add(r.World.Now()) }
-	g.Tokens = token.NewSimple(r.Setup.Node.ClusterID, r.Setup.TokenTTL, clock)
-	g.Secrets = r.secrets
-	if r.Setup.SignedTokens {
-		signed, err := token.NewJWT(token.JWTOptions{Method: "HS256", Private: []byte("a key for simulated tokens"), TTL: r.Setup.TokenTTL}, clock)
+	g := *cl.Gate
+	clock := func() time.Time { return time.Unix(1_800_000_000, 0).Add(cl.World.Now()) }
+	g.Tokens = token.NewSimple(cl.Setup.Node.ClusterID, cl.Setup.TokenTTL, clock)
+	g.Secrets = cl.secrets
+	if cl.Setup.SignedTokens {
+		signed, err := token.NewJWT(token.JWTOptions{Method: "HS256", Private: []byte("a key for simulated tokens"), TTL: cl.Setup.TokenTTL}, clock)
 		if err != nil {
 			panic("sim: no signed tokens: " + err.Error())
 		}

@@ -58,8 +58,8 @@ func (c *Connection) Prepare(timeout time.Duration, r proto.Message, done func(R
 }
 
 // ServeHere makes a call from the member's own host. It runs in a turn.
-func (r *Clients) ServeHere(p *cluster.Process, caller call.Caller, request proto.Message, done func(error)) {
-	l := (&Connection{Run: r, ID: localClientID}).Link(p, methodPath(request), caller)
+func (cl *Clients) ServeHere(p *cluster.Process, caller call.Caller, request proto.Message, done func(error)) {
+	l := (&Connection{Run: cl, ID: localClientID}).Link(p, methodPath(request), caller)
 	l.Finished = done
 	l.Ask(request)
 }

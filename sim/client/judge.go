@@ -32,83 +32,83 @@ const porcupineTimeout = 24 * time.Hour
 
 // Judge checks the whole operation history against the API's guarantees. visualize draws a history
 // that porcupine has rejected.
-func (r *Clients) Judge() (visualize func(io.Writer) error) {
-	c := r.Checks
-	r.Judging = true
-	r.Violated(requests.CheckWitnessServing(c.Log, r.History, func(in *pb.InternalRaftRequest) bool {
-		return verdict.MemberRequest.If(&r.Counts,
-			isServiceRequest(in) || r.Counts.Floods > 0 && IsFlood(in) || isAutomaticRequest(&r.Setup, in))
+func (cl *Clients) Judge() (visualize func(io.Writer) error) {
+	c := cl.Checks
+	cl.Judging = true
+	cl.Violated(requests.CheckWitnessServing(c.Log, cl.History, func(in *pb.InternalRaftRequest) bool {
+		return verdict.MemberRequest.If(&cl.Counts,
+			isServiceRequest(in) || cl.Counts.Floods > 0 && IsFlood(in) || isAutomaticRequest(&cl.Setup, in))
 	}))
-	if r.Failure == nil {
-		r.Violated(requests.CheckRevisions(r.History))
+	if cl.Failure == nil {
+		cl.Violated(requests.CheckRevisions(cl.History))
 	}
 	truth := c.Truth()
 	for _, check := range []func() *linearizability.Violation{
 		func() *linearizability.Violation {
-			limits := r.Gate.Limits
-			return requests.CheckShapes(c.Log, r.History, requests.Limits{TxnOps: limits.MaxTxnOps, RequestBytes: limits.MaxRequestBytes})
+			limits := cl.Gate.Limits
+			return requests.CheckShapes(c.Log, cl.History, requests.Limits{TxnOps: limits.MaxTxnOps, RequestBytes: limits.MaxRequestBytes})
 		},
-		func() *linearizability.Violation { return watches.Check(truth, r.Watches) },
+		func() *linearizability.Violation { return watches.Check(truth, cl.Watches) },
 		func() *linearizability.Violation {
-			return watches.CheckCaughtUp(truth, r.Watches, truth.Revision())
+			return watches.CheckCaughtUp(truth, cl.Watches, truth.Revision())
 		},
-		func() *linearizability.Violation { return requests.CheckPrompt(r.Calm.waits, r.Calm.Calm) },
-		func() *linearizability.Violation { return watches.CheckPrompt(truth, r.Watches, r.Calm.Calm) },
+		func() *linearizability.Violation { return requests.CheckPrompt(cl.Calm.waits, cl.Calm.Calm) },
+		func() *linearizability.Violation { return watches.CheckPrompt(truth, cl.Watches, cl.Calm.Calm) },
 		func() *linearizability.Violation {
-			bounds := r.leaseBounds()
+			bounds := cl.leaseBounds()
 			bounds.Expired = func(hadDeadline bool) {
-				if !verdict.LeaseDeadline.SkipIf(&r.Counts, !hadDeadline, verdict.ShortTenure) {
-					verdict.LeaseDeadline.Pass(&r.Counts)
+				if !verdict.LeaseDeadline.SkipIf(&cl.Counts, !hadDeadline, verdict.ShortTenure) {
+					verdict.LeaseDeadline.Pass(&cl.Counts)
 				}
 			}
-			return leases.Check(truth, r.Leases, r.leaseLists, bounds)
+			return leases.Check(truth, cl.Leases, cl.leaseLists, bounds)
 		},
-		func() *linearizability.Violation { return locks.Check(truth, r.Locks, r.leaseBounds()) },
-		func() *linearizability.Violation { return locks.CheckPrompt(truth, r.Locks, r.Calm.Calm) },
-		func() *linearizability.Violation { return r.checkAccess(truth) },
+		func() *linearizability.Violation { return locks.Check(truth, cl.Locks, cl.leaseBounds()) },
+		func() *linearizability.Violation { return locks.CheckPrompt(truth, cl.Locks, cl.Calm.Calm) },
+		func() *linearizability.Violation { return cl.checkAccess(truth) },
 		func() *linearizability.Violation {
-			return requests.CheckAuthors(truth, r.History, r.observedAuthors(truth), func(index uint64) bool { return c.Signed[index-1] })
+			return requests.CheckAuthors(truth, cl.History, cl.observedAuthors(truth), func(index uint64) bool { return c.Signed[index-1] })
 		},
-		func() *linearizability.Violation { return space.CheckHistory(truth, r.compactionBounds()) },
-		func() *linearizability.Violation { return space.CheckReserve(truth, r.History) },
+		func() *linearizability.Violation { return space.CheckHistory(truth, cl.compactionBounds()) },
+		func() *linearizability.Violation { return space.CheckReserve(truth, cl.History) },
 		func() *linearizability.Violation {
-			return locks.CheckElections(truth, r.Elections, r.Observed)
+			return locks.CheckElections(truth, cl.Elections, cl.Observed)
 		},
-		func() *linearizability.Violation { return locks.CheckObserversCaughtUp(truth, r.Observed) },
-		func() *linearizability.Violation { return replicas.CheckBackups(c.Log, r.Backups) },
+		func() *linearizability.Violation { return locks.CheckObserversCaughtUp(truth, cl.Observed) },
+		func() *linearizability.Violation { return replicas.CheckBackups(c.Log, cl.Backups) },
 	} {
-		if r.Failure == nil {
-			r.Violated(check())
+		if cl.Failure == nil {
+			cl.Violated(check())
 		}
 	}
 	// Run porcupine even after a violation, as its visualization helps.
-	ops := requests.Settle(truth.Effective(), requests.WithServed(truth, r.History))
+	ops := requests.Settle(truth.Effective(), requests.WithServed(truth, cl.History))
 	ops = slices.DeleteFunc(ops, func(o linearizability.Operation) bool { return isFloodPut(o.Request) })
 	report, v := requests.CheckPorcupine(ops, func(i int) string {
-		if i < len(r.Groups) {
-			return r.Groups[i]
+		if i < len(cl.Groups) {
+			return cl.Groups[i]
 		}
 		return memberRequestGroup(ops[i].Request)
 	}, porcupineTimeout)
-	r.Violated(v)
-	r.Counts.Judged = uint64(report.Judged)
-	r.Counts.Undecided = uint64(report.Undecided)
-	for i := range r.History {
-		if r.History[i].Outcome == linearizability.Answered {
-			r.Counts.PorcupineSkipped++
+	cl.Violated(v)
+	cl.Counts.Judged = uint64(report.Judged)
+	cl.Counts.Undecided = uint64(report.Undecided)
+	for i := range cl.History {
+		if cl.History[i].Outcome == linearizability.Answered {
+			cl.Counts.PorcupineSkipped++
 		}
 	}
-	r.Counts.PorcupineChecked = uint64(report.Responses)
-	r.Counts.PorcupineSkipped -= r.Counts.PorcupineChecked
-	verdict.Replay.Pass(&r.Counts)
-	verdict.Porcupine.Add(&r.Counts, r.Counts.PorcupineChecked, r.Counts.PorcupineSkipped,
+	cl.Counts.PorcupineChecked = uint64(report.Responses)
+	cl.Counts.PorcupineSkipped -= cl.Counts.PorcupineChecked
+	verdict.Replay.Pass(&cl.Counts)
+	verdict.Porcupine.Add(&cl.Counts, cl.Counts.PorcupineChecked, cl.Counts.PorcupineSkipped,
 		verdict.BeyondPorcupine)
 	return report.Picture
 }
 
-func (r *Clients) checkAccess(truth *linearizability.Truth) (v *linearizability.Violation) {
-	if r.Setup.Users {
-		r.Counts.Access, v = access.Check(access.Run{Truth: truth, History: r.History, Calls: r.accesses, Watches: r.Watches, RanOut: r.tokenMayBeExpired})
+func (cl *Clients) checkAccess(truth *linearizability.Truth) (v *linearizability.Violation) {
+	if cl.Setup.Users {
+		cl.Counts.Access, v = access.Check(access.Run{Truth: truth, History: cl.History, Calls: cl.accesses, Watches: cl.Watches, RanOut: cl.tokenMayBeExpired})
 	}
 	return v
 }
@@ -119,10 +119,10 @@ func (r *Clients) checkAccess(truth *linearizability.Truth) (v *linearizability.
 // follower.
 const leaseSlack = 6 * check.TenureGap
 
-func (r *Clients) leaseBounds() leases.Bounds {
-	c, n := r.Checks, &r.Setup.Node
-	return leases.Bounds{Drift: setup.DriftMost, Led: func(index uint64) int64 { return c.Led[index] }, Tenures: c.Tenures, Begun: c.Begun, LeastTTL: r.Gate.Limits.MinLeaseTTL, Checkpoint: int64(n.LeaseCheckpointInterval),
-		Promotion: int64(n.TickInterval) * int64(n.ElectionTicks), Slack: leaseSlack, Now: r.Now()}
+func (cl *Clients) leaseBounds() leases.Bounds {
+	c, n := cl.Checks, &cl.Setup.Node
+	return leases.Bounds{Drift: setup.DriftMost, Led: func(index uint64) int64 { return c.Led[index] }, Tenures: c.Tenures, Begun: c.Begun, LeastTTL: cl.Gate.Limits.MinLeaseTTL, Checkpoint: int64(n.LeaseCheckpointInterval),
+		Promotion: int64(n.TickInterval) * int64(n.ElectionTicks), Slack: leaseSlack, Now: cl.Now()}
 }
 
 // isServiceRequest reports whether a member may have proposed r for a lock or election call, or a
@@ -196,8 +196,8 @@ func isAutomaticRequest(c *setup.Setup, r *pb.InternalRaftRequest) bool {
 // proposal is retried after a tenth of the interval.
 const compactionSlack = 2 * leaseSlack
 
-func (r *Clients) compactionBounds() space.History {
-	c, n := r.Checks, &r.Setup.Node
+func (cl *Clients) compactionBounds() space.History {
+	c, n := cl.Checks, &cl.Setup.Node
 	return space.History{Time: int64(n.History.Time), Interval: int64(cmp.Or(n.Limits.CompactionInterval, time.Hour)), Revisions: n.History.Revisions,
 		Check: int64(n.Limits.CompactionCheck), Drift: setup.DriftMost, Tenures: c.Tenures, Slack: compactionSlack}
 }
@@ -208,15 +208,15 @@ const maxConflictAborts = 4
 
 // countConflictAbort counts the aborts of a hot-key transaction, identified by the value that it
 // puts.
-func (r *Clients) countConflictAbort(a linearizability.Applied) {
+func (cl *Clients) countConflictAbort(a linearizability.Applied) {
 	ops := a.Request.GetTxn().GetSuccess()
 	if len(ops) == 0 || !bytes.Equal(ops[0].GetRequestPut().GetKey(), RivalKey) {
 		return
 	}
 	name := string(ops[0].GetRequestPut().GetValue())
-	r.conflictAborts[name]++
-	if r.conflictAborts[name] > maxConflictAborts {
-		r.Fail(&cluster.Failure{Promise: "a hot key starves no request",
+	cl.conflictAborts[name]++
+	if cl.conflictAborts[name] > maxConflictAborts {
+		cl.Fail(&cluster.Failure{Promise: "a hot key starves no request",
 			Subject: linearizability.Subject{Entries: []uint64{a.Index}},
 			Story:   fmt.Sprintf("entry %d aborts a request that was already aborted %d times on a conflict", a.Index, maxConflictAborts)})
 	}

@@ -352,27 +352,27 @@ func (l *Link) Decided(o *call.Outcome, err error) {
 // not these cross a connection.
 type linkStream struct{ *Link }
 
-func (t linkStream) Receive() (message []byte, received bool, err error) {
-	if received = len(t.inbox) > 0; received {
-		message = t.inbox[0]
-		t.inbox = t.inbox[1:]
-	} else if t.sendClosed {
+func (s linkStream) Receive() (message []byte, received bool, err error) {
+	if received = len(s.inbox) > 0; received {
+		message = s.inbox[0]
+		s.inbox = s.inbox[1:]
+	} else if s.sendClosed {
 		err = io.EOF
 	}
 	return message, received, err
 }
 
-func (t linkStream) Send(m frontend.Message) error {
-	if t.finished || t.sending {
-		t.runtime.fail(t.Link, invariantResponseOrder, "unexpected Send (finished: %v)", t.finished)
+func (s linkStream) Send(m frontend.Message) error {
+	if s.finished || s.sending {
+		s.runtime.fail(s.Link, invariantResponseOrder, "unexpected Send (finished: %v)", s.finished)
 	}
-	t.unread, t.encoded, t.sending = m, bytes.NewBuffer(make([]byte, 0, m.Left())), true
+	s.unread, s.encoded, s.sending = m, bytes.NewBuffer(make([]byte, 0, m.Left())), true
 	return nil
 }
 
-func (t linkStream) TakeMemory() (reserved serve.Reservation) {
-	if t.wire != nil && t.wire.stream != nil {
-		reserved = t.wire.stream.TakeMemory()
+func (s linkStream) TakeMemory() (reserved serve.Reservation) {
+	if s.wire != nil && s.wire.stream != nil {
+		reserved = s.wire.stream.TakeMemory()
 	}
 	return reserved
 }

@@ -29,17 +29,17 @@ type load struct {
 }
 
 // AddLoad starts Setup.Load, if the run has one.
-func (r *Clients) AddLoad() {
-	s := r.Setup.Load
+func (cl *Clients) AddLoad() {
+	s := cl.Setup.Load
 	if s.PeakRate <= 0 || s.Burst <= 0 || s.Keys <= 0 {
 		return
 	}
-	l := &load{run: r, rng: r.World.Stream("load")}
-	l.conn = Connection{Run: r, Chance: l.rng}
+	l := &load{run: cl, rng: cl.World.Stream("load")}
+	l.conn = Connection{Run: cl, Chance: l.rng}
 	l.conn.Move()
-	r.ActAs(&l.conn, "load", RootUser)
+	cl.ActAs(&l.conn, "load", RootUser)
 	for range 2*s.Burst + 64 {
-		c := r.addAnonymous()
+		c := cl.addAnonymous()
 		c.Who = l.conn.Who
 		c.isLoad = true
 		l.idle = append(l.idle, c)

@@ -43,8 +43,8 @@ func MemberIn(m proto.Message) *uint64 {
 }
 
 // membershipEvent returns the plan event for a membership call.
-func (e *Call) membershipEvent(request proto.Message) *plan.Event {
-	r, n := e.conn.Run, e.planEvent(membershipOperatorName, proto.Clone(request))
+func (c *Call) membershipEvent(request proto.Message) *plan.Event {
+	r, n := c.conn.Run, c.planEvent(membershipOperatorName, proto.Clone(request))
 	id := MemberIn(n.Request)
 	if id == nil {
 		return n

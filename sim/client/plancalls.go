@@ -176,9 +176,9 @@ func (p *planCalls) leaderKey(e *plan.Event, key *v3electionpb.LeaderKey) *v3ele
 }
 
 // electionsSince returns how often key's lease was elected after key's revision.
-func (r *Clients) electionsSince(key *v3electionpb.LeaderKey) int {
+func (cl *Clients) electionsSince(key *v3electionpb.LeaderKey) int {
 	later := make(map[int64]bool)
-	for _, rec := range r.Locks {
+	for _, rec := range cl.Locks {
 		if bytes.Equal(rec.Key, key.GetKey()) && rec.Revision > key.GetRev() {
 			later[rec.Revision] = true
 		}
@@ -223,43 +223,43 @@ func (p *planCalls) releaseCallback(lease int64) func(answered bool) {
 }
 
 // ToldSeat returns the member that a plan event names.
-func (r *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
+func (cl *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
 	name := e.Value("at")
 	if name == "" {
-		return r.Seats[0], nil
+		return cl.Seats[0], nil
 	}
-	s, err := r.SeatOf(name)
+	s, err := cl.SeatOf(name)
 	if err != nil {
-		r.Failf(plan.Promise, "%v: %v", e, err)
+		cl.Failf(plan.Promise, "%v: %v", e, err)
 	}
 	return s, err
 }
 
 // Planned applies the plan to a call outside the operation history, or records the call in the
 // plan.
-func (e *Call) Planned(request proto.Message) {
-	if event := e.conn.Told; event != nil {
-		e.conn.Told = nil
-		e.applyPlan(event)
+func (c *Call) Planned(request proto.Message) {
+	if event := c.conn.Told; event != nil {
+		c.conn.Told = nil
+		c.applyPlan(event)
 		return
 	}
-	r := e.conn.Run
-	if r.Notes != nil && IsUpkeep(request) && e.conn.Part != "" && !r.Settling() {
-		r.Notes.InPlaceOf(e.conn.Part, e.planEvent(operatorName, request))
+	r := c.conn.Run
+	if r.Notes != nil && IsUpkeep(request) && c.conn.Part != "" && !r.Settling() {
+		r.Notes.InPlaceOf(c.conn.Part, c.planEvent(operatorName, request))
 	}
-	if r.Notes != nil && isMembershipRequest(request) && e.conn.Part != "" {
-		r.Notes.InPlaceOf(e.conn.Part, e.membershipEvent(request))
+	if r.Notes != nil && isMembershipRequest(request) && c.conn.Part != "" {
+		r.Notes.InPlaceOf(c.conn.Part, c.membershipEvent(request))
 	}
 	if r.Notes == nil || r.Quiet || request == nil || !isSessionRequest(request) {
 		return
 	}
-	at := slices.IndexFunc(r.Sessions, func(s *Session) bool { return s.Calls == e.conn })
+	at := slices.IndexFunc(r.Sessions, func(s *Session) bool { return s.Calls == c.conn })
 	if at < 0 || r.Sessions[at].Part == "" {
 		return
 	}
-	n := e.planEvent(strconv.Itoa(r.Sessions[at].Client.ID), request)
-	if e.waitsForClients {
-		n.Choose(timeoutChoice, e.timeout.String())
+	n := c.planEvent(strconv.Itoa(r.Sessions[at].Client.ID), request)
+	if c.waitsForClients {
+		n.Choose(timeoutChoice, c.timeout.String())
 	}
 	if q, is := request.(interface {
 		GetLeader() *v3electionpb.LeaderKey
@@ -272,23 +272,23 @@ func (e *Call) Planned(request proto.Message) {
 }
 
 // applyPlan sets the call's latencies and losses from a plan event.
-func (e *Call) applyPlan(event *plan.Event) {
-	minDelay := e.conn.Run.Setup.Fair.DelayLeast
-	e.There, e.Back = event.Time("there", minDelay), event.Time("back", minDelay)
-	e.LostThere, e.lostBack = event.Value("lost-there") == plan.Yes, event.Value("lost-back") == plan.Yes
+func (c *Call) applyPlan(event *plan.Event) {
+	minDelay := c.conn.Run.Setup.Fair.DelayLeast
+	c.There, c.Back = event.Time("there", minDelay), event.Time("back", minDelay)
+	c.LostThere, c.lostBack = event.Value("lost-there") == plan.Yes, event.Value("lost-back") == plan.Yes
 }
 
 // planEvent returns the plan event that describes the call.
-func (e *Call) planEvent(name string, request proto.Message) *plan.Event {
-	r := e.conn.Run
+func (c *Call) planEvent(name string, request proto.Message) *plan.Event {
+	r := c.conn.Run
 	n := &plan.Event{At: r.World.Now(), What: plan.ClientEvent, Request: request}
 	n.Choose("who", name)
-	n.Choose("at", e.To.Name)
+	n.Choose("at", c.To.Name)
 	for _, direction := range []struct {
 		name string
 		d    fmt.Stringer
 		lost bool
-	}{{"there", e.There, e.LostThere}, {"back", e.Back, e.lostBack}} {
+	}{{"there", c.There, c.LostThere}, {"back", c.Back, c.lostBack}} {
 		if direction.lost {
 			n.Choose("lost-"+direction.name, plan.Yes)
 		}

@@ -102,8 +102,8 @@ func (c *Client) Travels(e *Call, msg proto.Message, group string) {
 }
 
 // isSession reports whether a client belongs to a session.
-func (r *Clients) isSession(c *Client) bool {
-	return slices.ContainsFunc(r.Sessions, func(s *Session) bool { return s.Client == c })
+func (cl *Clients) isSession(c *Client) bool {
+	return slices.ContainsFunc(cl.Sessions, func(s *Session) bool { return s.Client == c })
 }
 
 // behindChoice gives a request's revision as a distance from the newest one. A plan thus stays
@@ -111,23 +111,23 @@ func (r *Clients) isSession(c *Client) bool {
 const behindChoice = "behind"
 
 // makeRevisionRelative replaces an event's revision with behindChoice.
-func (r *Clients) makeRevisionRelative(n *plan.Event) {
+func (cl *Clients) makeRevisionRelative(n *plan.Event) {
 	m := proto.Clone(n.Request)
 	field := revisionField(m)
 	if field == nil || m.ProtoReflect().Get(field).Int() <= 0 {
 		return
 	}
-	n.Choose(behindChoice, strconv.FormatInt(r.NewestTold()-m.ProtoReflect().Get(field).Int(), 10))
+	n.Choose(behindChoice, strconv.FormatInt(cl.NewestTold()-m.ProtoReflect().Get(field).Int(), 10))
 	m.ProtoReflect().Clear(field)
 	n.Request = As(n.Request, m)
 }
 
 // resolveRequest returns an event's request, with an absolute revision.
-func (r *Clients) resolveRequest(e *plan.Event) proto.Message {
+func (cl *Clients) resolveRequest(e *plan.Event) proto.Message {
 	m := proto.Clone(e.Request)
 	behind, err := strconv.ParseInt(e.Value(behindChoice), 10, 64)
 	if field := revisionField(m); field != nil && err == nil {
-		m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(max(1, r.NewestTold()-behind)))
+		m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(max(1, cl.NewestTold()-behind)))
 	}
 	return As(e.Request, m)
 }
@@ -150,8 +150,8 @@ func revisionField(m proto.Message) protoreflect.FieldDescriptor {
 }
 
 // NewestTold returns the newest revision that any client has seen.
-func (r *Clients) NewestTold() (revision int64) {
-	for _, c := range r.clients {
+func (cl *Clients) NewestTold() (revision int64) {
+	for _, c := range cl.clients {
 		revision = max(revision, c.Seen)
 	}
 	return revision
@@ -166,48 +166,48 @@ type planState struct {
 }
 
 // TakeNotes starts recording the run's choices as a plan.
-func (r *Clients) TakeNotes() {
-	r.Notes, r.grants = new(plan.Notes), map[int]*pb.LeaseGrantRequest{}
+func (cl *Clients) TakeNotes() {
+	cl.Notes, cl.grants = new(plan.Notes), map[int]*pb.LeaseGrantRequest{}
 }
 
 // Noted returns the recorded plan, with the given setup fields and parts. It writes the granted
 // lease ids into their requests, as other lines refer to them.
-func (r *Clients) Noted(set, with []string) *plan.Plan {
-	for op, q := range r.grants { // order does not matter
-		if a, ok := r.History[op].Response.(*pb.LeaseGrantResponse); ok {
+func (cl *Clients) Noted(set, with []string) *plan.Plan {
+	for op, q := range cl.grants { // order does not matter
+		if a, ok := cl.History[op].Response.(*pb.LeaseGrantResponse); ok {
 			q.ID = a.GetID()
 		}
 	}
-	return r.Notes.Plan(set, with)
+	return cl.Notes.Plan(set, with)
 }
 
 // Follow schedules the plan's requests. operators returns the action for a maintenance or
 // membership event.
-func (r *Clients) Follow(operators func(*plan.Event) func()) {
-	if r.Plan == nil {
+func (cl *Clients) Follow(operators func(*plan.Event) func()) {
+	if cl.Plan == nil {
 		return
 	}
-	p := &planCalls{run: r, sessions: map[int64]*Session{}, leaders: map[string][]*v3electionpb.LeaderKey{},
+	p := &planCalls{run: cl, sessions: map[int64]*Session{}, leaders: map[string][]*v3electionpb.LeaderKey{},
 		releasing: map[int64]bool{}, watchers: map[string]*planWatcher{}}
-	r.services = p
+	cl.services = p
 	var deferred []*plan.Event // at equal times, history requests come first
-	for i := range r.Plan.Events {
-		e := &r.Plan.Events[i]
+	for i := range cl.Plan.Events {
+		e := &cl.Plan.Events[i]
 		if m := e.Request; isSessionRequest(m) || isWatchRequest(m) || IsUpkeep(m) || isMembershipRequest(m) {
 			deferred = append(deferred, e)
 		} else if e.What == plan.ClientEvent {
-			c := r.clients[e.Client()]
-			r.World.At(e.At, world.Client, func() { c.sendPlanned(e) })
+			c := cl.clients[e.Client()]
+			cl.World.At(e.At, world.Client, func() { c.sendPlanned(e) })
 		}
 	}
 	for _, e := range deferred {
 		switch {
 		case isWatchRequest(e.Request):
-			r.World.At(e.At, world.Client, func() { p.sendWatchRequest(e) })
+			cl.World.At(e.At, world.Client, func() { p.sendWatchRequest(e) })
 		case isSessionRequest(e.Request):
-			r.World.At(e.At, world.Client, func() { p.send(e) })
+			cl.World.At(e.At, world.Client, func() { p.send(e) })
 		default:
-			r.World.At(e.At, world.Client, operators(e))
+			cl.World.At(e.At, world.Client, operators(e))
 		}
 	}
 }

@@ -19,17 +19,17 @@ type renewalStream struct {
 }
 
 // sendRenewal sends a renewal on the client's stream, and opens one if needed.
-func (s *http2Transport) sendRenewal(p *http2Call) {
-	at := slices.IndexFunc(s.renewals, func(r *renewalStream) bool {
+func (t *http2Transport) sendRenewal(p *http2Call) {
+	at := slices.IndexFunc(t.renewals, func(r *renewalStream) bool {
 		return r.owner == p.conn && r.conn.to == p.To && !r.sendClosed && !r.clientClosed && !r.conn.client.Closes()
 	})
 	var r *renewalStream
 	if at >= 0 {
-		r = s.renewals[at]
+		r = t.renewals[at]
 	} else {
-		r = &renewalStream{http2Stream: s.openStream(p.conn, p.To, &rpcRequest{path: p.request.path, credential: p.request.credential}), owner: p.conn}
+		r = &renewalStream{http2Stream: t.openStream(p.conn, p.To, &rpcRequest{path: p.request.path, credential: p.request.credential}), owner: p.conn}
 		r.onClosed = r.failPending
-		s.renewals = append(s.renewals, r)
+		t.renewals = append(t.renewals, r)
 	}
 	p.stream = r.http2Stream
 	p.renewals = r

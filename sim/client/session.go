@@ -30,10 +30,10 @@ type Session struct {
 }
 
 // AddSession adds a session, which is idle until Open or Grant.
-func (r *Clients) AddSession(name string, id int) *Session {
-	c := r.Add()
-	s := &Session{Client: c, Calls: &Connection{Run: r, ID: id, Chance: r.World.Stream(name), At: c.At, Who: c.Who}}
-	r.Sessions = append(r.Sessions, s)
+func (cl *Clients) AddSession(name string, id int) *Session {
+	c := cl.Add()
+	s := &Session{Client: c, Calls: &Connection{Run: cl, ID: id, Chance: cl.World.Stream(name), At: c.At, Who: c.Who}}
+	cl.Sessions = append(cl.Sessions, s)
 	return s
 }
 
@@ -240,8 +240,8 @@ type randSource interface {
 }
 
 // LeaseIDs returns the ids of all granted leases, in order.
-func (r *Clients) LeaseIDs() (ids []int64) {
-	for _, rec := range r.Leases {
+func (cl *Clients) LeaseIDs() (ids []int64) {
+	for _, rec := range cl.Leases {
 		if rec.Grant.Outcome == linearizability.Answered {
 			ids = append(ids, rec.ID)
 		}
@@ -267,11 +267,11 @@ func (s *Session) List() {
 
 // EndRenewals records that no earlier renewal can take effect any more, as nothing is in flight.
 // That gives a deadline to leases whose last renewal got no response.
-func (r *Clients) EndRenewals() {
-	for _, lease := range r.Leases {
+func (cl *Clients) EndRenewals() {
+	for _, lease := range cl.Leases {
 		for i := range lease.Renewals {
-			if a := &lease.Renewals[i]; a.Asked <= r.Now() {
-				a.Until = min(a.Until, max(r.Now(), a.Asked+int64(2*r.Setup.RequestTimeout())))
+			if a := &lease.Renewals[i]; a.Asked <= cl.Now() {
+				a.Until = min(a.Until, max(cl.Now(), a.Asked+int64(2*cl.Setup.RequestTimeout())))
 			}
 		}
 	}

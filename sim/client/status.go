@@ -31,26 +31,26 @@ type callStart struct {
 // currentTerm, as callStart.term, requires the term at the time of the response.
 const currentTerm = math.MaxUint64
 
-func (f *statusChecker) captureStart(process *cluster.Process) callStart {
+func (c *statusChecker) captureStart(process *cluster.Process) callStart {
 	return callStart{process.Member.Status().Term, process.Published}
 }
 
 // checkResponse checks a response as the member sends it, in a turn. index is the applied index of
 // the state that it was read from, or 0 if unknown.
-func (f *statusChecker) checkResponse(s *cluster.Seat, value any, index uint64, start callStart) {
+func (c *statusChecker) checkResponse(s *cluster.Seat, value any, index uint64, start callStart) {
 	m, ok := value.(proto.Message)
 	if !ok || s.Process == nil {
 		return
 	}
 	failf := func(format string, args ...any) {
-		f.run.Failf(invariantStatus, "%s responds %v: %s", s.Name, story.Text{Message: m}, fmt.Sprintf(format, args...))
+		c.run.Failf(invariantStatus, "%s responds %v: %s", s.Name, story.Text{Message: m}, fmt.Sprintf(format, args...))
 	}
 	h, term := HeaderOf(m), s.Process.Member.Status().Term
 	switch {
 	case h == nil:
 		return
-	case h.GetClusterId() != f.run.Setup.Node.ClusterID:
-		failf("its header names cluster %x, not %x", h.GetClusterId(), f.run.Setup.Node.ClusterID)
+	case h.GetClusterId() != c.run.Setup.Node.ClusterID:
+		failf("its header names cluster %x, not %x", h.GetClusterId(), c.run.Setup.Node.ClusterID)
 	case h.GetMemberId() != uint64(s.Peer.ID):
 		failf("its header names member %x, not %x", h.GetMemberId(), s.Peer.ID)
 	case h.GetRaftTerm() < min(start.term, term) || h.GetRaftTerm() > term:
@@ -58,19 +58,19 @@ func (f *statusChecker) checkResponse(s *cluster.Seat, value any, index uint64, 
 	}
 	switch r := m.(type) {
 	case *pb.StatusResponse:
-		f.checkStatus(s, r, failf)
+		c.checkStatus(s, r, failf)
 	case *pb.MemberListResponse:
-		f.checkMemberList(s, r, index, start.published, failf)
+		c.checkMemberList(s, r, index, start.published, failf)
 	case *pb.HashResponse:
-		if hash, known := f.run.Checks.States.At(index); known && r.GetHash() != uint32(hash)^uint32(hash>>32) {
+		if hash, known := c.run.Checks.States.At(index); known && r.GetHash() != uint32(hash)^uint32(hash>>32) {
 			failf("the hash of the state after entry %d is %x", index, hash)
 		}
 	}
 }
 
-func (f *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf func(string, ...any)) {
-	applied := f.run.Checks.Reached(s.Process)
-	roster := f.run.Rosters.At(applied)
+func (c *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf func(string, ...any)) {
+	applied := c.run.Checks.Reached(s.Process)
+	roster := c.run.Rosters.At(applied)
 	leaderless := slices.Contains(r.GetErrors(), "etcdserver: no leader")
 	switch {
 	case r.GetRaftTerm() != r.GetHeader().GetRaftTerm():
@@ -79,12 +79,12 @@ func (f *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf
 		failf("it has applied entry %d", applied)
 	case r.GetRaftIndex() < r.GetRaftAppliedIndex():
 		failf("it has applied more than is committed")
-	case r.GetLeader() != 0 && f.leaderByTerm[r.GetRaftTerm()] != r.GetLeader():
-		failf("the leader of term %d is %x", r.GetRaftTerm(), f.leaderByTerm[r.GetRaftTerm()])
+	case r.GetLeader() != 0 && c.leaderByTerm[r.GetRaftTerm()] != r.GetLeader():
+		failf("the leader of term %d is %x", r.GetRaftTerm(), c.leaderByTerm[r.GetRaftTerm()])
 	case leaderless && r.GetLeader() != 0:
 		failf("its errors and its leader contradict each other")
-	case r.GetDbSizeQuota() != f.run.Gate.Limits.QuotaBytes:
-		failf("its quota is %d", f.run.Gate.Limits.QuotaBytes)
+	case r.GetDbSizeQuota() != c.run.Gate.Limits.QuotaBytes:
+		failf("its quota is %d", c.run.Gate.Limits.QuotaBytes)
 	case applied > 0 && r.GetIsLearner() != roster.ListsAsLearner(uint64(s.Peer.ID)):
 		failf("its learner flag is wrong")
 	}
@@ -92,8 +92,8 @@ func (f *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf
 
 // checkMemberList checks a member list against the membership at index. The list must also reflect
 // the client URLs that the member has published.
-func (f *statusChecker) checkMemberList(from *cluster.Seat, r *pb.MemberListResponse, index uint64, published int, failf func(string, ...any)) {
-	roster := f.run.Rosters.At(index)
+func (c *statusChecker) checkMemberList(from *cluster.Seat, r *pb.MemberListResponse, index uint64, published int, failf func(string, ...any)) {
+	roster := c.run.Rosters.At(index)
 	if len(r.GetMembers()) != len(roster.Voters)+len(roster.Learners) {
 		failf("after entry %d there are voters %x and learners %x", index, roster.Voters, roster.Learners)
 	}
@@ -102,12 +102,12 @@ func (f *statusChecker) checkMemberList(from *cluster.Seat, r *pb.MemberListResp
 			failf("after entry %d there are voters %x and learners %x", index, roster.Voters, roster.Learners)
 		}
 	}
-	if f.run.MembersChange() {
+	if c.run.MembersChange() {
 		return // peer URLs change too
 	}
 	for _, m := range r.GetMembers() {
-		if !slices.ContainsFunc(f.run.Seats, func(s *cluster.Seat) bool {
-			return uint64(s.Peer.ID) == m.GetID() && s.Peer.Name == m.GetName() && (f.run.Setup.Ways || slices.Equal(s.Peer.PeerURLs, m.GetPeerURLs())) && !m.GetIsLearner()
+		if !slices.ContainsFunc(c.run.Seats, func(s *cluster.Seat) bool {
+			return uint64(s.Peer.ID) == m.GetID() && s.Peer.Name == m.GetName() && (c.run.Setup.Ways || slices.Equal(s.Peer.PeerURLs, m.GetPeerURLs())) && !m.GetIsLearner()
 		}) {
 			failf("there is no member %v", m)
 		}

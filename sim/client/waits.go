@@ -93,7 +93,7 @@ func (rt *callRuntime) checkPendingWaits() {
 	}
 }
 
-func (s *waitTracker) unanswered() []*pendingWait {
-	s.waits = slices.DeleteFunc(s.waits, func(q *pendingWait) bool { return q.answered })
-	return s.waits
+func (t *waitTracker) unanswered() []*pendingWait {
+	t.waits = slices.DeleteFunc(t.waits, func(q *pendingWait) bool { return q.answered })
+	return t.waits
 }

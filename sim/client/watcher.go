@@ -36,14 +36,14 @@ type Watcher struct {
 }
 
 // AddWatchers adds Setup.Watchers watchers.
-func (r *Clients) AddWatchers() {
-	for id := range r.Setup.Watchers {
+func (cl *Clients) AddWatchers() {
+	for id := range cl.Setup.Watchers {
 		name := string(rune('A' + id))
-		w := &Watcher{Connection: Connection{Run: r, ID: WatcherIDs + id, Chance: r.World.Stream("watcher " + name)},
-			Packs: r.World.Stream("packs " + name), workload: workload.New(r.Setup.Mix, r.World.Stream("watches "+name))}
-		r.ActAs(&w.Connection, "watcher "+name, append([]string{StaffUser, RootUser}, Guests...)...)
-		r.Watchers = append(r.Watchers, w)
-		w.At = r.Seats[w.Chance.Intn(len(r.Seats))]
+		w := &Watcher{Connection: Connection{Run: cl, ID: WatcherIDs + id, Chance: cl.World.Stream("watcher " + name)},
+			Packs: cl.World.Stream("packs " + name), workload: workload.New(cl.Setup.Mix, cl.World.Stream("watches "+name))}
+		cl.ActAs(&w.Connection, "watcher "+name, append([]string{StaffUser, RootUser}, Guests...)...)
+		cl.Watchers = append(cl.Watchers, w)
+		w.At = cl.Seats[w.Chance.Intn(len(cl.Seats))]
 		w.scheduleConnect()
 		w.ActSoon()
 	}

@@ -16,21 +16,21 @@ type packingChecker struct {
 
 // check describes a violation in a step's responses, or returns "". before has the cursors before
 // the step.
-func (s *packingChecker) check(before []watch.Cursor, out []watch.Response, more bool) (problem string) {
+func (p *packingChecker) check(before []watch.Cursor, out []watch.Response, more bool) (problem string) {
 	for _, r := range out {
 		live := slices.ContainsFunc(before, func(c watch.Cursor) bool { return c.Watch == r.WatchID && c.Level })
-		if !live || len(r.Events) == 0 || s.responses >= s.farBehind {
+		if !live || len(r.Events) == 0 || p.responses >= p.farBehind {
 			continue
 		}
 		// The header of a fragment has the last revision of all fragments.
 		if first := r.Message(nil).GetEvents()[0].GetKv().GetModRevision(); first != r.Revision {
 			return fmt.Sprintf("sends watch %d revisions %d to %d in one response, but is only %d responses behind",
-				r.WatchID, first, r.Revision, s.responses)
+				r.WatchID, first, r.Revision, p.responses)
 		}
 	}
-	s.responses += len(out)
+	p.responses += len(out)
 	if !more {
-		s.responses = 0
+		p.responses = 0
 	}
 	return ""
 }

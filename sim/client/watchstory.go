@@ -64,11 +64,11 @@ func eventsText(events []*mvccpb.Event) string {
 }
 
 // watchName names a watch as violations do.
-func (r *Clients) watchName(rec *watches.Record) string {
+func (cl *Clients) watchName(rec *watches.Record) string {
 	if rec == nil {
 		return "an unknown watch"
 	}
-	return fmt.Sprintf("watch %d", slices.Index(r.Watches, rec))
+	return fmt.Sprintf("watch %d", slices.Index(cl.Watches, rec))
 }
 
 // logCancel adds a cancel request to the story.

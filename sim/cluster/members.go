@@ -70,8 +70,8 @@ type Change struct {
 }
 
 // Reconfigured implements node.Observer.
-func (p observer) Reconfigured(config node.Configuration) {
-	c := p.Seat.Cluster
+func (o observer) Reconfigured(config node.Configuration) {
+	c := o.Seat.Cluster
 	change := Change{Configuration: config, Before: c.Rosters.Now()}
 	for _, m := range config.Members {
 		if m.Votes() {
@@ -87,7 +87,7 @@ func (p observer) Reconfigured(config node.Configuration) {
 		Voters: slices.Sorted(
 			slices.Values(config.Voters)), Learners: slices.Sorted(slices.Values(config.Learners)),
 	}
-	newest, v := c.Rosters.Observe(uint64(p.Seat.Peer.ID), config.Index, change.Now, raftRoster)
+	newest, v := c.Rosters.Observe(uint64(o.Seat.Peer.ID), config.Index, change.Now, raftRoster)
 	c.Violated(v)
 	change.Newest = newest
 	if newest {
@@ -103,7 +103,7 @@ func (p observer) Reconfigured(config node.Configuration) {
 			s.listedURLs = m.PeerURLs
 		}
 	}
-	notify2(c.On.Reconfigured, p.Process, change)
+	notify2(c.On.Reconfigured, o.Process, change)
 }
 
 // syncSeats creates seats for new members, and marks removed ones.

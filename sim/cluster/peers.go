@@ -27,8 +27,8 @@ func (s *Seat) hasPeerURL(url string) bool {
 }
 
 // processAt returns the reachable process at an address, or nil.
-func (b *startAttempt) processAt(url string) *Process {
-	s, net := b.seat, b.seat.Cluster.World.Net()
+func (a *startAttempt) processAt(url string) *Process {
+	s, net := a.seat, a.seat.Cluster.World.Net()
 	for _, o := range slices.Backward(s.Cluster.Seats) {
 		partitioned := net.Blocked(s.Host, o.Host) || net.Blocked(o.Host, s.Host)
 		if p := o.occupant(); o.hasPeerURL(url) && !partitioned && p != nil && !p.Failed && !o.Host.Paused() {
@@ -39,10 +39,10 @@ func (b *startAttempt) processAt(url string) *Process {
 }
 
 // Prepare implements boot.Others, as do the following methods.
-func (b *startAttempt) Prepare() error { return nil }
+func (a *startAttempt) Prepare() error { return nil }
 
-func (b *startAttempt) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
-	o := b.processAt(url)
+func (a *startAttempt) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
+	o := a.processAt(url)
 	if o == nil {
 		return 0, nil, errNoResponse
 	}
@@ -51,61 +51,61 @@ func (b *startAttempt) Inquire(url string) (cluster uint64, members []*pb.Member
 	if _, ok := v.Member(uint64(o.Seat.Peer.ID)); !ok {
 		return 0, nil, errNoResponse
 	}
-	return b.seat.Cluster.Setup.Node.ClusterID, v.PBMembers(), nil
+	return a.seat.Cluster.Setup.Node.ClusterID, v.PBMembers(), nil
 }
 
-func (b *startAttempt) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.Wish) (string,
+func (a *startAttempt) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.Wish) (string,
 	error) {
-	c, o := b.seat.Cluster, b.processAt(url)
-	if o == nil || c.World.Now() > b.deadline || b.seat.pendingStart != b {
+	c, o := a.seat.Cluster, a.processAt(url)
+	if o == nil || c.World.Now() > a.deadline || a.seat.pendingStart != a {
 		return "", errNoResponse
 	}
-	b.seat.repairURLs = append(b.seat.repairURLs, w.URLs...) // any of its requests may take effect
-	b.checkNeedsRepair(old)
+	a.seat.repairURLs = append(a.seat.repairURLs, w.URLs...) // any of its requests may take effect
+	a.checkNeedsRepair(old)
 	request := w.Replacement(old, c.Setup.Limits.StrictReconfig)
 	result, done := errNoResponse, false
 	finish := func(err error) {
 		if !done {
 			result, done = err, true
-			b.resume()
+			a.resume()
 		}
 	}
 	o.Seat.Host.Do(0, world.Request, func() {
 		call.Replace(o.Member, request, func(err error) { c.After(0, func() { finish(err) }) })
 	})
 	c.After(startTimeout/2, func() { finish(errNoResponse) })
-	b.yield(struct{}{})
-	c.Story.Say("%s has sent %s a request to replace %s: error %v", b.seat, o.Seat, c.NameOf(old), result)
+	a.yield(struct{}{})
+	c.Story.Say("%s has sent %s a request to replace %s: error %v", a.seat, o.Seat, c.NameOf(old), result)
 	switch result {
 	case errNoResponse:
 		return "", result
 	case nil:
-		c.checkReplaced(old, b.seat.repairURLs)
+		c.checkReplaced(old, a.seat.repairURLs)
 		return "", nil
 	}
 	return result.Error(), nil
 }
 
-func (b *startAttempt) Wait(d time.Duration) error {
-	c := b.seat.Cluster
-	c.After(d, b.resume)
-	if !b.yield(struct{}{}) || c.World.Now() > b.deadline {
+func (a *startAttempt) Wait(d time.Duration) error {
+	c := a.seat.Cluster
+	c.After(d, a.resume)
+	if !a.yield(struct{}{}) || c.World.Now() > a.deadline {
 		return errStartTimeout
 	}
 	return nil
 }
 
-func (b *startAttempt) Now() port.Instant { return port.Instant(b.seat.Cluster.Now()) }
+func (a *startAttempt) Now() port.Instant { return port.Instant(a.seat.Cluster.Now()) }
 
 // checkNeedsRepair fails the run if a start requests the replacement of an intact member. It may
 // name a removed predecessor at its address, which a lagging peer still lists.
-func (b *startAttempt) checkNeedsRepair(old port.MemberID) {
-	s, c := b.seat, b.seat.Cluster
+func (a *startAttempt) checkNeedsRepair(old port.MemberID) {
+	s, c := a.seat, a.seat.Cluster
 	replaced := c.seatOf(old)
-	lacksData := b.damage != nil || s.PutBack != nil || s.FatallyDamaged || s.MayBeDamaged ||
-		!b.hasOwnWAL() && (s.Starts > 0 || s.Removed) || s.Removed && !s.Began
+	lacksData := a.damage != nil || s.PutBack != nil || s.FatallyDamaged || s.MayBeDamaged ||
+		!a.hasOwnWAL() && (s.Starts > 0 || s.Removed) || s.Removed && !s.Began
 	// A run may start a member at the address of a removed one whose machine still runs.
-	sameAddress := replaced == s || s.Removed && replaced.hasPeerURL(b.AdvertisePeerURLs[0])
+	sameAddress := replaced == s || s.Removed && replaced.hasPeerURL(a.AdvertisePeerURLs[0])
 	if replaced.Removed || lacksData && sameAddress {
 		return
 	}

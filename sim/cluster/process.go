@@ -76,53 +76,53 @@ func (p processAdapter) EndTurn() {
 type observer struct{ *Process }
 
 // Writing implements node.Observer.
-func (p observer) Writing(first, last uint64, durable bool) {
-	for _, f := range p.Seat.Cluster.On.Writing {
-		f(p.Process, first, last, durable)
+func (o observer) Writing(first, last uint64, durable bool) {
+	for _, f := range o.Seat.Cluster.On.Writing {
+		f(o.Process, first, last, durable)
 	}
 }
 
 // Committed implements node.Observer.
-func (p observer) Committed(e node.LogEntry) {
-	if p.Seat.WrongFrom == 0 {
-		notify2(p.Seat.Cluster.On.Committed, p.Process, e)
+func (o observer) Committed(e node.LogEntry) {
+	if o.Seat.WrongFrom == 0 {
+		notify2(o.Seat.Cluster.On.Committed, o.Process, e)
 	}
 }
 
 // Applied implements node.Observer.
-func (p observer) Applied(s node.StateMark) { p.recordApplied(s, p.Seat.Cluster.On.Applied) }
+func (o observer) Applied(s node.StateMark) { o.recordApplied(s, o.Seat.Cluster.On.Applied) }
 
 // Installed implements node.Observer.
-func (p observer) Installed(s node.StateMark) {
-	c := p.Seat.Cluster
+func (o observer) Installed(s node.StateMark) {
+	c := o.Seat.Cluster
 	c.Counts.Installed++
-	p.Seat.Installed = s.Index
-	c.Story.Say("%s installs a snapshot at entry %d", p.Seat.Name, s.Index)
-	p.recordApplied(s, c.On.Installed)
+	o.Seat.Installed = s.Index
+	c.Story.Say("%s installs a snapshot at entry %d", o.Seat.Name, s.Index)
+	o.recordApplied(s, c.On.Installed)
 }
 
-func (p observer) recordApplied(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
+func (o observer) recordApplied(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
 	// the member may have crashed just as it installed a snapshot
-	if s.Index > p.Seat.maxApplied+1 {
-		p.Seat.Installed = max(p.Seat.Installed, s.Index-1)
+	if s.Index > o.Seat.maxApplied+1 {
+		o.Seat.Installed = max(o.Seat.Installed, s.Index-1)
 	}
-	p.Seat.maxApplied = max(p.Seat.maxApplied, s.Index)
-	p.Seat.Cluster.World.Note(world.Applied, uint64(p.Seat.Peer.ID), s.Index, s.Hash)
-	if p.Seat.WrongFrom == 0 {
-		notify2(listeners, p.Process, s)
+	o.Seat.maxApplied = max(o.Seat.maxApplied, s.Index)
+	o.Seat.Cluster.World.Note(world.Applied, uint64(o.Seat.Peer.ID), s.Index, s.Hash)
+	if o.Seat.WrongFrom == 0 {
+		notify2(listeners, o.Process, s)
 	}
 }
 
 // PutOff implements node.Observer.
-func (p observer) PutOff(index uint64, positions []int) {
-	for _, f := range p.Seat.Cluster.On.PutOff {
-		f(p.Process, index, positions)
+func (o observer) PutOff(index uint64, positions []int) {
+	for _, f := range o.Seat.Cluster.On.PutOff {
+		f(o.Process, index, positions)
 	}
 }
 
 // CatchingUp implements node.Observer.
-func (p observer) CatchingUp(follower port.MemberID, snapshot bool) {
-	c := p.Seat.Cluster
+func (o observer) CatchingUp(follower port.MemberID, snapshot bool) {
+	c := o.Seat.Cluster
 	if snapshot {
 		c.Counts.SnapshotsSent++
 	} else {
@@ -135,8 +135,8 @@ func (p observer) CatchingUp(follower port.MemberID, snapshot bool) {
 func (observer) SnapshotSent(port.MemberID, bool) {}
 
 // Damaged implements node.Observer.
-func (p observer) Damaged(file string, offset int64, repaired bool) {
-	s, c := p.Seat, p.Seat.Cluster
+func (o observer) Damaged(file string, offset int64, repaired bool) {
+	s, c := o.Seat, o.Seat.Cluster
 	if repaired {
 		c.Story.Say("%s has repaired %s", s.Name, file)
 		c.Counts.Scrubbed++
@@ -144,38 +144,38 @@ func (p observer) Damaged(file string, offset int64, repaired bool) {
 		c.Story.Say("%s detects damage in %s at offset %d", s.Name, file, offset)
 		s.FoundDamage = true
 	}
-	for _, f := range p.Seat.Cluster.On.Damaged {
-		f(p.Process, file, offset, repaired)
+	for _, f := range o.Seat.Cluster.On.Damaged {
+		f(o.Process, file, offset, repaired)
 	}
 }
 
 // Cleaned implements node.Observer.
-func (p observer) Cleaned(files []uint32) { notify2(p.Seat.Cluster.On.Cleaned, p.Process, files) }
+func (o observer) Cleaned(files []uint32) { notify2(o.Seat.Cluster.On.Cleaned, o.Process, files) }
 
 // RoleChanged implements node.Observer.
-func (p observer) RoleChanged(s node.Standing) {
-	c := p.Seat.Cluster
-	c.Story.Say("%s is %v in term %d, leader %s", p.Seat.Name, s.Role, s.Term, c.NameOf(s.Leader))
-	if s.Role == node.Leader && p.Role != node.Leader {
+func (o observer) RoleChanged(s node.Standing) {
+	c := o.Seat.Cluster
+	c.Story.Say("%s is %v in term %d, leader %s", o.Seat.Name, s.Role, s.Term, c.NameOf(s.Leader))
+	if s.Role == node.Leader && o.Role != node.Leader {
 		c.Counts.Leaders++
-		notify(c.On.Elected, p.Process)
+		notify(c.On.Elected, o.Process)
 	}
-	notify2(c.On.RoleChanged, p.Process, s)
-	p.Role = s.Role
-	p.Term = s.Term
+	notify2(c.On.RoleChanged, o.Process, s)
+	o.Role = s.Role
+	o.Term = s.Term
 }
 
 // Failed implements node.Observer.
-func (p observer) Failed(err error) {
-	s, c := p.Seat, p.Seat.Cluster
+func (o observer) Failed(err error) {
+	s, c := o.Seat, o.Seat.Cluster
 	c.Story.Say("%s fails: %v", s.Name, err)
-	p.Process.Failed = true
-	if p.start != nil {
-		if err := p.start.RecordFailure(err); err != nil {
+	o.Process.Failed = true
+	if o.start != nil {
+		if err := o.start.RecordFailure(err); err != nil {
 			c.Failf("recoverability", "%s: %v", s.Name, err)
 		}
 	}
-	notify2(c.On.Failed, p.Process, err)
+	notify2(c.On.Failed, o.Process, err)
 	excuse, exited := s.findExcuse(err, false), (*Seat).StartSoon
 	if excuse == nil {
 		c.Failf("availability", "%s failed without a disk fault: %v", s.Name, err)
@@ -183,7 +183,7 @@ func (p observer) Failed(err error) {
 		exited = excuse.Exited
 	}
 	c.After(0, func() {
-		if s.Process == p.Process {
+		if s.Process == o.Process {
 			s.Crash(false)
 			exited(s)
 		}

@@ -202,8 +202,8 @@ func (c *Cluster) Close() {
 }
 
 // handleIdentity continues a start after boot has determined the member's identity, or has failed.
-func (b *startAttempt) handleIdentity(identity boot.Identity, alive bool, err error) {
-	s, c := b.seat, b.seat.Cluster
+func (a *startAttempt) handleIdentity(identity boot.Identity, alive bool, err error) {
+	s, c := a.seat, a.seat.Cluster
 	switch {
 	case s.Absent:
 	case !alive:
@@ -212,25 +212,25 @@ func (b *startAttempt) handleIdentity(identity boot.Identity, alive bool, err er
 	case err != nil:
 		notify2(c.On.Refused, s, err)
 		s.Refused(err)
-	case identity.Self != s.Peer.ID && b.hasOwnWAL():
-		b.open(identity) // it refuses the WAL of its predecessor
+	case identity.Self != s.Peer.ID && a.hasOwnWAL():
+		a.open(identity) // it refuses the WAL of its predecessor
 	case identity.Self != s.Peer.ID:
 		s.handOverTo(identity.Self)
-	case b.JoinExisting != s.Flags.JoinExisting:
+	case a.JoinExisting != s.Flags.JoinExisting:
 		c.Story.Say("%s finds nothing to repair", s.Name)
 		s.StartSoon()
 	default:
 		if s.Joins != nil {
 			s.Joins = append([]node.Peer{}, identity.Joins...) // empty if its record was lost
 		}
-		b.open(identity)
+		a.open(identity)
 	}
 }
 
 // hasOwnWAL reports whether the WAL of the seat's member is still in place.
-func (b *startAttempt) hasOwnWAL() bool {
-	id, _, _, err := wal.Whose(b.Machine.Disk(b.Dir.LogPath()))
-	return err == nil && id.Member == uint64(b.seat.Peer.ID)
+func (a *startAttempt) hasOwnWAL() bool {
+	id, _, _, err := wal.Whose(a.Machine.Disk(a.Dir.LogPath()))
+	return err == nil && id.Member == uint64(a.seat.Peer.ID)
 }
 
 // handOverTo handles a host that now belongs to member id, after a repair or an addition at its
@@ -263,24 +263,24 @@ func (s *Seat) handOverTo(id port.MemberID) {
 	successor.Start(!c.Healed)
 }
 
-func (b *startAttempt) open(identity boot.Identity) {
-	s, c := b.seat, b.seat.Cluster
+func (a *startAttempt) open(identity boot.Identity) {
+	s, c := a.seat, a.seat.Cluster
 	s.Host.Begin()
 	// a start may have been planned while this one waited
 	s.Starts = s.Starts + 1
 	s.StartPlanned = false
-	undoLog := s.Host.Tree().Mount(b.Dir.LogPath(), s.Host.Disk(DiskNames[0]))
-	undoSnapshots := s.Host.Tree().Mount(b.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
-	p, config := &Process{Seat: s, start: &b.Start}, s.Config()
+	undoLog := s.Host.Tree().Mount(a.Dir.LogPath(), s.Host.Disk(DiskNames[0]))
+	undoSnapshots := s.Host.Tree().Mount(a.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
+	p, config := &Process{Seat: s, start: &a.Start}, s.Config()
 	config.Life, config.Name, config.ClientURLs = s.idRNG.Uint64(), s.Name, s.ClientURLs(s.Starts)
 	config.StrictReconfig = c.Setup.Limits.StrictReconfig
 	ports, crashAt := p.ports(), -1
-	if n, crash := s.startRNG.Intn(12), s.startRNG.Permille(150); crash && b.mayCrash {
+	if n, crash := s.startRNG.Intn(12), s.startRNG.Permille(150); crash && a.mayCrash {
 		crashAt = n
 	}
 	var err error
 	open := func() error {
-		p.Member, err = b.Open(identity, config, ports)
+		p.Member, err = a.Open(identity, config, ports)
 		if err != nil {
 			notify2(c.On.Refused, s, err)
 		}

@@ -50,17 +50,17 @@ type appliedEntry struct {
 }
 
 // recordApply records an entry that a member is about to apply.
-func (r *Narrator) recordApply(p *cluster.Process, e node.LogEntry) {
-	i := slices.IndexFunc(r.entries[e.Index], func(known *appliedEntry) bool {
+func (na *Narrator) recordApply(p *cluster.Process, e node.LogEntry) {
+	i := slices.IndexFunc(na.entries[e.Index], func(known *appliedEntry) bool {
 		return known.Term == e.Term && bytes.Equal(known.Data, e.Data)
 	})
 	if i < 0 {
 		entry := &appliedEntry{Entry: story.NewEntry(e)}
-		i = len(r.entries[e.Index])
-		r.entries[e.Index] = append(r.entries[e.Index], entry)
-		r.Story.SayOf(story.OfTrifles, "%s is the first to apply entry %d of term %d: %s",
+		i = len(na.entries[e.Index])
+		na.entries[e.Index] = append(na.entries[e.Index], entry)
+		na.Story.SayOf(story.OfTrifles, "%s is the first to apply entry %d of term %d: %s",
 			p.Seat.Name, e.Index, e.Term, entry)
 	}
-	entry := r.entries[e.Index][i]
-	entry.applies = append(entry.applies, applyRecord{p.Seat, p.Seat.Starts, r.World.Now()})
+	entry := na.entries[e.Index][i]
+	entry.applies = append(entry.applies, applyRecord{p.Seat, p.Seat.Starts, na.World.Now()})
 }

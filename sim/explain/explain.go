@@ -41,20 +41,20 @@ func New(c *client.Clients) *Narrator {
 }
 
 // Account returns the failure report, or "" if the run has not failed.
-func (r *Narrator) Account() string {
-	if r.Failure == nil {
+func (na *Narrator) Account() string {
+	if na.Failure == nil {
 		return ""
 	}
-	r.Story.Finish(r.Checks.Truth)
+	na.Story.Finish(na.Checks.Truth)
 	var b strings.Builder
-	w := r.newWindow(r.Failure)
-	fmt.Fprintf(&b, "\n%s\n", setupSummary(&r.Setup, r.Checks.Older != 0))
+	w := na.newWindow(na.Failure)
+	fmt.Fprintf(&b, "\n%s\n", setupSummary(&na.Setup, na.Checks.Older != 0))
 	w.writeEntries(&b)
 	fmt.Fprintf(&b, "the members at %s:\n", linearizability.Clock(int64(w.end)))
-	r.writeMembers(&b, w.end)
-	r.writeLinks(&b)
-	r.writeStateDiffs(&b)
-	r.writePending(&b)
+	na.writeMembers(&b, w.end)
+	na.writeLinks(&b)
+	na.writeStateDiffs(&b)
+	na.writePending(&b)
 	b.WriteString("what happened:\n")
 	w.writeLines(&b)
 	return b.String()
@@ -66,15 +66,15 @@ func FailedAt(c *client.Clients) time.Duration {
 }
 
 // writePending lists the pending requests of a run that failed before the final checks.
-func (r *Narrator) writePending(b *strings.Builder) {
-	if r.Failure.Judged {
+func (na *Narrator) writePending(b *strings.Builder) {
+	if na.Failure.Judged {
 		return
 	}
 	var lines []string
-	for _, op := range r.Waiting().Ops {
-		o := &r.History[op]
+	for _, op := range na.Waiting().Ops {
+		o := &na.History[op]
 		lines = append(lines, fmt.Sprintf("  op %d: client %d waits for %s since %s: %v", op, o.Client,
-			r.NameOf(port.MemberID(o.Member)), linearizability.Clock(o.Call), story.Text{Message: o.Request}))
+			na.NameOf(port.MemberID(o.Member)), linearizability.Clock(o.Call), story.Text{Message: o.Request}))
 	}
 	if len(lines) > 0 {
 		fmt.Fprintf(b, "pending requests:\n%s\n", strings.Join(lines, "\n"))

@@ -26,22 +26,22 @@ type linkState struct {
 }
 
 // observeLinks records the link changes since the last event.
-func (r *Narrator) observeLinks() {
-	if r.Failure != nil {
+func (na *Narrator) observeLinks() {
+	if na.Failure != nil {
 		return
 	}
-	cause, newLines := "", r.Story.Lines[min(r.links.linesSeen, len(r.Story.Lines)):]
+	cause, newLines := "", na.Story.Lines[min(na.links.linesSeen, len(na.Story.Lines)):]
 	if i := slices.IndexFunc(newLines,
 		func(l story.Line) bool { return l.Kind == story.OfMembers }); i >= 0 {
 		cause = newLines[i].Text
 	}
-	r.links.linesSeen, r.links.leaderless = len(r.Story.Lines), r.Leader() == nil
-	for _, from := range r.Seats {
-		for _, to := range r.Seats {
+	na.links.linesSeen, na.links.leaderless = len(na.Story.Lines), na.Leader() == nil
+	for _, from := range na.Seats {
+		for _, to := range na.Seats {
 			link := [2]*cluster.Seat{from, to}
-			obstacles := strings.Join(r.World.Net().Obstacles(from.Host, to.Host), ", ")
-			if obstacles != r.links.states[link].obstacles {
-				r.links.states[link] = linkState{obstacles, r.World.Now(), cause}
+			obstacles := strings.Join(na.World.Net().Obstacles(from.Host, to.Host), ", ")
+			if obstacles != na.links.states[link].obstacles {
+				na.links.states[link] = linkState{obstacles, na.World.Now(), cause}
 			}
 		}
 	}
@@ -49,25 +49,25 @@ func (r *Narrator) observeLinks() {
 
 // writeLinks lists the links and their faults, if the cluster makes no progress. For a silent link
 // it adds the cause of the last change.
-func (r *Narrator) writeLinks(b *strings.Builder) {
-	f := r.Failure
-	if f.Judged || f.Promise != "liveness" && f.Promise != "catching up" && !r.links.leaderless {
+func (na *Narrator) writeLinks(b *strings.Builder) {
+	f := na.Failure
+	if f.Judged || f.Promise != "liveness" && f.Promise != "catching up" && !na.links.leaderless {
 		return
 	}
 	b.WriteString("links:\n")
-	for _, from := range r.Present() {
-		for _, to := range r.Present() {
+	for _, from := range na.Present() {
+		for _, to := range na.Present() {
 			if from == to {
 				continue
 			}
-			l, last := r.links.states[[2]*cluster.Seat{from, to}], "no message ever arrived"
-			receivedAt, found := r.lastReceived(from, to, f.At)
+			l, last := na.links.states[[2]*cluster.Seat{from, to}], "no message ever arrived"
+			receivedAt, found := na.lastReceived(from, to, f.At)
 			if found {
 				last = "last message " + story.Brief(f.At-receivedAt) + " ago"
 			}
 			fmt.Fprintf(b, "  %s > %s: %s (for %s); %s\n",
 				from.Name, to.Name, cmp.Or(l.obstacles, "open"), story.Brief(f.At-l.since), last)
-			if l.cause != "" && f.At-receivedAt > r.Setup.ElectionTimeout() {
+			if l.cause != "" && f.At-receivedAt > na.Setup.ElectionTimeout() {
 				fmt.Fprintf(b, "      cause: %s\n", truncate(l.cause, maxLineLength))
 			}
 		}
@@ -75,10 +75,10 @@ func (r *Narrator) writeLinks(b *strings.Builder) {
 }
 
 // lastReceived returns when receiver last got a message from sender, up to asOf.
-func (r *Narrator) lastReceived(sender, receiver *cluster.Seat, asOf time.Duration) (at time.Duration,
+func (na *Narrator) lastReceived(sender, receiver *cluster.Seat, asOf time.Duration) (at time.Duration,
 	found bool) {
-	if i := receiver.Host.Index(); i < len(r.received) {
-		for _, h := range slices.Backward(r.received[i]) {
+	if i := receiver.Host.Index(); i < len(na.received) {
+		for _, h := range slices.Backward(na.received[i]) {
 			if h.from == sender.Host.Index() && h.at <= asOf {
 				return h.at, true
 			}

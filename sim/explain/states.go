@@ -14,14 +14,14 @@ import (
 
 // writeStateDiffs lists where each member's final state differs from the committed log. It is a
 // diagnostic, not an invariant.
-func (r *Narrator) writeStateDiffs(b *strings.Builder) {
-	for _, s := range r.Seats {
+func (na *Narrator) writeStateDiffs(b *strings.Builder) {
+	for _, s := range na.Seats {
 		if s.Process == nil || s.Process.Failed {
 			continue
 		}
 		v := s.Process.Member.AcquireView()
 		index, _ := v.Applied()
-		diffs := r.diffState(v, index)
+		diffs := na.diffState(v, index)
 		v.Release()
 		if len(diffs) == 0 {
 			continue
@@ -35,10 +35,10 @@ func (r *Narrator) writeStateDiffs(b *strings.Builder) {
 
 // diffState compares the keys and leases of a view with a model that has replayed the log up to
 // index.
-func (r *Narrator) diffState(v *statemachine.View, index uint64) (texts []string) {
+func (na *Narrator) diffState(v *statemachine.View, index uint64) (texts []string) {
 	state := model.New()
 	var leases []int64
-	for _, a := range r.Checks.Log {
+	for _, a := range na.Checks.Log {
 		if a.Index > index {
 			break
 		}

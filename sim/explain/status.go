@@ -37,28 +37,28 @@ type receipt struct {
 }
 
 // observeMembers records the status changes since the last event.
-func (r *Narrator) observeMembers() {
-	for len(r.statuses) < len(r.Seats) {
-		r.statuses, r.received = append(r.statuses, nil), append(r.received, nil)
+func (na *Narrator) observeMembers() {
+	for len(na.statuses) < len(na.Seats) {
+		na.statuses, na.received = append(na.statuses, nil), append(na.received, nil)
 	}
-	for i, s := range r.Seats {
+	for i, s := range na.Seats {
 		var last memberStatus
-		if n := len(r.statuses[i]); n > 0 {
-			last = r.statuses[i][n-1]
+		if n := len(na.statuses[i]); n > 0 {
+			last = na.statuses[i][n-1]
 		}
 		current := last
 		current.incarnation, current.up, current.paused, current.diskSlowness = s.Starts, s.Process != nil, s.Host.Paused(), s.Host.Slowness()
 		current.blockedFrom = 0
 		current.blockedTo = 0
-		for j, o := range r.Seats {
-			if r.World.Net().Blocked(o.Host, s.Host) {
+		for j, o := range na.Seats {
+			if na.World.Net().Blocked(o.Host, s.Host) {
 				current.blockedFrom |= 1 << j
 			}
-			if r.World.Net().Blocked(s.Host, o.Host) {
+			if na.World.Net().Blocked(s.Host, o.Host) {
 				current.blockedTo |= 1 << j
 			}
 		}
-		if s.Process != nil && (r.World.Acting() == s.Host || current.incarnation != last.incarnation || !last.up) {
+		if s.Process != nil && (na.World.Acting() == s.Host || current.incarnation != last.incarnation || !last.up) {
 			st := s.Process.Member.Status()
 			current.role = st.Role
 			current.term = st.Term
@@ -71,17 +71,17 @@ func (r *Narrator) observeMembers() {
 			logLeaseChanges(s.Process)
 		}
 		current.at = last.at
-		if current != last || len(r.statuses[i]) == 0 {
-			current.at = r.World.Now()
-			r.statuses[i] = append(r.statuses[i], current)
+		if current != last || len(na.statuses[i]) == 0 {
+			current.at = na.World.Now()
+			na.statuses[i] = append(na.statuses[i], current)
 		}
 	}
 }
 
 // statusAt returns a member's status at a time, and when it last started, stopped, paused or
 // resumed.
-func (r *Narrator) statusAt(seat int, at time.Duration) (status memberStatus, since time.Duration) {
-	all := r.statuses[seat]
+func (na *Narrator) statusAt(seat int, at time.Duration) (status memberStatus, since time.Duration) {
+	all := na.statuses[seat]
 	n := sort.Search(len(all), func(i int) bool { return all[i].at > at })
 	if n == 0 {
 		return memberStatus{}, 0
@@ -94,21 +94,21 @@ func (r *Narrator) statusAt(seat int, at time.Duration) (status memberStatus, si
 }
 
 // writeMembers writes a table of the members' statuses at a time.
-func (r *Narrator) writeMembers(b *strings.Builder, at time.Duration) {
-	if len(r.statuses) < len(r.Seats) {
+func (na *Narrator) writeMembers(b *strings.Builder, at time.Duration) {
+	if len(na.statuses) < len(na.Seats) {
 		return
 	}
 	mixedFormats := false
-	for i := range r.Seats {
-		status, _ := r.statusAt(i, at)
-		other, _ := r.statusAt(0, at)
+	for i := range na.Seats {
+		status, _ := na.statusAt(i, at)
+		other, _ := na.statusAt(0, at)
 		mixedFormats = mixedFormats || status.format != other.format
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(w, "  \trole\tterm\tfollows\tcommitted\tapplied\tlast heard\tnotes\n")
-	for i, s := range r.Seats {
-		status, since := r.statusAt(i, at)
-		notes := r.statusNotes(status, at-since)
+	for i, s := range na.Seats {
+		status, since := na.statusAt(i, at)
+		notes := na.statusNotes(status, at-since)
 		if s.Reads != 0 {
 			notes = append(notes, "older build")
 		}
@@ -119,15 +119,15 @@ func (r *Narrator) writeMembers(b *strings.Builder, at time.Duration) {
 			fmt.Fprintf(w, "  %s\tdown\t\t\t\t\t\t%s\n", s.Name, strings.Join(notes, "; "))
 			continue
 		}
-		fmt.Fprintf(w, "  %s\t%v\t%d\t%s\t%d\t%d\t%s\t%s\n", s.Name, status.role, status.term, r.NameOf(status.leader), status.commit, status.applied,
-			r.formatLastReceived(i, at), strings.Join(notes, "; "))
+		fmt.Fprintf(w, "  %s\t%v\t%d\t%s\t%d\t%d\t%s\t%s\n", s.Name, status.role, status.term, na.NameOf(status.leader), status.commit, status.applied,
+			na.formatLastReceived(i, at), strings.Join(notes, "; "))
 	}
 	w.Flush() // into memory
 }
 
 // statusNotes returns the last column of a member's row. age is the time since its last start,
 // stop, pause or resume.
-func (r *Narrator) statusNotes(status memberStatus, age time.Duration) (notes []string) {
+func (na *Narrator) statusNotes(status memberStatus, age time.Duration) (notes []string) {
 	if status.incarnation == 0 {
 		return []string{"has not started yet"}
 	}
@@ -140,10 +140,10 @@ func (r *Narrator) statusNotes(status memberStatus, age time.Duration) (notes []
 	default:
 		notes = append(notes, fmt.Sprintf("incarnation %d %s", status.incarnation, duration))
 	}
-	if names := r.memberNames(status.blockedFrom); names != "" {
+	if names := na.memberNames(status.blockedFrom); names != "" {
 		notes = append(notes, "cannot receive from "+names)
 	}
-	if names := r.memberNames(status.blockedTo); names != "" {
+	if names := na.memberNames(status.blockedTo); names != "" {
 		notes = append(notes, "cannot send to "+names)
 	}
 	if status.up && status.diskSlowness != 100 {
@@ -155,9 +155,9 @@ func (r *Narrator) statusNotes(status memberStatus, age time.Duration) (notes []
 	return notes
 }
 
-func (r *Narrator) memberNames(bits uint64) string {
+func (na *Narrator) memberNames(bits uint64) string {
 	var names []string
-	for i, s := range r.Seats {
+	for i, s := range na.Seats {
 		if bits&(1<<i) != 0 {
 			names = append(names, s.Name)
 		}
@@ -166,10 +166,10 @@ func (r *Narrator) memberNames(bits uint64) string {
 }
 
 // formatLastReceived lists how long ago a member last received a message from each peer.
-func (r *Narrator) formatLastReceived(seat int, at time.Duration) string {
+func (na *Narrator) formatLastReceived(seat int, at time.Duration) string {
 	var texts []string
-	for _, s := range r.Seats {
-		if receivedAt, known := r.lastReceived(s, r.Seats[seat], at); known {
+	for _, s := range na.Seats {
+		if receivedAt, known := na.lastReceived(s, na.Seats[seat], at); known {
 			texts = append(texts, s.Name+" "+story.Brief(at-receivedAt)+" ago")
 		}
 	}
@@ -180,10 +180,10 @@ func (r *Narrator) formatLastReceived(seat int, at time.Duration) string {
 }
 
 // recordReceipt records that s received a message.
-func (r *Narrator) recordReceipt(s *cluster.Seat, from port.MemberID) {
-	for _, sender := range r.Seats {
-		if receiver := s.Host.Index(); sender.Peer.ID == from && receiver < len(r.received) {
-			r.received[receiver] = append(r.received[receiver], receipt{r.World.Now(), sender.Host.Index()})
+func (na *Narrator) recordReceipt(s *cluster.Seat, from port.MemberID) {
+	for _, sender := range na.Seats {
+		if receiver := s.Host.Index(); sender.Peer.ID == from && receiver < len(na.received) {
+			na.received[receiver] = append(na.received[receiver], receipt{na.World.Now(), sender.Host.Index()})
 		}
 	}
 }

@@ -49,24 +49,24 @@ var (
 )
 
 // newWindow collects the subjects of a failure.
-func (r *Narrator) newWindow(f *cluster.Failure) *window {
-	w := &window{narrator: r, entries: map[uint64]bool{}, namedEntries: map[uint64]bool{}}
+func (na *Narrator) newWindow(f *cluster.Failure) *window {
+	w := &window{narrator: na, entries: map[uint64]bool{}, namedEntries: map[uint64]bool{}}
 	members, subjects := memberNamePattern.FindAllString(f.Story, -1), []string(nil)
 	w.extendTo(f.From)
 	w.extendTo(f.Until)
 	for _, i := range f.Ops {
-		if i < len(r.History) { // other requests originate in a member, and are only in the log
-			o := &r.History[i]
+		if i < len(na.History) { // other requests originate in a member, and are only in the log
+			o := &na.History[i]
 			w.entries[o.Index] = true
 			w.extendTo(o.Call)
 			w.extendTo(o.Return)
-			members = append(members, r.Named(fmt.Sprintf("%x", o.Member)))
+			members = append(members, na.Named(fmt.Sprintf("%x", o.Member)))
 			subjects = append(subjects, fmt.Sprintf("op %d", i))
 		}
 	}
 	for _, i := range f.Watches {
 		subjects = append(subjects, fmt.Sprintf("watch %d", i))
-		if responses := r.Watches[i].Told; f.Until == 0 && len(responses) > 0 {
+		if responses := na.Watches[i].Told; f.Until == 0 && len(responses) > 0 {
 			w.extendTo(responses[len(responses)-1].Stamp)
 		}
 	}
@@ -79,12 +79,12 @@ func (r *Narrator) newWindow(f *cluster.Failure) *window {
 		subjects = append(subjects, fmt.Sprintf("lease %x", id))
 	}
 	for _, id := range f.Members {
-		members = append(members, r.Named(fmt.Sprintf("%x", id)))
+		members = append(members, na.Named(fmt.Sprintf("%x", id)))
 	}
-	for _, index := range append(r.entriesForRevisions(f.Revisions), f.Entries...) {
+	for _, index := range append(na.entriesForRevisions(f.Revisions), f.Entries...) {
 		w.entries[index] = true
-		if n := len(r.Checks.First); index > 0 && index <= uint64(n) {
-			w.extendTo(r.Checks.First[index-1].Stamp)
+		if n := len(na.Checks.First); index > 0 && index <= uint64(n) {
+			w.extendTo(na.Checks.First[index-1].Stamp)
 		}
 	}
 	for _, match := range entryIndexPattern.FindAllStringSubmatch(f.Story, -1) {
@@ -121,11 +121,11 @@ func (w *window) extendTo(stamp uint64) {
 }
 
 // entriesForRevisions returns the indexes of the entries that created revisions.
-func (r *Narrator) entriesForRevisions(revisions []int64) (entries []uint64) {
+func (na *Narrator) entriesForRevisions(revisions []int64) (entries []uint64) {
 	if len(revisions) == 0 {
 		return nil
 	}
-	t := r.Checks.Truth()
+	t := na.Checks.Truth()
 	for _, revision := range revisions {
 		if position := t.PlaceOf(revision); position != linearizability.Nowhere {
 			entries = append(entries, t.Log()[position].Index)

@@ -16,14 +16,14 @@ import (
 
 // pickDamageTarget chooses a running member that the cluster can afford to lose, and records it as
 // corrupt. If there is none, it injects a crash instead, and returns nil.
-func (f *injection) pickDamageTarget() *cluster.Seat {
-	drawn := f.runningMember("who")
+func (i *injection) pickDamageTarget() *cluster.Seat {
+	drawn := i.runningMember("who")
 	if drawn == nil {
 		return nil
 	}
-	for _, s := range append([]*cluster.Seat{drawn}, f.injector.Seats...) {
+	for _, s := range append([]*cluster.Seat{drawn}, i.injector.Seats...) {
 		eligible := (s == drawn || damage.Corrupt(s)) && s.Process != nil && !damage.Wiped(s)
-		if eligible && f.injector.ledger.MayDamage(s) {
+		if eligible && i.injector.ledger.MayDamage(s) {
 			damage.RecordCorruption(s)
 			return s
 		}

@@ -75,11 +75,11 @@ func addEvidenceChecks(in *Injector) {
 }
 
 // handleLastRun reads the incarnation from a message of node/internal/request/lastrun.go.
-func (w *evidenceState) handleLastRun(payload []byte) {
+func (s *evidenceState) handleLastRun(payload []byte) {
 	seen := binary.LittleEndian.Uint64(payload[9:])
-	if w.incarnation != 0 && (seen > w.incarnation || seen == w.incarnation && !w.hadLeader) {
+	if s.incarnation != 0 && (seen > s.incarnation || seen == s.incarnation && !s.hadLeader) {
 		markEvidence.Hit()
-		w.exposed = true
+		s.exposed = true
 	}
 }
 

@@ -140,8 +140,8 @@ type injection struct {
 }
 
 // duration draws how long the fault lasts.
-func (f *injection) duration() time.Duration {
-	return f.timeBetween("for", f.lasts.Least, max(f.lasts.Least, f.injector.Setup.FaultTime(f.lasts.Most)))
+func (i *injection) duration() time.Duration {
+	return i.timeBetween("for", i.lasts.Least, max(i.lasts.Least, i.injector.Setup.FaultTime(i.lasts.Most)))
 }
 
 // injectOnce injects a fault. Its parameters come from planned or, if that is nil, from its stream.

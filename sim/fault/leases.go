@@ -29,12 +29,12 @@ func newLeaderChurn(in *Injector) actions {
 
 // inject causes leader changes in quick succession. Meanwhile clients renew, revoke and regrant
 // leases, and compact. So such requests arrive just before, during and just after an election.
-func (u *leaderChurn) inject(f *injection) bool {
-	election, at := u.Setup.ElectionTimeout(), time.Duration(0)
+func (c *leaderChurn) inject(f *injection) bool {
+	election, at := c.Setup.ElectionTimeout(), time.Duration(0)
 	for range 1 + f.intn("more", 3) {
-		u.Effects.After(at, func() { u.disableLeader(f, election) })
+		c.Effects.After(at, func() { c.disableLeader(f, election) })
 		for range 5 {
-			u.Effects.After(at+f.unnamedRNG().Duration(0, 3*election), func() { u.sendLeaseRequests(f) })
+			c.Effects.After(at+f.unnamedRNG().Duration(0, 3*election), func() { c.sendLeaseRequests(f) })
 		}
 		at += f.unnamedRNG().Duration(election, 4*election)
 	}
@@ -42,29 +42,29 @@ func (u *leaderChurn) inject(f *injection) bool {
 }
 
 // disableLeader restarts the leader, or pauses it long enough for an election.
-func (u *leaderChurn) disableLeader(f *injection, election time.Duration) {
-	l := u.Leader()
+func (c *leaderChurn) disableLeader(f *injection, election time.Duration) {
+	l := c.Leader()
 	if l == nil || l.Host.Paused() {
 		return
 	}
-	u.Story.Highlight("leader %s is taken down amid lease requests", l.Name)
+	c.Story.Highlight("leader %s is taken down amid lease requests", l.Name)
 	if f.unnamedRNG().Permille(300) {
 		l.Restart(f.unnamedRNG().Permille(300))
 		return
 	}
-	u.Effects.Pause(l.Host).For(f.unnamedRNG().Duration(election, 3*election))
+	c.Effects.Pause(l.Host).For(f.unnamedRNG().Duration(election, 3*election))
 }
 
 // sendLeaseRequests sends a burst of lease requests from many clients.
-func (u *leaderChurn) sendLeaseRequests(f *injection) {
-	own := u.session
-	for _, s := range u.clients.Sessions {
+func (c *leaderChurn) sendLeaseRequests(f *injection) {
+	own := c.session
+	for _, s := range c.clients.Sessions {
 		if s.Keeping && f.unnamedRNG().Permille(700) {
 			s.RenewOnce(s.Lease, func(*leases.Answer) {})
 		}
 	}
 	switch {
-	case own.Client.Op >= 0 || u.clients.HistoryFull():
+	case own.Client.Op >= 0 || c.clients.HistoryFull():
 	case f.unnamedRNG().Permille(200):
 		own.Ask("", &pb.CompactionRequest{Revision: max(1, own.Seen-f.unnamedRNG().Between(0, 5))}, func(int, bool) {})
 	case own.Keeping && f.unnamedRNG().Permille(600):

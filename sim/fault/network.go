@@ -87,10 +87,10 @@ func (in *Injector) isolate(s *cluster.Seat, d time.Duration) {
 }
 
 // forEachLink calls hit for all links, or for a random share of them.
-func (f *injection) forEachLink(all bool, permille int, hit func(from, to *world.Host)) {
-	for _, a := range f.injector.Seats {
-		for _, b := range f.injector.Seats {
-			if a != b && (all || f.boolean("link."+a.Name+"."+b.Name, permille)) {
+func (i *injection) forEachLink(all bool, permille int, hit func(from, to *world.Host)) {
+	for _, a := range i.injector.Seats {
+		for _, b := range i.injector.Seats {
+			if a != b && (all || i.boolean("link."+a.Name+"."+b.Name, permille)) {
 				hit(a.Host, b.Host)
 			}
 		}

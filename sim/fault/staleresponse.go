@@ -74,27 +74,27 @@ func newStaleResponses(in *Injector) actions {
 }
 
 // handleSent saves a response, or replays a saved one for a matching request.
-func (e *staleResponses) handleSent(m cluster.Message) {
+func (r *staleResponses) handleSent(m cluster.Message) {
 	kind, sequence, isRequest := parseSequence(m.Payload)
 	p, from := m.From, m.From.Seat.Peer.ID
 	// A member that loses its state may repeat an incarnation. Then it can recognize only stale
 	// "newborn" responses.
-	if kind == "" || e.Healed || kind != "newborn" && mayRepeatIncarnation(e.Injector) {
+	if kind == "" || r.Healed || kind != "newborn" && mayRepeatIncarnation(r.Injector) {
 		return
 	}
 	if !isRequest {
-		if to, err := e.SeatOf(e.NameOf(m.To)); err == nil {
-			e.responses[requestKey{m.To, from, kind, sequence}] = savedResponse{m.Payload, to.Starts}
+		if to, err := r.SeatOf(r.NameOf(m.To)); err == nil {
+			r.responses[requestKey{m.To, from, kind, sequence}] = savedResponse{m.Payload, to.Starts}
 		}
 		return
 	}
 	key := requestKey{from, m.To, kind, sequence}
-	if old, ok := e.responses[key]; ok && old.starts < p.Seat.Starts {
-		delete(e.responses, key)
+	if old, ok := r.responses[key]; ok && old.starts < p.Seat.Starts {
+		delete(r.responses, key)
 		p.Seat.Host.Do(0, world.Fault, func() {
 			markStaleResponse.Hit()
-			e.Story.Say("%s receives a stale response that %s sent to its process %d (%s)",
-				p.Seat.Name, e.NameOf(m.To), old.starts, kind)
+			r.Story.Say("%s receives a stale response that %s sent to its process %d (%s)",
+				p.Seat.Name, r.NameOf(m.To), old.starts, kind)
 			p.Member.Receive(m.To, old.payload)
 		})
 	}
@@ -102,47 +102,47 @@ func (e *staleResponses) handleSent(m cluster.Message) {
 
 // restartTwice restarts a member twice in quick succession, usually under the same leader. Both
 // processes get the same requests as soon as they know the leader.
-func (e *staleResponses) restartTwice(f *injection) bool {
+func (r *staleResponses) restartTwice(f *injection) bool {
 	s, down := f.anyMember("who"), f.duration()
-	if !isHealthy(s) || s == e.Leader() || mayRepeatIncarnation(e.Injector) {
+	if !isHealthy(s) || s == r.Leader() || mayRepeatIncarnation(r.Injector) {
 		return false
 	}
-	e.restart(s, 0, func() { e.restart(s, down, func() {}) })
+	r.restart(s, 0, func() { r.restart(s, down, func() {}) })
 	return true
 }
 
-func (e *staleResponses) restart(s *cluster.Seat, down time.Duration, done func()) {
-	if e.Healed || !isHealthy(s) {
+func (r *staleResponses) restart(s *cluster.Seat, down time.Duration, done func()) {
+	if r.Healed || !isHealthy(s) {
 		return
 	}
-	e.Story.Highlight("%s is killed, to test stale responses after its restart", s.Name)
+	r.Story.Highlight("%s is killed, to test stale responses after its restart", s.Name)
 	s.Crash(false)
 	s.StartAfter(down)
-	e.sendRequestsWhenReady(s, e.World.Now()+down+2*e.Setup.ElectionTimeout(), done)
+	r.sendRequestsWhenReady(s, r.World.Now()+down+2*r.Setup.ElectionTimeout(), done)
 }
 
 // sendRequestsWhenReady sends a read and a lease query to a member once it has a leader.
-func (e *staleResponses) sendRequestsWhenReady(s *cluster.Seat, until time.Duration, done func()) {
-	e.Effects.After(5*time.Millisecond, func() {
-		c := e.session
+func (r *staleResponses) sendRequestsWhenReady(s *cluster.Seat, until time.Duration, done func()) {
+	r.Effects.After(5*time.Millisecond, func() {
+		c := r.session
 		switch {
-		case e.World.Now() > until || e.clients.HistoryFull():
+		case r.World.Now() > until || r.clients.HistoryFull():
 		case s.Process == nil || s.Process.Member.Status().Leader == 0 || c.Op >= 0:
-			e.sendRequestsWhenReady(s, until, done)
+			r.sendRequestsWhenReady(s, until, done)
 		default:
 			c.At, c.Calls.At = s, s
-			if lease := e.newestLease(); lease != nil {
+			if lease := r.newestLease(); lease != nil {
 				c.LookAt(lease, false)
 			}
 			c.Ask("a", &pb.RangeRequest{Key: []byte(client.AuditKey)}, func(int, bool) {
-				e.After(e.Setup.Node.TickInterval, done)
+				r.After(r.Setup.Node.TickInterval, done)
 			})
 		}
 	})
 }
 
-func (e *staleResponses) newestLease() (newest *leases.Record) {
-	for _, l := range e.clients.Leases {
+func (r *staleResponses) newestLease() (newest *leases.Record) {
+	for _, l := range r.clients.Leases {
 		if l.Grant.Outcome == linearizability.Answered {
 			newest = l
 		}

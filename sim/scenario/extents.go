@@ -66,32 +66,32 @@ func LosesStretches(r *Run) {
 }
 
 // inject damages the members' disks, and makes each member read some of the damage.
-func (c *extentLoss) inject(present []*cluster.Seat) {
-	c.rng.Shuffle(len(present), func(i, j int) { present[i], present[j] = present[j], present[i] })
+func (l *extentLoss) inject(present []*cluster.Seat) {
+	l.rng.Shuffle(len(present), func(i, j int) { present[i], present[j] = present[j], present[i] })
 	// Another member then stays intact, and no retained snapshot needs these files.
-	if len(present) > 1 && c.run.Setup.Node.RetainLog == (node.Retained{}) && c.rng.Permille(500) {
-		c.loseFiles(present[0])
+	if len(present) > 1 && l.run.Setup.Node.RetainLog == (node.Retained{}) && l.rng.Permille(500) {
+		l.loseFiles(present[0])
 		present = present[2:]
 	}
 	for _, s := range present {
-		if c.rng.Permille(800) {
-			c.corruptExtents(s)
+		if l.rng.Permille(800) {
+			l.corruptExtents(s)
 		}
 	}
 	for _, s := range present {
-		if len(c.damaged[s]) > 0 {
-			s.Host.Do(0, world.Request, func() { c.readDamaged(s) })
+		if len(l.damaged[s]) > 0 {
+			s.Host.Do(0, world.Request, func() { l.readDamaged(s) })
 		}
 	}
 }
 
 // corruptExtents corrupts an extent in some of a member's files, and records the affected versions.
-func (c *extentLoss) corruptExtents(s *cluster.Seat) {
+func (l *extentLoss) corruptExtents(s *cluster.Seat) {
 	disk := s.Host.Disk("snap")
 	var defects []world.Defect
 	for _, f := range check.ValueFiles(s) {
-		if from := c.rng.Between(0, f.Bytes/2); f.Bytes > 0 && c.rng.Permille(700) {
-			defects = append(defects, world.Defect{File: values.Name(f.Number), Off: from, Size: c.rng.Between(1, f.Bytes-from)})
+		if from := l.rng.Between(0, f.Bytes/2); f.Bytes > 0 && l.rng.Permille(700) {
+			defects = append(defects, world.Defect{File: values.Name(f.Number), Off: from, Size: l.rng.Between(1, f.Bytes-from)})
 		}
 	}
 	v := s.Process.Member.AcquireView()
@@ -105,21 +105,21 @@ func (c *extentLoss) corruptExtents(s *cluster.Seat) {
 	all := v.Stored()
 	for version, ok, err := all.Next(); ok || err != nil; version, ok, err = all.Next() {
 		if readsDefect {
-			c.damaged[s], readsDefect = append(c.damaged[s], version), false
+			l.damaged[s], readsDefect = append(l.damaged[s], version), false
 		}
 	}
 	disk.OnRead = nil
 	s.ValuesDamaged = true
 	for _, d := range defects {
-		c.run.Story.Say("%d bytes at %d of %s are damaged on the disk of %s", d.Size, d.Off, d.File, s.Name)
+		l.run.Story.Say("%d bytes at %d of %s are damaged on the disk of %s", d.Size, d.Off, d.File, s.Name)
 		disk.Garble(d)
 	}
 }
 
 // loseFiles truncates and deletes files of a member, while it is down or shortly before a restart.
-func (c *extentLoss) loseFiles(s *cluster.Seat) {
-	r, disk, whileRunning := c.run, s.Host.Disk("snap"), c.rng.Permille(400)
-	c.lostFiles = s
+func (l *extentLoss) loseFiles(s *cluster.Seat) {
+	r, disk, whileRunning := l.run, s.Host.Disk("snap"), l.rng.Permille(400)
+	l.lostFiles = s
 	s.ValuesDamaged = true
 	if !whileRunning {
 		s.Crash(true)
@@ -129,17 +129,17 @@ func (c *extentLoss) loseFiles(s *cluster.Seat) {
 		files = files[:max(0, len(files)-1)]
 	}
 	for _, f := range files {
-		switch name := values.Name(f.Number); c.rng.Intn(3) {
+		switch name := values.Name(f.Number); l.rng.Intn(3) {
 		case 0:
 			r.Story.Say("%s is deleted on the disk of %s", name, s.Name)
 			_ = disk.Remove(name) // it exists
 		case 1:
-			size := c.rng.Between(0, max(0, f.Bytes-1))
+			size := l.rng.Between(0, max(0, f.Bytes-1))
 			r.Story.Say("%s is truncated to %d bytes on the disk of %s", name, size, s.Name)
 			disk.Truncate(name, size)
 		}
 	}
-	r.After(c.rng.Duration(0, 3*time.Second), func() {
+	r.After(l.rng.Duration(0, 3*time.Second), func() {
 		s.Crash(false)
 		s.Start(false)
 	})
@@ -147,37 +147,37 @@ func (c *extentLoss) loseFiles(s *cluster.Seat) {
 
 // readDamaged reads one damaged value, and sometimes all keys or a snapshot. It must be called in a
 // turn.
-func (c *extentLoss) readDamaged(s *cluster.Seat) {
+func (l *extentLoss) readDamaged(s *cluster.Seat) {
 	m := s.Process.Member
 	v := m.AcquireView()
 	defer v.Release()
-	version := c.damaged[s][c.rng.Intn(len(c.damaged[s]))]
+	version := l.damaged[s][l.rng.Intn(len(l.damaged[s]))]
 	_, _ = v.ValueAt(version.Key, version.Revision) // reports the damage to the member
 	done := func(err error) {
-		c.pendingReads--
-		c.checkValueError(s, "a reader is refused", err)
+		l.pendingReads--
+		l.checkValueError(s, "a reader is refused", err)
 	}
 	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}
-	if request := []proto.Message{all, &pb.SnapshotRequest{}, nil}[c.rng.Intn(3)]; request != nil {
-		c.pendingReads++
+	if request := []proto.Message{all, &pb.SnapshotRequest{}, nil}[l.rng.Intn(3)]; request != nil {
+		l.pendingReads++
 		root := statemachine.Caller{User: client.RootUser}
 		_, root.AuthRevision = v.Auth()
-		c.run.Clients.ServeHere(s.Process, call.Caller{Caller: root}, request, done)
+		l.run.Clients.ServeHere(s.Process, call.Caller{Caller: root}, request, done)
 	}
 }
 
 // checkValueError fails the run if err is a ValueError for a value that some member has intact.
-func (c *extentLoss) checkValueError(s *cluster.Seat, description string, err error) {
+func (l *extentLoss) checkValueError(s *cluster.Seat, description string, err error) {
 	var valueErr *statemachine.ValueError
 	if !errors.As(err, &valueErr) {
 		return
 	}
-	for _, o := range c.run.Present() {
-		_, hit := slices.BinarySearchFunc(c.damaged[o], valueErr.Revision, func(version statemachine.Stored, at statemachine.Revision) int {
+	for _, o := range l.run.Present() {
+		_, hit := slices.BinarySearchFunc(l.damaged[o], valueErr.Revision, func(version statemachine.Stored, at statemachine.Revision) int {
 			return version.Compare(at)
 		})
-		if !hit && o != c.lostFiles && !hasCompacted(o, valueErr) {
-			c.run.Failf(invariantValueLoss, "at %s, %s: %v. %s has that value", s.Name, description, err, o.Name)
+		if !hit && o != l.lostFiles && !hasCompacted(o, valueErr) {
+			l.run.Failf(invariantValueLoss, "at %s, %s: %v. %s has that value", s.Name, description, err, o.Name)
 			return
 		}
 	}
@@ -196,9 +196,9 @@ func hasCompacted(s *cluster.Seat, version *statemachine.ValueError) bool {
 }
 
 // repairTime returns the time for two fast passes over all values.
-func (c *extentLoss) repairTime(present []*cluster.Seat) (d time.Duration) {
-	n := &c.run.Setup.Node
-	bytes, step := 16*cmp.Or(int64(n.Limits.ScrubBytes), 256<<10), 2*n.TickInterval+20*c.run.Setup.DiskMost
+func (l *extentLoss) repairTime(present []*cluster.Seat) (d time.Duration) {
+	n := &l.run.Setup.Node
+	bytes, step := 16*cmp.Or(int64(n.Limits.ScrubBytes), 256<<10), 2*n.TickInterval+20*l.run.Setup.DiskMost
 	for _, s := range present {
 		d = max(d, 2*time.Duration(2+s.Host.Disk("snap").Used()/bytes)*step)
 	}
@@ -206,9 +206,9 @@ func (c *extentLoss) repairTime(present []*cluster.Seat) (d time.Duration) {
 }
 
 // verify reads all values on all members.
-func (c *extentLoss) verify(present []*cluster.Seat) {
-	r := c.run
-	if r.Failure == nil && c.pendingReads > 0 {
+func (l *extentLoss) verify(present []*cluster.Seat) {
+	r := l.run
+	if r.Failure == nil && l.pendingReads > 0 {
 		r.Fail(&cluster.Failure{Promise: "liveness", Story: "a read of damaged values has no response"})
 	}
 	for _, s := range present {
@@ -218,11 +218,11 @@ func (c *extentLoss) verify(present []*cluster.Seat) {
 		v := s.Process.Member.AcquireView()
 		all := v.Stored()
 		for _, ok, err := all.Next(); ok || err != nil; _, ok, err = all.Next() {
-			c.checkValueError(s, "a value is not repaired", err)
+			l.checkValueError(s, "a value is not repaired", err)
 		}
 		v.Release()
 	}
-	if s := c.lostFiles; s != nil && r.Failure == nil && check.Needs(s, nil) {
+	if s := l.lostFiles; s != nil && r.Failure == nil && check.Needs(s, nil) {
 		r.Failf(invariantValueLoss, "the snapshot of %s still references files that are truncated or deleted", s.Name)
 	}
 }

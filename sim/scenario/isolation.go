@@ -22,32 +22,32 @@ const (
 )
 
 // addIsolationChecks checks each side's messages and leaders, while the two are connected.
-func (p *splitBrain) addIsolationChecks() {
-	p.connected = true
-	p.checkIgnores(p.Cluster, p.rival.Seats)
-	p.checkIgnores(p.rival, p.survivors)
+func (b *splitBrain) addIsolationChecks() {
+	b.connected = true
+	b.checkIgnores(b.Cluster, b.rival.Seats)
+	b.checkIgnores(b.rival, b.survivors)
 }
 
-func (p *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Seat) {
+func (b *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Seat) {
 	foreign := func(id port.MemberID) bool {
-		return p.connected &&
+		return b.connected &&
 			slices.ContainsFunc(others, func(s *cluster.Seat) bool { return s.Peer.ID == id })
 	}
 	side.On.Sending.Add(func(m cluster.Message) bool {
 		if foreign(m.To) && isResponse(m.Payload) {
-			p.Failf(invariantIsolation, "%s responds to %s: %s", m.From.Seat.Name, p.NameOf(m.To),
+			b.Failf(invariantIsolation, "%s responds to %s: %s", m.From.Seat.Name, b.NameOf(m.To),
 				node.MessageText(m.Payload))
 		}
 		return false
 	})
 	side.On.RoleChanged.Add(func(member *cluster.Process, s node.Standing) {
 		if foreign(s.Leader) {
-			p.Failf(invariantIsolation, "%s follows %s", member.Seat.Name, p.NameOf(s.Leader))
+			b.Failf(invariantIsolation, "%s follows %s", member.Seat.Name, b.NameOf(s.Leader))
 		}
 	})
 	side.On.Failed.Add(func(member *cluster.Process, err error) {
-		if p.connected {
-			p.Failf(invariantIsolation, "%s exits: %v", member.Seat.Name, err)
+		if b.connected {
+			b.Failf(invariantIsolation, "%s exits: %v", member.Seat.Name, err)
 		}
 	})
 }
@@ -73,34 +73,34 @@ const (
 
 // awaitReports waits until each member that receives messages from the other history reports it.
 // damaged means that the first survivor cannot start.
-func (p *splitBrain) awaitReports(damaged bool) {
+func (b *splitBrain) awaitReports(damaged bool) {
 	var silent *cluster.Seat
 	reported := func() bool {
-		silent = p.firstUnreported(damaged)
+		silent = b.firstUnreported(damaged)
 		return silent == nil
 	}
-	for until := p.World.Now() + client.ServeWithin; p.Failure == nil && !reported(); {
-		if p.World.Now() > until {
-			p.Failf(invariantForeignReported, "%s has not reported them after %v", silent.Name, client.ServeWithin)
+	for until := b.World.Now() + client.ServeWithin; b.Failure == nil && !reported(); {
+		if b.World.Now() > until {
+			b.Failf(invariantForeignReported, "%s has not reported them after %v", silent.Name, client.ServeWithin)
 		}
-		p.sleep(p.Setup.Ticks(2))
+		b.sleep(b.Setup.Ticks(2))
 	}
 }
 
 // firstUnreported returns a member whose report is missing, or nil. The second history's leader
 // receives the survivors' campaigns, and sends heartbeats to those that are initial members.
-func (p *splitBrain) firstUnreported(damaged bool) *cluster.Seat {
-	leader := p.rival.Leader()
+func (b *splitBrain) firstUnreported(damaged bool) *cluster.Seat {
+	leader := b.rival.Leader()
 	if leader == nil {
-		return p.rival.Seats[0]
+		return b.rival.Seats[0]
 	}
-	for i, s := range p.survivors {
+	for i, s := range b.survivors {
 		switch {
 		case i == 0 && damaged:
 			if !cluster.Local[survivorState](s).refused {
 				return s
 			}
-		case leader.Peer.ID == p.removed: // the survivors' transport rejects it
+		case leader.Peer.ID == b.removed: // the survivors' transport rejects it
 		case s.Joins == nil && !reportsForeign(s, leader):
 			return s
 		case !reportsForeign(leader, s):

@@ -27,30 +27,30 @@ type survivorState struct {
 }
 
 // damageSurvivor damages a survivor's disks so that it cannot start. It reports whether it did.
-func (p *splitBrain) damageSurvivor(s *cluster.Seat) bool {
+func (b *splitBrain) damageSurvivor(s *cluster.Seat) bool {
 	s.Crash(false)
-	_, damaged := fault.DamageFatally(s, p.rng)
+	_, damaged := fault.DamageFatally(s, b.rng)
 	state := cluster.Local[survivorState](s)
 	state.damaged = damaged
-	p.rival.On.Reconfigured.Add(func(_ *cluster.Process, c cluster.Change) {
+	b.rival.On.Reconfigured.Add(func(_ *cluster.Process, c cluster.Change) {
 		if id := uint64(s.Peer.ID); c.Newest && c.Before.Has(id) && !c.Now.Has(id) {
-			p.Failf(invariantLastCopy, "the second history replaces %s", s.Name)
+			b.Failf(invariantLastCopy, "the second history replaces %s", s.Name)
 		}
 	})
-	p.On.Starting.Add(func(starting *cluster.Seat) {
+	b.On.Starting.Add(func(starting *cluster.Seat) {
 		if starting == s && state.damaged {
-			p.checkDataKept(s)
+			b.checkDataKept(s)
 		}
 	})
 	return damaged
 }
 
 // checkDataKept fails the run if a survivor's data directory has become another member's.
-func (p *splitBrain) checkDataKept(s *cluster.Seat) {
+func (b *splitBrain) checkDataKept(s *cluster.Seat) {
 	identity, known, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir)
 	if known && identity.Self != s.Peer.ID {
-		p.Failf(invariantLastCopy, "%s has moved its data aside, to join as %s", s.Name,
-			p.NameOf(identity.Self))
+		b.Failf(invariantLastCopy, "%s has moved its data aside, to join as %s", s.Name,
+			b.NameOf(identity.Self))
 	}
 }
 

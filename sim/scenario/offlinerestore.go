@@ -72,21 +72,21 @@ func BeginsAnew(r *Run) {
 }
 
 // checkRestore restores a backup, and checks that a damaged copy fails verification.
-func (a *offlineRestore) checkRestore(rng *prng.Source) error {
-	file, err := backupOf(a.original)
+func (r *offlineRestore) checkRestore(rng *prng.Source) error {
+	file, err := backupOf(r.original)
 	if errors.Is(err, errNoBackup) {
 		return nil
 	}
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	cluster := offline.NewCluster{
-		ID: a.config.ClusterID, Members: []node.Peer{{ID: a.config.ID}}, RevisionBump: uint64(a.bump),
+		ID: r.config.ClusterID, Members: []node.Peer{{ID: r.config.ID}}, RevisionBump: uint64(r.bump),
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
-	err = offline.WriteBeginning(a.config, to, func(o statemachine.Outside) (*statemachine.Machine, error) {
+	err = offline.WriteBeginning(r.config, to, func(o statemachine.Outside) (*statemachine.Machine, error) {
 		return saved.State(cluster.Beginning(o).Change)
 	})
 	if err == nil {
-		err = a.checkState(to, statemachine.Loss{}, true)
+		err = r.checkState(to, statemachine.Loss{}, true)
 	}
 	if err != nil {
 		return fmt.Errorf("a restore: %w", err)
@@ -103,20 +103,20 @@ func (a *offlineRestore) checkRestore(rng *prng.Source) error {
 }
 
 // checkRecover recovers from the disks, dropping the values that a corrupt byte has destroyed.
-func (a *offlineRestore) checkRecover(rng *prng.Source) error {
-	from, badFile, maxLost := a.disks, "", 0
+func (r *offlineRestore) checkRecover(rng *prng.Source) error {
+	from, badFile, maxLost := r.disks, "", 0
 	files, err := values.Open(from.SnapshotDisk, wal.Identity{}, values.Options{})
 	if err != nil {
 		return err
 	}
 	if all := files.List(); len(all) > 0 && rng.Permille(700) {
 		f := all[rng.Intn(len(all))]
-		badFile, maxLost = values.Name(f.Number), len(a.original.Pieces(f.Number))
+		badFile, maxLost = values.Name(f.Number), len(r.original.Pieces(f.Number))
 		from.SnapshotDisk = corruptDisk{Disk: from.SnapshotDisk, name: badFile, offset: rng.Between(0, f.Bytes)}
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
-	opts := offline.Refounding{Cluster: a.config.ClusterID, RevisionBump: a.bump, DropLost: true}
-	result, err := offline.Refound(a.config, from, opts, to)
+	opts := offline.Refounding{Cluster: r.config.ClusterID, RevisionBump: r.bump, DropLost: true}
+	result, err := offline.Refound(r.config, from, opts, to)
 	switch {
 	case badFile != "" && errors.As(err, new(*statemachine.ValueError)) && result.Index == 0:
 		err = nil // an entry depends on the value
@@ -124,7 +124,7 @@ func (a *offlineRestore) checkRecover(rng *prng.Source) error {
 		err = fmt.Errorf("at most %d values are damaged, but it reports that %v",
 			maxLost, &result.Dropped)
 	case err == nil:
-		err = a.checkState(to, result.Dropped, a.original.Format() >= format.ValueFiles)
+		err = r.checkState(to, result.Dropped, r.original.Format() >= format.ValueFiles)
 	}
 	if err != nil {
 		err = fmt.Errorf("a recovery, with a bad byte in %q: %w", badFile, err)
@@ -133,8 +133,8 @@ func (a *offlineRestore) checkRecover(rng *prng.Source) error {
 }
 
 // checkState compares a new cluster's data with the old state.
-func (a *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wantValueFiles bool) error {
-	data, err := offline.Read(a.config, to, false)
+func (r *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wantValueFiles bool) error {
+	data, err := offline.Read(r.config, to, false)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (a *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 	if err := errors.Join(data.Whole(false), data.Check()); err != nil {
 		return err
 	}
-	want, err := liveKeys(a.original)
+	want, err := liveKeys(r.original)
 	got, readErr := liveKeys(data.State)
 	if err = errors.Join(err, readErr); err != nil {
 		return err
@@ -152,16 +152,16 @@ func (a *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 			return v.Present && bytes.Equal(v.Key, kv.GetKey()) && v.Revision.Main == kv.GetModRevision()
 		})
 	})
-	if !slices.EqualFunc(got, want, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
+	if !slices.EqualFunc(got, want, func(r, b *mvccpb.KeyValue) bool { return proto.Equal(r, b) }) {
 		return fmt.Errorf("it has %v, and should have %v", got, want)
 	}
-	if a.bump == 0 && !dropped.Any() {
-		wantHash, _, _ := a.original.HashKV(0) // cannot fail at the current revision
+	if r.bump == 0 && !dropped.Any() {
+		wantHash, _, _ := r.original.HashKV(0) // cannot fail at the current revision
 		if gotHash, _, _ := data.State.HashKV(0); gotHash != wantHash {
 			return errors.New("its revision history has another hash")
 		}
 	}
-	return a.checkSnapshotLayout(to.SnapshotDisk, data.Index, data.Term, wantValueFiles)
+	return r.checkSnapshotLayout(to.SnapshotDisk, data.Index, data.Term, wantValueFiles)
 }
 
 func liveKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
@@ -177,12 +177,12 @@ func liveKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
 
 // checkSnapshotLayout checks that the snapshot loads and, with wantValueFiles, has no large values
 // inline.
-func (a *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64, wantValueFiles bool) error {
+func (r *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64, wantValueFiles bool) error {
 	files, err := values.Open(d, wal.Identity{}, values.Options{})
 	if err != nil {
 		return err
 	}
-	outside := statemachine.Outside{From: a.config.Limits.ValuesFrom, Files: files}
+	outside := statemachine.Outside{From: r.config.Limits.ValuesFrom, Files: files}
 	machine, _, err := snapshot.LoadWith(d, wal.SnapshotMark{Index: index, Term: term}, format.Newest, outside)
 	if err == nil && wantValueFiles && machine.ValuesInMemory() > 0 {
 		err = fmt.Errorf("its snapshot has %d bytes of large values inline", machine.ValuesInMemory())

@@ -69,23 +69,23 @@ func SecondHistory(r *Run) {
 
 // chooseSides picks the survivors, and returns the initial members to wipe. It returns nil if those
 // are too few to bootstrap.
-func (p *splitBrain) chooseSides() (wiped []*cluster.Seat) {
-	voters := p.Voters()
-	if p.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Seat) bool {
+func (b *splitBrain) chooseSides() (wiped []*cluster.Seat) {
+	voters := b.Voters()
+	if b.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Seat) bool {
 		return s.Process == nil || s.Process.Member.Status().Format < format.Admission
 	}) {
 		return nil
 	}
-	p.rng.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
-	majority := p.Setup.Members/2 + 1
-	need := majority + p.rng.Intn(p.Setup.Members-majority)
+	b.rng.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
+	majority := b.Setup.Members/2 + 1
+	need := majority + b.rng.Intn(b.Setup.Members-majority)
 	for _, s := range voters {
 		// The flags of the very first start must still fit it.
 		initial := s.Joins == nil && slices.Equal(s.Flags.AdvertisePeerURLs, s.Peer.PeerURLs)
 		if initial && len(wiped) < min(need, len(voters)-1) {
 			wiped = append(wiped, s)
-		} else if len(p.survivors) < max(1, (len(voters)-1)/2) {
-			p.survivors = append(p.survivors, s)
+		} else if len(b.survivors) < max(1, (len(voters)-1)/2) {
+			b.survivors = append(b.survivors, s)
 		}
 	}
 	if len(wiped) < majority {
@@ -96,23 +96,23 @@ func (p *splitBrain) chooseSides() (wiped []*cluster.Seat) {
 
 // separate disconnects the survivors, and gives the wiped members' hosts to a rival cluster. All
 // other members are lost permanently.
-func (p *splitBrain) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Handle) {
-	p.Story.Highlight("%v are wiped and bootstrap again, while %v are away", wiped, p.survivors)
-	p.rival = p.NewRival()
-	p.rival.Setup.Publishing = true
-	check.New(p.rival)
-	repair := p.rng.Permille(500)
-	for _, s := range p.Seats {
+func (b *splitBrain) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Handle) {
+	b.Story.Highlight("%v are wiped and bootstrap again, while %v are away", wiped, b.survivors)
+	b.rival = b.NewRival()
+	b.rival.Setup.Publishing = true
+	check.New(b.rival)
+	repair := b.rng.Permille(500)
+	for _, s := range b.Seats {
 		switch {
 		case slices.Contains(wiped, s):
-			p.rival.Occupy(s).Flags.RepairFromPeers = repair
-		case !slices.Contains(p.survivors, s):
+			b.rival.Occupy(s).Flags.RepairFromPeers = repair
+		case !slices.Contains(b.survivors, s):
 			s.Retire()
 		case isolated:
-			cuts = append(cuts, p.Effects.Isolate(s.Host)...)
+			cuts = append(cuts, b.Effects.Isolate(s.Host)...)
 		default:
 			s.Absent = true
-			s.Crash(p.rng.Permille(500))
+			s.Crash(b.rng.Permille(500))
 		}
 	}
 	return cuts
@@ -120,34 +120,34 @@ func (p *splitBrain) separate(wiped []*cluster.Seat, isolated bool) (cuts effect
 
 // bootstrap starts the wiped members, and lets their history grow: often far enough that it would
 // send a snapshot, or have a later term.
-func (p *splitBrain) bootstrap() {
-	for _, s := range p.rival.Seats {
-		p.After(s.Stagger(time.Second), func() { s.Start(true) })
+func (b *splitBrain) bootstrap() {
+	for _, s := range b.rival.Seats {
+		b.After(s.Stagger(time.Second), func() { s.Start(true) })
 	}
-	p.awaitRivalLeader()
-	for range p.rng.Intn(3) {
-		p.restart(p.rival.Leader())
-		p.awaitRivalLeader()
+	b.awaitRivalLeader()
+	for range b.rng.Intn(3) {
+		b.restart(b.rival.Leader())
+		b.awaitRivalLeader()
 	}
-	for i := range p.rng.Intn(60) {
-		p.writeToRival(i)
+	for i := range b.rng.Intn(60) {
+		b.writeToRival(i)
 	}
 }
 
-func (p *splitBrain) awaitRivalLeader() {
-	p.await("a leader of the second history", func() bool {
-		return !slices.ContainsFunc(p.rival.Seats, unpublished) && p.rival.Leader() != nil
+func (b *splitBrain) awaitRivalLeader() {
+	b.await("a leader of the second history", func() bool {
+		return !slices.ContainsFunc(b.rival.Seats, unpublished) && b.rival.Leader() != nil
 	})
 }
 
-func (p *splitBrain) restart(s *cluster.Seat) {
+func (b *splitBrain) restart(s *cluster.Seat) {
 	if s != nil {
-		s.Restart(p.rng.Permille(500))
+		s.Restart(b.rng.Permille(500))
 	}
 }
 
-func (p *splitBrain) writeToRival(i int) {
-	if l := p.rival.Leader(); l != nil {
+func (b *splitBrain) writeToRival(i int) {
+	if l := b.rival.Leader(); l != nil {
 		put := &pb.PutRequest{Key: fmt.Appendf(nil, "rival/%d", i%8), Value: []byte("second")}
 		request := &pb.InternalRaftRequest{Put: put}
 		member := l.Process.Member
@@ -155,60 +155,60 @@ func (p *splitBrain) writeToRival(i int) {
 			member.Propose(node.Rank{}, request, func(node.Applied, error) {})
 		})
 	}
-	p.sleep(2 * p.Setup.DiskMost)
+	b.sleep(2 * b.Setup.DiskMost)
 }
 
 // reconnect brings the survivors back, the first one often with damaged disks.
-func (p *splitBrain) reconnect() {
-	if p.Failure != nil {
+func (b *splitBrain) reconnect() {
+	if b.Failure != nil {
 		return
 	}
-	p.Story.Highlight("the two histories meet")
-	p.addIsolationChecks()
-	damaged := p.rng.Permille(300) && p.damageSurvivor(p.survivors[0])
-	for _, s := range p.survivors {
+	b.Story.Highlight("the two histories meet")
+	b.addIsolationChecks()
+	damaged := b.rng.Permille(300) && b.damageSurvivor(b.survivors[0])
+	for _, s := range b.survivors {
 		s.Absent = false
-		s.Flags.RepairFromPeers = damaged || p.rng.Permille(500)
+		s.Flags.RepairFromPeers = damaged || b.rng.Permille(500)
 		s.Start(false)
 	}
-	for i := range 1 + p.rng.Intn(8) {
-		p.writeToRival(i)
-		p.sleep(p.rng.Duration(0, p.Setup.ElectionTimeout()))
-		if all := slices.Concat(p.survivors, p.rival.Seats); p.rng.Permille(200) {
-			p.restart(all[p.rng.Intn(len(all))])
+	for i := range 1 + b.rng.Intn(8) {
+		b.writeToRival(i)
+		b.sleep(b.rng.Duration(0, b.Setup.ElectionTimeout()))
+		if all := slices.Concat(b.survivors, b.rival.Seats); b.rng.Permille(200) {
+			b.restart(all[b.rng.Intn(len(all))])
 		}
 	}
-	p.awaitReports(damaged)
-	p.connected = false
-	for _, s := range slices.Concat(p.survivors, p.rival.Seats) {
+	b.awaitReports(damaged)
+	b.connected = false
+	for _, s := range slices.Concat(b.survivors, b.rival.Seats) {
 		s.Absent = true
 		s.Crash(false)
 	}
-	p.sleep(time.Second) // planned starts find their seats absent, and watchers disconnect
-	p.checkDataKept(p.survivors[0])
-	p.destroyed = damaged // only offline tools can use the remains: see Salvage
+	b.sleep(time.Second) // planned starts find their seats absent, and watchers disconnect
+	b.checkDataKept(b.survivors[0])
+	b.destroyed = damaged // only offline tools can use the remains: see Salvage
 }
 
 // recover follows the runbook: one survivor starts alone, and the others rejoin as new members.
-func (p *splitBrain) recover(history uint64, wiped []*cluster.Seat) {
-	p.Story.Highlight("the operator stops all members, and recovers the first history")
-	for _, s := range p.survivors {
+func (b *splitBrain) recover(history uint64, wiped []*cluster.Seat) {
+	b.Story.Highlight("the operator stops all members, and recovers the first history")
+	for _, s := range b.survivors {
 		s.Absent = false
 		s.StartPlanned = true
 	}
-	p.AllowChanges()
-	survivor := recoverFromSurvivor(p.Run, p.rng, p.survivors[0], history)
+	b.AllowChanges()
+	survivor := recoverFromSurvivor(b.Run, b.rng, b.survivors[0], history)
 	if survivor == nil {
 		return
 	}
-	Recover(p.Run, "after the recovery from a survivor")
-	for _, s := range wiped[:1+p.rng.Intn(2)] {
-		addVoter(p.Run, s.Peer.PeerURLs)
+	Recover(b.Run, "after the recovery from a survivor")
+	for _, s := range wiped[:1+b.rng.Intn(2)] {
+		addVoter(b.Run, s.Peer.PeerURLs)
 	}
-	members := len(p.Present())
-	p.restart(survivor) // with unchanged flags
-	Recover(p.Run, "after the wiped members have rejoined")
-	if p.Failure == nil && len(p.Present()) < members {
-		p.Failf(invariantFlagConsumed, "%s has removed members that have rejoined", survivor.Name)
+	members := len(b.Present())
+	b.restart(survivor) // with unchanged flags
+	Recover(b.Run, "after the wiped members have rejoined")
+	if b.Failure == nil && len(b.Present()) < members {
+		b.Failf(invariantFlagConsumed, "%s has removed members that have rejoined", survivor.Name)
 	}
 }

@@ -9,27 +9,27 @@ import (
 
 // pickBackups enables continuous backup in some runs. Hours and days shrink to seconds, so that a
 // run takes many full backups and prunes them.
-func (c *Setup) pickBackups() {
-	s := prng.New(c.Seed, "backups")
-	c.Backups = s.Permille(300)
-	if !c.Backups {
+func (se *Setup) pickBackups() {
+	s := prng.New(se.Seed, "backups")
+	se.Backups = s.Permille(300)
+	if !se.Backups {
 		return
 	}
 	if s.Permille(850) {
-		c.Faults["bucket"] = s.Duration(3*time.Second, 25*time.Second)
+		se.Faults["bucket"] = s.Duration(3*time.Second, 25*time.Second)
 	}
 	if s.Permille(800) {
-		c.Node.BackupKeep = s.Duration(time.Second, time.Minute)
+		se.Node.BackupKeep = s.Duration(time.Second, time.Minute)
 	}
-	b, l := &limitScaler{seed: c.Seed, scaleRate: 750}, &c.Node.Limits
+	b, l := &limitScaler{seed: se.Seed, scaleRate: 750}, &se.Node.Limits
 	scale(b, "ship interval", &l.ShipInterval, 300*time.Millisecond, 5*time.Second)
 	scale(b, "survey interval", &l.SurveyInterval, 2*time.Second, time.Minute)
 	scale(b, "base interval", &l.BaseInterval, 8*time.Second, 2*time.Minute)
 	l.BaseAfterBytes = []int64{0, 1, 16 << 10}[s.Intn(3)]
-	c.Scaled = append(c.Scaled, b.descriptions...)
+	se.Scaled = append(se.Scaled, b.descriptions...)
 }
 
 // ShipInterval returns the minimum time between log uploads, with the default applied.
-func (c *Setup) ShipInterval() time.Duration {
-	return cmp.Or(c.Node.Limits.ShipInterval, 5*time.Second)
+func (se *Setup) ShipInterval() time.Duration {
+	return cmp.Or(se.Node.Limits.ShipInterval, 5*time.Second)
 }

@@ -24,68 +24,68 @@ type limitScaler struct {
 }
 
 // pickMemberLimits draws the members' internal limits. Nearly half of the runs keep production's.
-func (c *Setup) pickMemberLimits() {
-	rng := prng.New(c.Seed, "bounds")
-	b := &limitScaler{seed: c.Seed, scaleRate: []int{0, 100, 400, 1000}[rng.Weighted([]int{9, 5, 4, 2})]}
+func (se *Setup) pickMemberLimits() {
+	rng := prng.New(se.Seed, "bounds")
+	b := &limitScaler{seed: se.Seed, scaleRate: []int{0, 100, 400, 1000}[rng.Weighted([]int{9, 5, 4, 2})]}
 	if b.scaleRate == 0 {
 		return
 	}
 	b.productionRate = 100
-	c.scaleQueues(b)
-	c.scaleSteps(b)
-	c.scaleFiles(b)
-	c.scaleWatches(b)
-	defer func() { c.Scaled = b.descriptions }()
-	if c.Lag.Rounds == 0 {
+	se.scaleQueues(b)
+	se.scaleSteps(b)
+	se.scaleFiles(b)
+	se.scaleWatches(b)
+	defer func() { se.Scaled = b.descriptions }()
+	if se.Lag.Rounds == 0 {
 		// The lag scenario has its own limits, and a deadline for catching up.
-		c.scaleReplication(b)
-		c.useProductionLimits(b)
+		se.scaleReplication(b)
+		se.useProductionLimits(b)
 	}
 }
 
 // pickFirstSequence starts the members' sequence numbers just below a power of two in some runs.
 // Their encoded length then changes, and otherwise equal counters differ.
-func (c *Setup) pickFirstSequence() {
-	if rng := prng.New(c.Seed, "numbers"); rng.Permille(400) {
-		c.Node.Limits.NumberedFrom = 1<<[]int{8, 16, 24, 30}[rng.Intn(4)] - 1 - rng.Intn(200)
-		c.Scaled = append(c.Scaled, fmt.Sprintf("sequence numbers from %d", c.Node.Limits.NumberedFrom))
+func (se *Setup) pickFirstSequence() {
+	if rng := prng.New(se.Seed, "numbers"); rng.Permille(400) {
+		se.Node.Limits.NumberedFrom = 1<<[]int{8, 16, 24, 30}[rng.Intn(4)] - 1 - rng.Intn(200)
+		se.Scaled = append(se.Scaled, fmt.Sprintf("sequence numbers from %d", se.Node.Limits.NumberedFrom))
 	}
 }
 
 // pickValueFiles lowers the thresholds for value files in half of the runs, as the workload's
 // values are small.
-func (c *Setup) pickValueFiles() {
-	rng := prng.New(c.Seed, "values")
+func (se *Setup) pickValueFiles() {
+	rng := prng.New(se.Seed, "values")
 	if rng.Permille(500) {
 		return
 	}
-	l := &c.Node.Limits
+	l := &se.Node.Limits
 	l.ValuesFrom = 1 + rng.Intn(12)
 	l.ValueMemory = 1 + rng.Intn([]int{1, 100, 1000}[rng.Intn(3)])
 	l.ValueFileBytes = int(rng.Between(200, 4000))
-	c.Scaled = append(c.Scaled, fmt.Sprintf("values from %d bytes, memory %d, files %d", l.ValuesFrom, l.ValueMemory, l.ValueFileBytes))
+	se.Scaled = append(se.Scaled, fmt.Sprintf("values from %d bytes, memory %d, files %d", l.ValuesFrom, l.ValueMemory, l.ValueFileBytes))
 	if rng.Permille(500) {
 		l.StoreBytes, l.SmallFrom = rng.Between(1, 100_000), 1+rng.Intn(l.ValuesFrom)
-		c.Scaled = append(c.Scaled, fmt.Sprintf("values from %d bytes above %d bytes in memory", l.SmallFrom, l.StoreBytes))
+		se.Scaled = append(se.Scaled, fmt.Sprintf("values from %d bytes above %d bytes in memory", l.SmallFrom, l.StoreBytes))
 	}
 }
 
 // pickHistoryMemory leaves little memory for the values of old revisions in a third of the runs.
-func (c *Setup) pickHistoryMemory() {
-	rng := prng.New(c.Seed, "aging")
+func (se *Setup) pickHistoryMemory() {
+	rng := prng.New(se.Seed, "aging")
 	if !rng.Permille(330) {
 		return
 	}
-	l := &c.Node.Limits
+	l := &se.Node.Limits
 	l.HistoryBytes, l.HistoryFrom = rng.Between(1, 6000), 1+rng.Intn(4)*rng.Intn(4)
 	l.ValueFileBytes = cmp.Or(l.ValueFileBytes, int(rng.Between(200, 4000)))
-	c.Scaled = append(c.Scaled, fmt.Sprintf("history %d, of values from %d bytes, files %d",
+	se.Scaled = append(se.Scaled, fmt.Sprintf("history %d, of values from %d bytes, files %d",
 		l.HistoryBytes, l.HistoryFrom, l.ValueFileBytes))
 }
 
 // scaleQueues draws the sizes of queues and batches.
-func (c *Setup) scaleQueues(b *limitScaler) {
-	n, l := &c.Node, &c.Node.Limits
+func (se *Setup) scaleQueues(b *limitScaler) {
+	n, l := &se.Node, &se.Node.Limits
 	scale(b, "pending requests", &n.MaxPendingRequests, 1, 20000)
 	scale(b, "pending bytes", &n.MaxPendingBytes, 1, 256<<20)
 	scale(b, "pending lease asks", &n.MaxPendingLeaseAsks, 1, 1<<20)
@@ -101,8 +101,8 @@ func (c *Setup) scaleQueues(b *limitScaler) {
 }
 
 // scaleSteps draws the step sizes of incremental work.
-func (c *Setup) scaleSteps(b *limitScaler) {
-	l := &c.Node.Limits
+func (se *Setup) scaleSteps(b *limitScaler) {
+	l := &se.Node.Limits
 	scale(b, "apply bytes", &l.ApplyBytes, 1, 16<<20)
 	scale(b, "expiries", &l.ExpiriesPerTick, 1, 512)
 	scale(b, "checkpoints in a tick", &l.CheckpointsPerTick, 1, 5000)
@@ -115,8 +115,8 @@ func (c *Setup) scaleSteps(b *limitScaler) {
 }
 
 // scaleFiles draws the sizes and intervals of file I/O.
-func (c *Setup) scaleFiles(b *limitScaler) {
-	l := &c.Node.Limits
+func (se *Setup) scaleFiles(b *limitScaler) {
+	l := &se.Node.Limits
 	scale(b, "log read", &l.LogReadBytes, 1, 1<<20)
 	scale(b, "log scan", &l.LogScanBytes, 512, 64<<10)
 	l.LogScanBytes -= l.LogScanBytes % 8
@@ -132,8 +132,8 @@ func (c *Setup) scaleFiles(b *limitScaler) {
 }
 
 // scaleReplication draws the limits on how fast a follower catches up.
-func (c *Setup) scaleReplication(b *limitScaler) {
-	l := &c.Node.Limits
+func (se *Setup) scaleReplication(b *limitScaler) {
+	l := &se.Node.Limits
 	scale(b, "append bytes", &l.AppendBytes, 1, 1<<20)
 	scale(b, "appends under way", &l.AppendsUnderWay, 1, 512)
 	scale(b, "append bytes under way", &l.AppendsUnderWayBytes, 1, 32<<20)
@@ -151,8 +151,8 @@ func (c *Setup) scaleReplication(b *limitScaler) {
 // resetPipelineLimits restores production's limits on work in flight. With slow disks and no
 // pipelining, followers would never catch up, and clients would wait for seconds even without
 // faults.
-func (c *Setup) resetPipelineLimits() {
-	n, l := &c.Node, &c.Node.Limits
+func (se *Setup) resetPipelineLimits() {
+	n, l := &se.Node, &se.Node.Limits
 	n.MaxPendingBytes = 0
 	n.MaxBatchRequests = 0
 	n.MaxBatchBytes = 0
@@ -169,12 +169,12 @@ func (c *Setup) resetPipelineLimits() {
 	l.ReadBackChunks = 0
 	l.ReadAheadChunks = 0
 	l.ChunksUnderWay = 0
-	c.Scaled = append(c.Scaled, "pipelining as in production")
+	se.Scaled = append(se.Scaled, "pipelining as in production")
 }
 
 // useProductionLimits may set the limits that pickNode keeps small to production's values.
-func (c *Setup) useProductionLimits(b *limitScaler) {
-	n := &c.Node
+func (se *Setup) useProductionLimits(b *limitScaler) {
+	n := &se.Node
 	useProduction(b, "tick", &n.TickInterval, 100*time.Millisecond)
 	useProduction(b, "election", &n.ElectionTicks, 10)
 	useProduction(b, "request timeout", &n.RequestTimeout, 0)
@@ -217,8 +217,8 @@ type WatchBounds struct {
 	Large   bool
 }
 
-func (c *Setup) scaleWatches(b *limitScaler) {
-	w := &c.Watches
+func (se *Setup) scaleWatches(b *limitScaler) {
+	w := &se.Watches
 	w.Large = prng.New(b.seed, "large packs").Permille(b.productionRate)
 	scale(b, "watch seek", &w.Options.Seek.EventsMin, 1, 64)
 	scale(b, "watch versions", &w.Options.Seek.VersionsMax, 1, 4096)

@@ -11,22 +11,22 @@ import (
 
 // pickReadAfterWrite adds two reading clients in some runs. They use any member, which conflicts
 // with Asked.
-func (c *Setup) pickReadAfterWrite() {
-	c.Echoes = prng.New(c.Seed, "echoes").Permille(300) && c.Asked == 0 && c.Members > 1
+func (se *Setup) pickReadAfterWrite() {
+	se.Echoes = prng.New(se.Seed, "echoes").Permille(300) && se.Asked == 0 && se.Members > 1
 }
 
 // pickUsers enables users and roles in some runs.
-func (c *Setup) pickUsers() {
-	s := prng.New(c.Seed, "users 1307")
-	c.Users = s.Permille(200)
-	if !c.Users {
+func (se *Setup) pickUsers() {
+	s := prng.New(se.Seed, "users 1307")
+	se.Users = s.Permille(200)
+	if !se.Users {
 		return
 	}
-	c.TokenTTL = 300 * time.Second
+	se.TokenTTL = 300 * time.Second
 	if s.Permille(300) {
-		c.TokenTTL = s.Duration(10*time.Second, 60*time.Second)
+		se.TokenTTL = s.Duration(10*time.Second, 60*time.Second)
 	}
-	c.SignedTokens = s.Permille(300)
+	se.SignedTokens = s.Permille(300)
 }
 
 // PostSetup configures calls over HTTP/2.
@@ -40,25 +40,25 @@ type PostSetup struct {
 }
 
 // pickHTTP2 sends calls over HTTP/2 in some runs.
-func (c *Setup) pickHTTP2() {
-	s := prng.New(c.Seed, "posts 7456")
+func (se *Setup) pickHTTP2() {
+	s := prng.New(se.Seed, "posts 7456")
 	if !s.Permille(200) {
 		return
 	}
-	c.Posts = PostSetup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
+	se.Posts = PostSetup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
 		Client: rpcclient.Config{Window: []int{0, 20_000, 2000, 300}[s.Intn(4)], Frame: []int{0, 3000, 200}[s.Intn(3)], EndApart: s.Permille(300)}}
 	// restarts exercise graceful connection shutdown
 	if rng := s.Branch("goodbyes"); rng.Permille(400) {
-		c.Faults["restart"] = rng.Duration(4*time.Second, 20*time.Second)
+		se.Faults["restart"] = rng.Duration(4*time.Second, 20*time.Second)
 	}
-	h := &c.Posts.Server.Config
+	h := &se.Posts.Server.Config
 	// 1 selects the minimum
 	h.StreamWindow, h.ConnWindow = []int{0, 1}[s.Intn(2)], []int{0, 1, 1, 1}[s.Intn(4)]
 	h.MaxOutput = []int{0, 20_000, 300}[s.Intn(3)]
 	if s.Permille(300) {
 		h.PingAfter = s.Duration(time.Second, 10*time.Second)
 	}
-	c.Scaled = append(c.Scaled, fmt.Sprintf("calls over HTTP/2, %d connections per member", c.Posts.Lines))
+	se.Scaled = append(se.Scaled, fmt.Sprintf("calls over HTTP/2, %d connections per member", se.Posts.Lines))
 }
 
 // RoughSetup configures interleaved calls and misbehaving clients. With the zero value, a call runs
@@ -78,15 +78,15 @@ type RoughSetup struct {
 
 // pickInterleaving enables RoughSetup in half of the runs. In most of them, ordinary ranges count
 // as long work.
-func (c *Setup) pickInterleaving() {
-	s := prng.New(c.Seed, "rough")
+func (se *Setup) pickInterleaving() {
+	s := prng.New(se.Seed, "rough")
 	if !s.Permille(500) {
 		return
 	}
-	c.Rough = RoughSetup{On: true, MorePlaces: s.Weighted([]int{2, 1}), Stalls: []int{0, 20, 200}[s.Intn(3)],
+	se.Rough = RoughSetup{On: true, MorePlaces: s.Weighted([]int{2, 1}), Stalls: []int{0, 20, 200}[s.Intn(3)],
 		Quits: []int{0, 10, 60}[s.Intn(3)], Copying: []int{0, 2, 5}[s.Intn(3)]}
 	if s.Permille(800) {
-		c.Limits.LongWork = 1 << (3 * s.Intn(5))
+		se.Limits.LongWork = 1 << (3 * s.Intn(5))
 	}
-	c.Scaled = append(c.Scaled, fmt.Sprintf("interleaved calls, long work from %d bytes", c.Limits.LongWork))
+	se.Scaled = append(se.Scaled, fmt.Sprintf("interleaved calls, long work from %d bytes", se.Limits.LongWork))
 }

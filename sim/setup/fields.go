@@ -34,9 +34,9 @@ func Plain() Setup {
 var notInPlans = map[string]bool{"Faults": true, "Scaled": true}
 
 // Fields returns the plan lines that reproduce this setup: the fields that differ from Plain.
-func (c *Setup) Fields() (set []string) {
+func (se *Setup) Fields() (set []string) {
 	plain := Plain()
-	walkFields("", reflect.ValueOf(c).Elem(), func(path string, v reflect.Value) {
+	walkFields("", reflect.ValueOf(se).Elem(), func(path string, v reflect.Value) {
 		if text := fieldText(v); text != fieldText(fieldAt(&plain, path)) {
 			set = append(set, path+" "+text)
 		}
@@ -48,10 +48,10 @@ func (c *Setup) Fields() (set []string) {
 const maxMembers = 64
 
 // Set assigns fields from a plan's lines, each a path and a value.
-func (c *Setup) Set(lines []string) error {
+func (se *Setup) Set(lines []string) error {
 	for _, s := range lines {
 		path, text, _ := strings.Cut(s, " ")
-		v := fieldAt(c, path)
+		v := fieldAt(se, path)
 		if !v.IsValid() {
 			return fmt.Errorf("a run has no field %q", path)
 		}
@@ -59,11 +59,11 @@ func (c *Setup) Set(lines []string) error {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	if c.Members < 1 || c.Members > maxMembers {
+	if se.Members < 1 || se.Members > maxMembers {
 		return fmt.Errorf("a run must have 1 to %d members", maxMembers)
 	}
-	c.Drift = append(c.Drift, make([]int64, c.Members)...)[:c.Members]
-	if l := &c.Node.Limits; l.AppendBytes == 0 { // its default may exceed the in-flight limit
+	se.Drift = append(se.Drift, make([]int64, se.Members)...)[:se.Members]
+	if l := &se.Node.Limits; l.AppendBytes == 0 { // its default may exceed the in-flight limit
 		l.AppendBytes = min(l.AppendsUnderWayBytes, 1<<20)
 	}
 	return nil

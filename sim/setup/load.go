@@ -11,37 +11,37 @@ import (
 // pickFlood enables the flood scenario in some runs. Queue limits are far below production's, so
 // that a few hundred requests overload a member. Pipelining is as in production, because the
 // scenario checks latency.
-func (c *Setup) pickFlood() {
-	s := prng.New(c.Seed, "floods")
-	c.Floods = s.Permille(100) && c.Lag.Rounds == 0
-	if !c.Floods {
+func (se *Setup) pickFlood() {
+	s := prng.New(se.Seed, "floods")
+	se.Floods = s.Permille(100) && se.Lag.Rounds == 0
+	if !se.Floods {
 		return
 	}
-	c.resetPipelineLimits()
-	c.setFloodLimits()
+	se.resetPipelineLimits()
+	se.setFloodLimits()
 }
 
 // setFloodLimits sets the limits that the flood scenario's checks assume.
-func (c *Setup) setFloodLimits() {
-	c.Node.MaxPendingRequests = floodPending
-	c.Node.Limits.ProposedBytes = floodProposed
-	c.Node.MaxPendingBytes = floodPendingBytes
+func (se *Setup) setFloodLimits() {
+	se.Node.MaxPendingRequests = floodPending
+	se.Node.Limits.ProposedBytes = floodProposed
+	se.Node.MaxPendingBytes = floodPendingBytes
 }
 
 // FitFlood sets a flood's limits for a plan. It rejects other values, which would invalidate the
 // checks.
-func (c *Setup) FitFlood() error {
-	if !c.Floods {
+func (se *Setup) FitFlood() error {
+	if !se.Floods {
 		return nil
 	}
-	n := &c.Node
+	n := &se.Node
 	if cmp.Or(n.MaxPendingRequests, floodPending) != floodPending ||
 		cmp.Or(n.MaxPendingBytes, floodPendingBytes) != floodPendingBytes ||
 		cmp.Or(n.Limits.ProposedBytes, floodProposed) != floodProposed {
 		return errors.New("a flood brings its own bounds: remove the lines that set " +
 			"Node.MaxPendingRequests, Node.MaxPendingBytes and Node.Limits.ProposedBytes")
 	}
-	c.setFloodLimits()
+	se.setFloodLimits()
 	return nil
 }
 
@@ -62,20 +62,20 @@ type LagSetup struct {
 
 // pickLag enables the lag scenario in some runs, with log limits so small that the follower misses
 // more than they retain.
-func (c *Setup) pickLag() {
-	s := prng.New(c.Seed, "lag")
-	if selected := s.Permille(250); !selected || c.Members < 3 {
+func (se *Setup) pickLag() {
+	s := prng.New(se.Seed, "lag")
+	if selected := s.Permille(250); !selected || se.Members < 3 {
 		return
 	}
-	c.Lag = LagSetup{Rounds: 1 + s.Intn(2), Writers: 2 + s.Intn(4), Pause: s.Duration(time.Millisecond, 20*time.Millisecond),
+	se.Lag = LagSetup{Rounds: 1 + s.Intn(2), Writers: 2 + s.Intn(4), Pause: s.Duration(time.Millisecond, 20*time.Millisecond),
 		ValueBytes: 300 + s.Intn(1500), Slowness: 100 + s.Intn(300)}
-	c.TightDisks = false
-	n := &c.Node
+	se.TightDisks = false
+	n := &se.Node
 	n.CatchUpEntries, n.CatchUpBytes, n.RetainBytes = uint64(1+s.Intn(10)), s.Between(1, 4<<10), s.Between(1, 4<<10)
 	n.SegmentBytes, n.SnapshotEntries, n.ChunkBytes = s.Between(4<<10, 12<<10), uint64(10+s.Intn(50)), int(s.Between(1<<10, 3<<10))
-	if prng.New(c.Seed, "lag rotten").Permille(300) {
+	if prng.New(se.Seed, "lag rotten").Permille(300) {
 		// The unreadable entries must be retained until the follower's deadline.
-		c.Lag.Rotten = true
+		se.Lag.Rotten = true
 		n.RetainBytes = 64 << 20
 	}
 }
@@ -101,31 +101,31 @@ type LoadSetup struct {
 
 // pickLoad makes about half of the runs short and busy. The others have the time for slow
 // processes, and limits too small for any load.
-func (c *Setup) pickLoad(faults []Rate) {
-	s := prng.New(c.Seed, "load")
-	if c.Mix.Alarms || c.Lag.Rounds > 0 || c.Floods || !s.Permille(900) {
+func (se *Setup) pickLoad(faults []Rate) {
+	s := prng.New(se.Seed, "load")
+	if se.Mix.Alarms || se.Lag.Rounds > 0 || se.Floods || !s.Permille(900) {
 		return
 	}
-	l := &c.Load
+	l := &se.Load
 	l.Rate = 70 << s.Weighted([]int{20, 4, 2, 1})
 	l.PeakRate = l.Rate << (3 + s.Intn(3))
 	l.Burst = 1 << s.Weighted([]int{1, 1, 2, 3, 4, 3, 2, 1})
 	l.Keys = []int{10, 100, 600, 2500}[s.Weighted([]int{3, 2, 2, 3})]
 	l.ValueBytes = min(16<<s.Intn(10), 64<<10/l.Keys)
 
-	c.Trouble = 4*time.Second + s.Duration(500*time.Second, 1300*time.Second)/time.Duration(l.Rate)
-	c.Think /= 3
-	c.Turnover /= 2
-	c.FaultSpeedup = 4
+	se.Trouble = 4*time.Second + s.Duration(500*time.Second, 1300*time.Second)/time.Duration(l.Rate)
+	se.Think /= 3
+	se.Turnover /= 2
+	se.FaultSpeedup = 4
 	for _, f := range faults {
-		if mean := c.Faults[f.Name]; mean > 0 {
-			c.Faults[f.Name] = mean / 2
+		if mean := se.Faults[f.Name]; mean > 0 {
+			se.Faults[f.Name] = mean / 2
 		}
 	}
 
 	// Limits that are meant for a few keys would spend the whole run on snapshots and tiny files.
-	c.resetPipelineLimits()
-	n, limits := &c.Node, &c.Node.Limits
+	se.resetPipelineLimits()
+	n, limits := &se.Node, &se.Node.Limits
 	n.MaxPendingRequests = 0
 	n.SegmentBytes = max(n.SegmentBytes, 32<<10)
 	n.SnapshotBytes *= 4

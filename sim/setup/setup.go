@@ -189,32 +189,32 @@ func Draw(seed uint64, faults []Rate) Setup {
 
 // pickRetention draws how much WAL is retained for lagging members. In over half of the runs the
 // disks have no free space for it, so a lagging member needs a snapshot.
-func (c *Setup) pickRetention() {
-	s := prng.New(c.Seed, "retention")
-	c.Node.RetainBytes = s.Between(1, 64<<10)
-	c.TightDisks = s.Permille(600)
-	if c.TightDisks {
-		c.Node.SegmentBytes, c.Node.SnapshotEntries = s.Between(4<<10, 6<<10), uint64(s.Between(8, 40))
+func (se *Setup) pickRetention() {
+	s := prng.New(se.Seed, "retention")
+	se.Node.RetainBytes = s.Between(1, 64<<10)
+	se.TightDisks = s.Permille(600)
+	if se.TightDisks {
+		se.Node.SegmentBytes, se.Node.SnapshotEntries = s.Between(4<<10, 6<<10), uint64(s.Between(8, 40))
 	}
 }
 
 // pickScrub makes the scrubber run frequently in some runs. The others end before its first pass,
 // an hour after the start.
-func (c *Setup) pickScrub() {
-	if s := prng.New(c.Seed, "scrub"); s.Permille(500) {
-		c.Node.ScrubInterval = s.Duration(100*time.Millisecond, 5*time.Second)
+func (se *Setup) pickScrub() {
+	if s := prng.New(se.Seed, "scrub"); s.Permille(500) {
+		se.Node.ScrubInterval = s.Duration(100*time.Millisecond, 5*time.Second)
 	}
 }
 
 // pickLeaderRotation makes some runs long, with regular leader changes as the only fault. Each
 // leader has time to maintain the leases that outlive it. It returns the mean interval, or 0 for
 // other runs.
-func (c *Setup) pickLeaderRotation() time.Duration {
-	s := prng.New(c.Seed, "succession")
-	if !s.Permille(120) || c.Members == 1 {
+func (se *Setup) pickLeaderRotation() time.Duration {
+	s := prng.New(se.Seed, "succession")
+	if !s.Permille(120) || se.Members == 1 {
 		return 0
 	}
-	c.Trouble, c.LongLeases, c.Holders = s.Duration(140*time.Second, 220*time.Second), true, 2+s.Intn(3)
+	se.Trouble, se.LongLeases, se.Holders = s.Duration(140*time.Second, 220*time.Second), true, 2+s.Intn(3)
 	return s.Duration(12*time.Second, 20*time.Second)
 }
 
@@ -240,9 +240,9 @@ func pickNode(s *prng.Source) node.Config {
 const ClusterToken = "detcd-simulation"
 
 // Bootstrap returns the initial members and the cluster id.
-func (c *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
+func (se *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
 	var ids []port.MemberID
-	for i := range c.Members {
+	for i := range se.Members {
 		name := "m" + strconv.Itoa(i)
 		urls := []string{"http://" + name + ".simulated:2380"}
 		id := node.MemberIDFor(urls, ClusterToken)
@@ -253,17 +253,17 @@ func (c *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
 }
 
 // ElectionTimeout returns the minimum time without a leader before a member campaigns.
-func (c *Setup) ElectionTimeout() time.Duration { return c.Ticks(c.Node.ElectionTicks) }
+func (se *Setup) ElectionTimeout() time.Duration { return se.Ticks(se.Node.ElectionTicks) }
 
 // RequestTimeout returns the members' request timeout, with the default applied.
-func (c *Setup) RequestTimeout() time.Duration {
-	return cmp.Or(c.Node.RequestTimeout, 5*time.Second+2*c.ElectionTimeout())
+func (se *Setup) RequestTimeout() time.Duration {
+	return cmp.Or(se.Node.RequestTimeout, 5*time.Second+2*se.ElectionTimeout())
 }
 
 // Ticks returns the duration of n ticks.
-func (c *Setup) Ticks(n int) time.Duration { return time.Duration(n) * c.Node.TickInterval }
+func (se *Setup) Ticks(n int) time.Duration { return time.Duration(n) * se.Node.TickInterval }
 
 // FaultTime scales the duration of a fault to the length of the run.
-func (c *Setup) FaultTime(d time.Duration) time.Duration {
-	return d / time.Duration(max(1, c.FaultSpeedup))
+func (se *Setup) FaultTime(d time.Duration) time.Duration {
+	return d / time.Duration(max(1, se.FaultSpeedup))
 }

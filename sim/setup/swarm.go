@@ -21,32 +21,32 @@ func newFeature[T comparable](name string, value *T) feature {
 }
 
 // faultKinds returns the faults that swarm testing may disable. Those marked Always are exempt.
-func (c *Setup) faultKinds(faults []Rate) []feature {
-	w := &c.Fair
-	return append(c.optionalFaults(faults),
-		newFeature("late starts", &c.LateStarts),
-		newFeature("perilous infancy", &c.Infancy),
-		newFeature("older builds", &c.OlderBuilds),
+func (se *Setup) faultKinds(faults []Rate) []feature {
+	w := &se.Fair
+	return append(se.optionalFaults(faults),
+		newFeature("late starts", &se.LateStarts),
+		newFeature("perilous infancy", &se.Infancy),
+		newFeature("older builds", &se.OlderBuilds),
 		newFeature("messages lost", &w.Loss),
 		newFeature("messages repeated", &w.Repeat),
 		newFeature("messages overtaken", &w.Reorder),
-		newFeature("clients' messages lost", &c.ClientLoss),
+		newFeature("clients' messages lost", &se.ClientLoss),
 	)
 }
 
 // clientKinds returns the clients whose numbers are in the setup. Other clients draw their own
 // presence.
-func (c *Setup) clientKinds() []feature {
+func (se *Setup) clientKinds() []feature {
 	return []feature{
-		newFeature("watchers", &c.Watchers), newFeature("holders", &c.Holders),
-		newFeature("lockers", &c.Lockers), newFeature("candidates", &c.Candidates),
+		newFeature("watchers", &se.Watchers), newFeature("holders", &se.Holders),
+		newFeature("lockers", &se.Lockers), newFeature("candidates", &se.Candidates),
 	}
 }
 
 // requestKinds returns the optional requests of the mix. Every run has streamed ranges and member
 // queries.
-func (c *Setup) requestKinds() []feature {
-	m := &c.Mix
+func (se *Setup) requestKinds() []feature {
+	m := &se.Mix
 	return []feature{
 		newFeature("put", &m.Put),
 		newFeature("get", &m.Get),
@@ -63,11 +63,11 @@ func (c *Setup) requestKinds() []feature {
 }
 
 // pickSwarm disables features. Most runs leave each of the three groups as drawn.
-func (c *Setup) pickSwarm(faults []Rate) {
-	s := prng.New(c.Seed, "swarm")
-	keepFew(s, 300, c.faultKinds(faults))
-	keepFew(s, 200, c.clientKinds())
-	keepFew(s, 200, c.requestKinds())
+func (se *Setup) pickSwarm(faults []Rate) {
+	s := prng.New(se.Seed, "swarm")
+	keepFew(s, 300, se.faultKinds(faults))
+	keepFew(s, 200, se.clientKinds())
+	keepFew(s, 200, se.requestKinds())
 }
 
 // keepFew disables all but one to three features, in the given permille of runs.

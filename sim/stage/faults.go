@@ -199,8 +199,8 @@ func (s *Stage) heal(seat *cluster.Seat) {
 }
 
 // recordManual records a user's action as the cause of the following events.
-func (c *recorder) recordManual(class, member, caption string) {
-	c.run.World.Because(0)
-	c.recordCause(film.Event{Kind: film.Fault, Class: class, Who: member, Text: caption})
-	c.allDirty = true
+func (r *recorder) recordManual(class, member, caption string) {
+	r.run.World.Because(0)
+	r.recordCause(film.Event{Kind: film.Fault, Class: class, Who: member, Text: caption})
+	r.allDirty = true
 }

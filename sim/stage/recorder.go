@@ -70,34 +70,34 @@ func newRecorder(r *scenario.Run) *recorder {
 }
 
 // record adds an event. Its text enters the fingerprint, so equal runs have equal texts.
-func (c *recorder) record(e film.Event) film.ID {
-	w := c.run.World
+func (r *recorder) record(e film.Event) film.ID {
+	w := r.run.World
 	e.At, e.Step, e.Cause = film.TimeOf(w.Now()), w.Count(), film.ID(w.Cause())
 	w.Note(world.Judged, 0, uint64(e.Cause), xxhash.Sum64String(e.Text))
-	c.events = append(c.events, e)
-	c.waiters = slices.DeleteFunc(c.waiters, func(a eventWaiter) bool {
-		matched := a.match(&c.events[len(c.events)-1])
+	r.events = append(r.events, e)
+	r.waiters = slices.DeleteFunc(r.waiters, func(a eventWaiter) bool {
+		matched := a.match(&r.events[len(r.events)-1])
 		if matched {
 			a.done()
 		}
 		return matched
 	})
-	return film.ID(len(c.events))
+	return film.ID(len(r.events))
 }
 
 // recordCause records e as the cause of the rest of the simulator's current event.
-func (c *recorder) recordCause(e film.Event) film.ID {
-	id := c.record(e)
-	c.run.World.Because(uint32(id))
+func (r *recorder) recordCause(e film.Event) film.ID {
+	id := r.record(e)
+	r.run.World.Because(uint32(id))
 	return id
 }
 
 // callerNames returns film.Event.Code. It omits anonymous functions, whose names differ between
 // compilers, and the SendEncoded wrappers.
-func (c *recorder) callerNames() string {
+func (r *recorder) callerNames() string {
 	var s stack
 	n := runtime.Callers(2, s[:])
-	if code, known := c.codeByStack[s]; known {
+	if code, known := r.codeByStack[s]; known {
 		return code
 	}
 	const maxNames, module = 4, "github.com/detcd/detcd/"
@@ -112,22 +112,22 @@ func (c *recorder) callerNames() string {
 			names = append(names, name)
 		}
 	}
-	c.codeByStack[s] = strings.Join(names, " ")
-	return c.codeByStack[s]
+	r.codeByStack[s] = strings.Join(names, " ")
+	return r.codeByStack[s]
 }
 
 // onSend sends a peer message, and records it as the cause of its effects.
-func (c *recorder) onSend(m cluster.Message) (intercepted bool) {
-	w := c.run.World
+func (r *recorder) onSend(m cluster.Message) (intercepted bool) {
+	w := r.run.World
 	defer w.Because(w.Cause())
-	e := film.Event{Kind: film.Message, Who: m.From.Seat.Name, To: c.run.NameOf(m.To), Code: c.callerNames()}
+	e := film.Event{Kind: film.Message, Who: m.From.Seat.Name, To: r.run.NameOf(m.To), Code: r.callerNames()}
 	e.Class, e.Text = describeMessage(m.Payload)
-	id := c.recordCause(e)
+	id := r.recordCause(e)
 	m.Send()
-	sent := &c.events[id-1]
+	sent := &r.events[id-1]
 	sent.Until = film.TimeOf(w.Net().Arrives())
 	if sent.Until == 0 {
-		sent.Lost, sent.Until = true, film.TimeOf(w.Now()+c.run.Setup.Fair.DelayMost)
+		sent.Lost, sent.Until = true, film.TimeOf(w.Now()+r.run.Setup.Fair.DelayMost)
 	}
 	return true
 }
@@ -176,41 +176,41 @@ func entryText(e node.LogEntry) string {
 	return entry.String()
 }
 
-func (c *recorder) onWrite(p *cluster.Process, first, last uint64, durable bool) {
+func (r *recorder) onWrite(p *cluster.Process, first, last uint64, durable bool) {
 	s := p.Seat
-	e, entries := film.Event{Kind: film.Disk, Who: s.Name, Code: c.callerNames()}, story.EntriesText(first, last)
+	e, entries := film.Event{Kind: film.Disk, Who: s.Name, Code: r.callerNames()}, story.EntriesText(first, last)
 	if !durable {
 		e.Class = "write"
 		e.Text = "writes " + entries + " to its WAL"
-		c.lastWrites[s] = c.record(e)
+		r.lastWrites[s] = r.record(e)
 		return
 	}
 	e.Class = "synced"
 	e.Text = "has synced " + entries
-	c.run.World.Because(uint32(c.lastWrites[s]))
-	c.recordCause(e)
+	r.run.World.Because(uint32(r.lastWrites[s]))
+	r.recordCause(e)
 }
 
-func (c *recorder) onApply(p *cluster.Process, e node.LogEntry) {
+func (r *recorder) onApply(p *cluster.Process, e node.LogEntry) {
 	s := p.Seat
 	text := fmt.Sprintf("applies entry %d: %s", e.Index, entryText(e))
-	c.record(film.Event{Kind: film.Apply, Who: s.Name, Text: text, Code: c.callerNames()})
-	c.leasesDirty = true
+	r.record(film.Event{Kind: film.Apply, Who: s.Name, Text: text, Code: r.callerNames()})
+	r.leasesDirty = true
 }
 
-func (c *recorder) onRoleChange(p *cluster.Process, standing node.Standing) {
+func (r *recorder) onRoleChange(p *cluster.Process, standing node.Standing) {
 	s := p.Seat
 	text := fmt.Sprintf("is %v in term %d", standing.Role, standing.Term)
 	if standing.Role != node.Leader && standing.Leader != 0 {
-		text = fmt.Sprintf("follows %s in term %d", c.run.NameOf(standing.Leader), standing.Term)
+		text = fmt.Sprintf("follows %s in term %d", r.run.NameOf(standing.Leader), standing.Term)
 	}
-	c.recordCause(film.Event{Kind: film.Role, Class: standing.Role.String(), Who: s.Name, Text: text, Code: c.callerNames()})
-	c.leasesDirty = true
+	r.recordCause(film.Event{Kind: film.Role, Class: standing.Role.String(), Who: s.Name, Text: text, Code: r.callerNames()})
+	r.leasesDirty = true
 }
 
 // recordNotice records a film.Notice about a member.
-func (c *recorder) recordNotice(s *cluster.Seat, class, format string, args ...any) {
-	text := c.run.Named(fmt.Sprintf(format, args...))
-	c.recordCause(film.Event{Kind: film.Notice, Class: class, Who: s.Name, Text: text, Code: c.callerNames()})
-	c.allDirty = true
+func (r *recorder) recordNotice(s *cluster.Seat, class, format string, args ...any) {
+	text := r.run.Named(fmt.Sprintf(format, args...))
+	r.recordCause(film.Event{Kind: film.Notice, Class: class, Who: s.Name, Text: text, Code: r.callerNames()})
+	r.allDirty = true
 }

@@ -15,25 +15,25 @@ import (
 )
 
 // recordChanges records the state changes of the last event.
-func (c *recorder) recordChanges() {
-	for _, s := range c.run.Seats {
-		previous, known := c.members[s]
-		if known && !c.allDirty && c.run.World.Acting() != s.Host && previous.Process == processState(s) {
+func (r *recorder) recordChanges() {
+	for _, s := range r.run.Seats {
+		previous, known := r.members[s]
+		if known && !r.allDirty && r.run.World.Acting() != s.Host && previous.Process == processState(s) {
 			continue
 		}
 		if current := memberState(s, previous); current != previous {
-			c.members[s] = current
-			c.record(film.Event{Kind: film.State, Who: s.Name, Member: new(current)})
+			r.members[s] = current
+			r.record(film.Event{Kind: film.State, Who: s.Name, Member: new(current)})
 		}
 	}
-	if c.allDirty || c.leasesDirty {
-		if current := c.allLeases(); !reflect.DeepEqual(current, c.leases) {
-			c.leases = current
-			c.record(film.Event{Kind: film.Leases, Leases: current})
+	if r.allDirty || r.leasesDirty {
+		if current := r.allLeases(); !reflect.DeepEqual(current, r.leases) {
+			r.leases = current
+			r.record(film.Event{Kind: film.Leases, Leases: current})
 		}
 	}
-	c.allDirty = false
-	c.leasesDirty = false
+	r.allDirty = false
+	r.leasesDirty = false
 }
 
 // processState returns film.Member.Process.
@@ -97,10 +97,10 @@ func diskFaults(s *cluster.Seat) string {
 // maxLeases limits the leases in an event, and the keys of each.
 const maxLeases = 12
 
-func (c *recorder) allLeases() (all []film.Lease) {
+func (r *recorder) allLeases() (all []film.Lease) {
 	var mostApplied *cluster.Seat
-	for _, s := range c.run.Seats {
-		if s.Process != nil && (mostApplied == nil || c.members[s].Applied > c.members[mostApplied].Applied) {
+	for _, s := range r.run.Seats {
+		if s.Process != nil && (mostApplied == nil || r.members[s].Applied > r.members[mostApplied].Applied) {
 			mostApplied = s
 		}
 	}
@@ -110,14 +110,14 @@ func (c *recorder) allLeases() (all []film.Lease) {
 	v := mostApplied.Process.Member.AcquireView()
 	defer v.Release()
 	v.Leases(func(l statemachine.Lease) bool {
-		all = append(all, c.describeLease(v, l))
+		all = append(all, r.describeLease(v, l))
 		return len(all) < maxLeases
 	})
 	return all
 }
 
-func (c *recorder) describeLease(v *statemachine.View, l statemachine.Lease) film.Lease {
-	lease := film.Lease{ID: fmt.Sprintf("%016x", l.ID), Owner: c.leaseOwners[l.ID], TTL: l.TTL}
+func (r *recorder) describeLease(v *statemachine.View, l statemachine.Lease) film.Lease {
+	lease := film.Lease{ID: fmt.Sprintf("%016x", l.ID), Owner: r.leaseOwners[l.ID], TTL: l.TTL}
 	keys := v.LeaseKeys(l.ID)
 	for _, key := range keys[:min(len(keys), maxLeases)] {
 		name, isLockKey := strings.CutSuffix(string(key), fmt.Sprintf("/%x", l.ID))
@@ -127,11 +127,11 @@ func (c *recorder) describeLease(v *statemachine.View, l statemachine.Lease) fil
 			lease.Lock, lease.Place = name, found.KeyValue(0).GetCreateRevision()
 		}
 	}
-	if leader := c.run.Leader(); leader != nil {
+	if leader := r.run.Leader(); leader != nil {
 		for _, deadline := range leader.Process.Member.LeaseEnds() {
 			if deadline.ID == l.ID {
 				remaining := deadline.At.Sub(leader.Host.Clock().Now()) / time.Duration(1_000_000+leader.Host.Drift())
-				lease.Ends = film.TimeOf((c.run.World.Now() + remaining*1_000_000).Round(100 * time.Millisecond))
+				lease.Ends = film.TimeOf((r.run.World.Now() + remaining*1_000_000).Round(100 * time.Millisecond))
 			}
 		}
 	}

@@ -20,17 +20,17 @@ type bucket struct {
 	bounds func(g *Generator) (lo, hi int64)
 }
 
-func (n distribution) draw(g *Generator) int64 {
+func (d distribution) draw(g *Generator) int64 {
 	weights := make([]int, 0, 16)
-	for i := range n {
-		weights = append(weights, n[i].weight)
+	for i := range d {
+		weights = append(weights, d[i].weight)
 	}
-	return g.rng.Between(n[g.rng.Weighted(weights)].bounds(g))
+	return g.rng.Between(d[g.rng.Weighted(weights)].bounds(g))
 }
 
 // withWeight returns a copy of n with a new weight for the named bucket.
-func (n distribution) withWeight(name string, weight int) distribution {
-	clone := append(distribution(nil), n...)
+func (d distribution) withWeight(name string, weight int) distribution {
+	clone := append(distribution(nil), d...)
 	for i := range clone {
 		if clone[i].name == name {
 			clone[i].weight = weight

@@ -178,13 +178,13 @@ type valueKind struct {
 }
 
 // kinds returns a valueKind for each bucket.
-func (n distribution) kinds() []valueKind {
-	return n.kindsOf(func(v protoreflect.Value) int64 { return v.Int() })
+func (d distribution) kinds() []valueKind {
+	return d.kindsOf(func(v protoreflect.Value) int64 { return v.Int() })
 }
 
 // lengths is like kinds, for the length of a list or byte string.
-func (n distribution) lengths() []valueKind {
-	return n.kindsOf(func(v protoreflect.Value) int64 {
+func (d distribution) lengths() []valueKind {
+	return d.kindsOf(func(v protoreflect.Value) int64 {
 		if text, ok := v.Interface().([]byte); ok {
 			return int64(len(text))
 		}
@@ -192,8 +192,8 @@ func (n distribution) lengths() []valueKind {
 	})
 }
 
-func (n distribution) kindsOf(measure func(protoreflect.Value) int64) (all []valueKind) {
-	for _, p := range n {
+func (d distribution) kindsOf(measure func(protoreflect.Value) int64) (all []valueKind) {
+	for _, p := range d {
 		all = append(all, valueKind{p.name, func(g *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
 			lo, hi := p.bounds(g)
 			got := measure(m.Get(f))

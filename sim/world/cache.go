@@ -19,25 +19,25 @@ type sector struct {
 }
 
 // failSync decides which unsynced sectors have reached the disk, and marks all of them clean.
-func (n *inode) failSync(d *Disk) {
-	disk := *n
-	disk.data = bytes.Clone(n.data)
+func (in *inode) failSync(d *Disk) {
+	disk := *in
+	disk.data = bytes.Clone(in.data)
 	disk.borrowed = false
-	if len(n.undo) > 0 {
+	if len(in.undo) > 0 {
 		disk.loseSectors(d)
 	}
-	for off := int64(0); off < int64(len(n.data)); off += sectorBytes {
-		end := min(off+sectorBytes, int64(len(n.data)))
-		if !bytes.Equal(disk.data[off:end], n.data[off:end]) {
-			n.unwritten = append(n.unwritten, sector{off, bytes.Clone(disk.data[off:end])})
+	for off := int64(0); off < int64(len(in.data)); off += sectorBytes {
+		end := min(off+sectorBytes, int64(len(in.data)))
+		if !bytes.Equal(disk.data[off:end], in.data[off:end]) {
+			in.unwritten = append(in.unwritten, sector{off, bytes.Clone(disk.data[off:end])})
 		}
 	}
-	n.undo, n.old = n.undo[:0], n.old[:0] // the size is written with the next sync
+	in.undo, in.old = in.undo[:0], in.old[:0] // the size is written with the next sync
 }
 
 // removeUnwritten removes the unwritten sectors that overlap [from, to), and calls fn with each.
-func (n *inode) removeUnwritten(from, to int64, fn func(sector)) {
-	n.unwritten = slices.DeleteFunc(n.unwritten, func(s sector) bool {
+func (in *inode) removeUnwritten(from, to int64, fn func(sector)) {
+	in.unwritten = slices.DeleteFunc(in.unwritten, func(s sector) bool {
 		overlaps := s.off < to && from < s.off+sectorBytes
 		if overlaps {
 			fn(s)
@@ -48,32 +48,32 @@ func (n *inode) removeUnwritten(from, to int64, fn func(sector)) {
 
 // markDirty prepares a write to [from, to). Each unwritten sector there will reach the disk whole,
 // or keep its on-disk content.
-func (n *inode) markDirty(from, to int64) {
-	n.removeUnwritten(from, to, func(s sector) {
-		n.undo = append(n.undo, preimage{s.off, len(n.old), n.lastWrite, uint16(len(s.data))})
-		n.old = append(n.old, s.data...)
+func (in *inode) markDirty(from, to int64) {
+	in.removeUnwritten(from, to, func(s sector) {
+		in.undo = append(in.undo, preimage{s.off, len(in.old), in.lastWrite, uint16(len(s.data))})
+		in.old = append(in.old, s.data...)
 	})
 }
 
 // evict makes reads in [from, to) return the on-disk content.
-func (n *inode) evict(from, to int64) {
-	n.removeUnwritten(from, to, func(s sector) {
-		n.ensureOwned()
-		if s.off < int64(len(n.data)) {
-			copy(n.data[s.off:], s.data)
+func (in *inode) evict(from, to int64) {
+	in.removeUnwritten(from, to, func(s sector) {
+		in.ensureOwned()
+		if s.off < int64(len(in.data)) {
+			copy(in.data[s.off:], s.data)
 		}
 	})
 }
 
 // evictedData returns the content with all unwritten sectors evicted. The caller must not modify
 // it.
-func (n *inode) evictedData() []byte {
-	c := inode{data: n.data, borrowed: true, unwritten: slices.Clone(n.unwritten)}
+func (in *inode) evictedData() []byte {
+	c := inode{data: in.data, borrowed: true, unwritten: slices.Clone(in.unwritten)}
 	c.evict(0, int64(len(c.data)))
 	return c.data
 }
 
 // Uncache implements port.Uncacher.
-func (f *handle) Uncache(off, n int64) { f.ino.evict(off, off+n) }
+func (h *handle) Uncache(off, n int64) { h.ino.evict(off, off+n) }
 
 var _ port.Uncacher = (*handle)(nil)

@@ -108,32 +108,32 @@ func (d *Disk) inodeAt(name string, off int64) *inode {
 }
 
 // addCorruption makes reads at off return p instead of the written data.
-func (n *inode) addCorruption(off int64, p []byte) {
-	n.defects = append(n.defects, defect{off: off, size: int64(len(p)), corrupt: p})
+func (in *inode) addCorruption(off int64, p []byte) {
+	in.defects = append(in.defects, defect{off: off, size: int64(len(p)), corrupt: p})
 }
 
 // visibleByte returns the byte that a read gets. The newest defect wins.
-func (n *inode) visibleByte(off int64) byte {
-	for i := len(n.defects) - 1; i >= 0; i-- {
-		if f := &n.defects[i]; f.corrupt != nil && f.off <= off && off < f.off+f.size {
+func (in *inode) visibleByte(off int64) byte {
+	for i := len(in.defects) - 1; i >= 0; i-- {
+		if f := &in.defects[i]; f.corrupt != nil && f.off <= off && off < f.off+f.size {
 			return f.corrupt[off-f.off]
 		}
 	}
-	return n.data[off]
+	return in.data[off]
 }
 
 // applyDefects corrupts p, which was read at off. At a bad sector, it returns the number of bytes
 // before it and an error.
-func (f *handle) applyDefects(p []byte, off int64) (int, error) {
+func (h *handle) applyDefects(p []byte, off int64) (int, error) {
 	end := off + int64(len(p))
 	readable := end
-	for _, d := range f.ino.defects {
+	for _, d := range h.ino.defects {
 		from, to := max(off, d.off), min(end, d.off+d.size)
 		if from >= to {
 			continue
 		}
-		if f.disk.host.inLaneWork() {
-			f.disk.host.w.Counts.DefectsMet++
+		if h.disk.host.inLaneWork() {
+			h.disk.host.w.Counts.DefectsMet++
 		}
 		if d.corrupt == nil {
 			readable = min(readable, from)
@@ -142,7 +142,7 @@ func (f *handle) applyDefects(p []byte, off int64) (int, error) {
 		}
 	}
 	if readable < end {
-		return int(readable - off), fmt.Errorf("read %s at offset %d: %w", f.name, readable, ErrUnreadable)
+		return int(readable - off), fmt.Errorf("read %s at offset %d: %w", h.name, readable, ErrUnreadable)
 	}
 	return len(p), nil
 }
@@ -154,9 +154,9 @@ func (h *Host) inLaneWork() bool {
 
 // clearDefects updates the defects for a write. A bad sector that the write touches becomes good.
 // In other defects, only the overwritten bytes do.
-func (n *inode) clearDefects(p []byte, off int64) {
+func (in *inode) clearDefects(p []byte, off int64) {
 	end := off + int64(len(p))
-	n.defects = slices.DeleteFunc(n.defects, func(d defect) bool {
+	in.defects = slices.DeleteFunc(in.defects, func(d defect) bool {
 		from, to := max(off, d.off), min(end, d.off+d.size)
 		if from >= to {
 			return false
@@ -170,14 +170,14 @@ func (n *inode) clearDefects(p []byte, off int64) {
 
 // write puts p into the page cache. After a misdirected write, reads return the old data at off,
 // and p at the target sector.
-func (f *handle) write(p []byte, off int64) {
-	n, a := f.ino, f.disk.misdirect
-	if a == nil || len(p) == 0 || !strings.HasPrefix(f.name, a.prefix) {
+func (h *handle) write(p []byte, off int64) {
+	n, a := h.ino, h.disk.misdirect
+	if a == nil || len(p) == 0 || !strings.HasPrefix(h.name, a.prefix) {
 		n.write(p, off)
 		return
 	}
-	f.disk.misdirect = nil
-	f.disk.host.w.Counts.Misdirected++
+	h.disk.misdirect = nil
+	h.disk.host.w.Counts.Misdirected++
 	before := make([]byte, len(p))
 	for i := range before {
 		if at := off + int64(i); at < int64(len(n.data)) {

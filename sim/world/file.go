@@ -60,34 +60,34 @@ type handle struct {
 	closed bool
 }
 
-func (f *handle) checkOpen(op string) error {
-	if f.closed || f.epoch != f.disk.host.epoch {
-		return fmt.Errorf("%s %s: file already closed", op, f.name)
+func (h *handle) checkOpen(op string) error {
+	if h.closed || h.epoch != h.disk.host.epoch {
+		return fmt.Errorf("%s %s: file already closed", op, h.name)
 	}
 	return nil
 }
 
 // ReadAt implements io.ReaderAt.
-func (f *handle) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.checkOpen("read"); err != nil {
+func (h *handle) ReadAt(p []byte, off int64) (int, error) {
+	if err := h.checkOpen("read"); err != nil {
 		return 0, err
 	}
-	f.disk.reads++
-	if f.disk.OnRead != nil {
-		f.disk.OnRead(f.name, off, int64(len(p)))
+	h.disk.reads++
+	if h.disk.OnRead != nil {
+		h.disk.OnRead(h.name, off, int64(len(p)))
 	}
 	if off < 0 {
-		return 0, fmt.Errorf("read %s: offset %d is negative", f.name, off)
+		return 0, fmt.Errorf("read %s: offset %d is negative", h.name, off)
 	}
-	if off >= int64(len(f.ino.data)) {
+	if off >= int64(len(h.ino.data)) {
 		if len(p) == 0 {
 			return 0, nil
 		}
 		return 0, io.EOF
 	}
-	n := copy(p, f.ino.data[off:])
-	if len(f.ino.defects) > 0 {
-		if readable, err := f.applyDefects(p[:n], off); err != nil {
+	n := copy(p, h.ino.data[off:])
+	if len(h.ino.defects) > 0 {
+		if readable, err := h.applyDefects(p[:n], off); err != nil {
 			return readable, err
 		}
 	}
@@ -98,182 +98,182 @@ func (f *handle) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // WriteAt implements io.WriterAt.
-func (f *handle) WriteAt(p []byte, off int64) (int, error) {
-	if err := f.checkOpen("write"); err != nil {
+func (h *handle) WriteAt(p []byte, off int64) (int, error) {
+	if err := h.checkOpen("write"); err != nil {
 		return 0, err
 	}
 	if off < 0 {
-		return 0, fmt.Errorf("write %s: offset %d is negative", f.name, off)
+		return 0, fmt.Errorf("write %s: offset %d is negative", h.name, off)
 	}
-	d := f.disk
+	d := h.disk
 	if d.host.countDownToCrash(false) {
 		n := d.host.rng.Intn(len(p) + 1)
-		f.ino.write(p[:n], off)
+		h.ino.write(p[:n], off)
 		if 0 < n && n < len(p) {
 			d.host.w.Counts.TornWrites++
 		}
 		panic(crashPanic{})
 	}
 	if err := d.countOp("write"); err != nil {
-		f.ino.write(p[:len(p)/2], off)
+		h.ino.write(p[:len(p)/2], off)
 		return len(p) / 2, err
 	}
 	if d.failingWrites > 0 {
 		d.failingWrites--
 		d.injectedErrors++
 		n := d.rng.Intn(len(p) + 1)
-		f.ino.write(p[:n], off)
-		return n, fmt.Errorf("write %s: %w", f.name, errIO)
+		h.ino.write(p[:n], off)
+		return n, fmt.Errorf("write %s: %w", h.name, errIO)
 	}
-	if growth := off + int64(len(p)) - int64(len(f.ino.data)); growth > 0 && !d.hasSpace(growth) {
+	if growth := off + int64(len(p)) - int64(len(h.ino.data)); growth > 0 && !d.hasSpace(growth) {
 		d.injectedErrors++
 		d.host.w.Counts.DiskFull++
 		n := max(0, min(int64(len(p)), d.limit-d.Used()+int64(len(p))-growth))
-		f.ino.write(p[:n], off)
-		return int(n), fmt.Errorf("write %s: %w", f.name, port.ErrNoSpace)
+		h.ino.write(p[:n], off)
+		return int(n), fmt.Errorf("write %s: %w", h.name, port.ErrNoSpace)
 	}
-	f.write(p, off)
+	h.write(p, off)
 	d.host.w.Counts.BytesWritten += uint64(len(p))
 	if d.host.w.diskListener != nil {
-		d.logf("writes %d bytes at %d of %s", len(p), off, d.nameOf(f.ino))
+		d.logf("writes %d bytes at %d of %s", len(p), off, d.nameOf(h.ino))
 	}
 	d.host.w.Note(DiskWrite, d.host.id, uint64(off), xxhash.Sum64(p))
 	return len(p), nil
 }
 
 // Size returns the size in bytes.
-func (f *handle) Size() (int64, error) {
-	if err := f.checkOpen("size of"); err != nil {
+func (h *handle) Size() (int64, error) {
+	if err := h.checkOpen("size of"); err != nil {
 		return 0, err
 	}
-	return int64(len(f.ino.data)), nil
+	return int64(len(h.ino.data)), nil
 }
 
 // Sync makes the content and size durable. A failed sync leaves the disk as a power loss would, but
 // reads still return all written data. See cache.go.
-func (f *handle) Sync() error {
-	if err := f.checkOpen("sync"); err != nil {
+func (h *handle) Sync() error {
+	if err := h.checkOpen("sync"); err != nil {
 		return err
 	}
-	d := f.disk
+	d := h.disk
 	if err := d.beginOp("sync"); err != nil {
-		f.ino.failSync(d)
+		h.ino.failSync(d)
 		return err
 	}
-	if d.injectSyncFailure(len(f.ino.undo) * sectorBytes) {
-		f.ino.failSync(d)
-		return fmt.Errorf("sync %s: %w", f.name, errIO)
+	if d.injectSyncFailure(len(h.ino.undo) * sectorBytes) {
+		h.ino.failSync(d)
+		return fmt.Errorf("sync %s: %w", h.name, errIO)
 	}
-	f.ino.markSynced()
+	h.ino.markSynced()
 	d.syncedAt = d.host.w.now
 	d.syncs = d.syncs + 1
 	d.host.w.Counts.Syncs++
 	if d.host.w.diskListener != nil {
-		d.logf("syncs %s", d.nameOf(f.ino))
+		d.logf("syncs %s", d.nameOf(h.ino))
 	}
-	d.host.w.Note(DiskSync, d.host.id, xxhash.Sum64String(f.name), uint64(len(f.ino.data)))
+	d.host.w.Note(DiskSync, d.host.id, xxhash.Sum64String(h.name), uint64(len(h.ino.data)))
 	return nil
 }
 
 // Close closes the file.
-func (f *handle) Close() error {
-	if err := f.checkOpen("close"); err != nil {
+func (h *handle) Close() error {
+	if err := h.checkOpen("close"); err != nil {
 		return err
 	}
-	f.closed = true
+	h.closed = true
 	return nil
 }
 
 // write puts p into the page cache, and records the old bytes.
-func (n *inode) write(p []byte, off int64) {
+func (in *inode) write(p []byte, off int64) {
 	if len(p) == 0 {
 		return
 	}
-	n.ensureOwned()
-	n.lastWrite++
+	in.ensureOwned()
+	in.lastWrite++
 	end := off + int64(len(p))
-	n.markDirty(off, end)
+	in.markDirty(off, end)
 	// A write beyond the end of the file leaves a gap of zeros, which needs no undo record.
 	for from := off; from < end; {
 		to := min(end, (from/sectorBytes+1)*sectorBytes)
-		n.undo = append(n.undo, preimage{from, n.saveOld(from, to), n.lastWrite, uint16(to - from)})
+		in.undo = append(in.undo, preimage{from, in.saveOld(from, to), in.lastWrite, uint16(to - from)})
 		from = to
 	}
-	if end > int64(len(n.data)) {
-		n.grow(end)
-		n.sizes = append(n.sizes, end)
+	if end > int64(len(in.data)) {
+		in.grow(end)
+		in.sizes = append(in.sizes, end)
 	}
-	copy(n.data[off:], p)
-	if len(n.defects) > 0 {
-		n.clearDefects(p, off)
+	copy(in.data[off:], p)
+	if len(in.defects) > 0 {
+		in.clearDefects(p, off)
 	}
 }
 
 // saveOld copies part of a sector to n.old, and returns its offset there, or allZero.
-func (n *inode) saveOld(from, to int64) int {
-	if from >= int64(len(n.data)) {
+func (in *inode) saveOld(from, to int64) int {
+	if from >= int64(len(in.data)) {
 		return allZero
 	}
-	before := n.data[from:min(to, int64(len(n.data)))]
+	before := in.data[from:min(to, int64(len(in.data)))]
 	if bytes.Equal(before, emptySector[:len(before)]) {
 		return allZero
 	}
-	at := len(n.old)
-	n.old = append(append(n.old, before...), emptySector[len(before):to-from]...)
+	at := len(in.old)
+	in.old = append(append(in.old, before...), emptySector[len(before):to-from]...)
 	return at
 }
 
 // undoWrite reverts a write in data, which is the file's content or a copy.
-func (n *inode) undoWrite(data []byte, p preimage) {
+func (in *inode) undoWrite(data []byte, p preimage) {
 	switch {
 	case p.off >= int64(len(data)):
 	case p.old == allZero:
 		copy(data[p.off:], emptySector[:p.size])
 	default:
-		copy(data[p.off:], n.old[p.old:][:p.size])
+		copy(data[p.off:], in.old[p.old:][:p.size])
 	}
 }
 
-func (n *inode) grow(size int64) {
-	if size <= int64(cap(n.data)) {
-		oldLen := len(n.data)
-		n.data = n.data[:size]
-		clear(n.data[oldLen:])
+func (in *inode) grow(size int64) {
+	if size <= int64(cap(in.data)) {
+		oldLen := len(in.data)
+		in.data = in.data[:size]
+		clear(in.data[oldLen:])
 		return
 	}
 	// Double the capacity of a file that grows in small steps. A file that is written at once only
 	// needs space for a trailer.
-	data := make([]byte, size, size+int64(len(n.data))+sectorBytes)
-	copy(data, n.data)
-	n.data = data
+	data := make([]byte, size, size+int64(len(in.data))+sectorBytes)
+	copy(data, in.data)
+	in.data = data
 }
 
 // markSynced makes the content and size durable.
-func (n *inode) markSynced() {
-	n.undo = n.undo[:0]
-	n.old = n.old[:0]
-	n.sizes = n.sizes[:0]
-	n.syncedSize = int64(len(n.data))
+func (in *inode) markSynced() {
+	in.undo = in.undo[:0]
+	in.old = in.old[:0]
+	in.sizes = in.sizes[:0]
+	in.syncedSize = int64(len(in.data))
 }
 
 // losePower reverts each sector, and the size, to one of the states that it had since the last
 // sync.
-func (n *inode) losePower(d *Disk) {
-	if len(n.undo) > 0 {
-		n.ensureOwned()
-		n.loseSectors(d)
+func (in *inode) losePower(d *Disk) {
+	if len(in.undo) > 0 {
+		in.ensureOwned()
+		in.loseSectors(d)
 	}
-	n.evict(0, int64(len(n.data)))
-	if len(n.sizes) > 0 {
-		size := n.syncedSize
-		if i := d.rng.Intn(len(n.sizes) + 1); i > 0 {
-			size = n.sizes[i-1]
+	in.evict(0, int64(len(in.data)))
+	if len(in.sizes) > 0 {
+		size := in.syncedSize
+		if i := d.rng.Intn(len(in.sizes) + 1); i > 0 {
+			size = in.sizes[i-1]
 		}
-		if size < int64(len(n.data)) {
-			n.data = n.data[:size]
+		if size < int64(len(in.data)) {
+			in.data = in.data[:size]
 		}
 	}
-	n.markSynced()
+	in.markSynced()
 }
 
 // The outcomes of a power loss for a file's unsynced writes.
@@ -284,14 +284,14 @@ const (
 	keepAllWrites
 )
 
-func (n *inode) loseSectors(d *Disk) {
+func (in *inode) loseSectors(d *Disk) {
 	outcome := d.rng.Weighted([]int{7, 3, 1, 1})
-	cut := d.rng.Intn(len(n.undo) + 1)
+	cut := d.rng.Intn(len(in.undo) + 1)
 	// kept[sector] is how many of the sector's unsynced writes reached the disk.
 	kept := make(map[int64]int)
 	versions := make(map[int64]int)
 	var order []int64
-	for i, u := range n.undo {
+	for i, u := range in.undo {
 		if versions[u.sector()] == 0 {
 			order = append(order, u.sector())
 		}
@@ -305,18 +305,18 @@ func (n *inode) loseSectors(d *Disk) {
 			kept[s] = d.rng.Intn(versions[s] + 1)
 		}
 	}
-	n.countLosses(d, kept)
-	for i := len(n.undo) - 1; i >= 0; i-- {
-		u := n.undo[i]
+	in.countLosses(d, kept)
+	for i := len(in.undo) - 1; i >= 0; i-- {
+		u := in.undo[i]
 		versions[u.sector()]--
 		if versions[u.sector()] >= kept[u.sector()] {
-			n.undoWrite(n.data, u)
+			in.undoWrite(in.data, u)
 		}
 	}
 }
 
 // countLosses counts the torn and the lost writes.
-func (n *inode) countLosses(d *Disk, keptVersions map[int64]int) {
+func (in *inode) countLosses(d *Disk, keptVersions map[int64]int) {
 	seen := make(map[int64]int)
 	var write uint32
 	var kept, lost int
@@ -329,7 +329,7 @@ func (n *inode) countLosses(d *Disk, keptVersions map[int64]int) {
 		}
 		kept, lost = 0, 0
 	}
-	for _, u := range n.undo {
+	for _, u := range in.undo {
 		if u.write != write {
 			flush()
 			write = u.write

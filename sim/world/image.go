@@ -41,10 +41,10 @@ func (d *Disk) Inherit(from *Disk) {
 }
 
 // ensureOwned copies borrowed data, so that it can be modified.
-func (n *inode) ensureOwned() {
-	if n.borrowed {
-		n.data = bytes.Clone(n.data)
-		n.borrowed = false
+func (in *inode) ensureOwned() {
+	if in.borrowed {
+		in.data = bytes.Clone(in.data)
+		in.borrowed = false
 	}
 }
 
@@ -150,13 +150,13 @@ func (d *Disk) Peek() (now, durable port.Disk) {
 }
 
 // durableData returns the content that completed syncs cover.
-func (n *inode) durableData() []byte {
-	data := bytes.Clone(n.evictedData())
-	for i := len(n.undo) - 1; i >= 0; i-- {
-		n.undoWrite(data, n.undo[i])
+func (in *inode) durableData() []byte {
+	data := bytes.Clone(in.evictedData())
+	for i := len(in.undo) - 1; i >= 0; i-- {
+		in.undoWrite(data, in.undo[i])
 	}
-	if len(n.sizes) > 0 {
-		data = data[:min(n.syncedSize, int64(len(data)))]
+	if len(in.sizes) > 0 {
+		data = data[:min(in.syncedSize, int64(len(data)))]
 	}
 	return data
 }
@@ -175,19 +175,19 @@ type readOnlyFile struct {
 var errReadOnly = errors.New("this disk can only be read")
 
 // List implements port.Disk.
-func (s readOnlyDisk) List() ([]string, error) {
+func (d readOnlyDisk) List() ([]string, error) {
 	var names []string
-	for i := range s.files {
-		names = append(names, s.files[i].name)
+	for i := range d.files {
+		names = append(names, d.files[i].name)
 	}
 	return names, nil
 }
 
 // Open implements port.Disk.
-func (s readOnlyDisk) Open(name string) (port.File, error) {
-	for i := range s.files {
-		if s.files[i].name == name {
-			return &s.files[i], nil
+func (d readOnlyDisk) Open(name string) (port.File, error) {
+	for i := range d.files {
+		if d.files[i].name == name {
+			return &d.files[i], nil
 		}
 	}
 	return nil, fmt.Errorf("open %s: %w", name, port.ErrNotExist)

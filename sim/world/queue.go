@@ -31,12 +31,12 @@ type heapItem struct {
 	slot    int32
 }
 
-func (p *heapItem) before(o *heapItem) bool { return p.beforeBit(o) == 1 }
+func (i *heapItem) before(o *heapItem) bool { return i.beforeBit(o) == 1 }
 
 // beforeBit returns 1 if p is before o, else 0. It avoids an unpredictable branch.
-func (p *heapItem) beforeBit(o *heapItem) int {
-	_, borrow := bits.Sub64(p.seq, o.seq, 0)
-	_, borrow = bits.Sub64(p.at, o.at, borrow)
+func (i *heapItem) beforeBit(o *heapItem) int {
+	_, borrow := bits.Sub64(i.seq, o.seq, 0)
+	_, borrow = bits.Sub64(i.at, o.at, borrow)
 	return int(borrow)
 }
 

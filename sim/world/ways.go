@@ -106,7 +106,7 @@ type connEnd struct {
 }
 
 // abandoned reports whether this end is closed or its process has ended.
-func (s *connEnd) abandoned() bool { return s.writeClosed || s.readClosed || !s.transport.running() }
+func (e *connEnd) abandoned() bool { return e.writeClosed || e.readClosed || !e.transport.running() }
 
 // endOf returns the index of a host's end.
 func (c *connection) endOf(h *Host) int {

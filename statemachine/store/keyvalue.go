@@ -23,25 +23,25 @@ type KeyValue struct {
 }
 
 // Size returns the size of the encoding.
-func (f *KeyValue) Size() int {
-	return pbfield.BytesSize(len(f.Key)) + pbfield.IntSize(f.Create) + pbfield.IntSize(f.Mod) + pbfield.IntSize(f.Number) +
-		pbfield.BytesSize(len(f.Value)) + pbfield.IntSize(f.Lease)
+func (v *KeyValue) Size() int {
+	return pbfield.BytesSize(len(v.Key)) + pbfield.IntSize(v.Create) + pbfield.IntSize(v.Mod) + pbfield.IntSize(v.Number) +
+		pbfield.BytesSize(len(v.Value)) + pbfield.IntSize(v.Lease)
 }
 
 // Append encodes the fields exactly as proto.Marshal does: ascending, zero values left out.
-func (f *KeyValue) Append(b []byte) []byte {
-	b = pbfield.AppendBytes(b, keyField, f.Key)
-	b = pbfield.AppendInt(b, createField, f.Create)
-	b = pbfield.AppendInt(b, modField, f.Mod)
-	b = pbfield.AppendInt(b, versionField, f.Number)
-	b = pbfield.AppendBytes(b, valueField, f.Value)
-	return pbfield.AppendInt(b, leaseField, f.Lease)
+func (v *KeyValue) Append(b []byte) []byte {
+	b = pbfield.AppendBytes(b, keyField, v.Key)
+	b = pbfield.AppendInt(b, createField, v.Create)
+	b = pbfield.AppendInt(b, modField, v.Mod)
+	b = pbfield.AppendInt(b, versionField, v.Number)
+	b = pbfield.AppendBytes(b, valueField, v.Value)
+	return pbfield.AppendInt(b, leaseField, v.Lease)
 }
 
 // Message returns the key-value as a protobuf message, which shares its bytes.
-func (f *KeyValue) Message() *mvccpb.KeyValue {
+func (v *KeyValue) Message() *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
-		Key: f.Key, CreateRevision: f.Create, ModRevision: f.Mod, Version: f.Number, Value: f.Value, Lease: f.Lease,
+		Key: v.Key, CreateRevision: v.Create, ModRevision: v.Mod, Version: v.Number, Value: v.Value, Lease: v.Lease,
 	}
 }
 

@@ -101,19 +101,19 @@ type atomicArray[T any] struct {
 	elems atomic.Pointer[[]atomic.Pointer[T]]
 }
 
-func (s *atomicArray[T]) at(i uint32) *T { return (*s.elems.Load())[i].Load() }
+func (a *atomicArray[T]) at(i uint32) *T { return (*a.elems.Load())[i].Load() }
 
-func (s *atomicArray[T]) len() int {
-	if loaded := s.elems.Load(); loaded != nil {
+func (a *atomicArray[T]) len() int {
+	if loaded := a.elems.Load(); loaded != nil {
 		return len(*loaded)
 	}
 	return 0
 }
 
 // set sets element i, or appends it if i is the length.
-func (s *atomicArray[T]) set(i uint32, elem *T) {
+func (a *atomicArray[T]) set(i uint32, elem *T) {
 	var elems []atomic.Pointer[T]
-	if loaded := s.elems.Load(); loaded != nil {
+	if loaded := a.elems.Load(); loaded != nil {
 		elems = *loaded
 	}
 	if int(i) < len(elems) {
@@ -122,7 +122,7 @@ func (s *atomicArray[T]) set(i uint32, elem *T) {
 	}
 	grown := append(elems, atomic.Pointer[T]{})
 	grown[i].Store(elem)
-	s.elems.Store(&grown)
+	a.elems.Store(&grown)
 }
 
 // version dereferences p. It returns nil for 0.

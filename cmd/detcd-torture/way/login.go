@@ -51,8 +51,8 @@ type authConn struct {
 	login *Login
 }
 
-func (l authConn) withToken(ctx context.Context) (context.Context, *string, error) {
-	token, err := l.login.getToken(ctx, l.next)
+func (c authConn) withToken(ctx context.Context) (context.Context, *string, error) {
+	token, err := c.login.getToken(ctx, c.next)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -60,18 +60,18 @@ func (l authConn) withToken(ctx context.Context) (context.Context, *string, erro
 }
 
 // Invoke retries once if the token is invalid, as such a call had no effect.
-func (l authConn) Invoke(ctx context.Context, method string, in, out any,
+func (c authConn) Invoke(ctx context.Context, method string, in, out any,
 	options ...grpc.CallOption) error {
 	for mayRetry := true; ; mayRetry = false {
-		authCtx, token, err := l.withToken(ctx)
+		authCtx, token, err := c.withToken(ctx)
 		if err != nil {
 			return err
 		}
-		err = l.next.Invoke(authCtx, method, in, out, options...)
+		err = c.next.Invoke(authCtx, method, in, out, options...)
 		if err == nil || !strings.Contains(err.Error(), rpctypes.ErrInvalidAuthToken.Error()) {
 			return err
 		}
-		l.login.token.CompareAndSwap(token, nil)
+		c.login.token.CompareAndSwap(token, nil)
 		if !mayRetry {
 			return err
 		}
@@ -79,11 +79,11 @@ func (l authConn) Invoke(ctx context.Context, method string, in, out any,
 }
 
 // NewStream relies on other calls to refresh an expired token.
-func (l authConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string,
+func (c authConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string,
 	options ...grpc.CallOption) (grpc.ClientStream, error) {
-	authCtx, _, err := l.withToken(ctx)
+	authCtx, _, err := c.withToken(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return l.next.NewStream(authCtx, desc, method, options...)
+	return c.next.NewStream(authCtx, desc, method, options...)
 }

@@ -98,11 +98,11 @@ func (p *postStream) receive() ([]byte, error) {
 // websocketStream uses one websocket message per request or response.
 type websocketStream struct{ conn *websocket.Conn }
 
-func (f websocketStream) send(text []byte) error {
-	return f.conn.WriteMessage(websocket.TextMessage, text)
+func (s websocketStream) send(text []byte) error {
+	return s.conn.WriteMessage(websocket.TextMessage, text)
 }
 
-func (f websocketStream) receive() ([]byte, error) {
-	_, text, err := f.conn.ReadMessage()
+func (s websocketStream) receive() ([]byte, error) {
+	_, text, err := s.conn.ReadMessage()
 	return text, err
 }

@@ -22,23 +22,23 @@ type Get struct {
 }
 
 // Register adds the flags to a set.
-func (f *Get) Register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.consistency, "consistency", "l",
+func (g *Get) Register(fs *pflag.FlagSet) {
+	fs.StringVar(&g.consistency, "consistency", "l",
 		"l: linearizable; s: serializable (may be stale)")
-	fs.StringVar(&f.order, "order", "", "order of the results: ASCEND or DESCEND")
-	fs.StringVar(&f.sortBy, "sort-by", "", "sort target: KEY, VERSION, CREATE, MODIFY or VALUE")
-	fs.Int64Var(&f.limit, "limit", 0, "maximum number of results (0: no limit)")
-	fs.Int64Var(&f.rev, "rev", 0, "`revision` to read (0: latest)")
-	f.keys.Register(fs)
-	fs.BoolVar(&f.keysOnly, "keys-only", false, "get only the keys")
-	fs.BoolVar(&f.CountOnly, "count-only", false, "get only the number of keys (with -w fields)")
-	fs.BoolVar(&f.ValueOnly, "print-value-only", false, "print only the values (with -w simple)")
-	fs.BoolVar(&f.Stream, "stream", false,
+	fs.StringVar(&g.order, "order", "", "order of the results: ASCEND or DESCEND")
+	fs.StringVar(&g.sortBy, "sort-by", "", "sort target: KEY, VERSION, CREATE, MODIFY or VALUE")
+	fs.Int64Var(&g.limit, "limit", 0, "maximum number of results (0: no limit)")
+	fs.Int64Var(&g.rev, "rev", 0, "`revision` to read (0: latest)")
+	g.keys.Register(fs)
+	fs.BoolVar(&g.keysOnly, "keys-only", false, "get only the keys")
+	fs.BoolVar(&g.CountOnly, "count-only", false, "get only the number of keys (with -w fields)")
+	fs.BoolVar(&g.ValueOnly, "print-value-only", false, "print only the values (with -w simple)")
+	fs.BoolVar(&g.Stream, "stream", false,
 		"stream the result in chunks, for ranges too large for one response")
-	fs.Int64Var(&f.minCreateRev, "min-create-rev", 0, "minimum create `revision`")
-	fs.Int64Var(&f.maxCreateRev, "max-create-rev", 0, "maximum create `revision`")
-	fs.Int64Var(&f.minModRev, "min-mod-rev", 0, "minimum modification `revision`")
-	fs.Int64Var(&f.maxModRev, "max-mod-rev", 0, "maximum modification `revision`")
+	fs.Int64Var(&g.minCreateRev, "min-create-rev", 0, "minimum create `revision`")
+	fs.Int64Var(&g.maxCreateRev, "max-create-rev", 0, "maximum create `revision`")
+	fs.Int64Var(&g.minModRev, "min-mod-rev", 0, "minimum modification `revision`")
+	fs.Int64Var(&g.maxModRev, "max-mod-rev", 0, "maximum modification `revision`")
 }
 
 var (
@@ -52,43 +52,43 @@ var (
 )
 
 // Request returns the range request.
-func (f *Get) Request(args []string) (*pb.RangeRequest, error) {
+func (g *Get) Request(args []string) (*pb.RangeRequest, error) {
 	if len(args) == 0 {
 		return nil, badArgs("get command needs one argument as key and an optional argument as range_end")
 	}
-	if err := f.keys.checkExclusive(); err != nil {
+	if err := g.keys.checkExclusive(); err != nil {
 		return nil, err
 	}
-	if err := Exclusive(f.keysOnly, "keys-only", f.CountOnly, "count-only"); err != nil {
+	if err := Exclusive(g.keysOnly, "keys-only", g.CountOnly, "count-only"); err != nil {
 		return nil, err
 	}
-	serializable, err := Serializable(f.consistency)
+	serializable, err := Serializable(g.consistency)
 	if err != nil {
 		return nil, err
 	}
-	key, end, err := f.keys.parseRange(args)
+	key, end, err := g.keys.parseRange(args)
 	if err != nil {
 		return nil, err
 	}
 	r := &pb.RangeRequest{
-		Key: []byte(key), RangeEnd: []byte(end), Serializable: serializable, Limit: f.limit, Revision: max(f.rev, 0),
-		KeysOnly: f.keysOnly, CountOnly: f.CountOnly,
+		Key: []byte(key), RangeEnd: []byte(end), Serializable: serializable, Limit: g.limit, Revision: max(g.rev, 0),
+		KeysOnly: g.keysOnly, CountOnly: g.CountOnly,
 	}
-	if err := f.setSort(r); err != nil {
+	if err := g.setSort(r); err != nil {
 		return nil, err
 	}
-	return r, f.setRevisionFilters(r)
+	return r, g.setRevisionFilters(r)
 }
 
-func (f *Get) setSort(r *pb.RangeRequest) error {
+func (g *Get) setSort(r *pb.RangeRequest) error {
 	var ok bool
-	r.SortOrder, ok = sortOrders[strings.ToUpper(f.order)]
+	r.SortOrder, ok = sortOrders[strings.ToUpper(g.order)]
 	if !ok {
-		return fail(BadFeature, "bad sort order %v", f.order)
+		return fail(BadFeature, "bad sort order %v", g.order)
 	}
-	r.SortTarget, ok = sortTargets[strings.ToUpper(f.sortBy)]
+	r.SortTarget, ok = sortTargets[strings.ToUpper(g.sortBy)]
 	if !ok {
-		return fail(BadFeature, "bad sort target %v", f.sortBy)
+		return fail(BadFeature, "bad sort target %v", g.sortBy)
 	}
 	if r.SortTarget == pb.RangeRequest_KEY && r.SortOrder == pb.RangeRequest_ASCEND {
 		r.SortOrder = pb.RangeRequest_NONE // equivalent, and lets the server stop at the limit
@@ -97,14 +97,14 @@ func (f *Get) setSort(r *pb.RangeRequest) error {
 }
 
 // setRevisionFilters validates and sets the minimum and maximum revisions.
-func (f *Get) setRevisionFilters(r *pb.RangeRequest) error {
+func (g *Get) setRevisionFilters(r *pb.RangeRequest) error {
 	for _, b := range []struct {
 		name              string
 		least, most       int64
 		setLeast, setMost *int64
 	}{
-		{"Create", f.minCreateRev, f.maxCreateRev, &r.MinCreateRevision, &r.MaxCreateRevision},
-		{"Mod", f.minModRev, f.maxModRev, &r.MinModRevision, &r.MaxModRevision},
+		{"Create", g.minCreateRev, g.maxCreateRev, &r.MinCreateRevision, &r.MaxCreateRevision},
+		{"Mod", g.minModRev, g.maxModRev, &r.MinModRevision, &r.MaxModRevision},
 	} {
 		*b.setLeast, *b.setMost = max(b.least, 0), max(b.most, 0)
 		if b.most > 0 && b.least > b.most {
@@ -116,11 +116,11 @@ func (f *Get) setRevisionFilters(r *pb.RangeRequest) error {
 
 // ShownAs checks that the output format suits the flags. etcdctl checks this after the response
 // arrives.
-func (f *Get) ShownAs(format string) error {
+func (g *Get) ShownAs(format string) error {
 	switch {
-	case f.CountOnly && format != "fields":
+	case g.CountOnly && format != "fields":
 		return badArgs("--count-only is only for `--write-out=fields`")
-	case f.ValueOnly && format != "simple":
+	case g.ValueOnly && format != "simple":
 		return badArgs("print-value-only is only for `--write-out=simple`")
 	}
 	return nil

@@ -32,17 +32,17 @@ func LeaseRevoke(args []string) (*pb.LeaseRevokeRequest, error) {
 type LeaseTimeToLive struct{ keys bool }
 
 // Register adds the flags to a set.
-func (f *LeaseTimeToLive) Register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.keys, "keys", false, "also show the lease's keys")
+func (l *LeaseTimeToLive) Register(fs *pflag.FlagSet) {
+	fs.BoolVar(&l.keys, "keys", false, "also show the lease's keys")
 }
 
 // Request parses the lease ID.
-func (f *LeaseTimeToLive) Request(args []string) (*pb.LeaseTimeToLiveRequest, error) {
+func (l *LeaseTimeToLive) Request(args []string) (*pb.LeaseTimeToLiveRequest, error) {
 	id, err := leaseID(args, "lease timetolive command needs lease ID as argument")
 	if err != nil {
 		return nil, err
 	}
-	return &pb.LeaseTimeToLiveRequest{ID: id, Keys: f.keys}, nil
+	return &pb.LeaseTimeToLiveRequest{ID: id, Keys: l.keys}, nil
 }
 
 // LeaseKeepAlive holds the flags of lease keep-alive.
@@ -52,12 +52,12 @@ type LeaseKeepAlive struct {
 }
 
 // Register adds the flags to a set.
-func (f *LeaseKeepAlive) Register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.Once, "once", false, "renew the lease once and exit")
+func (a *LeaseKeepAlive) Register(fs *pflag.FlagSet) {
+	fs.BoolVar(&a.Once, "once", false, "renew the lease once and exit")
 }
 
 // Request parses the lease ID.
-func (f *LeaseKeepAlive) Request(args []string) (*pb.LeaseKeepAliveRequest, error) {
+func (a *LeaseKeepAlive) Request(args []string) (*pb.LeaseKeepAliveRequest, error) {
 	id, err := leaseID(args, "lease keep-alive command needs lease ID as argument")
 	if err != nil {
 		return nil, err

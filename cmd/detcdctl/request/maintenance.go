@@ -11,12 +11,12 @@ import (
 type Compaction struct{ physical bool }
 
 // Register adds the flags to a set.
-func (f *Compaction) Register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.physical, "physical", false, "wait until old revisions are physically removed")
+func (c *Compaction) Register(fs *pflag.FlagSet) {
+	fs.BoolVar(&c.physical, "physical", false, "wait until old revisions are physically removed")
 }
 
 // Request parses the revision to compact to.
-func (f *Compaction) Request(args []string) (*pb.CompactionRequest, error) {
+func (c *Compaction) Request(args []string) (*pb.CompactionRequest, error) {
 	if err := checkArgCount(args, 1, "compaction command needs 1 argument"); err != nil {
 		return nil, err
 	}
@@ -24,7 +24,7 @@ func (f *Compaction) Request(args []string) (*pb.CompactionRequest, error) {
 	if err != nil {
 		return nil, &Error{Failed, err}
 	}
-	return &pb.CompactionRequest{Revision: revision, Physical: f.physical}, nil
+	return &pb.CompactionRequest{Revision: revision, Physical: c.physical}, nil
 }
 
 // AlarmList returns a request for all alarms.

@@ -12,14 +12,14 @@ import (
 type MemberList struct{ consistency string }
 
 // Register adds the flags to a set.
-func (f *MemberList) Register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.consistency, "consistency", "l",
+func (l *MemberList) Register(fs *pflag.FlagSet) {
+	fs.StringVar(&l.consistency, "consistency", "l",
 		"l: linearizable; s: serializable (may be stale)")
 }
 
 // Request returns the list request. It ignores arguments, as etcdctl does.
-func (f *MemberList) Request([]string) (*pb.MemberListRequest, error) {
-	serializable, err := Serializable(f.consistency)
+func (l *MemberList) Request([]string) (*pb.MemberListRequest, error) {
+	serializable, err := Serializable(l.consistency)
 	if err != nil {
 		return nil, err
 	}
@@ -36,26 +36,26 @@ type MemberAdd struct {
 }
 
 // Register adds the flags to a set.
-func (f *MemberAdd) Register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.peerURLs, "peer-urls", "", "the new member's peer `URLs`, separated by commas")
-	fs.BoolVar(&f.learner, "learner", false, "add the member as a non-voting learner")
-	fs.BoolVar(&f.Wait, "wait", false, "wait until the member has started and caught up")
-	fs.BoolVar(&f.Promote, "promote", false,
+func (a *MemberAdd) Register(fs *pflag.FlagSet) {
+	fs.StringVar(&a.peerURLs, "peer-urls", "", "the new member's peer `URLs`, separated by commas")
+	fs.BoolVar(&a.learner, "learner", false, "add the member as a non-voting learner")
+	fs.BoolVar(&a.Wait, "wait", false, "wait until the member has started and caught up")
+	fs.BoolVar(&a.Promote, "promote", false,
 		"add a learner, wait until it has caught up, and promote it")
 }
 
 // Request returns the add request. It omits the name in args[0], which the cluster learns when the
 // member starts.
-func (f *MemberAdd) Request(args []string) (*pb.MemberAddRequest, error) {
+func (a *MemberAdd) Request(args []string) (*pb.MemberAddRequest, error) {
 	switch {
 	case len(args) == 0:
 		return nil, badArgs("member name not provided")
 	case len(args) > 1:
 		return nil, badArgs("too many arguments%s", peerURLsHint(args))
-	case f.peerURLs == "":
+	case a.peerURLs == "":
 		return nil, errNoPeerURLs
 	}
-	return &pb.MemberAddRequest{PeerURLs: strings.Split(f.peerURLs, ","), IsLearner: f.learner || f.Promote}, nil
+	return &pb.MemberAddRequest{PeerURLs: strings.Split(a.peerURLs, ","), IsLearner: a.learner || a.Promote}, nil
 }
 
 // peerURLsHint suggests --peer-urls for arguments that look like URLs.
@@ -72,20 +72,20 @@ func peerURLsHint(args []string) (hint string) {
 type MemberUpdate struct{ peerURLs string }
 
 // Register adds the flags to a set.
-func (f *MemberUpdate) Register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.peerURLs, "peer-urls", "", "the member's new peer `URLs`, separated by commas")
+func (u *MemberUpdate) Register(fs *pflag.FlagSet) {
+	fs.StringVar(&u.peerURLs, "peer-urls", "", "the member's new peer `URLs`, separated by commas")
 }
 
 // Request parses the member ID and peer URLs.
-func (f *MemberUpdate) Request(args []string) (*pb.MemberUpdateRequest, error) {
+func (u *MemberUpdate) Request(args []string) (*pb.MemberUpdateRequest, error) {
 	id, err := memberID(args)
 	switch {
 	case err != nil:
 		return nil, err
-	case f.peerURLs == "":
+	case u.peerURLs == "":
 		return nil, errNoPeerURLs
 	}
-	return &pb.MemberUpdateRequest{ID: id, PeerURLs: strings.Split(f.peerURLs, ",")}, nil
+	return &pb.MemberUpdateRequest{ID: id, PeerURLs: strings.Split(u.peerURLs, ",")}, nil
 }
 
 // MemberRemove parses the arguments of member remove.

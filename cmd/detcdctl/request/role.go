@@ -40,7 +40,7 @@ func RoleList(args []string) (*pb.AuthRoleListRequest, error) {
 type RoleGrant struct{ RangeFlags }
 
 // Request parses the role, permission type and range.
-func (f *RoleGrant) Request(args []string) (*pb.AuthRoleGrantPermissionRequest, error) {
+func (g *RoleGrant) Request(args []string) (*pb.AuthRoleGrantPermissionRequest, error) {
 	if len(args) < 3 {
 		return nil, badArgs("role grant command requires role name, permission type, and key [endkey] as its argument")
 	}
@@ -48,7 +48,7 @@ func (f *RoleGrant) Request(args []string) (*pb.AuthRoleGrantPermissionRequest, 
 	if !known {
 		return nil, badArgs("invalid permission type: %s", args[1])
 	}
-	key, end, err := f.permissionRange(args[2:])
+	key, end, err := g.permissionRange(args[2:])
 	if err != nil {
 		return nil, err
 	}
@@ -61,11 +61,11 @@ func (f *RoleGrant) Request(args []string) (*pb.AuthRoleGrantPermissionRequest, 
 type RoleRevoke struct{ RangeFlags }
 
 // Request parses the role and range.
-func (f *RoleRevoke) Request(args []string) (*pb.AuthRoleRevokePermissionRequest, error) {
+func (r *RoleRevoke) Request(args []string) (*pb.AuthRoleRevokePermissionRequest, error) {
 	if len(args) < 2 {
 		return nil, badArgs("role revoke-permission command requires role name and key [endkey] as its argument")
 	}
-	key, end, err := f.permissionRange(args[1:])
+	key, end, err := r.permissionRange(args[1:])
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (f *RoleRevoke) Request(args []string) (*pb.AuthRoleRevokePermissionRequest
 type RoleCan struct{ RangeFlags }
 
 // Permission parses the user and the permission to check.
-func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, err error) {
+func (c *RoleCan) Permission(args []string) (user string, p *authpb.Permission, err error) {
 	if len(args) < 3 || len(args) > 4 {
 		return "", nil, badArgs("role can command requires user name, read or write, and key [endkey] as its argument")
 	}
@@ -89,7 +89,7 @@ func (f *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 	default:
 		return "", nil, badArgs("expected read or write, got %q", args[1])
 	}
-	key, end, err := f.permissionRange(args[2:])
+	key, end, err := c.permissionRange(args[2:])
 	if err != nil {
 		return "", nil, err
 	}

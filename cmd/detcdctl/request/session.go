@@ -10,17 +10,17 @@ type Lock struct {
 }
 
 // Register adds the flags to a set.
-func (f *Lock) Register(fs *pflag.FlagSet) {
-	fs.IntVar(&f.TTL, "ttl", 10, "session TTL in `seconds`")
+func (l *Lock) Register(fs *pflag.FlagSet) {
+	fs.IntVar(&l.TTL, "ttl", 10, "session TTL in `seconds`")
 }
 
 // Arguments parses the positional arguments.
-func (f *Lock) Arguments(args []string) error {
+func (l *Lock) Arguments(args []string) error {
 	if len(args) == 0 {
 		return badArgs("lock takes a lock name argument and an optional command to execute")
 	}
-	f.Name = args[0]
-	f.Command = args[1:]
+	l.Name = args[0]
+	l.Command = args[1:]
 	return nil
 }
 
@@ -32,23 +32,23 @@ type Elect struct {
 }
 
 // Register adds the flags to a set.
-func (f *Elect) Register(fs *pflag.FlagSet) {
-	fs.BoolVarP(&f.Listen, "listen", "l", false, "observe the election without campaigning")
+func (e *Elect) Register(fs *pflag.FlagSet) {
+	fs.BoolVarP(&e.Listen, "listen", "l", false, "observe the election without campaigning")
 }
 
 // Arguments parses the positional arguments.
-func (f *Elect) Arguments(args []string) error {
+func (e *Elect) Arguments(args []string) error {
 	switch {
 	case len(args) != 1 && len(args) != 2:
 		return badArgs("elect takes one election name argument and an optional proposal argument")
-	case len(args) == 1 && !f.Listen:
+	case len(args) == 1 && !e.Listen:
 		return badArgs("no proposal argument but -l not set")
-	case len(args) == 2 && f.Listen:
+	case len(args) == 2 && e.Listen:
 		return badArgs("proposal given but -l is set")
 	}
-	f.Name = args[0]
-	if !f.Listen {
-		f.Proposal = args[1]
+	e.Name = args[0]
+	if !e.Listen {
+		e.Proposal = args[1]
 	}
 	return nil
 }

@@ -23,30 +23,30 @@ type UserAdd struct {
 }
 
 // Register adds the flags to a set.
-func (f *UserAdd) Register(fs *pflag.FlagSet) {
-	registerInteractive(fs, &f.interactive)
-	fs.StringVar(&f.password, "new-user-password", "", "the new user's password")
-	fs.BoolVar(&f.noPassword, "no-password", false,
+func (a *UserAdd) Register(fs *pflag.FlagSet) {
+	registerInteractive(fs, &a.interactive)
+	fs.StringVar(&a.password, "new-user-password", "", "the new user's password")
+	fs.BoolVar(&a.noPassword, "no-password", false,
 		"create a user without a password, for authentication by certificate CN")
 }
 
 // Request returns the add request. It calls prompt if a password is needed but not given.
-func (f *UserAdd) Request(args []string, prompt AskPassword) (*pb.AuthUserAddRequest, error) {
+func (a *UserAdd) Request(args []string, prompt AskPassword) (*pb.AuthUserAddRequest, error) {
 	if err := checkArgCount(args, 1, "user add command requires user name as its argument"); err != nil {
 		return nil, err
 	}
-	r := &pb.AuthUserAddRequest{Name: args[0], Options: &authpb.UserAddOptions{NoPassword: f.noPassword}}
+	r := &pb.AuthUserAddRequest{Name: args[0], Options: &authpb.UserAddOptions{NoPassword: a.noPassword}}
 	switch name, password, found := strings.Cut(args[0], ":"); {
-	case f.noPassword:
-	case f.password != "":
-		r.Password = f.password
+	case a.noPassword:
+	case a.password != "":
+		r.Password = a.password
 	case found && name == "":
 		return nil, badArgs("empty user name is not allowed")
 	case found:
 		r.Name = name
 		r.Password = password
 	default:
-		entered, err := prompt(name, f.interactive)
+		entered, err := prompt(name, a.interactive)
 		if err != nil {
 			return nil, err
 		}
@@ -59,14 +59,14 @@ func (f *UserAdd) Request(args []string, prompt AskPassword) (*pb.AuthUserAddReq
 type UserPassword struct{ interactive bool }
 
 // Register adds the flags to a set.
-func (f *UserPassword) Register(fs *pflag.FlagSet) { registerInteractive(fs, &f.interactive) }
+func (p *UserPassword) Register(fs *pflag.FlagSet) { registerInteractive(fs, &p.interactive) }
 
 // Request parses the user name, and calls prompt for the password.
-func (f *UserPassword) Request(args []string, prompt AskPassword) (*pb.AuthUserChangePasswordRequest, error) {
+func (p *UserPassword) Request(args []string, prompt AskPassword) (*pb.AuthUserChangePasswordRequest, error) {
 	if err := checkArgCount(args, 1, "user passwd command requires user name as its argument"); err != nil {
 		return nil, err
 	}
-	password, err := prompt(args[0], f.interactive)
+	password, err := prompt(args[0], p.interactive)
 	if err != nil {
 		return nil, err
 	}
@@ -80,12 +80,12 @@ type UserGet struct {
 }
 
 // Register adds the flags to a set.
-func (f *UserGet) Register(fs *pflag.FlagSet) {
-	fs.BoolVar(&f.Detail, "detail", false, "also show the roles' permissions")
+func (g *UserGet) Register(fs *pflag.FlagSet) {
+	fs.BoolVar(&g.Detail, "detail", false, "also show the roles' permissions")
 }
 
 // Request parses the user name.
-func (f *UserGet) Request(args []string) (*pb.AuthUserGetRequest, error) {
+func (g *UserGet) Request(args []string) (*pb.AuthUserGetRequest, error) {
 	if err := checkArgCount(args, 1, "user get command requires user name as its argument"); err != nil {
 		return nil, err
 	}

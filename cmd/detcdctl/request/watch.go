@@ -36,27 +36,27 @@ type Watch struct {
 type WatchKeys struct{ Key, End string }
 
 // Arguments parses the positional arguments. dash is the number of them before --, or -1.
-func (r *Watch) Arguments(args []string, dash int, env WatchKeys) error {
-	r.rangeArgs = args
+func (w *Watch) Arguments(args []string, dash int, env WatchKeys) error {
+	w.rangeArgs = args
 	if dash >= 0 {
-		r.rangeArgs = args[:dash]
-		r.Command = args[dash:]
-		if len(r.Command) == 0 {
+		w.rangeArgs = args[:dash]
+		w.Command = args[dash:]
+		if len(w.Command) == 0 {
 			return errNoCommand
 		}
 	}
 	if env.Key == "" {
-		if len(r.rangeArgs) == 0 {
+		if len(w.rangeArgs) == 0 {
 			return errArgs
 		}
 		return nil
 	}
-	if len(r.rangeArgs) > 0 {
+	if len(w.rangeArgs) > 0 {
 		return errArgsConflict
 	}
-	r.rangeArgs = []string{env.Key}
+	w.rangeArgs = []string{env.Key}
 	if env.End != "" {
-		r.rangeArgs = append(r.rangeArgs, env.End)
+		w.rangeArgs = append(w.rangeArgs, env.End)
 	}
 	return nil
 }
@@ -75,13 +75,13 @@ func ParseWatch(args []string, env WatchKeys) (*Watch, error) {
 }
 
 // Request returns the request that creates the watch.
-func (r *Watch) Request() (*pb.WatchCreateRequest, error) {
-	key, end := r.rangeArgs[0], ""
-	switch f := &r.Flags; {
-	case len(r.rangeArgs) == 2 && f.prefix:
+func (w *Watch) Request() (*pb.WatchCreateRequest, error) {
+	key, end := w.rangeArgs[0], ""
+	switch f := &w.Flags; {
+	case len(w.rangeArgs) == 2 && f.prefix:
 		return nil, errors.New("`range_end` and `--prefix` are mutually exclusive")
-	case len(r.rangeArgs) == 2:
-		end = r.rangeArgs[1]
+	case len(w.rangeArgs) == 2:
+		end = w.rangeArgs[1]
 	case f.prefix && key == "":
 		key, end = firstKey, openEnd
 	case f.prefix:
@@ -89,6 +89,6 @@ func (r *Watch) Request() (*pb.WatchCreateRequest, error) {
 	}
 	return &pb.WatchCreateRequest{
 		Key: []byte(key), RangeEnd: []byte(end),
-		StartRevision: r.Flags.rev, PrevKv: r.Flags.prevKV, ProgressNotify: r.Flags.progressNotify,
+		StartRevision: w.Flags.rev, PrevKv: w.Flags.prevKV, ProgressNotify: w.Flags.progressNotify,
 	}, nil
 }

@@ -15,23 +15,23 @@ type Put struct {
 }
 
 // Register adds the flags to a set.
-func (f *Put) Register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.lease, "lease", "0", "hexadecimal `id` of the lease to attach to the key")
-	fs.BoolVar(&f.prevKV, "prev-kv", false, "return the previous key-value pair")
-	fs.BoolVar(&f.ignoreValue, "ignore-value", false, "keep the key's current value")
-	fs.BoolVar(&f.ignoreLease, "ignore-lease", false, "keep the key's current lease")
+func (p *Put) Register(fs *pflag.FlagSet) {
+	fs.StringVar(&p.lease, "lease", "0", "hexadecimal `id` of the lease to attach to the key")
+	fs.BoolVar(&p.prevKV, "prev-kv", false, "return the previous key-value pair")
+	fs.BoolVar(&p.ignoreValue, "ignore-value", false, "keep the key's current value")
+	fs.BoolVar(&p.ignoreLease, "ignore-lease", false, "keep the key's current lease")
 }
 
 // Request returns the put request. Without a value argument, it reads all of stdin.
-func (f *Put) Request(args []string, stdin io.Reader) (*pb.PutRequest, error) {
+func (p *Put) Request(args []string, stdin io.Reader) (*pb.PutRequest, error) {
 	const usage = "put command needs 1 argument and input from stdin or 2 arguments"
 	var value []byte
 	switch {
 	case len(args) == 0:
 		return nil, badArgs(usage)
-	case f.ignoreValue && len(args) > 1:
+	case p.ignoreValue && len(args) > 1:
 		return nil, badArgs("put command needs only 1 argument when 'ignore-value' is set")
-	case f.ignoreValue:
+	case p.ignoreValue:
 	case len(args) > 1:
 		value = []byte(args[1])
 	default:
@@ -41,13 +41,13 @@ func (f *Put) Request(args []string, stdin io.Reader) (*pb.PutRequest, error) {
 		}
 		value = data
 	}
-	lease, err := strconv.ParseInt(f.lease, 16, 64)
+	lease, err := strconv.ParseInt(p.lease, 16, 64)
 	if err != nil {
 		return nil, badArgs("bad lease ID (%w), expecting ID in Hex", err)
 	}
 	return &pb.PutRequest{
 		Key: []byte(args[0]), Value: value, Lease: lease,
-		PrevKv: f.prevKV, IgnoreValue: f.ignoreValue, IgnoreLease: f.ignoreLease,
+		PrevKv: p.prevKV, IgnoreValue: p.ignoreValue, IgnoreLease: p.ignoreLease,
 	}, nil
 }
 
@@ -61,20 +61,20 @@ type Del struct {
 }
 
 // Register adds the flags to a set.
-func (f *Del) Register(fs *pflag.FlagSet) {
-	f.keys.Register(fs)
-	fs.BoolVar(&f.prevKV, "prev-kv", false, "return the deleted key-value pairs")
-	fs.BoolVar(&f.MeansRange, "range", false, "delete the range without the warning and delay")
+func (d *Del) Register(fs *pflag.FlagSet) {
+	d.keys.Register(fs)
+	fs.BoolVar(&d.prevKV, "prev-kv", false, "return the deleted key-value pairs")
+	fs.BoolVar(&d.MeansRange, "range", false, "delete the range without the warning and delay")
 }
 
 // Request returns the delete request.
-func (f *Del) Request(args []string) (*pb.DeleteRangeRequest, error) {
+func (d *Del) Request(args []string) (*pb.DeleteRangeRequest, error) {
 	if len(args) == 0 || len(args) > 2 {
 		return nil, badArgs("del command needs one argument as key and an optional argument as range_end")
 	}
-	key, end, err := f.keys.Range(args)
+	key, end, err := d.keys.Range(args)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end), PrevKv: f.prevKV}, nil
+	return &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end), PrevKv: d.prevKV}, nil
 }

@@ -119,44 +119,44 @@ type prefetched struct {
 	err     error
 }
 
-func (o *prefetched) fetch(b port.Bucket, name string) {
-	defer close(o.ready)
+func (pr *prefetched) fetch(b port.Bucket, name string) {
+	defer close(pr.ready)
 	body, err := b.Get(name)
 	if err != nil {
-		o.openErr = err
-		<-o.permits
+		pr.openErr = err
+		<-pr.permits
 		return
 	}
 	var head bytes.Buffer
-	o.rest = body
-	_, o.err = io.CopyN(&head, body, headBytes)
-	o.head.Reset(bytes.Clone(head.Bytes())) // without the spare capacity
-	if o.err != nil {
-		_ = o.Close() // it was only read
+	pr.rest = body
+	_, pr.err = io.CopyN(&head, body, headBytes)
+	pr.head.Reset(bytes.Clone(head.Bytes())) // without the spare capacity
+	if pr.err != nil {
+		_ = pr.Close() // it was only read
 	}
 }
 
-func (o *prefetched) Read(p []byte) (int, error) {
+func (pr *prefetched) Read(p []byte) (int, error) {
 	switch {
-	case o.head.Len() > 0:
-		return o.head.Read(p)
-	case o.err != nil:
-		return 0, o.err
+	case pr.head.Len() > 0:
+		return pr.head.Read(p)
+	case pr.err != nil:
+		return 0, pr.err
 	}
-	return o.rest.Read(p)
+	return pr.rest.Read(p)
 }
 
-func (o *prefetched) Close() error {
-	if o.rest == nil {
+func (pr *prefetched) Close() error {
+	if pr.rest == nil {
 		return nil
 	}
-	err := o.rest.Close()
-	o.rest = nil
-	<-o.permits
+	err := pr.rest.Close()
+	pr.rest = nil
+	<-pr.permits
 	return err
 }
 
-func (o *prefetched) discard() {
-	<-o.ready
-	_ = o.Close() // it was only read
+func (pr *prefetched) discard() {
+	<-pr.ready
+	_ = pr.Close() // it was only read
 }

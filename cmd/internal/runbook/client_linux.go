@@ -17,25 +17,25 @@ const (
 )
 
 // ClientURL returns the first advertised client URL in the service's settings.
-func (v *Service) ClientURL() string {
-	url, _, _ := strings.Cut(v.Get("ETCD_ADVERTISE_CLIENT_URLS"), ",")
+func (se *Service) ClientURL() string {
+	url, _, _ := strings.Cut(se.Get("ETCD_ADVERTISE_CLIENT_URLS"), ",")
 	return url
 }
 
 // dial connects to this member alone, with the certificates that its machine has now.
-func (v *Service) dial(user string, timeout time.Duration) (*clientv3.Client, error) {
-	if !v.Runs() {
-		return nil, fmt.Errorf("%v is not running", v)
+func (se *Service) dial(user string, timeout time.Duration) (*clientv3.Client, error) {
+	if !se.Runs() {
+		return nil, fmt.Errorf("%v is not running", se)
 	}
-	dir := v.Machine.Path("/etc/detcd/")
+	dir := se.Machine.Path("/etc/detcd/")
 	files := transport.TLSInfo{TrustedCAFile: dir + "ca.pem", CertFile: dir + "client.pem",
 		KeyFile: dir + "client.key"}
 	tls, err := files.ClientConfig()
 	if err != nil {
 		return nil, err
 	}
-	config := clientv3.Config{Endpoints: []string{v.ClientURL()}, TLS: tls, DialTimeout: timeout,
-		Context: v.Machine.site.ctx, Logger: zap.NewNop()}
+	config := clientv3.Config{Endpoints: []string{se.ClientURL()}, TLS: tls, DialTimeout: timeout,
+		Context: se.Machine.site.ctx, Logger: zap.NewNop()}
 	if user != "" {
 		config.Username = user
 		config.Password = password
@@ -44,8 +44,8 @@ func (v *Service) dial(user string, timeout time.Duration) (*clientv3.Client, er
 }
 
 // call makes requests on a new connection.
-func (v *Service) call(user string, requests func(context.Context, *clientv3.Client) error) error {
-	client, err := v.dial(user, requestTimeout)
+func (se *Service) call(user string, requests func(context.Context, *clientv3.Client) error) error {
+	client, err := se.dial(user, requestTimeout)
 	if err == nil {
 		defer client.Close()
 		ctx, cancel := context.WithTimeout(client.Ctx(), requestTimeout)
@@ -53,36 +53,36 @@ func (v *Service) call(user string, requests func(context.Context, *clientv3.Cli
 		err = requests(ctx, client)
 	}
 	if err != nil {
-		return fmt.Errorf("%v: %w", v, err)
+		return fmt.Errorf("%v: %w", se, err)
 	}
 	return nil
 }
 
 // Client returns a client of this member, logged in as root. The site closes it.
-func (v *Service) Client() (client *clientv3.Client) {
-	s := v.Machine.site
+func (se *Service) Client() (client *clientv3.Client) {
+	s := se.Machine.site
 	s.T.Helper()
 	s.Eventually("log in", func() (err error) {
-		client, err = v.dial("root", requestTimeout)
+		client, err = se.dial("root", requestTimeout)
 		return err
 	})
 	s.closers = append(s.closers, client)
 	return client
 }
 
-func (v *Service) status() (status *clientv3.StatusResponse, err error) {
-	err = v.call("root", func(ctx context.Context, c *clientv3.Client) error {
-		status, err = c.Status(ctx, v.ClientURL())
+func (se *Service) status() (status *clientv3.StatusResponse, err error) {
+	err = se.call("root", func(ctx context.Context, c *clientv3.Client) error {
+		status, err = c.Status(ctx, se.ClientURL())
 		return err
 	})
 	return status, err
 }
 
 // ID returns the ID of a running member, as `member list` prints it.
-func (v *Service) ID() (id string) {
-	v.Machine.site.T.Helper()
-	v.Machine.site.Eventually("get the member ID", func() error {
-		status, err := v.status()
+func (se *Service) ID() (id string) {
+	se.Machine.site.T.Helper()
+	se.Machine.site.Eventually("get the member ID", func() error {
+		status, err := se.status()
 		if err == nil {
 			id = fmt.Sprintf("%x", status.Header.MemberId)
 		}

@@ -25,14 +25,14 @@ func (s *Site) Configure(unit string, port int, machines ...*Machine) (c Cluster
 	return c
 }
 
-func (v *Service) configure(name string, port int) {
-	client := fmt.Sprintf("https://%s:%d", v.Machine.IP, port)
-	peer := fmt.Sprintf("https://%s:%d", v.Machine.IP, port+1)
-	v.Set("ETCD_NAME="+name, "ETCD_BCRYPT_COST=4",
+func (se *Service) configure(name string, port int) {
+	client := fmt.Sprintf("https://%s:%d", se.Machine.IP, port)
+	peer := fmt.Sprintf("https://%s:%d", se.Machine.IP, port+1)
+	se.Set("ETCD_NAME="+name, "ETCD_BCRYPT_COST=4",
 		"ETCD_LISTEN_CLIENT_URLS="+client, "ETCD_ADVERTISE_CLIENT_URLS="+client,
 		"ETCD_LISTEN_PEER_URLS="+peer, "ETCD_INITIAL_ADVERTISE_PEER_URLS="+peer)
 	for _, prefix := range []string{"ETCD_", "ETCD_PEER_"} {
-		v.Set(prefix+"CERT_FILE=/etc/detcd/member.pem", prefix+"KEY_FILE=/etc/detcd/member.key",
+		se.Set(prefix+"CERT_FILE=/etc/detcd/member.pem", prefix+"KEY_FILE=/etc/detcd/member.key",
 			prefix+"TRUSTED_CA_FILE=/etc/detcd/ca.pem", prefix+"CLIENT_CERT_AUTH=true")
 	}
 }

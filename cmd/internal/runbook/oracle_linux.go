@@ -25,12 +25,12 @@ type Oracle struct {
 
 // Run runs a sequence, such as one of DrawSequence. It returns the documented refusals that it has
 // met. It skips the test if both servers get stuck, as that is no verdict.
-func (c Oracle) Run(t *testing.T, actions string) (met []string) {
+func (or Oracle) Run(t *testing.T, actions string) (met []string) {
 	todo := parseSequence(actions)
 	o := newOperator(t, "detcd")
 	for _, a := range todo {
-		if a.verb == "upgrade" && c.Previous != "" {
-			o.Machine(a.machine).Install(c.Previous)
+		if a.verb == "upgrade" && or.Previous != "" {
+			o.Machine(a.machine).Install(or.Previous)
 		}
 	}
 	var done sequence
@@ -57,7 +57,7 @@ func (c Oracle) Run(t *testing.T, actions string) (met []string) {
 			continue
 		}
 		errEtcd := RunOnEtcd(t, done.String())
-		if errEtcd == nil || c.Strict || len(met) > 0 || o.ledger.err() != nil {
+		if errEtcd == nil || or.Strict || len(met) > 0 || o.ledger.err() != nil {
 			t.Fatalf("%v: %v\netcd's error: %v", a, errors.Join(err, o.ledger.err()), errEtcd)
 		}
 		t.Skipf("%v: %v\netcd does no better: %v", a, err, errEtcd)

@@ -19,19 +19,19 @@ import (
 var jsonClient = &http.Client{Transport: &http.Transport{}, Timeout: 3 * time.Second}
 
 // post makes one call of the JSON API.
-func (v *Service) post(path string, request, response proto.Message) error {
+func (se *Service) post(path string, request, response proto.Message) error {
 	body, err := protojson.Marshal(request)
 	if err != nil {
 		return err
 	}
-	r, err := jsonClient.Post(v.ClientURL()+"/v3/"+path, "application/json", bytes.NewReader(body))
+	r, err := jsonClient.Post(se.ClientURL()+"/v3/"+path, "application/json", bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("%v: %w", v, err)
+		return fmt.Errorf("%v: %w", se, err)
 	}
 	defer r.Body.Close()
 	body, err = io.ReadAll(r.Body)
 	if err != nil || r.StatusCode != http.StatusOK {
-		return fmt.Errorf("%v: %s: %s %v", v, path, body, err)
+		return fmt.Errorf("%v: %s: %s %v", se, path, body, err)
 	}
 	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(body, response)
 }

@@ -41,7 +41,7 @@ type supervised struct {
 	logFrom  int // the length of the log before the current action
 }
 
-func (v *supervised) peerURL() string { return v.Get("ETCD_LISTEN_PEER_URLS") }
+func (s *supervised) peerURL() string { return s.Get("ETCD_LISTEN_PEER_URLS") }
 
 // operator carries out actions on the machines of one server, while clients use all of them.
 type operator struct {

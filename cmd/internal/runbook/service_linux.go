@@ -39,16 +39,16 @@ func (m *Machine) Service(unit string) *Service {
 	return m.services[unit]
 }
 
-func (v *Service) String() string { return v.member.Name }
+func (se *Service) String() string { return se.member.Name }
 
 // Set appends NAME=VALUE lines, in the notation of the docs, to /etc/default/UNIT.
-func (v *Service) Set(settings ...string) {
-	v.Machine.appendLine("/etc/default/"+v.unit, v.Machine.localize(strings.Join(settings, "\n")))
+func (se *Service) Set(settings ...string) {
+	se.Machine.appendLine("/etc/default/"+se.unit, se.Machine.localize(strings.Join(settings, "\n")))
 }
 
 // Get returns the value that a variable has at the next start.
-func (v *Service) Get(name string) string {
-	for _, setting := range slices.Backward(v.settings()) {
+func (se *Service) Get(name string) string {
+	for _, setting := range slices.Backward(se.settings()) {
 		if value, ok := strings.CutPrefix(setting, name+"="); ok {
 			return value
 		}
@@ -56,13 +56,13 @@ func (v *Service) Get(name string) string {
 	return ""
 }
 
-func (v *Service) settings() []string {
-	dir := "/var/lib/" + v.unit
-	if v.unit == "etcd" {
+func (se *Service) settings() []string {
+	dir := "/var/lib/" + se.unit
+	if se.unit == "etcd" {
 		dir += "/default" // as in Debian's package
 	}
-	settings := []string{"ETCD_DATA_DIR=" + v.Machine.Path(dir)}
-	text, _ := os.ReadFile(v.Machine.Path("/etc/default/" + v.unit)) // optional, as in the unit
+	settings := []string{"ETCD_DATA_DIR=" + se.Machine.Path(dir)}
+	text, _ := os.ReadFile(se.Machine.Path("/etc/default/" + se.unit)) // optional, as in the unit
 	for line := range strings.Lines(string(text)) {
 		name, value, ok := strings.Cut(strings.TrimSpace(line), "=")
 		if ok && !strings.HasPrefix(name, "#") {
@@ -73,17 +73,17 @@ func (v *Service) settings() []string {
 }
 
 // launch starts the process unless it runs, and returns its readiness.
-func (v *Service) launch() (<-chan struct{}, error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	m := v.Machine
+func (se *Service) launch() (<-chan struct{}, error) {
+	se.mu.Lock()
+	defer se.mu.Unlock()
+	m := se.Machine
 	switch {
-	case v.Runs():
-		return v.ready, nil
-	case v.blocked.Load():
-		return nil, fmt.Errorf("a drop-in prevents the start of %v", v)
-	case v.Get("ETCD_LISTEN_CLIENT_URLS") == "":
-		return nil, fmt.Errorf("%v has no ETCD_LISTEN_CLIENT_URLS, and would use the host's port", v)
+	case se.Runs():
+		return se.ready, nil
+	case se.blocked.Load():
+		return nil, fmt.Errorf("a drop-in prevents the start of %v", se)
+	case se.Get("ETCD_LISTEN_CLIENT_URLS") == "":
+		return nil, fmt.Errorf("%v has no ETCD_LISTEN_CLIENT_URLS, and would use the host's port", se)
 	}
 	address := "@runbook-" + rand.Text()
 	socket, err := net.ListenPacket("unixgram", address)
@@ -92,58 +92,58 @@ func (v *Service) launch() (<-chan struct{}, error) {
 	}
 	m.site.T.Cleanup(func() { socket.Close() })
 	ready := make(chan struct{})
-	v.ready = ready
+	se.ready = ready
 	go func() {
 		if _, _, err := socket.ReadFrom(make([]byte, 64)); err == nil {
 			close(ready)
 		}
 	}()
-	cmd := exec.Command(m.Path("/usr/bin/"+v.program), strings.Fields(v.Get("DAEMON_ARGS"))...)
+	cmd := exec.Command(m.Path("/usr/bin/"+se.program), strings.Fields(se.Get("DAEMON_ARGS"))...)
 	cmd.Dir = m.Path("/var/lib")
-	cmd.Env = slices.Concat(m.environ(), v.settings(), []string{"NOTIFY_SOCKET=" + address})
-	return ready, v.member.StartCommand(cmd)
+	cmd.Env = slices.Concat(m.environ(), se.settings(), []string{"NOTIFY_SOCKET=" + address})
+	return ready, se.member.StartCommand(cmd)
 }
 
-func (v *Service) start(block bool) error {
-	ready, err := v.launch()
+func (se *Service) start(block bool) error {
+	ready, err := se.launch()
 	if err != nil || !block {
 		return err
 	}
-	return v.await(ready)
+	return se.await(ready)
 }
 
-func (v *Service) await(ready <-chan struct{}) error {
-	for deadline := time.Now().Add(patience); v.Runs() && time.Now().Before(deadline); {
+func (se *Service) await(ready <-chan struct{}) error {
+	for deadline := time.Now().Add(patience); se.Runs() && time.Now().Before(deadline); {
 		select {
 		case <-ready:
 			return nil
-		case <-v.Machine.site.ctx.Done():
-			return v.Machine.site.ctx.Err()
+		case <-se.Machine.site.ctx.Done():
+			return se.Machine.site.ctx.Err()
 		case <-time.After(pollInterval):
 		}
 	}
-	return fmt.Errorf("%v did not become ready:\n%s", v, v.logTail())
+	return fmt.Errorf("%v did not become ready:\n%s", se, se.logTail())
 }
 
 // Start starts the service, and waits until it is ready.
-func (v *Service) Start() { Cluster{v}.Start() }
+func (se *Service) Start() { Cluster{se}.Start() }
 
 // Stop sends SIGTERM, and waits for the exit.
-func (v *Service) Stop() { Cluster{v}.Stop() }
+func (se *Service) Stop() { Cluster{se}.Stop() }
 
 // Kill sends SIGKILL, and waits for the exit.
-func (v *Service) Kill() { v.member.Kill() }
+func (se *Service) Kill() { se.member.Kill() }
 
 // Runs reports whether the service has a process.
-func (v *Service) Runs() bool { return v.member.Runs() }
+func (se *Service) Runs() bool { return se.member.Runs() }
 
 // Log returns all that the service has logged.
-func (v *Service) Log() string {
-	text, _ := os.ReadFile(v.member.Log()) // there is none before the first start
+func (se *Service) Log() string {
+	text, _ := os.ReadFile(se.member.Log()) // there is none before the first start
 	return string(text)
 }
 
-func (v *Service) logTail() string {
-	log := v.Machine.asPrinted(v.Log())
+func (se *Service) logTail() string {
+	log := se.Machine.asPrinted(se.Log())
 	return log[max(0, len(log)-2500):]
 }

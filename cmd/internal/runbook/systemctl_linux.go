@@ -85,14 +85,14 @@ func (m *Machine) systemctl(args []string) error {
 }
 
 // loadDropIns blocks the unit if a drop-in asserts its own absence.
-func (v *Service) loadDropIns() error {
-	paths, err := filepath.Glob(v.Machine.Path("/etc/systemd/system/" + v.unit + ".service.d/*.conf"))
+func (se *Service) loadDropIns() error {
+	paths, err := filepath.Glob(se.Machine.Path("/etc/systemd/system/" + se.unit + ".service.d/*.conf"))
 	blocked := false
 	for _, path := range paths {
 		text, readErr := os.ReadFile(path)
 		err = errors.Join(err, readErr)
 		blocked = blocked || strings.Contains(string(text), "[Unit]\nAssertPathExists=!"+path+"\n")
 	}
-	v.blocked.Store(blocked)
+	se.blocked.Store(blocked)
 	return err
 }

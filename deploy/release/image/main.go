@@ -233,26 +233,26 @@ type tarWriter struct {
 	err     error
 }
 
-func (f *tarWriter) add(header tar.Header, content []byte) {
-	if parent := filepath.Dir(strings.TrimSuffix(header.Name, "/")); !f.seen[parent] {
-		f.dir(parent, 0o755, 0, 0)
+func (w *tarWriter) add(header tar.Header, content []byte) {
+	if parent := filepath.Dir(strings.TrimSuffix(header.Name, "/")); !w.seen[parent] {
+		w.dir(parent, 0o755, 0, 0)
 	}
-	header.ModTime = f.modTime
+	header.ModTime = w.modTime
 	header.Size = int64(len(content))
 	header.Format = tar.FormatPAX
-	if f.err == nil {
-		f.err = f.w.WriteHeader(&header)
+	if w.err == nil {
+		w.err = w.w.WriteHeader(&header)
 	}
-	if f.err == nil {
-		_, f.err = f.w.Write(content)
+	if w.err == nil {
+		_, w.err = w.w.Write(content)
 	}
 }
 
-func (f *tarWriter) dir(name string, mode int64, uid, gid int) {
-	f.seen[name] = true
-	f.add(tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: mode, Uid: uid, Gid: gid}, nil)
+func (w *tarWriter) dir(name string, mode int64, uid, gid int) {
+	w.seen[name] = true
+	w.add(tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: mode, Uid: uid, Gid: gid}, nil)
 }
 
-func (f *tarWriter) file(name string, mode int64, content []byte) {
-	f.add(tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode}, content)
+func (w *tarWriter) file(name string, mode int64, content []byte) {
+	w.add(tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode}, content)
 }

@@ -7,13 +7,13 @@ import (
 )
 
 // AwaitLeader implements call.Replica. Without a leader, it fails at once.
-func (t replica) AwaitLeader(done func(error)) {
+func (re replica) AwaitLeader(done func(error)) {
 	var err error
-	if t.State.Leader == 0 {
+	if re.State.Leader == 0 {
 		err = rpctypes.ErrGRPCNoLeader
 	}
-	t.Later = append(t.Later, func() { done(err) })
+	re.Later = append(re.Later, func() { done(err) })
 }
 
 // AwaitValue implements call.Replica.
-func (t replica) AwaitValue(_ *statemachine.ValueError, done func()) { done() }
+func (re replica) AwaitValue(_ *statemachine.ValueError, done func()) { done() }

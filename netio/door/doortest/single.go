@@ -201,57 +201,57 @@ type replica struct{ *Single }
 
 var _ call.Replica = replica{}
 
-func (t replica) Propose(_ node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
-	result := t.ApplyInTurn(r)
-	a := node.Applied{Response: result.Response, Index: t.index, Term: 2}
-	t.Later = append(t.Later, func() { done(a, result.Err) })
+func (re replica) Propose(_ node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
+	result := re.ApplyInTurn(r)
+	a := node.Applied{Response: result.Response, Index: re.index, Term: 2}
+	re.Later = append(re.Later, func() { done(a, result.Err) })
 }
 
-func (t replica) Linearize(_ node.Rank, done func(*statemachine.View, error)) {
-	v := t.AcquireView()
-	t.Later = append(t.Later, func() { done(v, nil) })
+func (re replica) Linearize(_ node.Rank, done func(*statemachine.View, error)) {
+	v := re.AcquireView()
+	re.Later = append(re.Later, func() { done(v, nil) })
 }
 
-func (t replica) Renew(id int64, done func(int64, error)) {
-	if t.OnRenew != nil {
-		t.OnRenew(id, done)
+func (re replica) Renew(id int64, done func(int64, error)) {
+	if re.OnRenew != nil {
+		re.OnRenew(id, done)
 		return
 	}
-	l, _ := t.Machine.Published().Lease(id)
-	t.Later = append(t.Later, func() { done(l.TTL, nil) })
+	l, _ := re.Machine.Published().Lease(id)
+	re.Later = append(re.Later, func() { done(l.TTL, nil) })
 }
 
-func (t replica) TimeToLive(id int64, done func(node.LeaseTTL, error)) {
-	l, found := t.Machine.Published().Lease(id)
-	t.Later = append(t.Later, func() { done(node.LeaseTTL{Granted: l.TTL, Remaining: l.TTL, Found: found}, nil) })
+func (re replica) TimeToLive(id int64, done func(node.LeaseTTL, error)) {
+	l, found := re.Machine.Published().Lease(id)
+	re.Later = append(re.Later, func() { done(node.LeaseTTL{Granted: l.TTL, Remaining: l.TTL, Found: found}, nil) })
 }
 
-func (t replica) ChangeMembers(c node.Change, done func(node.Applied, error)) {
+func (re replica) ChangeMembers(c node.Change, done func(node.Applied, error)) {
 	if c.Member.ID == 0 {
-		c.Member.ID = 100 + t.sequence
+		c.Member.ID = 100 + re.sequence
 	}
-	result := t.applyEnvelope(statemachine.NewChange(statemachine.Origin{}, &c.MemberChange, t.Machine.Format()))
-	t.Later = append(t.Later, func() { done(node.Applied{Response: result.Response, Index: t.index, Term: 2}, result.Err) })
+	result := re.applyEnvelope(statemachine.NewChange(statemachine.Origin{}, &c.MemberChange, re.Machine.Format()))
+	re.Later = append(re.Later, func() { done(node.Applied{Response: result.Response, Index: re.index, Term: 2}, result.Err) })
 }
 
-func (t replica) HandOver(to port.MemberID, done func(error)) {
+func (re replica) HandOver(to port.MemberID, done func(error)) {
 	var err error
-	if to != t.State.ID {
+	if to != re.State.ID {
 		err = rpctypes.ErrGRPCBadLeaderTransferee
 	}
-	t.Later = append(t.Later, func() { done(err) })
+	re.Later = append(re.Later, func() { done(err) })
 }
 
-func (t replica) Tidy() {}
+func (re replica) Tidy() {}
 
-func (t replica) LeaseEnds() []lessor.End { return t.LeasesEnd }
+func (re replica) LeaseEnds() []lessor.End { return re.LeasesEnd }
 
-func (t replica) Watch() *watch.Hub { return &t.Hub }
+func (re replica) Watch() *watch.Hub { return &re.Hub }
 
-func (t replica) Status() node.Status { return t.State }
+func (re replica) Status() node.Status { return re.State }
 
-func (t replica) AcquireView() *statemachine.View {
-	v := t.Machine.Published()
+func (re replica) AcquireView() *statemachine.View {
+	v := re.Machine.Published()
 	v.Acquire()
 	return v
 }

@@ -56,53 +56,53 @@ func (c *conn) newExchange(r *rpc.Request, ended bool) *httpExchange {
 }
 
 // start runs the handler in a goroutine. The caller holds the connection's lock.
-func (x *httpExchange) start() {
+func (h *httpExchange) start() {
 	var err error
-	x.httpRequest, err = x.newHTTPRequest()
+	h.httpRequest, err = h.newHTTPRequest()
 	if err != nil {
-		x.conn.rpc.Drop(x.request, http2.ProtocolError)
+		h.conn.rpc.Drop(h.request, http2.ProtocolError)
 		return
 	}
-	x.conn.server.running.Go(x.serve)
+	h.conn.server.running.Go(h.serve)
 }
 
-func (x *httpExchange) serve() {
+func (h *httpExchange) serve() {
 	finished := false
 	defer func() {
 		if p := recover(); p != nil && p != http.ErrAbortHandler {
 			panic(p)
 		}
-		x.release(!finished)
+		h.release(!finished)
 	}()
-	x.conn.scope.Plain.ServeHTTP(&x.response, x.httpRequest)
-	x.response.finish()
+	h.conn.scope.Plain.ServeHTTP(&h.response, h.httpRequest)
+	h.response.finish()
 	finished = true
 }
 
 // release frees the request's resources. If aborted is set, it resets the incomplete response.
-func (x *httpExchange) release(aborted bool) {
-	x.cancel()
-	c := x.conn
+func (h *httpExchange) release(aborted bool) {
+	h.cancel()
+	c := h.conn
 	c.mu.Lock()
 	if aborted {
-		c.rpc.Reset(x.request.Stream, http2.InternalError)
+		c.rpc.Reset(h.request.Stream, http2.InternalError)
 	}
-	c.rpc.Forget(x.request)
-	x.request = nil
+	c.rpc.Forget(h.request)
+	h.request = nil
 	c.mu.Unlock()
 	c.write()
-	x.body.release()
-	x.response.release()
-	if x.httpRequest.MultipartForm != nil {
-		_ = x.httpRequest.MultipartForm.RemoveAll()
+	h.body.release()
+	h.response.release()
+	if h.httpRequest.MultipartForm != nil {
+		_ = h.httpRequest.MultipartForm.RemoveAll()
 	}
 }
 
 var errUserInfo = errors.New("userinfo in the :authority header")
 
 // newHTTPRequest converts the request header to an http.Request.
-func (x *httpExchange) newHTTPRequest() (*http.Request, error) {
-	head := &x.request.Head
+func (h *httpExchange) newHTTPRequest() (*http.Request, error) {
+	head := &h.request.Head
 	header := make(http.Header, len(head.Fields))
 	for _, f := range head.Fields {
 		header.Add(textproto.CanonicalMIMEHeaderKey(f.Name), f.Value)
@@ -111,7 +111,7 @@ func (x *httpExchange) newHTTPRequest() (*http.Request, error) {
 		header.Set("Cookie", strings.Join(cookies, "; "))
 	}
 	if httpguts.HeaderValuesContainsToken(header["Expect"], "100-continue") {
-		x.body.needsContinue = true
+		h.body.needsContinue = true
 		header.Del("Expect")
 	}
 	var trailers http.Header
@@ -130,13 +130,13 @@ func (x *httpExchange) newHTTPRequest() (*http.Request, error) {
 		return nil, errUserInfo
 	}
 	r := &http.Request{Method: head.Method, Proto: "HTTP/2.0", ProtoMajor: 2, Header: header, Host: host,
-		RequestURI: head.Path, RemoteAddr: x.conn.peer.Addr.String(), ContentLength: head.Length, Body: &x.body,
+		RequestURI: head.Path, RemoteAddr: h.conn.peer.Addr.String(), ContentLength: head.Length, Body: &h.body,
 		Trailer: trailers}
-	if x.body.ended {
+	if h.body.ended {
 		r.ContentLength = 0
 	}
-	if x.conn.peer.TLS != nil {
-		state := x.conn.peer.TLS.State
+	if h.conn.peer.TLS != nil {
+		state := h.conn.peer.TLS.State
 		r.TLS = &state
 	}
 	var err error
@@ -146,34 +146,34 @@ func (x *httpExchange) newHTTPRequest() (*http.Request, error) {
 	} else if r.URL, err = url.ParseRequestURI(head.Path); err != nil {
 		return nil, err
 	}
-	ctx := x.conn.ctx
-	if connContext := x.conn.server.config.ConnContext; connContext != nil {
-		ctx = connContext(ctx, x.conn.socket.Conn)
+	ctx := h.conn.ctx
+	if connContext := h.conn.server.config.ConnContext; connContext != nil {
+		ctx = connContext(ctx, h.conn.socket.Conn)
 	}
-	ctx, x.cancel = context.WithCancel(ctx)
+	ctx, h.cancel = context.WithCancel(ctx)
 	return r.WithContext(ctx), nil
 }
 
 // handleEvent is called under the connection's lock.
-func (x *httpExchange) handleEvent(e *rpc.Event) {
+func (h *httpExchange) handleEvent(e *rpc.Event) {
 	switch e.Kind {
 	case rpc.Body:
-		x.body.add(e)
-		x.countProgress(len(e.Data))
-		if x.paused {
-			x.preconsumed += e.Size
-			x.conn.rpc.Consumed(e.Request.Stream, e.Size)
+		h.body.add(e)
+		h.countProgress(len(e.Data))
+		if h.paused {
+			h.preconsumed += e.Size
+			h.conn.rpc.Consumed(e.Request.Stream, e.Size)
 		}
 	case rpc.Aborted:
-		x.cancel()
+		h.cancel()
 	}
 }
 
 // countProgress is called when bytes of the body arrive, and again when the handler reads them: on
 // a starved member, bodies that have arrived keep the other handlers from running.
-func (x *httpExchange) countProgress(bytes int) {
-	if x.large {
-		x.conn.uploadProgress.Add(int64(bytes))
+func (h *httpExchange) countProgress(bytes int) {
+	if h.large {
+		h.conn.uploadProgress.Add(int64(bytes))
 	}
 }
 
@@ -298,22 +298,22 @@ func (b *requestBody) release() {
 }
 
 // consumed returns n bytes to the client's windows.
-func (x *httpExchange) consumed(n int) {
+func (h *httpExchange) consumed(n int) {
 	if n == 0 {
 		return
 	}
-	x.countProgress(n)
-	x.conn.mu.Lock()
-	if x.request != nil {
-		preconsumed := min(n, x.preconsumed)
-		x.preconsumed -= preconsumed
-		x.conn.rpc.Consumed(x.request.Stream, n-preconsumed)
-		x.bytesRead += n
-		if x.paused && x.bytesRead >= x.conn.rpc.InitialWindow()/2 {
-			x.paused = false
-			x.conn.rpc.Pause(x.request.Stream, false)
+	h.countProgress(n)
+	h.conn.mu.Lock()
+	if h.request != nil {
+		preconsumed := min(n, h.preconsumed)
+		h.preconsumed -= preconsumed
+		h.conn.rpc.Consumed(h.request.Stream, n-preconsumed)
+		h.bytesRead += n
+		if h.paused && h.bytesRead >= h.conn.rpc.InitialWindow()/2 {
+			h.paused = false
+			h.conn.rpc.Pause(h.request.Stream, false)
 		}
 	}
-	x.conn.mu.Unlock()
-	x.conn.write()
+	h.conn.mu.Unlock()
+	h.conn.write()
 }

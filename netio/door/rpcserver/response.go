@@ -39,37 +39,37 @@ const responseBufferSize = 4 << 10
 var responseBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, responseBufferSize) }}
 
 // Header implements http.ResponseWriter.
-func (a *responseWriter) Header() http.Header {
-	if a.header == nil {
-		a.header = http.Header{}
+func (w *responseWriter) Header() http.Header {
+	if w.header == nil {
+		w.header = http.Header{}
 	}
-	return a.header
+	return w.header
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *responseWriter) WriteHeader(status int) {
+func (w *responseWriter) WriteHeader(status int) {
 	if status < 100 || status > 999 {
 		panic(fmt.Sprintf("invalid WriteHeader code %v", status))
 	}
 	switch {
-	case a.status != 0:
+	case w.status != 0:
 	case status < 200:
-		h := a.header.Clone()
+		h := w.header.Clone()
 		h.Del("Content-Length")
-		a.sendHeaders(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(status)), h), false)
-		a.x.conn.write()
+		w.sendHeaders(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(status)), h), false)
+		w.x.conn.write()
 	default:
-		a.x.conn.mu.Lock()
-		a.status = status
-		a.x.conn.mu.Unlock()
-		a.snapHeader = a.header.Clone()
-		a.contentLength = -1
-		if length := a.snapHeader.Get("Content-Length"); length != "" {
+		w.x.conn.mu.Lock()
+		w.status = status
+		w.x.conn.mu.Unlock()
+		w.snapHeader = w.header.Clone()
+		w.contentLength = -1
+		if length := w.snapHeader.Get("Content-Length"); length != "" {
 			n, err := strconv.ParseUint(length, 10, 63)
 			if err != nil {
-				a.snapHeader.Del("Content-Length")
+				w.snapHeader.Del("Content-Length")
 			} else {
-				a.contentLength = int64(n)
+				w.contentLength = int64(n)
 			}
 		}
 	}
@@ -77,33 +77,33 @@ func (a *responseWriter) WriteHeader(status int) {
 
 // sendContinue sends "100 Continue". The body's reader calls it, which may be a goroutine that runs
 // concurrently with the handler, or outlives it.
-func (a *responseWriter) sendContinue() {
-	c := a.x.conn
+func (w *responseWriter) sendContinue() {
+	c := w.x.conn
 	c.mu.Lock()
-	if a.status == 0 && a.x.request != nil {
-		c.rpc.Headers(a.x.request.Stream, http2.AppendField(nil, ":status", "100"), false)
+	if w.status == 0 && w.x.request != nil {
+		c.rpc.Headers(w.x.request.Stream, http2.AppendField(nil, ":status", "100"), false)
 	}
 	c.mu.Unlock()
 	c.write()
 }
 
 // Write implements http.ResponseWriter.
-func (a *responseWriter) Write(b []byte) (int, error) {
-	if a.status == 0 {
-		a.WriteHeader(http.StatusOK)
+func (w *responseWriter) Write(b []byte) (int, error) {
+	if w.status == 0 {
+		w.WriteHeader(http.StatusOK)
 	}
-	if !bodyAllowed(a.status) {
+	if !bodyAllowed(w.status) {
 		return 0, http.ErrBodyNotAllowed
 	}
-	a.written += int64(len(b))
-	if a.contentLength >= 0 && a.written > a.contentLength {
+	w.written += int64(len(b))
+	if w.contentLength >= 0 && w.written > w.contentLength {
 		return 0, http.ErrContentLength
 	}
-	if a.buffer == nil {
-		a.buffer = responseBuffers.Get().(*bufio.Writer)
-		a.buffer.Reset(chunkWriter{a})
+	if w.buffer == nil {
+		w.buffer = responseBuffers.Get().(*bufio.Writer)
+		w.buffer.Reset(chunkWriter{w})
 	}
-	return a.buffer.Write(b)
+	return w.buffer.Write(b)
 }
 
 func bodyAllowed(status int) bool {
@@ -113,110 +113,110 @@ func bodyAllowed(status int) bool {
 // chunkWriter is the destination of responseWriter.buffer.
 type chunkWriter struct{ *responseWriter }
 
-func (p chunkWriter) Write(b []byte) (int, error) {
-	if err := p.writeChunk(b); err != nil {
+func (w chunkWriter) Write(b []byte) (int, error) {
+	if err := w.writeChunk(b); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
 
 // Flush implements http.Flusher.
-func (a *responseWriter) Flush() { _ = a.FlushError() }
+func (w *responseWriter) Flush() { _ = w.FlushError() }
 
 // FlushError is for http.ResponseController.
-func (a *responseWriter) FlushError() error {
-	if a.buffer != nil && a.buffer.Buffered() > 0 {
-		return a.buffer.Flush()
+func (w *responseWriter) FlushError() error {
+	if w.buffer != nil && w.buffer.Buffered() > 0 {
+		return w.buffer.Flush()
 	}
-	return a.writeChunk(nil)
+	return w.writeChunk(nil)
 }
 
 // EnableFullDuplex is for http.ResponseController. HTTP/2 is always full duplex.
-func (a *responseWriter) EnableFullDuplex() error { return nil }
+func (w *responseWriter) EnableFullDuplex() error { return nil }
 
 // SetReadDeadline is for http.ResponseController.
-func (a *responseWriter) SetReadDeadline(at time.Time) error {
-	a.x.body.setDeadline(at)
+func (w *responseWriter) SetReadDeadline(at time.Time) error {
+	w.x.body.setDeadline(at)
 	return nil
 }
 
 // SetWriteDeadline is for http.ResponseController. A response that is incomplete by then is reset.
-func (a *responseWriter) SetWriteDeadline(at time.Time) error {
-	if a.deadline != nil {
-		a.deadline.Stop()
+func (w *responseWriter) SetWriteDeadline(at time.Time) error {
+	if w.deadline != nil {
+		w.deadline.Stop()
 	}
 	if !at.IsZero() {
-		a.deadline = time.AfterFunc(time.Until(at), a.x.abort)
+		w.deadline = time.AfterFunc(time.Until(at), w.x.abort)
 	}
 	return nil
 }
 
-func (x *httpExchange) abort() {
-	x.conn.mu.Lock()
-	if x.request != nil {
-		x.conn.rpc.GiveUp(x.request.Stream, http2.InternalError)
+func (h *httpExchange) abort() {
+	h.conn.mu.Lock()
+	if h.request != nil {
+		h.conn.rpc.GiveUp(h.request.Stream, http2.InternalError)
 	}
-	x.conn.mu.Unlock()
-	x.cancel()
-	x.conn.write()
+	h.conn.mu.Unlock()
+	h.cancel()
+	h.conn.write()
 }
 
 // finish flushes the buffer, and ends the response.
-func (a *responseWriter) finish() {
-	a.handlerDone = true
-	if a.buffer == nil || a.buffer.Buffered() == 0 || a.buffer.Flush() != nil {
-		_ = a.writeChunk(nil)
+func (w *responseWriter) finish() {
+	w.handlerDone = true
+	if w.buffer == nil || w.buffer.Buffered() == 0 || w.buffer.Flush() != nil {
+		_ = w.writeChunk(nil)
 	}
 }
 
 // release frees the timer and buffer after the response has ended.
-func (a *responseWriter) release() {
-	if a.deadline != nil {
-		a.deadline.Stop()
+func (w *responseWriter) release() {
+	if w.deadline != nil {
+		w.deadline.Stop()
 	}
-	if a.buffer != nil {
-		a.buffer.Reset(nil)
-		responseBuffers.Put(a.buffer)
-		a.buffer = nil
+	if w.buffer != nil {
+		w.buffer.Reset(nil)
+		responseBuffers.Put(w.buffer)
+		w.buffer = nil
 	}
 }
 
 // writeChunk sends a chunk of the body. It sends the header before the first, and the trailers
 // after the last.
-func (a *responseWriter) writeChunk(b []byte) error {
-	if a.status == 0 {
-		a.WriteHeader(http.StatusOK)
+func (w *responseWriter) writeChunk(b []byte) error {
+	if w.status == 0 {
+		w.WriteHeader(http.StatusOK)
 	}
-	isHead := a.x.httpRequest.Method == http.MethodHead
-	if !a.headerSent {
-		a.headerSent = true
-		a.addDefaultHeaders(b, isHead)
-		end := a.handlerDone && (isHead || len(b) == 0 && !a.hasTrailers())
-		a.sendHeaders(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(a.status)), a.snapHeader), end)
+	isHead := w.x.httpRequest.Method == http.MethodHead
+	if !w.headerSent {
+		w.headerSent = true
+		w.addDefaultHeaders(b, isHead)
+		end := w.handlerDone && (isHead || len(b) == 0 && !w.hasTrailers())
+		w.sendHeaders(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(w.status)), w.snapHeader), end)
 		if end {
 			return nil
 		}
 	}
 	if isHead {
-		return a.sendData(nil, a.handlerDone)
+		return w.sendData(nil, w.handlerDone)
 	}
-	if !a.handlerDone || !a.hasTrailers() {
-		return a.sendData(b, a.handlerDone)
+	if !w.handlerDone || !w.hasTrailers() {
+		return w.sendData(b, w.handlerDone)
 	}
-	err := a.sendData(b, false)
-	a.sendHeaders(appendHeader(nil, a.trailerFields()), true)
+	err := w.sendData(b, false)
+	w.sendHeaders(appendHeader(nil, w.trailerFields()), true)
 	return err
 }
 
 // addDefaultHeaders adds the fields that the handler has omitted. b is the start of the body.
-func (a *responseWriter) addDefaultHeaders(b []byte, isHead bool) {
-	h := a.snapHeader
+func (w *responseWriter) addDefaultHeaders(b []byte, isHead bool) {
+	h := w.snapHeader
 	if h == nil {
 		h = http.Header{}
-		a.snapHeader = h
+		w.snapHeader = h
 	}
-	allowed := bodyAllowed(a.status)
-	if _, set := h["Content-Length"]; !set && a.handlerDone && allowed && (len(b) > 0 || !isHead) {
+	allowed := bodyAllowed(w.status)
+	if _, set := h["Content-Length"]; !set && w.handlerDone && allowed && (len(b) > 0 || !isHead) {
 		h.Set("Content-Length", strconv.Itoa(len(b)))
 	}
 	if _, set := h["Content-Type"]; !set && allowed && len(b) > 0 && h.Get("Content-Encoding") == "" {
@@ -225,9 +225,9 @@ func (a *responseWriter) addDefaultHeaders(b []byte, isHead bool) {
 	if _, set := h["Date"]; !set {
 		h.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	}
-	a.trailerNames = parseTrailerNames(h["Trailer"])
+	w.trailerNames = parseTrailerNames(h["Trailer"])
 	if h.Get("Connection") == "close" {
-		a.x.conn.shutdown()
+		w.x.conn.shutdown()
 	}
 }
 
@@ -246,14 +246,14 @@ func parseTrailerNames(lines []string) (all []string) {
 
 // trailerFields returns the trailers that the handler has declared, or marked with
 // http.TrailerPrefix.
-func (a *responseWriter) trailerFields() http.Header {
+func (w *responseWriter) trailerFields() http.Header {
 	all := http.Header{}
-	for _, name := range a.trailerNames {
-		if values, set := a.header[name]; set {
+	for _, name := range w.trailerNames {
+		if values, set := w.header[name]; set {
 			all[name] = values
 		}
 	}
-	for name, values := range a.header {
+	for name, values := range w.header {
 		if trailer, marked := strings.CutPrefix(name, http.TrailerPrefix); marked && httpguts.ValidTrailerHeader(trailer) {
 			all[http.CanonicalHeaderKey(trailer)] = values
 		}
@@ -261,18 +261,18 @@ func (a *responseWriter) trailerFields() http.Header {
 	return all
 }
 
-func (a *responseWriter) hasTrailers() bool { return len(a.trailerFields()) > 0 }
+func (w *responseWriter) hasTrailers() bool { return len(w.trailerFields()) > 0 }
 
-func (a *responseWriter) sendHeaders(block []byte, end bool) {
-	c := a.x.conn
+func (w *responseWriter) sendHeaders(block []byte, end bool) {
+	c := w.x.conn
 	c.mu.Lock()
-	c.rpc.Headers(a.x.request.Stream, block, end)
+	c.rpc.Headers(w.x.request.Stream, block, end)
 	c.mu.Unlock()
 }
 
 // sendData sends a part of the body, blocking on flow control.
-func (a *responseWriter) sendData(b []byte, end bool) error {
-	c, id := a.x.conn, a.x.request.Stream
+func (w *responseWriter) sendData(b []byte, end bool) error {
+	c, id := w.x.conn, w.x.request.Stream
 	for {
 		c.mu.Lock()
 		if c.ctx.Err() != nil || !c.rpc.Answerable(id) {
@@ -288,10 +288,10 @@ func (a *responseWriter) sendData(b []byte, end bool) error {
 		b = b[n:]
 		full := !last && c.rpc.Room(id) == 0
 		if full {
-			c.front.Await(id, signal(a.writable))
+			c.front.Await(id, signal(w.writable))
 		}
 		c.mu.Unlock()
-		if last && a.handlerDone {
+		if last && w.handlerDone {
 			return nil // httpExchange.release writes
 		}
 		c.write()
@@ -300,8 +300,8 @@ func (a *responseWriter) sendData(b []byte, end bool) error {
 		}
 		if full {
 			select {
-			case <-a.writable:
-			case <-a.x.httpRequest.Context().Done():
+			case <-w.writable:
+			case <-w.x.httpRequest.Context().Done():
 			}
 		}
 	}

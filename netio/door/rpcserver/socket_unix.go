@@ -25,33 +25,33 @@ type rawSocket struct {
 	writeFunc func(fd uintptr) bool
 }
 
-func (d *rawSocket) init() {
-	d.readFunc = d.tryRead
-	d.writeFunc = d.tryWrite
+func (s *rawSocket) init() {
+	s.readFunc = s.tryRead
+	s.writeFunc = s.tryWrite
 }
 
-func (d *rawSocket) readFrom(raw syscall.RawConn) (*readBuffer, int, error) {
-	if len(d.early) > 0 {
+func (s *rawSocket) readFrom(raw syscall.RawConn) (*readBuffer, int, error) {
+	if len(s.early) > 0 {
 		rb := readBuffers.get()
-		n := copy(rb.buf[:], d.early)
-		d.early = d.early[n:]
-		if len(d.early) == 0 {
-			d.early = nil
+		n := copy(rb.buf[:], s.early)
+		s.early = s.early[n:]
+		if len(s.early) == 0 {
+			s.early = nil
 		}
 		return rb, n, nil
 	}
-	d.readBuf = nil
-	d.readErr = nil
-	if err := raw.Read(d.readFunc); err != nil {
+	s.readBuf = nil
+	s.readErr = nil
+	if err := raw.Read(s.readFunc); err != nil {
 		return nil, 0, err
 	}
-	rb := d.readBuf
-	d.readBuf = nil
-	return rb, d.readN, d.readErr
+	rb := s.readBuf
+	s.readBuf = nil
+	return rb, s.readN, s.readErr
 }
 
 // tryRead returns false if no data is available, so that the runtime polls for it.
-func (d *rawSocket) tryRead(fd uintptr) bool {
+func (s *rawSocket) tryRead(fd uintptr) bool {
 	rb := readBuffers.get()
 	for {
 		n, err := readNonblocking(int(fd), rb.buf[:])
@@ -63,43 +63,43 @@ func (d *rawSocket) tryRead(fd uintptr) bool {
 			return false
 		case err != nil:
 			readBuffers.put(rb)
-			d.readErr = err
+			s.readErr = err
 		case n == 0:
 			readBuffers.put(rb)
-			d.readErr = io.EOF
+			s.readErr = io.EOF
 		default:
-			d.readBuf = rb
-			d.readN = n
+			s.readBuf = rb
+			s.readN = n
 		}
 		return true
 	}
 }
 
-func (d *rawSocket) writeTo(raw syscall.RawConn, b []byte) (int, error) {
-	d.writeBuf = b
-	d.writeN = 0
-	d.writeErr = nil
-	if err := raw.Write(d.writeFunc); err != nil {
+func (s *rawSocket) writeTo(raw syscall.RawConn, b []byte) (int, error) {
+	s.writeBuf = b
+	s.writeN = 0
+	s.writeErr = nil
+	if err := raw.Write(s.writeFunc); err != nil {
 		return 0, err
 	}
-	d.writeBuf = nil
-	return d.writeN, d.writeErr
+	s.writeBuf = nil
+	return s.writeN, s.writeErr
 }
 
 // tryWrite writes as much as the kernel accepts without blocking.
-func (d *rawSocket) tryWrite(fd uintptr) bool {
-	for len(d.writeBuf) > d.writeN {
-		n, err := writeNonblocking(int(fd), d.writeBuf[d.writeN:])
+func (s *rawSocket) tryWrite(fd uintptr) bool {
+	for len(s.writeBuf) > s.writeN {
+		n, err := writeNonblocking(int(fd), s.writeBuf[s.writeN:])
 		switch {
 		case err == syscall.EINTR:
 			continue
 		case err == syscall.EAGAIN:
 			return true
 		case err != nil:
-			d.writeErr = err
+			s.writeErr = err
 			return true
 		}
-		d.writeN += n
+		s.writeN += n
 	}
 	return true
 }

@@ -190,65 +190,65 @@ type clientStream struct{ *pipe }
 
 func responseHeader() metadata.MD { return metadata.Pairs("content-type", "application/grpc") }
 
-func (a clientStream) Context() context.Context { return a.ctx }
-func (a clientStream) Trailer() metadata.MD     { return nil }
+func (s clientStream) Context() context.Context { return s.ctx }
+func (s clientStream) Trailer() metadata.MD     { return nil }
 
 // Header waits for the first response. If there is none, RecvMsg returns the status. For a watch,
 // Header returns it, so that the gateway reports it like a unary call's error.
-func (a clientStream) Header() (metadata.MD, error) {
+func (s clientStream) Header() (metadata.MD, error) {
 	select {
-	case <-a.started:
-	case <-a.done:
-		if !a.responded && a.method.api.Path == serve.Watch.Path {
-			return nil, a.status.Err()
+	case <-s.started:
+	case <-s.done:
+		if !s.responded && s.method.api.Path == serve.Watch.Path {
+			return nil, s.status.Err()
 		}
-		if !a.responded {
+		if !s.responded {
 			return nil, nil
 		}
 	}
 	return responseHeader(), nil
 }
 
-func (a clientStream) CloseSend() error {
-	if a.method.kind == bidiKind { // other methods read only one request
-		_ = a.put(request{err: io.EOF})
-		a.owner.Wake()
+func (s clientStream) CloseSend() error {
+	if s.method.kind == bidiKind { // other methods read only one request
+		_ = s.put(request{err: io.EOF})
+		s.owner.Wake()
 	}
 	return nil
 }
 
-func (a clientStream) SendMsg(m any) error {
-	defer a.owner.Wake()
-	return a.sendRequest(m)
+func (s clientStream) SendMsg(m any) error {
+	defer s.owner.Wake()
+	return s.sendRequest(m)
 }
 
 // RecvMsg may share large values with other streams: they must not be changed.
-func (a clientStream) RecvMsg(m any) error {
-	if a.decoded {
-		a.releaseResponse()
+func (s clientStream) RecvMsg(m any) error {
+	if s.decoded {
+		s.releaseResponse()
 	}
 	var data response
 	select {
-	case data = <-a.responses:
-	case <-a.done:
-		if len(a.responses) == 0 {
-			return cmp.Or(a.status.Err(), io.EOF)
+	case data = <-s.responses:
+	case <-s.done:
+		if len(s.responses) == 0 {
+			return cmp.Or(s.status.Err(), io.EOF)
 		}
-		data = <-a.responses
+		data = <-s.responses
 	}
 	err := encode.DecodeAnswer(data, m.(proto.Message))
 	data.Free()
-	a.decoded = true
-	if a.delivery == nil {
-		a.releaseResponse()
+	s.decoded = true
+	if s.delivery == nil {
+		s.releaseResponse()
 	}
 	return frontend.Unreadable(err)
 }
 
-func (a clientStream) releaseResponse() {
-	a.decoded = false
-	if a.responseInUse.Swap(false) {
-		a.owner.Wake()
+func (s clientStream) releaseResponse() {
+	s.decoded = false
+	if s.responseInUse.Swap(false) {
+		s.owner.Wake()
 	}
 }
 

@@ -28,34 +28,34 @@ func newDuplexWriter(w http.ResponseWriter, body *requestBody) *duplexWriter {
 }
 
 // Unwrap lets http.ResponseController flush.
-func (a *duplexWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (w *duplexWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *duplexWriter) WriteHeader(code int) {
-	a.begin()
-	a.ResponseWriter.WriteHeader(code)
+func (w *duplexWriter) WriteHeader(code int) {
+	w.begin()
+	w.ResponseWriter.WriteHeader(code)
 }
 
 // Write implements http.ResponseWriter.
-func (a *duplexWriter) Write(p []byte) (int, error) {
-	a.begin()
+func (w *duplexWriter) Write(p []byte) (int, error) {
+	w.begin()
 	if len(p) >= largeLineBytes {
 		defer largeWrites.acquire()()
 	}
-	return a.ResponseWriter.Write(p)
+	return w.ResponseWriter.Write(p)
 }
 
-func (a *duplexWriter) begin() {
-	if !a.started && !a.body.eof.Load() {
-		a.Header().Set("Connection", "close")
+func (w *duplexWriter) begin() {
+	if !w.started && !w.body.eof.Load() {
+		w.Header().Set("Connection", "close")
 	}
-	a.started = true
+	w.started = true
 }
 
 // end limits how long the rest of the request is discarded. The handler has returned.
-func (a *duplexWriter) end() {
-	a.begin()
-	if !a.body.eof.Load() {
-		a.body.setReadDeadline(time.Now().Add(drainTimeout))
+func (w *duplexWriter) end() {
+	w.begin()
+	if !w.body.eof.Load() {
+		w.body.setReadDeadline(time.Now().Add(drainTimeout))
 	}
 }

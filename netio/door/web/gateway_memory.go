@@ -183,21 +183,21 @@ type meteredWriter struct {
 }
 
 // Unwrap lets http.ResponseController flush.
-func (a meteredWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (w meteredWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Write implements http.ResponseWriter. Some clients treat each write of a stream as one object, so
 // only a unary response is written in chunks.
-func (a meteredWriter) Write(p []byte) (written int, err error) {
-	a.delivery.Wrote(0)
-	_, isWebsocket := a.ResponseWriter.(*websocketWriter)
-	whole := isWebsocket || a.Header().Get("Transfer-Encoding") != ""
+func (w meteredWriter) Write(p []byte) (written int, err error) {
+	w.delivery.Wrote(0)
+	_, isWebsocket := w.ResponseWriter.(*websocketWriter)
+	whole := isWebsocket || w.Header().Get("Transfer-Encoding") != ""
 	for {
 		chunk := p[written:]
 		if !whole {
 			chunk = chunk[:min(len(chunk), delivery.Large)]
 		}
-		n, err := a.ResponseWriter.Write(chunk)
-		a.delivery.Wrote(n)
+		n, err := w.ResponseWriter.Write(chunk)
+		w.delivery.Wrote(n)
 		written += n
 		if err != nil || written == len(p) {
 			return written, err

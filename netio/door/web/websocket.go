@@ -123,24 +123,24 @@ type websocketWriter struct {
 }
 
 // Header implements http.ResponseWriter. A frame has none.
-func (a *websocketWriter) Header() http.Header { return a.header }
+func (w *websocketWriter) Header() http.Header { return w.header }
 
 // WriteHeader implements http.ResponseWriter. It drops the status, as errors contain their code.
-func (a *websocketWriter) WriteHeader(int) {}
+func (w *websocketWriter) WriteHeader(int) {}
 
 // SetWriteDeadline is for http.ResponseController. Any goroutine may call it.
-func (a *websocketWriter) SetWriteDeadline(at time.Time) error {
-	return a.conn.NetConn().SetWriteDeadline(at)
+func (w *websocketWriter) SetWriteDeadline(at time.Time) error {
+	return w.conn.NetConn().SetWriteDeadline(at)
 }
 
 // Flush implements http.Flusher. Frames are not buffered.
-func (a *websocketWriter) Flush() {}
+func (w *websocketWriter) Flush() {}
 
 // Write implements http.ResponseWriter.
-func (a *websocketWriter) Write(p []byte) (int, error) {
+func (w *websocketWriter) Write(p []byte) (int, error) {
 	message := bytes.TrimSuffix(p, []byte("\n"))
 	if len(message) == 0 {
 		return len(p), nil
 	}
-	return len(p), a.conn.WriteMessage(websocket.TextMessage, message)
+	return len(p), w.conn.WriteMessage(websocket.TextMessage, message)
 }

@@ -23,10 +23,10 @@ func newWriteLimiter(n int, maxHold time.Duration) *writeLimiter {
 }
 
 // acquire waits for a permit, and returns a function that releases it.
-func (t *writeLimiter) acquire() (release func()) {
-	t.permits <- struct{}{}
-	releaseOnce := sync.OnceFunc(func() { <-t.permits })
-	timer := time.AfterFunc(t.maxHold, releaseOnce)
+func (l *writeLimiter) acquire() (release func()) {
+	l.permits <- struct{}{}
+	releaseOnce := sync.OnceFunc(func() { <-l.permits })
+	timer := time.AfterFunc(l.maxHold, releaseOnce)
 	return func() {
 		timer.Stop()
 		releaseOnce()

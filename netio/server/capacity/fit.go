@@ -24,22 +24,22 @@ type startupGuard struct {
 }
 
 // logFits implements node.Ports.LogFits.
-func (f *startupGuard) logFits(bytes int64) error {
-	f.logBytes = bytes
-	return f.stateFits(0)
+func (g *startupGuard) logFits(bytes int64) error {
+	g.logBytes = bytes
+	return g.stateFits(0)
 }
 
 // stateFits implements node.Ports.StateFits. How much the entries add to the state is unknown until
 // the running member applies them. It is rarely more than their own size.
-func (f *startupGuard) stateFits(stateBytes int64) error {
-	if f.hard.Refuses(stateBytes + f.logBytes) {
-		return fmt.Errorf("%w: %s. Nothing was changed", ErrMemory, f.explain(stateBytes, f.hard))
+func (g *startupGuard) stateFits(stateBytes int64) error {
+	if g.hard.Refuses(stateBytes + g.logBytes) {
+		return fmt.Errorf("%w: %s. Nothing was changed", ErrMemory, g.explain(stateBytes, g.hard))
 	}
-	if stateBytes > 0 && !f.warned && f.Doubts(stateBytes+2*f.logBytes) {
-		f.warned = true
-		f.log.Warn("the data of this member may not fit into memory; if this is the last log "+
+	if stateBytes > 0 && !g.warned && g.Doubts(stateBytes+2*g.logBytes) {
+		g.warned = true
+		g.log.Warn("the data of this member may not fit into memory; if this is the last log "+
 			"line, the process was OOM-killed",
-			zap.String("why", f.explain(stateBytes, f.Limit)))
+			zap.String("why", g.explain(stateBytes, g.Limit)))
 	}
 	return nil
 }
@@ -55,11 +55,11 @@ func checkBothStatesFit(b space.Limit, stateBytes int64) error {
 }
 
 // explain describes the memory needed, the limit, and the remedy.
-func (f *startupGuard) explain(stateBytes int64, b space.Limit) string {
-	needs := fmt.Sprintf("its WAL needs more than %s", space.MiB(f.logBytes))
+func (g *startupGuard) explain(stateBytes int64, b space.Limit) string {
+	needs := fmt.Sprintf("its WAL needs more than %s", space.MiB(g.logBytes))
 	if stateBytes > 0 {
-		needs = fmt.Sprintf("its WAL needs %s, its keys and their history %s", space.MiB(f.logBytes), space.MiB(stateBytes))
-		if percent := f.loadedPercent(); percent < 100 {
+		needs = fmt.Sprintf("its WAL needs %s, its keys and their history %s", space.MiB(g.logBytes), space.MiB(stateBytes))
+		if percent := g.loadedPercent(); percent < 100 {
 			needs += fmt.Sprintf(" when %d %% of them are loaded", percent)
 		}
 	}

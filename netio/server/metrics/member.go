@@ -48,7 +48,7 @@ type collectorFunc func(sampleSink)
 func (collectorFunc) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
-func (r collectorFunc) Collect(c chan<- prometheus.Metric) { r(c) }
+func (f collectorFunc) Collect(c chan<- prometheus.Metric) { f(c) }
 
 // sampleSink receives collected metrics. Labels alternate between names and values.
 type sampleSink chan<- prometheus.Metric

@@ -74,17 +74,17 @@ func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diag
 }
 
 // problems returns the problems with their advice, urgent ones first.
-func (c *diagnosis) problems() []*inspectpb.Problem {
-	c.checkHistory()
-	c.checkCluster()
-	c.checkHealth()
-	c.checkSpace()
-	c.checkDisk()
-	c.checkCertificates()
-	c.checkClients()
-	c.checkBackups()
-	c.checkShadow()
-	slices.SortStableFunc(c.found, func(a, b *inspectpb.Problem) int {
+func (d *diagnosis) problems() []*inspectpb.Problem {
+	d.checkHistory()
+	d.checkCluster()
+	d.checkHealth()
+	d.checkSpace()
+	d.checkDisk()
+	d.checkCertificates()
+	d.checkClients()
+	d.checkBackups()
+	d.checkShadow()
+	slices.SortStableFunc(d.found, func(a, b *inspectpb.Problem) int {
 		switch {
 		case a.GetUrgent() == b.GetUrgent():
 			return 0
@@ -93,94 +93,94 @@ func (c *diagnosis) problems() []*inspectpb.Problem {
 		}
 		return 1
 	})
-	return c.found
+	return d.found
 }
 
-func (c *diagnosis) addUrgent(advice, format string, args ...any) {
-	c.found = append(c.found, &inspectpb.Problem{Text: fmt.Sprintf(format, args...), Advice: advice, Urgent: true})
+func (d *diagnosis) addUrgent(advice, format string, args ...any) {
+	d.found = append(d.found, &inspectpb.Problem{Text: fmt.Sprintf(format, args...), Advice: advice, Urgent: true})
 }
 
-func (c *diagnosis) addWarning(advice, format string, args ...any) {
-	c.found = append(c.found, &inspectpb.Problem{Text: fmt.Sprintf(format, args...), Advice: advice})
+func (d *diagnosis) addWarning(advice, format string, args ...any) {
+	d.found = append(d.found, &inspectpb.Problem{Text: fmt.Sprintf(format, args...), Advice: advice})
 }
 
 // checkHistory comes first, as a different history explains other problems, such as a missing
 // leader.
-func (c *diagnosis) checkHistory() {
-	for _, id := range c.status.Foreign {
-		c.addUrgent("Do not delete any data directory: the side without a leader may have the only "+
+func (d *diagnosis) checkHistory() {
+	for _, id := range d.status.Foreign {
+		d.addUrgent("Do not delete any data directory: the side without a leader may have the only "+
 			"copy. See docs/disaster-recovery.md#members-have-different-histories.",
-			"%s has a different history than this member.", c.memberName(uint64(id)))
+			"%s has a different history than this member.", d.memberName(uint64(id)))
 	}
 }
 
-func (c *diagnosis) checkCluster() {
-	if c.status.Failed != nil {
-		c.addUrgent("Check the server log for the cause. Acknowledged writes are safe.", "This member has stopped serving.")
+func (d *diagnosis) checkCluster() {
+	if d.status.Failed != nil {
+		d.addUrgent("Check the server log for the cause. Acknowledged writes are safe.", "This member has stopped serving.")
 	}
-	if c.turnDuration > stuckThreshold {
-		c.addUrgent("Save the output of `detcdctl report`. If the stall persists, restart the member.",
+	if d.turnDuration > stuckThreshold {
+		d.addUrgent("Save the output of `detcdctl report`. If the stall persists, restart the member.",
 			"This member's event loop has been blocked for %.0f s.",
-			c.turnDuration.Seconds())
+			d.turnDuration.Seconds())
 	}
-	if c.leaderless() {
-		c.addUrgent("An election needs quorum: start the members that are down, or check the network. "+
+	if d.leaderless() {
+		d.addUrgent("An election needs quorum: start the members that are down, or check the network. "+
 			"If they are permanently lost, see docs/disaster-recovery.md#recover-from-quorum-loss.",
 			"No leader: writes and linearizable reads fail.")
 	}
-	if c.starting {
-		c.addWarning("It serves clients once it has joined a quorum.",
+	if d.starting {
+		d.addWarning("It serves clients once it has joined a quorum.",
 			"This member is starting and serves only diagnostics.")
 	}
-	for _, a := range c.alarms {
+	for _, a := range d.alarms {
 		if a.GetAlarm() != pb.AlarmType_CORRUPT {
 			continue
 		}
 		if a.GetMemberID() == 0 {
-			c.addUrgent("Start any members that are down to break the tie. Otherwise remove the least "+
+			d.addUrgent("Start any members that are down to break the tie. Otherwise remove the least "+
 				"trusted members, then run `detcdctl alarm disarm`. See docs/corruption.md#no-majority.",
 				"CORRUPT alarm: the members' data differs and no majority agrees, so writes are "+
 					"rejected.")
 			continue
 		}
-		c.addUrgent("Test its RAM, then restart it with --repair-from-peers. See "+
+		d.addUrgent("Test its RAM, then restart it with --repair-from-peers. See "+
 			"docs/disaster-recovery.md#replace-a-member.",
-			"%s is quarantined: its data differs from the majority.", c.memberName(a.GetMemberID()))
+			"%s is quarantined: its data differs from the majority.", d.memberName(a.GetMemberID()))
 	}
-	for _, m := range c.members {
+	for _, m := range d.members {
 		// A member of another history never catches up, and is reported as that.
-		if m.GetPending() && !slices.Contains(c.status.Foreign, port.MemberID(m.GetId())) {
-			c.addWarning("It counts once it has started and caught up with the leader. If it was added by "+
+		if m.GetPending() && !slices.Contains(d.status.Foreign, port.MemberID(m.GetId())) {
+			d.addWarning("It counts once it has started and caught up with the leader. If it was added by "+
 				"mistake, remove it.",
-				"%s is a pending voter, and does not count towards the quorum.", c.memberName(m.GetId()))
+				"%s is a pending voter, and does not count towards the quorum.", d.memberName(m.GetId()))
 		}
 		if !m.GetReached() {
-			c.addWarning("Start it. If it is running, check the network, its peer URLs and its "+
+			d.addWarning("Start it. If it is running, check the network, its peer URLs and its "+
 				"certificates. The server log has the connection error.",
-				"%s is unreachable.", c.memberName(m.GetId()))
-		} else if m.GetMatch() > 0 && m.GetMatch()+maxLagEntries < c.status.Committed {
-			c.addWarning("If the replication lag persists, check its disk and the network.", "%s is %d entries behind.", c.memberName(m.GetId()), c.status.Committed-m.GetMatch())
+				"%s is unreachable.", d.memberName(m.GetId()))
+		} else if m.GetMatch() > 0 && m.GetMatch()+maxLagEntries < d.status.Committed {
+			d.addWarning("If the replication lag persists, check its disk and the network.", "%s is %d entries behind.", d.memberName(m.GetId()), d.status.Committed-m.GetMatch())
 		}
 	}
-	if behind := c.latest(applyBacklog); behind > maxLagEntries {
-		c.addWarning("If the backlog persists, give the member more CPU.",
+	if behind := d.latest(applyBacklog); behind > maxLagEntries {
+		d.addWarning("If the backlog persists, give the member more CPU.",
 			"This member has an apply backlog of %.0f entries.", behind)
 	}
 	changes := 0.0
-	for _, p := range c.points {
-		if p.at > c.now.Add(-leaderChangeWindow).UnixMilli() {
-			changes = c.latest(leaderChanges) - float64(p.values[leaderChanges])
+	for _, p := range d.points {
+		if p.at > d.now.Add(-leaderChangeWindow).UnixMilli() {
+			changes = d.latest(leaderChanges) - float64(p.values[leaderChanges])
 			break
 		}
 	}
 	if changes > maxLeaderChanges {
-		c.addWarning("Members or the network stall for longer than the election timeout. Check CPU load, "+
+		d.addWarning("Members or the network stall for longer than the election timeout. Check CPU load, "+
 			"fsync latency and round-trip times.",
 			"The leader has changed %.0f times within %.0f minutes.", changes, leaderChangeWindow.Minutes())
 	}
 }
 
-func (c *diagnosis) leaderless() bool { return c.status.Leader == 0 && !c.status.ExpectsLeader }
+func (d *diagnosis) leaderless() bool { return d.status.Leader == 0 && !d.status.ExpectsLeader }
 
 const slowDiskAdvice = "Check the disk and competing I/O. Put the WAL on a dedicated or faster disk " +
 	"(--wal-dir)."
@@ -195,16 +195,16 @@ var healthAdvice = map[node.HealthCause]string{
 
 // checkHealth reports the member's health, unless "No leader" already covers it. detcdctl top
 // parses the cause from the text.
-func (c *diagnosis) checkHealth() {
-	cause := c.status.Health.Cause
-	if cause == node.Healthy || cause == node.NoQuorum && c.leaderless() {
+func (d *diagnosis) checkHealth() {
+	cause := d.status.Health.Cause
+	if cause == node.Healthy || cause == node.NoQuorum && d.leaderless() {
 		return
 	}
-	c.addUrgent(healthAdvice[cause], "This member is unhealthy (%s): %s.", cause, cause.Description())
+	d.addUrgent(healthAdvice[cause], "This member is unhealthy (%s): %s.", cause, cause.Description())
 }
 
-func (c *diagnosis) memberName(id uint64) string {
-	for _, m := range c.members {
+func (d *diagnosis) memberName(id uint64) string {
+	for _, m := range d.members {
 		if m.GetId() == id && m.GetName() != "" {
 			return "Member " + m.GetName()
 		}
@@ -212,62 +212,62 @@ func (c *diagnosis) memberName(id uint64) string {
 	return fmt.Sprintf("Member %x", id)
 }
 
-func (c *diagnosis) checkSpace() {
-	data, quota := c.latest(dataBytes), c.latest(quotaBytes)
+func (d *diagnosis) checkSpace() {
+	data, quota := d.latest(dataBytes), d.latest(quotaBytes)
 	switch {
-	case slices.ContainsFunc(c.alarms, func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_NOSPACE }):
+	case slices.ContainsFunc(d.alarms, func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_NOSPACE }):
 		advice := "Delete unused keys and compact the history. The alarm then clears automatically."
-		if c.manualDisarm {
+		if d.manualDisarm {
 			advice = "Delete unused keys and compact the history, then run `detcdctl alarm disarm`."
 		}
-		c.addUrgent(advice+" If a member is low on memory or disk space, its server log has the "+
+		d.addUrgent(advice+" If a member is low on memory or disk space, its server log has the "+
 			"details. See docs/maintenance.md#recover-from-nospace.",
 			"NOSPACE alarm: writes that add data are rejected.")
 	case quota > 0 && data > maxQuotaUsage*quota:
-		c.addUrgent("Delete keys, compact the history, or raise --quota-backend-bytes. "+
+		d.addUrgent("Delete keys, compact the history, or raise --quota-backend-bytes. "+
 			"Defragmentation is not needed.",
 			"The data uses %.0f %% of the quota. At 100 %%, writes that add data are rejected.", 100*data/quota)
 	}
-	if used, limit := c.latest(memoryBytes), c.latest(memoryLimit); used > maxMemoryUsage*limit {
-		c.addWarning("At 90 % it rejects very large reads and new watches. Delete keys, compact the "+
+	if used, limit := d.latest(memoryBytes), d.latest(memoryLimit); used > maxMemoryUsage*limit {
+		d.addWarning("At 90 % it rejects very large reads and new watches. Delete keys, compact the "+
 			"history, or add memory.",
 			"This member uses %.0f %% of its memory limit.", 100*used/limit)
 	}
-	if free := c.latest(diskFree); free < diskCopies*data+diskSpareBytes {
-		c.addUrgent("Free up disk space for two snapshots and the WAL. A member with a full disk "+
+	if free := d.latest(diskFree); free < diskCopies*data+diskSpareBytes {
+		d.addUrgent("Free up disk space for two snapshots and the WAL. A member with a full disk "+
 			"serves no clients.",
 			"This member has %.0f MiB of free disk space.", free/(1<<20))
 	}
 }
 
-func (c *diagnosis) checkDisk() {
-	if c.filesMissing {
-		c.addUrgent("Back up the data with `detcdctl snapshot save FILE`. Then put the same directory "+
+func (d *diagnosis) checkDisk() {
+	if d.filesMissing {
+		d.addUrgent("Back up the data with `detcdctl snapshot save FILE`. Then put the same directory "+
 			"back, and the member resumes. See docs/corruption.md#missing-files.",
 			"This member rejects writes: its files were deleted or moved, or their volume was "+
 				"unmounted.")
 	}
-	if c.damagedFiles > 0 {
-		c.addUrgent("The member rewrites corrupt files automatically, but the disk is failing: "+
+	if d.damagedFiles > 0 {
+		d.addUrgent("The member rewrites corrupt files automatically, but the disk is failing: "+
 			"replace it. See docs/disaster-recovery.md#replace-a-member.",
 			"Corruption was found on this member's disk.")
 	}
-	if c.status.SnapshotOverdue {
-		c.addWarning("Check free disk space, and the server log for I/O errors.",
+	if d.status.SnapshotOverdue {
+		d.addWarning("Check free disk space, and the server log for I/O errors.",
 			"This member cannot write a snapshot, so its WAL is growing.")
 	}
-	took := median(c.points, syncP99, 5*time.Minute)
-	if took > maxSyncMillis && c.status.Health.Cause != node.WALStalled {
-		c.addWarning(slowDiskAdvice,
+	took := median(d.points, syncP99, 5*time.Minute)
+	if took > maxSyncMillis && d.status.Health.Cause != node.WALStalled {
+		d.addWarning(slowDiskAdvice,
 			"This member's fsync latency (p99) is %.0f ms. Writes wait for it whenever the quorum "+
 				"needs this member.", took)
 	}
 }
 
-func (c *diagnosis) checkCertificates() {
+func (d *diagnosis) checkCertificates() {
 	for _, port := range []struct{ name, to string }{{"client", "clients"}, {"peer", "members"}} {
-		expiry, known := c.certExpiries[port.name]
-		left := expiry.Sub(c.now)
+		expiry, known := d.certExpiries[port.name]
+		left := expiry.Sub(d.now)
 		if !known || left > certExpiryWarning {
 			continue
 		}
@@ -278,7 +278,7 @@ func (c *diagnosis) checkCertificates() {
 		if left < 0 {
 			p.Text = fmt.Sprintf("This member's TLS certificate for %s has expired.", port.to)
 		}
-		c.found = append(c.found, p)
+		d.found = append(d.found, p)
 	}
 }
 
@@ -294,26 +294,26 @@ func formatDaysLeft(left time.Duration) string {
 	}
 }
 
-func (c *diagnosis) checkClients() {
-	if i := slices.IndexFunc(c.status.Waiting, func(w node.Waiting) bool { return w.Overloaded() }); i >= 0 {
+func (d *diagnosis) checkClients() {
+	if i := slices.IndexFunc(d.status.Waiting, func(w node.Waiting) bool { return w.Overloaded() }); i >= 0 {
 		client := ""
-		if c.includeNames {
-			client = ": " + c.status.Waiting[i].String()
+		if d.includeNames {
+			client = ": " + d.status.Waiting[i].String()
 		}
-		c.addWarning("Other clients are still served. See the metric detcd_waiting_seconds for details.",
+		d.addWarning("Other clients are still served. See the metric detcd_waiting_seconds for details.",
 			"A client is overloading this member and is being throttled%s.", client)
 	}
-	if open := c.latest(clientCount); open > maxConnectionUsage*float64(c.maxConnections) {
-		c.addWarning("Raise the open file limit (ulimit -n, or systemd's LimitNOFILE), or look for a "+
+	if open := d.latest(clientCount); open > maxConnectionUsage*float64(d.maxConnections) {
+		d.addWarning("Raise the open file limit (ulimit -n, or systemd's LimitNOFILE), or look for a "+
 			"connection leak.",
-			"%.0f client connections are open; the limit is %d.", open, c.maxConnections)
+			"%.0f client connections are open; the limit is %d.", open, d.maxConnections)
 	}
 }
 
-func (c *diagnosis) checkBackups() {
-	b := c.status.Backup
+func (d *diagnosis) checkBackups() {
+	b := d.status.Backup
 	if b.Unshipped > maxBackupLag { // same text on all members, so top shows it once
-		c.addUrgent("Writes are not affected. For the cause, see `detcdctl top --cluster` or the "+
+		d.addUrgent("Writes are not affected. For the cause, see `detcdctl top --cluster` or the "+
 			"leader's server log. All members need the same --backup-to.",
 			"Continuous backup is more than %.0f minutes behind.", maxBackupLag.Minutes())
 	}
@@ -326,34 +326,34 @@ func (c *diagnosis) checkBackups() {
 			detail += " (" + cause + ")"
 		}
 	}
-	if c.includeNames {
+	if d.includeNames {
 		detail = strings.TrimSuffix(b.Problem, ".")
 	}
-	c.addWarning("It retries, and writes are not affected. See docs/backup-restore.md#monitor-backups.",
+	d.addWarning("It retries, and writes are not affected. See docs/backup-restore.md#monitor-backups.",
 		"Backups are failing: this member %s.", detail)
 }
 
 // checkShadow names no endpoint, and leaves the causes to the command that it advises.
-func (c *diagnosis) checkShadow() {
-	switch f := c.status.Follow; {
+func (d *diagnosis) checkShadow() {
+	switch f := d.status.Follow; {
 	case f.Stopped:
-		c.addUrgent("`detcdctl follow status` shows the cause. To replicate again, restart all "+
+		d.addUrgent("`detcdctl follow status` shows the cause. To replicate again, restart all "+
 			"members with empty data directories.", "This shadow has stopped following its source, and its data is "+
 			"stale.")
 	case f.Phase.Promoting():
-		c.addWarning("`detcdctl follow status` shows the pending step.",
+		d.addWarning("`detcdctl follow status` shows the pending step.",
 			"This shadow is being promoted, and its source may reject writes.")
 	case f.Phase == statemachine.Copying:
-		c.addWarning("`detcdctl follow status` shows the progress and any errors.",
+		d.addWarning("`detcdctl follow status` shows the progress and any errors.",
 			"This shadow is still copying its source, and serves no keys.")
 	case f.Behind > maxShadowLag:
-		c.addUrgent("`detcdctl follow status` shows the cause. Replication stops if the source "+
+		d.addUrgent("`detcdctl follow status` shows the cause. Replication stops if the source "+
 			"compacts the missing revisions.",
 			"This shadow's replication lag may exceed %.0f seconds.", maxShadowLag.Seconds())
 	}
 }
 
 // latest returns the newest value of a series.
-func (c *diagnosis) latest(series int) float64 {
-	return float64(c.points[len(c.points)-1].values[series])
+func (d *diagnosis) latest(series int) float64 {
+	return float64(d.points[len(d.points)-1].values[series])
 }

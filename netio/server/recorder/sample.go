@@ -166,11 +166,11 @@ func labelValue(m *dto.Metric, name string) string {
 
 // pointSince returns the point for the interval since prev. Without prev, rates and latencies are
 // noValue.
-func (n *sample) pointSince(prev *sample) point {
-	p := point{at: n.at.UnixMilli(), revision: n.revision}
-	seconds := n.at.Sub(prev.at).Seconds()
+func (s *sample) pointSince(prev *sample) point {
+	p := point{at: s.at.UnixMilli(), revision: s.revision}
+	seconds := s.at.Sub(prev.at).Seconds()
 	known := !prev.at.IsZero() && seconds > 0
-	for i, value := range n.values {
+	for i, value := range s.values {
 		if series[i].isCounter {
 			if value = (value - prev.values[i]) / seconds; !known {
 				value = noValue
@@ -180,9 +180,9 @@ func (n *sample) pointSince(prev *sample) point {
 	}
 	p.values[writeP50], p.values[writeP99], p.values[syncP99] = float32(noValue), float32(noValue), float32(noValue)
 	if known {
-		p.values[writeP50] = float32(n.writes.quantile(0.5, &prev.writes))
-		p.values[writeP99] = float32(n.writes.quantile(0.99, &prev.writes))
-		p.values[syncP99] = float32(n.syncs.quantile(0.99, &prev.syncs))
+		p.values[writeP50] = float32(s.writes.quantile(0.5, &prev.writes))
+		p.values[writeP99] = float32(s.writes.quantile(0.99, &prev.writes))
+		p.values[syncP99] = float32(s.syncs.quantile(0.99, &prev.syncs))
 	}
 	return p
 }
@@ -195,12 +195,12 @@ type diskUsageCache struct {
 
 const diskUsageInterval = time.Minute
 
-func (f *diskUsageCache) size(now time.Time, dirs ...string) float64 {
-	if now.Sub(f.measuredAt) < diskUsageInterval {
-		return f.bytes
+func (c *diskUsageCache) size(now time.Time, dirs ...string) float64 {
+	if now.Sub(c.measuredAt) < diskUsageInterval {
+		return c.bytes
 	}
-	f.measuredAt = now
-	f.bytes = 0
+	c.measuredAt = now
+	c.bytes = 0
 	for _, dir := range dirs {
 		if dir == "" {
 			continue
@@ -208,13 +208,13 @@ func (f *diskUsageCache) size(now time.Time, dirs ...string) float64 {
 		_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
 				if info, err := d.Info(); err == nil { // else it was removed meanwhile
-					f.bytes += float64(info.Size())
+					c.bytes += float64(info.Size())
 				}
 			}
 			return nil
 		})
 	}
-	return f.bytes
+	return c.bytes
 }
 
 // minMedianPoints is the fewest values for a median: one slow write does not mean a slow disk.

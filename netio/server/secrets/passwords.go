@@ -45,14 +45,14 @@ func NewPasswords(cost int) *Passwords {
 }
 
 // Key implements call.Secrets.
-func (s *Passwords) Key() string { return NewKey() }
+func (p *Passwords) Key() string { return NewKey() }
 
 // NewKey returns a random key for signing tokens.
 func NewKey() string { return rand.Text() + rand.Text() }
 
 // Hash implements call.Secrets.
-func (s *Passwords) Hash(password string) ([]byte, error) {
-	hash, err := bcrypt.GenerateFromPassword([]byte(password), s.cost)
+func (p *Passwords) Hash(password string) ([]byte, error) {
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), p.cost)
 	if errors.Is(err, bcrypt.ErrPasswordTooLong) {
 		return nil, status.Error(codes.InvalidArgument, "etcdserver: password must be at most 72 bytes")
 	}
@@ -61,48 +61,48 @@ func (s *Passwords) Hash(password string) ([]byte, error) {
 
 // Refuse implements call.Secrets. It takes as long as Matches does for a wrong password, which
 // depends on the cost of hash.
-func (s *Passwords) Refuse(hash []byte, password string) {
-	_ = bcrypt.CompareHashAndPassword(s.dummyHash(hash), []byte(password))
+func (p *Passwords) Refuse(hash []byte, password string) {
+	_ = bcrypt.CompareHashAndPassword(p.dummyHash(hash), []byte(password))
 }
 
 // dummyHash returns a well-formed hash with the same cost as hash, and no known password.
-func (s *Passwords) dummyHash(hash []byte) []byte {
+func (p *Passwords) dummyHash(hash []byte) []byte {
 	cost, err := bcrypt.Cost(hash)
 	if err != nil {
-		cost = s.cost
+		cost = p.cost
 	}
 	return fmt.Appendf(nil, "$2a$%02d$%s", cost, strings.Repeat("x", 53))
 }
 
 // Matches implements call.Secrets.
-func (s *Passwords) Matches(hash []byte, password string) bool {
-	if s.Knows(hash, password) {
+func (p *Passwords) Matches(hash []byte, password string) bool {
+	if p.Knows(hash, password) {
 		return true
 	}
 	if bcrypt.CompareHashAndPassword(hash, []byte(password)) != nil {
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.verified) >= maxVerified {
-		clear(s.verified)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.verified) >= maxVerified {
+		clear(p.verified)
 	}
-	s.verified[string(hash)] = s.digest(password)
+	p.verified[string(hash)] = p.digest(password)
 	return true
 }
 
-func (s *Passwords) digest(password string) (digest [sha256.Size]byte) {
-	h := hmac.New(sha256.New, s.key)
+func (p *Passwords) digest(password string) (digest [sha256.Size]byte) {
+	h := hmac.New(sha256.New, p.key)
 	h.Write([]byte(password))
 	h.Sum(digest[:0])
 	return digest
 }
 
 // Knows implements call.Secrets.
-func (s *Passwords) Knows(hash []byte, password string) bool {
-	digest := s.digest(password)
-	s.mu.Lock()
-	cached, ok := s.verified[string(hash)]
-	s.mu.Unlock()
+func (p *Passwords) Knows(hash []byte, password string) bool {
+	digest := p.digest(password)
+	p.mu.Lock()
+	cached, ok := p.verified[string(hash)]
+	p.mu.Unlock()
 	return ok && hmac.Equal(cached[:], digest[:])
 }

@@ -41,27 +41,27 @@ func (c *Codec) InPieces(v any) (size int, next func() ([]byte, error)) {
 	return m.lazy.size, m.lazy.next
 }
 
-func (p *lazyRange) encoded() *Encoded {
-	return &Encoded{lazy: &lazyMessage{len(p.before) + p.result.Size() + len(p.after), p.next}}
+func (r *lazyRange) encoded() *Encoded {
+	return &Encoded{lazy: &lazyMessage{len(r.before) + r.result.Size() + len(r.after), r.next}}
 }
 
-func (p *lazyRange) next() (_ []byte, err error) {
-	p.chunk, err = p.append(p.chunk[:0], minChunkBytes)
-	return p.chunk, err
+func (r *lazyRange) next() (_ []byte, err error) {
+	r.chunk, err = r.append(r.chunk[:0], minChunkBytes)
+	return r.chunk, err
 }
 
 // append encodes more of the message, until b has at least minLen bytes or the message ends.
-func (p *lazyRange) append(b []byte, minLen int) (_ []byte, err error) {
-	b = append(b, p.before...)
-	p.before = nil
-	for ; p.nextKV < p.result.Len() && len(b) < minLen; p.nextKV++ {
-		if b, err = p.result.AppendUnpacked(b, p.nextKV); err != nil {
+func (r *lazyRange) append(b []byte, minLen int) (_ []byte, err error) {
+	b = append(b, r.before...)
+	r.before = nil
+	for ; r.nextKV < r.result.Len() && len(b) < minLen; r.nextKV++ {
+		if b, err = r.result.AppendUnpacked(b, r.nextKV); err != nil {
 			return nil, err
 		}
 	}
-	if p.nextKV == p.result.Len() {
-		b = append(b, p.after...)
-		p.after = nil
+	if r.nextKV == r.result.Len() {
+		b = append(b, r.after...)
+		r.after = nil
 	}
 	return b, nil
 }

@@ -49,9 +49,9 @@ func (h *Host) connect(member *cluster.Seat, accepted chan<- bool) *conn {
 }
 
 // transmit calls arrive when a packet reaches the other end. last selects the direction.
-func (n *conn) transmit(last *time.Duration, data []byte, arrive func()) {
-	h, w := n.host, n.host.cluster.sim.World
-	w.Note(world.Sent, uint64(n.member.Peer.ID), xxhash.Sum64String(h.name), xxhash.Sum64(data))
+func (co *conn) transmit(last *time.Duration, data []byte, arrive func()) {
+	h, w := co.host, co.host.cluster.sim.World
+	w.Note(world.Sent, uint64(co.member.Peer.ID), xxhash.Sum64String(h.name), xxhash.Sum64(data))
 	*last = max(*last, w.Now()+h.latency())
 	w.At(*last, world.Client, func() {
 		if h.partitioned {
@@ -63,17 +63,17 @@ func (n *conn) transmit(last *time.Duration, data []byte, arrive func()) {
 }
 
 // atMember calls fn in a turn of the member, unless the process that accepted has exited.
-func (n *conn) atMember(fn func(*session)) {
-	if s := n.session; s != nil && n.member.Process == s.server.process {
+func (co *conn) atMember(fn func(*session)) {
+	if s := co.session; s != nil && co.member.Process == s.server.process {
 		s.server.After(0, func() { fn(s) })
 	}
 }
 
 // reset closes the member's end. The client first receives the data already sent.
-func (n *conn) reset() {
-	if !n.broken {
-		n.broken = true
-		n.transmit(&n.lastToClient, nil, n.abort)
+func (co *conn) reset() {
+	if !co.broken {
+		co.broken = true
+		co.transmit(&co.lastToClient, nil, co.abort)
 	}
 }
 
@@ -84,100 +84,100 @@ const abortGap = 101 * time.Nanosecond
 //
 // The client finds out at an instant of its own, when it has finished all other work. If it opened
 // a stream just then, gRPC would retry that while holding a mutex, and stop a bubble's clock.
-func (n *conn) abort() {
-	if n.aborted {
+func (co *conn) abort() {
+	if co.aborted {
 		return
 	}
-	n.broken = true
-	n.aborted = true
-	n.atMember((*session).close)
-	c := n.host.cluster
+	co.broken = true
+	co.aborted = true
+	co.atMember((*session).close)
+	c := co.host.cluster
 	c.lastAbort = max(c.lastAbort, c.sim.World.Now()) + abortGap
 	c.sim.World.At(c.lastAbort, world.Client, func() {
-		n.host.conns = slices.DeleteFunc(n.host.conns, func(o *conn) bool { return o == n })
-		n.closeClient(io.EOF)
+		co.host.conns = slices.DeleteFunc(co.host.conns, func(o *conn) bool { return o == co })
+		co.closeClient(io.EOF)
 	})
 }
 
-func (n *conn) closeClient(err error) {
-	if n.err == nil {
-		n.err = err
+func (co *conn) closeClient(err error) {
+	if co.err == nil {
+		co.err = err
 	}
-	n.readable.Broadcast()
+	co.readable.Broadcast()
 }
 
 // Read implements net.Conn.
-func (n *conn) Read(p []byte) (int, error) {
-	n.readable.L.Lock()
-	defer n.readable.L.Unlock()
+func (co *conn) Read(p []byte) (int, error) {
+	co.readable.L.Lock()
+	defer co.readable.L.Unlock()
 	for {
 		switch {
-		case !n.deadline.IsZero() && !time.Now().Before(n.deadline):
+		case !co.deadline.IsZero() && !time.Now().Before(co.deadline):
 			return 0, os.ErrDeadlineExceeded
-		case n.received.Len() > 0:
-			return n.received.Read(p)
-		case n.err != nil:
-			return 0, n.err
+		case co.received.Len() > 0:
+			return co.received.Read(p)
+		case co.err != nil:
+			return 0, co.err
 		}
-		n.readable.Wait()
+		co.readable.Wait()
 	}
 }
 
 // Write implements net.Conn.
-func (n *conn) Write(p []byte) (written int, err error) {
+func (co *conn) Write(p []byte) (written int, err error) {
 	err = syscall.EPIPE
-	n.host.cluster.do(func() {
-		if n.err != nil {
+	co.host.cluster.do(func() {
+		if co.err != nil {
 			return
 		}
 		written, err = len(p), nil
 		data := bytes.Clone(p)
-		n.transmit(&n.lastToMember, data, func() {
-			n.atMember(func(s *session) { s.receive(data) })
+		co.transmit(&co.lastToMember, data, func() {
+			co.atMember(func(s *session) { s.receive(data) })
 		})
 	})
 	return written, err
 }
 
 // Close implements net.Conn. The member first receives the data already written.
-func (n *conn) Close() error {
-	n.host.cluster.do(func() {
-		n.received.Reset()
-		n.closeClient(net.ErrClosed)
-		n.transmit(&n.lastToMember, nil, n.abort)
+func (co *conn) Close() error {
+	co.host.cluster.do(func() {
+		co.received.Reset()
+		co.closeClient(net.ErrClosed)
+		co.transmit(&co.lastToMember, nil, co.abort)
 	})
 	return nil
 }
 
 // SetReadDeadline implements net.Conn.
-func (n *conn) SetReadDeadline(t time.Time) error {
-	n.readable.L.Lock()
-	defer n.readable.L.Unlock()
-	if n.expiry != nil {
-		n.expiry.Stop()
+func (co *conn) SetReadDeadline(t time.Time) error {
+	co.readable.L.Lock()
+	defer co.readable.L.Unlock()
+	if co.expiry != nil {
+		co.expiry.Stop()
 	}
-	n.deadline = t
+	co.deadline = t
 	if !t.IsZero() {
-		n.expiry = time.AfterFunc(time.Until(t), func() {
-			n.readable.L.Lock()
-			defer n.readable.L.Unlock()
-			n.readable.Broadcast()
+		co.expiry = time.AfterFunc(time.Until(t), func() {
+			co.readable.L.Lock()
+			defer co.readable.L.Unlock()
+			co.readable.Broadcast()
 		})
 	}
 	return nil
 }
 
 // SetDeadline implements net.Conn.
-func (n *conn) SetDeadline(t time.Time) error { return n.SetReadDeadline(t) }
+func (co *conn) SetDeadline(t time.Time) error { return co.SetReadDeadline(t) }
 
 // SetWriteDeadline implements net.Conn. It has no effect, as writes never block.
 func (*conn) SetWriteDeadline(time.Time) error { return nil }
 
 // LocalAddr implements net.Conn.
-func (n *conn) LocalAddr() net.Addr { return addr(n.host.name) }
+func (co *conn) LocalAddr() net.Addr { return addr(co.host.name) }
 
 // RemoteAddr implements net.Conn.
-func (n *conn) RemoteAddr() net.Addr { return addr(n.member.Name) }
+func (co *conn) RemoteAddr() net.Addr { return addr(co.member.Name) }
 
 // addr is a simulated address.
 type addr string

@@ -12,33 +12,33 @@ type receipt struct {
 }
 
 // toClient sends the member's output, which completes the responses of the receipts.
-func (n *conn) toClient(data []byte, receipts []receipt) {
-	c := n.host.cluster
+func (co *conn) toClient(data []byte, receipts []receipt) {
+	c := co.host.cluster
 	emit := func(remark string) {
 		for _, r := range receipts {
 			c.emit(r.kind, "%s%s", r.text, remark)
 		}
 	}
 	const lost = " (never delivered: the connection broke)"
-	if n.broken {
+	if co.broken {
 		emit(lost)
 		return
 	}
 	remark := ""
-	n.transmit(&n.lastToClient, data, func() {
-		if n.err != nil || n.aborted {
+	co.transmit(&co.lastToClient, data, func() {
+		if co.err != nil || co.aborted {
 			emit(lost)
 			return
 		}
 		emit(remark)
-		n.received.Write(data)
-		n.readable.Broadcast()
+		co.received.Write(data)
+		co.readable.Broadcast()
 	})
 	if len(receipts) == 0 {
 		return
 	}
-	c.sim.World.At(n.lastToClient, world.Client, func() {
-		if n.host.partitioned {
+	c.sim.World.At(co.lastToClient, world.Client, func() {
+		if co.host.partitioned {
 			emit(" (not delivered: held by the partition)")
 			remark = " (delivered after the partition)"
 		}

@@ -100,13 +100,13 @@ func (l *link) maybeFail(failures []failure) {
 
 // setLeader fails the calls that etcd would fail when a member's leader changes: writes that went
 // to the old leader time out, and reads that wait for the new one are rejected.
-func (f *server) setLeader(leader port.MemberID) {
-	old := f.leader
+func (se *server) setLeader(leader port.MemberID) {
+	old := se.leader
 	if leader == old {
 		return
 	}
-	f.leader = leader
-	for _, l := range f.links {
+	se.leader = leader
+	for _, l := range se.links {
 		switch {
 		case !l.method.Unary:
 			continue

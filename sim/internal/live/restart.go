@@ -47,19 +47,19 @@ func (c *Cluster) restart(s *cluster.Seat) {
 }
 
 // respawn replaces a stopped process by a new one, unless it is killed first.
-func (f *server) respawn() {
-	s := f.process.Seat
-	f.cluster.sim.World.After(0, world.Fault, func() { // a process cannot exit in its own turn
-		if s.Process == f.process {
-			f.cluster.emit(FaultEvent, "%s exits and starts again", s.Name)
+func (se *server) respawn() {
+	s := se.process.Seat
+	se.cluster.sim.World.After(0, world.Fault, func() { // a process cannot exit in its own turn
+		if s.Process == se.process {
+			se.cluster.emit(FaultEvent, "%s exits and starts again", s.Name)
 			crash(s)
 			s.Start(false)
 		}
 	})
 }
 
-func (f *server) resetConnections() {
-	for _, session := range f.sessions {
+func (se *server) resetConnections() {
+	for _, session := range se.sessions {
 		session.conn.reset()
 	}
 }

@@ -83,68 +83,68 @@ func admit(method string) error {
 	return nil
 }
 
-func (f *server) tick() {
-	f.api.Tick()
-	f.After(electionTimeout, f.tick)
+func (se *server) tick() {
+	se.api.Tick()
+	se.After(electionTimeout, se.tick)
 }
 
 // runCalls follows each turn. It reports whether the member needs another one.
-func (f *server) runCalls() bool {
-	f.calledMember = false
-	f.cluster.leases.check(f)
+func (se *server) runCalls() bool {
+	se.calledMember = false
+	se.cluster.leases.check(se)
 	for {
-		for _, s := range f.sessions {
+		for _, s := range se.sessions {
 			s.Flush()
 		}
-		if len(f.runnable) == 0 {
-			return f.calledMember
+		if len(se.runnable) == 0 {
+			return se.calledMember
 		}
-		for i := 0; i < len(f.runnable); i++ { // a call may wake others
-			f.runnable[i].Run()
+		for i := 0; i < len(se.runnable); i++ { // a call may wake others
+			se.runnable[i].Run()
 		}
-		f.runnable = nil
+		se.runnable = nil
 	}
 }
 
 // Ask implements serve.Member.
-func (f *server) Ask(waits []call.Wait) {
-	f.calledMember = true
+func (se *server) Ask(waits []call.Wait) {
+	se.calledMember = true
 	for _, w := range waits {
-		call.NewQuestion(w.For.Resumed).Ask(f.Member, w.Need)
+		call.NewQuestion(w.For.Resumed).Ask(se.Member, w.Need)
 	}
 }
 
 // Turn implements serve.Member.
-func (f *server) Turn(fn func(call.Replica)) bool {
-	f.After(0, func() { fn(f.Member) })
+func (se *server) Turn(fn func(call.Replica)) bool {
+	se.After(0, func() { fn(se.Member) })
 	return true
 }
 
 // Attach implements watch.Port.
-func (f *server) Attach(i *watch.Interest, from int64) {
-	f.After(0, func() { f.Watch().Attach(i, from) })
+func (se *server) Attach(i *watch.Interest, from int64) {
+	se.After(0, func() { se.Watch().Attach(i, from) })
 }
 
 // Detach implements watch.Port.
-func (f *server) Detach(i *watch.Interest) { f.After(0, func() { f.Watch().Detach(i) }) }
+func (se *server) Detach(i *watch.Interest) { se.After(0, func() { se.Watch().Detach(i) }) }
 
 // After implements serve.Host. fn runs in a turn of the member.
-func (f *server) After(d time.Duration, fn func()) (stop func()) {
-	f.process.Seat.Host.Do(d, world.Request, func() { fn() })
+func (se *server) After(d time.Duration, fn func()) (stop func()) {
+	se.process.Seat.Host.Do(d, world.Request, func() { fn() })
 	return func() { fn = func() {} }
 }
 
 // Soon implements frontend.Transport for all sessions.
-func (f *server) Soon(t frontend.Task, _ bool) { f.runnable = append(f.runnable, t) }
+func (se *server) Soon(t frontend.Task, _ bool) { se.runnable = append(se.runnable, t) }
 
 // The rest of serve.Host. The cluster's lock is always held, and a panic fails the cluster.
 
-func (f *server) Now() port.Instant   { return f.process.Seat.Host.Clock().Now() }
-func (f *server) Aside(c *serve.Call) { f.runnable = append(f.runnable, c) }
-func (*server) Panicked(value any)    { panic(value) }
-func (*server) Yield()                {}
-func (*server) Lock()                 {}
-func (*server) Unlock()               {}
+func (se *server) Now() port.Instant   { return se.process.Seat.Host.Clock().Now() }
+func (se *server) Aside(c *serve.Call) { se.runnable = append(se.runnable, c) }
+func (*server) Panicked(value any)     { panic(value) }
+func (*server) Yield()                 {}
+func (*server) Lock()                  {}
+func (*server) Unlock()                {}
 
 // passwords implements call.Secrets at bcrypt's lowest cost, to keep tests fast.
 type passwords struct{}

@@ -20,14 +20,14 @@ type session struct {
 	receipts []receipt
 }
 
-func (f *server) accept(n *conn) *session {
-	config := frontend.ConnConfig{Budget: f.api.Budget, Client: n.host.name, Config: rpc.Config{
+func (se *server) accept(n *conn) *session {
+	config := frontend.ConnConfig{Budget: se.api.Budget, Client: n.host.name, Config: rpc.Config{
 		Config: frontend.Windows(), Find: frontend.Find,
-		MaxMessage: frontend.MessageBytes(f.api.Gate.Limits)}}
+		MaxMessage: frontend.MessageBytes(se.api.Gate.Limits)}}
 	config.MinPing = minPing
-	s := &session{server: f, conn: n}
+	s := &session{server: se, conn: n}
 	s.front = frontend.NewConn(s, config)
-	f.sessions = append(f.sessions, s)
+	se.sessions = append(se.sessions, s)
 	return s
 }
 

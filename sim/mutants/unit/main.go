@@ -158,13 +158,13 @@ func load(pattern string) (*target, error) {
 }
 
 // instrument writes mutated copies of the package's files, and a build overlay for them.
-func (p *target) instrument(exports map[string]string) error {
+func (ta *target) instrument(exports map[string]string) error {
 	fset := token.NewFileSet()
 	var files []*ast.File
 	var sources [][]byte
 	hash := sha256.New()
-	for _, name := range p.GoFiles {
-		source, err := os.ReadFile(filepath.Join(p.Dir, name))
+	for _, name := range ta.GoFiles {
+		source, err := os.ReadFile(filepath.Join(ta.Dir, name))
 		if err != nil {
 			return err
 		}
@@ -175,74 +175,74 @@ func (p *target) instrument(exports map[string]string) error {
 		hash.Write(source)
 		files, sources = append(files, f), append(sources, source)
 	}
-	p.sourceHash = fmt.Sprintf("%x", hash.Sum(nil)[:6])
+	ta.sourceHash = fmt.Sprintf("%x", hash.Sum(nil)[:6])
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
 	config := types.Config{Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })}
-	pkg, err := config.Check(p.ImportPath, fset, files, info)
+	pkg, err := config.Check(ta.ImportPath, fset, files, info)
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(p.workDir, 0o755); err != nil {
+	if err := os.MkdirAll(ta.workDir, 0o755); err != nil {
 		return err
 	}
 	overlay := map[string]string{}
 	writeFile := func(name string, text []byte) error {
-		overlay[filepath.Join(p.Dir, name)] = filepath.Join(p.workDir, name)
-		return os.WriteFile(filepath.Join(p.workDir, name), text, 0o644)
+		overlay[filepath.Join(ta.Dir, name)] = filepath.Join(ta.workDir, name)
+		return os.WriteFile(filepath.Join(ta.workDir, name), text, 0o644)
 	}
 	for i, f := range files {
-		c := mutator{fset: fset, info: info, pkg: pkg, source: sources[i], mutations: &p.mutations, before: map[int]string{}, after: map[int]string{}, protected: map[ast.Expr]bool{}}
+		c := mutator{fset: fset, info: info, pkg: pkg, source: sources[i], mutations: &ta.mutations, before: map[int]string{}, after: map[int]string{}, protected: map[ast.Expr]bool{}}
 		ast.Inspect(f, c.visit)
-		if err := writeFile(p.GoFiles[i], c.apply()); err != nil {
+		if err := writeFile(ta.GoFiles[i], c.apply()); err != nil {
 			return err
 		}
 	}
-	if err := writeFile("unit_mutants.go", fmt.Appendf(nil, runtimeSource, p.Name, len(p.mutations)+1)); err != nil {
+	if err := writeFile("unit_mutants.go", fmt.Appendf(nil, runtimeSource, ta.Name, len(ta.mutations)+1)); err != nil {
 		return err
 	}
 	text, err := json.Marshal(map[string]any{"Replace": overlay})
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(p.workDir, "overlay.json"), text, 0o644)
+	return os.WriteFile(filepath.Join(ta.workDir, "overlay.json"), text, 0o644)
 }
 
 // build builds the instrumented tests.
-func (p *target) build() error {
-	p.binary = filepath.Join(p.workDir, "tests")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-overlay", filepath.Join(p.workDir, "overlay.json"), "-o", p.binary, p.ImportPath)
+func (ta *target) build() error {
+	ta.binary = filepath.Join(ta.workDir, "tests")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-overlay", filepath.Join(ta.workDir, "overlay.json"), "-o", ta.binary, ta.ImportPath)
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("build the instrumented tests: %w", err)
 	}
-	binary, err := os.ReadFile(p.binary)
+	binary, err := os.ReadFile(ta.binary)
 	if err != nil {
 		return err
 	}
-	p.binaryHash = fmt.Sprintf("%x", sha256.Sum256(binary))[:12]
+	ta.binaryHash = fmt.Sprintf("%x", sha256.Sum256(binary))[:12]
 	if bytes.Contains(binary, []byte("rapid.nofailfile")) {
-		p.flags = []string{"-rapid.nofailfile"} // else each failure would leave a file in the package's testdata
+		ta.flags = []string{"-rapid.nofailfile"} // else each failure would leave a file in the package's testdata
 	}
 	return nil
 }
 
-func (p *target) verdictFile() string { return filepath.Join(p.workDir, "verdicts.txt") }
+func (ta *target) verdictFile() string { return filepath.Join(ta.workDir, "verdicts.txt") }
 
 // cacheKey returns the hash for which a verdict is valid. A kill stands until the code changes, as
 // tests are rarely removed. A survivor is retried when the tests change.
-func (p *target) cacheKey(verdict string) string {
+func (ta *target) cacheKey(verdict string) string {
 	switch {
 	case verdict == killed:
-		return p.sourceHash
-	case p.full:
-		return p.binaryHash + "-full"
+		return ta.sourceHash
+	case ta.full:
+		return ta.binaryHash + "-full"
 	}
-	return p.binaryHash
+	return ta.binaryHash
 }
 
 // readVerdicts loads the results of earlier runs.
-func (p *target) readVerdicts() error {
-	f, err := os.Open(p.verdictFile())
+func (ta *target) readVerdicts() error {
+	f, err := os.Open(ta.verdictFile())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -257,17 +257,17 @@ func (p *target) readVerdicts() error {
 		if len(fields) != 3 {
 			continue // truncated
 		}
-		p.undetected[fields[2]] = fields[0] != killed
-		if fields[1] == p.cacheKey(fields[0]) {
-			p.verdicts[fields[2]] = fields[0]
+		ta.undetected[fields[2]] = fields[0] != killed
+		if fields[1] == ta.cacheKey(fields[0]) {
+			ta.verdicts[fields[2]] = fields[0]
 		}
 	}
 	return lines.Err()
 }
 
 // priority returns 1 for a mutation that was undetected last time, else 0.
-func (p *target) priority(i int) int {
-	if p.undetected[p.mutations[i].String()] {
+func (ta *target) priority(i int) int {
+	if ta.undetected[ta.mutations[i].String()] {
 		return 1
 	}
 	return 0
@@ -281,23 +281,23 @@ type test struct {
 }
 
 // profileTests runs each test alone, without mutations, and returns the tests, cheapest first.
-func (p *target) profileTests() (all []test, err error) {
-	list := exec.Command(p.binary, "-test.list", ".")
-	list.Dir = p.Dir
+func (ta *target) profileTests() (all []test, err error) {
+	list := exec.Command(ta.binary, "-test.list", ".")
+	list.Dir = ta.Dir
 	names, err := list.Output()
 	if err != nil {
 		return nil, fmt.Errorf("list the tests: %w", err)
 	}
-	coverageFile := filepath.Join(p.workDir, "reached")
+	coverageFile := filepath.Join(ta.workDir, "reached")
 	for _, name := range strings.Fields(string(names)) {
 		if strings.HasPrefix(name, "Benchmark") {
 			continue
 		}
 		t := test{name: name}
-		if err := os.WriteFile(coverageFile, make([]byte, len(p.mutations)+1), 0o644); err != nil {
+		if err := os.WriteFile(coverageFile, make([]byte, len(ta.mutations)+1), 0o644); err != nil {
 			return nil, err
 		}
-		passed, cost, err := p.runTests(0, coverageFile, []string{name}, 10*time.Minute)
+		passed, cost, err := ta.runTests(0, coverageFile, []string{name}, 10*time.Minute)
 		if err != nil {
 			return nil, err
 		}
@@ -319,7 +319,7 @@ func (p *target) profileTests() (all []test, err error) {
 const maxBatchCost = 500 * time.Millisecond
 
 // testMutation runs the tests that reach a mutation, cheapest first, until one fails.
-func (p *target) testMutation(c *mutation, tests []test) (verdict string, err error) {
+func (ta *target) testMutation(c *mutation, tests []test) (verdict string, err error) {
 	verdict = unreached
 	for len(tests) > 0 {
 		var names []string
@@ -333,7 +333,7 @@ func (p *target) testMutation(c *mutation, tests []test) (verdict string, err er
 		if len(names) == 0 {
 			break
 		}
-		passed, _, err := p.runTests(c.number, "", names, cost)
+		passed, _, err := ta.runTests(c.number, "", names, cost)
 		if err != nil || !passed {
 			return killed, err
 		}
@@ -344,14 +344,14 @@ func (p *target) testMutation(c *mutation, tests []test) (verdict string, err er
 
 // runTests runs tests with a mutation enabled, or none if number is 0. They also fail if they far
 // exceed cost. That is CPU time, as the machine may be busy.
-func (p *target) runTests(number int, coverageFile string, names []string, cost time.Duration) (passed bool, cpuTime time.Duration, err error) {
+func (ta *target) runTests(number int, coverageFile string, names []string, cost time.Duration) (passed bool, cpuTime time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // for deadlocks
 	defer cancel()
 	// A mutation may cause an endless loop, so limit CPU time and memory.
 	limits := fmt.Sprintf("ulimit -t %d && ulimit -v %d && exec \"$@\"", 2+int(5*cost.Seconds()), 6<<20)
-	args := append([]string{"-c", limits, "sh", p.binary, fmt.Sprintf("-test.short=%v", !p.full), "-test.failfast", "-test.run", "^(" + strings.Join(names, "|") + ")$"}, p.flags...)
+	args := append([]string{"-c", limits, "sh", ta.binary, fmt.Sprintf("-test.short=%v", !ta.full), "-test.failfast", "-test.run", "^(" + strings.Join(names, "|") + ")$"}, ta.flags...)
 	cmd := exec.CommandContext(ctx, "sh", args...)
-	cmd.Dir = p.Dir
+	cmd.Dir = ta.Dir
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400", fmt.Sprintf("UNIT_MUTANT=%d", number), "UNIT_REACHED="+coverageFile)
 	err = cmd.Run()
 	if exitErr := new(exec.ExitError); err != nil && !errors.As(err, &exitErr) {
@@ -361,15 +361,15 @@ func (p *target) runTests(number int, coverageFile string, names []string, cost 
 }
 
 // report prints the totals, and the undetected mutations.
-func (p *target) report() {
+func (ta *target) report() {
 	count := map[string]int{}
-	for i := range p.mutations {
-		count[p.verdicts[p.mutations[i].String()]]++
+	for i := range ta.mutations {
+		count[ta.verdicts[ta.mutations[i].String()]]++
 	}
 	fmt.Printf("%s: %d mutations: %d killed, %d survived, %d not covered, %d not tested yet\n",
-		p.ImportPath, len(p.mutations), count[killed], count[survived], count[unreached], count[""])
-	for _, c := range slices.Sorted(maps.Keys(p.verdicts)) {
-		if v := p.verdicts[c]; v != killed {
+		ta.ImportPath, len(ta.mutations), count[killed], count[survived], count[unreached], count[""])
+	for _, c := range slices.Sorted(maps.Keys(ta.verdicts)) {
+		if v := ta.verdicts[c]; v != killed {
 			fmt.Printf("  %-9s %s\n", v, c)
 		}
 	}

@@ -17,8 +17,8 @@ type mutation struct {
 	description string
 }
 
-func (c *mutation) String() string {
-	return fmt.Sprintf("%s:%d:%d: %s", c.pos.Filename, c.pos.Line, c.pos.Column, c.description)
+func (m *mutation) String() string {
+	return fmt.Sprintf("%s:%d:%d: %s", m.pos.Filename, m.pos.Line, m.pos.Column, m.description)
 }
 
 // runtimeSource has the functions that mutated code calls. It is added to the package under test.
@@ -79,70 +79,70 @@ type mutator struct {
 	protected map[ast.Expr]bool // expressions that are assigned, addressed or called for effect
 }
 
-func (c *mutator) text(n ast.Node) string {
-	return string(c.source[c.fset.Position(n.Pos()).Offset:c.fset.Position(n.End()).Offset])
+func (m *mutator) text(n ast.Node) string {
+	return string(m.source[m.fset.Position(n.Pos()).Offset:m.fset.Position(n.End()).Offset])
 }
 
 // add registers a mutation of a node, and returns its number.
-func (c *mutator) add(n ast.Node, description string) int {
-	number := len(*c.mutations) + 1
-	line, _, _ := strings.Cut(c.text(n), "\n")
-	*c.mutations = append(*c.mutations, mutation{number, c.fset.Position(n.Pos()), description + ": " + line})
+func (m *mutator) add(n ast.Node, description string) int {
+	number := len(*m.mutations) + 1
+	line, _, _ := strings.Cut(m.text(n), "\n")
+	*m.mutations = append(*m.mutations, mutation{number, m.fset.Position(n.Pos()), description + ": " + line})
 	return number
 }
 
-func (c *mutator) wrap(n ast.Node, before, after string) {
-	from, to := c.fset.Position(n.Pos()).Offset, c.fset.Position(n.End()).Offset
-	c.before[from] += before
-	c.after[to] = after + c.after[to]
+func (m *mutator) wrap(n ast.Node, before, after string) {
+	from, to := m.fset.Position(n.Pos()).Offset, m.fset.Position(n.End()).Offset
+	m.before[from] += before
+	m.after[to] = after + m.after[to]
 }
 
 // visit is the callback for ast.Inspect. It skips subtrees that must not be mutated.
-func (c *mutator) visit(n ast.Node) bool {
+func (m *mutator) visit(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.GenDecl:
 		return n.Tok == token.VAR
 	case *ast.ArrayType:
 		return false // its length is a constant
 	case *ast.BlockStmt:
-		c.mutateStatements(n.List)
+		m.mutateStatements(n.List)
 	case *ast.CaseClause:
-		c.mutateStatements(n.Body)
+		m.mutateStatements(n.Body)
 	case *ast.AssignStmt:
 		for _, e := range n.Lhs {
-			c.protected[e] = true
+			m.protected[e] = true
 		}
 	case *ast.ExprStmt:
-		c.protected[n.X] = true
+		m.protected[n.X] = true
 	case *ast.DeferStmt:
-		c.protected[n.Call] = true
+		m.protected[n.Call] = true
 	case *ast.RangeStmt:
-		c.protected[n.Key], c.protected[n.Value] = true, true
+		m.protected[n.Key], m.protected[n.Value] = true, true
 	case ast.Expr:
-		v, known := c.info.Types[n]
+		v, known := m.info.Types[n]
 		if v.Value != nil || v.IsType() {
 			return false
 		}
 		if and, ok := n.(*ast.UnaryExpr); ok && and.Op == token.AND {
-			c.protected[and.X] = true
+			m.protected[and.X] = true
 		}
-		if known && !c.protected[n] {
-			c.mutateExpression(n, v.Type)
+		if known && !m.protected[n] {
+			m.mutateExpression(n, v.Type)
 		}
 	}
 	return true
 }
 
 // mutateStatements adds a mutation that skips each removable statement.
-func (c *mutator) mutateStatements(list []ast.Stmt) {
+func (m *mutator) mutateStatements(list []ast.Stmt) {
 	for _, s := range list {
 		switch s := s.(type) {
 		case *ast.ExprStmt:
-			if call, ok := s.X.(*ast.CallExpr); ok && c.text(call.Fun) == "panic" {
+			if call, ok := s.X.(*ast.CallExpr); ok && m.text(call.Fun) == "panic" {
 				continue // it may be a terminating statement
 			}
 		case *ast.AssignStmt:
-			if s.Tok == token.DEFINE || !slices.ContainsFunc(s.Lhs, func(e ast.Expr) bool { return c.text(e) != "_" }) {
+			if s.Tok == token.DEFINE || !slices.ContainsFunc(s.Lhs, func(e ast.Expr) bool { return m.text(e) != "_" }) {
 				continue
 			}
 		case *ast.IncDecStmt, *ast.DeferStmt:
@@ -153,24 +153,24 @@ func (c *mutator) mutateStatements(list []ast.Stmt) {
 		default:
 			continue
 		}
-		c.wrap(s, fmt.Sprintf("if !unitOn(%d) { ", c.add(s, "left out")), " }")
+		m.wrap(s, fmt.Sprintf("if !unitOn(%d) { ", m.add(s, "left out")), " }")
 	}
 }
 
-func (c *mutator) mutateExpression(e ast.Expr, t types.Type) {
+func (m *mutator) mutateExpression(e ast.Expr, t types.Type) {
 	basic, ok := t.(*types.Basic)
 	binary, _ := e.(*ast.BinaryExpr)
 	switch {
 	case ok && basic.Info()&types.IsBoolean != 0:
-		c.mutateCondition(e, binary)
-	case binary != nil && (binary.Op == token.ADD || binary.Op == token.SUB) && c.integerTypeName(t) != "":
-		c.wrap(e, "(", fmt.Sprintf(" + unitOff[%s](%d))", c.integerTypeName(t), c.add(e, "one more")))
+		m.mutateCondition(e, binary)
+	case binary != nil && (binary.Op == token.ADD || binary.Op == token.SUB) && m.integerTypeName(t) != "":
+		m.wrap(e, "(", fmt.Sprintf(" + unitOff[%s](%d))", m.integerTypeName(t), m.add(e, "one more")))
 	}
 }
 
 // mutateCondition adds mutations that force an expression to true or false, and move a comparison's
 // boundary. It skips &&, || and !, whose operands' mutations cover them.
-func (c *mutator) mutateCondition(e ast.Expr, binary *ast.BinaryExpr) {
+func (m *mutator) mutateCondition(e ast.Expr, binary *ast.BinaryExpr) {
 	if _, paren := e.(*ast.ParenExpr); paren {
 		return
 	}
@@ -182,23 +182,23 @@ func (c *mutator) mutateCondition(e ast.Expr, binary *ast.BinaryExpr) {
 		case token.LAND, token.LOR:
 			return
 		case token.LSS, token.GTR:
-			equal := fmt.Sprintf("(%s) == (%s)", c.text(binary.X), c.text(binary.Y))
-			c.wrap(e, "(", fmt.Sprintf(" || unitOn(%d) && %s)", c.add(e, "also if equal"), equal))
+			equal := fmt.Sprintf("(%s) == (%s)", m.text(binary.X), m.text(binary.Y))
+			m.wrap(e, "(", fmt.Sprintf(" || unitOn(%d) && %s)", m.add(e, "also if equal"), equal))
 		case token.LEQ, token.GEQ:
-			equal := fmt.Sprintf("(%s) == (%s)", c.text(binary.X), c.text(binary.Y))
-			c.wrap(e, "(", fmt.Sprintf(" && !(unitOn(%d) && %s))", c.add(e, "not if equal"), equal))
+			equal := fmt.Sprintf("(%s) == (%s)", m.text(binary.X), m.text(binary.Y))
+			m.wrap(e, "(", fmt.Sprintf(" && !(unitOn(%d) && %s))", m.add(e, "not if equal"), equal))
 		}
 	}
-	c.wrap(e, fmt.Sprintf("(unitOn(%d) || !unitOn(%d) && (", c.add(e, "always true"), c.add(e, "always false")), "))")
+	m.wrap(e, fmt.Sprintf("(unitOn(%d) || !unitOn(%d) && (", m.add(e, "always true"), m.add(e, "always false")), "))")
 }
 
 // integerTypeName returns the name of an integer type, or "" for other types and those of other
 // packages.
-func (c *mutator) integerTypeName(t types.Type) string {
+func (m *mutator) integerTypeName(t types.Type) string {
 	if b, ok := t.Underlying().(*types.Basic); !ok || b.Info()&types.IsInteger == 0 || b.Info()&types.IsUntyped != 0 {
 		return ""
 	}
-	name := types.TypeString(t, types.RelativeTo(c.pkg))
+	name := types.TypeString(t, types.RelativeTo(m.pkg))
 	if strings.ContainsAny(name, "./[") {
 		return ""
 	}
@@ -206,12 +206,12 @@ func (c *mutator) integerTypeName(t types.Type) string {
 }
 
 // apply returns the instrumented source.
-func (c *mutator) apply() []byte {
+func (m *mutator) apply() []byte {
 	var out []byte
-	for i := range len(c.source) + 1 {
-		out = append(append(out, c.after[i]...), c.before[i]...)
-		if i < len(c.source) {
-			out = append(out, c.source[i])
+	for i := range len(m.source) + 1 {
+		out = append(append(out, m.after[i]...), m.before[i]...)
+		if i < len(m.source) {
+			out = append(out, m.source[i])
 		}
 	}
 	return out

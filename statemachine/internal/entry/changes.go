@@ -98,14 +98,14 @@ func ChangesHash(hash uint64, list []Followed) uint64 {
 }
 
 // appendKeyValue appends all fields except Sub.
-func (c *Followed) appendKeyValue(b []byte) []byte {
-	b = codec.AppendString(b, c.Key)
-	b = binary.AppendVarint(b, c.Mod)
-	b = binary.AppendVarint(b, c.Number)
-	if c.Number == 0 {
+func (f *Followed) appendKeyValue(b []byte) []byte {
+	b = codec.AppendString(b, f.Key)
+	b = binary.AppendVarint(b, f.Mod)
+	b = binary.AppendVarint(b, f.Number)
+	if f.Number == 0 {
 		return b
 	}
-	b = binary.AppendVarint(b, c.Create)
-	b = binary.AppendVarint(b, c.Lease)
-	return codec.AppendString(b, c.Value)
+	b = binary.AppendVarint(b, f.Create)
+	b = binary.AppendVarint(b, f.Lease)
+	return codec.AppendString(b, f.Value)
 }

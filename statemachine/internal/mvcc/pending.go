@@ -74,49 +74,49 @@ type PendingReads struct {
 }
 
 // Len returns the number of queued reads.
-func (q *PendingReads) Len() int { return len(q.queue) }
+func (r *PendingReads) Len() int { return len(r.queue) }
 
 // Add queues a read.
-func (q *PendingReads) Add(p PendingRead) { q.queue = append(q.queue, p) }
+func (r *PendingReads) Add(p PendingRead) { r.queue = append(r.queue, p) }
 
 // LoadOrAdd completes a read now if all its values are in memory. It queues the read if they are
 // not, or if it fails.
-func (q *PendingReads) LoadOrAdd(p PendingRead) {
+func (r *PendingReads) LoadOrAdd(p PendingRead) {
 	if p.result.inMemory() {
 		err := p.load()
 		if err == nil {
 			return
 		}
 	}
-	q.Add(p)
+	r.Add(p)
 }
 
 // BelongTo reports whether the queued reads are from the same keyspace as v.
-func (q *PendingReads) BelongTo(v *View) bool {
-	return len(q.queue) == 0 || q.queue[0].result.store == v.store
+func (r *PendingReads) BelongTo(v *View) bool {
+	return len(r.queue) == 0 || r.queue[0].result.store == v.store
 }
 
 // Load completes whole reads until it has loaded about budget bytes, and reports whether more are
 // queued. It may wait for the disk. The last step returns the first error, a store.ValueError, and
 // queues the failed reads again, so that the caller can retry.
-func (q *PendingReads) Load(budget int) (more bool, err error) {
-	for budget > 0 && len(q.queue) > 0 {
-		p := q.queue[0]
-		q.queue[0] = PendingRead{}
-		q.queue = q.queue[1:]
+func (r *PendingReads) Load(budget int) (more bool, err error) {
+	for budget > 0 && len(r.queue) > 0 {
+		p := r.queue[0]
+		r.queue[0] = PendingRead{}
+		r.queue = r.queue[1:]
 		for _, v := range p.result.versions {
 			budget -= v.Size()
 		}
 		err := p.load()
 		if err != nil {
-			q.failed = append(q.failed, p)
-			q.err = cmp.Or(q.err, err)
+			r.failed = append(r.failed, p)
+			r.err = cmp.Or(r.err, err)
 		}
 	}
-	if len(q.queue) > 0 {
+	if len(r.queue) > 0 {
 		return true, nil
 	}
-	err = q.err
-	*q = PendingReads{queue: q.failed}
+	err = r.err
+	*r = PendingReads{queue: r.failed}
 	return false, err
 }

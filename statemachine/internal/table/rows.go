@@ -38,9 +38,9 @@ func newRows[T any](less func(a, b T) bool) rows[T] {
 // btreeRows implements rows with a copy-on-write B-tree.
 type btreeRows[T any] struct{ *btree.BTreeG[T] }
 
-func (t btreeRows[T]) clone() rows[T] { return btreeRows[T]{t.Copy()} }
+func (r btreeRows[T]) clone() rows[T] { return btreeRows[T]{r.Copy()} }
 
-func (t btreeRows[T]) iter() rowIterator[T] {
-	it := t.Iter()
+func (r btreeRows[T]) iter() rowIterator[T] {
+	it := r.Iter()
 	return &it
 }

@@ -118,7 +118,7 @@ func (m *Member) Receive(from port.MemberID, payload []byte) {
 
 // receive handles a message by its kind.
 func (m *Member) receive(from port.MemberID, payload []byte) error {
-	payload, history, err := wire.Unseal(payload)
+	payload, historyID, err := wire.Unseal(payload)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	case kind == wire.KindProbeResp:
 		return nil // late
 	}
-	if !m.history.Accept(from, payload, identity.HistoryID(history)) {
+	if !m.history.Accept(from, payload, identity.HistoryID(historyID)) {
 		return nil
 	}
 	m.admission.HeardFrom(from)

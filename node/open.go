@@ -35,29 +35,29 @@ func Open(config Config, ports Ports) (*Member, error) {
 		ports.ValueLane = ports.HistoryLane
 	}
 	m := newMember(config, ports)
-	found, err := ReadLog(config, ports)
+	pendingWAL, err := ReadLog(config, ports)
 	if err != nil {
 		return nil, err
 	}
 	if err := m.storage.Open(); err != nil {
-		return nil, errors.Join(err, found.Close())
+		return nil, errors.Join(err, pendingWAL.Close())
 	}
-	recovered := found.Recovered()
+	recovered := pendingWAL.Recovered()
 	if err := m.recover(recovered); err != nil {
-		return nil, errors.Join(err, m.storage.Undo(), found.Close())
+		return nil, errors.Join(err, m.storage.Undo(), pendingWAL.Close())
 	}
 	base, uninitialized := membership.BaseOf(recovered, config.KnownFormat)
 	lineage, err := m.log.RecoverLineage(recovered, uninitialized)
 	if err != nil {
-		return nil, errors.Join(err, m.storage.Undo(), found.Close())
+		return nil, errors.Join(err, m.storage.Undo(), pendingWAL.Close())
 	}
 	// All checks have passed, so the disks may now be changed.
 	if recovered.None && lineage.Exists {
 		if err := m.log.DiscardLineage(); err != nil {
-			return nil, errors.Join(err, m.storage.Undo(), found.Close())
+			return nil, errors.Join(err, m.storage.Undo(), pendingWAL.Close())
 		}
 	}
-	if err := m.log.Open(found); err != nil {
+	if err := m.log.Open(pendingWAL); err != nil {
 		return nil, errors.Join(err, m.CloseFiles())
 	}
 	if err := m.storage.Start(); err != nil {

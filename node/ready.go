@@ -273,11 +273,11 @@ func (m *Member) proposedHere(e *statemachine.Envelope) bool {
 
 // applyEnvelope applies a normal entry, and responds if it was proposed here.
 func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
-	own := m.proposedHere(e)
+	isLocal := m.proposedHere(e)
 	affectsLeases := lease.Affects(e.Requests)
 	prevRevision := m.machine.Revision()
 	forced := m.machine.Following().Forced
-	results, fresh := m.machine.Apply(index, term, e, own || affectsLeases)
+	results, fresh := m.machine.Apply(index, term, e, isLocal || affectsLeases)
 	if err := m.machine.Undecided(); err != nil {
 		m.pause.Halt(err.(*statemachine.ValueError), prevRevision)
 		return
@@ -295,7 +295,7 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	if affectsLeases && fresh {
 		m.leaseLeader.BatchApplied(e.Requests, results)
 	}
-	if own && fresh {
+	if isLocal && fresh {
 		m.proposals.Respond(e.Sequence, index, results)
 	}
 }

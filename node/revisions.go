@@ -29,16 +29,16 @@ type revisionSampler struct {
 
 type revisionSample struct {
 	revision int64
-	at       port.Instant
+	takenAt  port.Instant
 }
 
 func (s *revisionSampler) Tick(now port.Instant) {
-	if last := len(s.samples) - 1; last >= 0 && now.Sub(s.samples[last].at) < revisionSampleInterval {
+	if last := len(s.samples) - 1; last >= 0 && now.Sub(s.samples[last].takenAt) < revisionSampleInterval {
 		return
 	}
 	if len(s.samples) > maxRevisionSamples {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
 	s.samples = append(s.samples, revisionSample{s.env.Machine().Revision(), now})
-	s.oldest = Lately{s.samples[0].revision, now.Sub(s.samples[0].at)}
+	s.oldest = Lately{s.samples[0].revision, now.Sub(s.samples[0].takenAt)}
 }

@@ -15,9 +15,9 @@ const BackupFlushTimeout = shipper.FlushTimeout
 type shutdown struct {
 	env *core.Env
 	core.NopTask
-	owner    *core.Owner
-	writer   *raftlog.Log
-	handOver func(to port.MemberID)
+	owner              *core.Owner
+	log                *raftlog.Log
+	transferLeadership func(to port.MemberID)
 	// successor returns the member that should lead next, or 0.
 	successor func() port.MemberID
 	// shutDown fails pending requests, and closes the WAL.
@@ -36,30 +36,30 @@ func (s *shutdown) begin(done func()) {
 	s.owner.BeginStop()
 	s.done = done
 	if s.env.Err() != nil {
-		s.env.Later(s.closed)
+		s.env.Later(s.onWALClosed)
 		return
 	}
 	s.deadline = s.env.Now().Add(s.env.ElectionTimeout())
 	if to := s.successor(); to != 0 {
 		s.env.Log(port.Info, "transferring leadership", "to", to)
-		s.handOver(to)
+		s.transferLeadership(to)
 		return
 	}
 	s.shutDown()
 }
 
-var markHandOverFailed = mark.Rare("a stopping leader's leadership transfer times out")
+var markTransferTimedOut = mark.Rare("a stopping leader's leadership transfer times out")
 
 // Tick continues the shutdown once the leadership transfer has finished or timed out.
 func (s *shutdown) Tick(now port.Instant) {
-	if s.env.Stopping() && !s.writer.Closing() && (s.env.Role() != Leader || now >= s.deadline) {
-		markHandOverFailed.HitIf(s.env.Role() == Leader)
+	if s.env.Stopping() && !s.log.Closing() && (s.env.Role() != Leader || now >= s.deadline) {
+		markTransferTimedOut.HitIf(s.env.Role() == Leader)
 		s.shutDown()
 	}
 }
 
-// closed finishes the shutdown once the WAL is closed.
-func (s *shutdown) closed() {
+// onWALClosed finishes the shutdown once the WAL is closed.
+func (s *shutdown) onWALClosed() {
 	if s.done != nil {
 		s.flushBackup(s.done)
 		s.done = nil

@@ -47,8 +47,8 @@ var endOfTurn = []func(*Member){
 	// After publishing: tasks use the published state. Last: client requests have priority.
 	func(m *Member) {
 		index, _ := m.machine.Applied()
-		for _, d := range m.appliers {
-			d.AfterApply(index)
+		for _, applier := range m.appliers {
+			applier.AfterApply(index)
 		}
 	},
 }

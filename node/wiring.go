@@ -96,27 +96,27 @@ func (m *Member) splitPorts() {
 func newMember(config Config, ports Ports) *Member {
 	m := &Member{ports: ports}
 	m.env = core.NewOwner(config, ports.Clock, ports.Logger, ports.Follow != nil, m.stopServing)
-	c := &m.env.Env
+	env := &m.env.Env
 	m.views = state.New(m.env, &m.machine, func() { m.compactionHashes.BeforeCompaction() })
-	m.log = raftlog.New(c, &m.layers.log, &m.raft, raftlog.Hooks{
+	m.log = raftlog.New(env, &m.layers.log, &m.raft, raftlog.Hooks{
 		Deliver:  m.deliver,
 		Paused:   m.paused,
 		Snapshot: func() (*raftpb.Snapshot, error) { return m.storage.OfferSnapshot() },
-		Closed:   m.shutdown.closed,
+		Closed:   m.shutdown.onWALClosed,
 
 		FollowerFull: func(id port.MemberID) bool { return m.health.IsFull(id) },
 	})
-	m.history = membership.NewHistory(c, m.log)
+	m.history = membership.NewHistory(env, m.log)
 	m.splitPorts()
-	m.wireRequests(c)
-	m.wirePeers(c)
-	m.wireStorage(c)
-	m.wireMembership(c)
-	m.wireServices(c)
-	m.wireHealth(c)
-	m.shutdown = shutdown{env: c, owner: m.env, writer: m.log, handOver: m.raft.TransferLeadership,
+	m.wireRequests(env)
+	m.wirePeers(env)
+	m.wireStorage(env)
+	m.wireMembership(env)
+	m.wireServices(env)
+	m.wireHealth(env)
+	m.shutdown = shutdown{env: env, owner: m.env, log: m.log, transferLeadership: m.raft.TransferLeadership,
 		successor: m.handover.Successor, shutDown: m.shutDown, flushBackup: m.shipper.Flush}
-	m.revisions = revisionSampler{env: c}
+	m.revisions = revisionSampler{env: env}
 	m.tasks = m.listTasks()
 	m.appliers = m.tasks.appliers()
 	m.nextTick = m.tick
@@ -128,7 +128,7 @@ func (m *Member) paused() bool { return m.pause.Active() }
 
 func (m *Member) lowOnSpace() bool { return m.space.LowOnSpace() }
 
-func (m *Member) wireRequests(c *core.Env) {
+func (m *Member) wireRequests(env *core.Env) {
 	ports := &m.layers.request
 	hooks := &request.Hooks{
 		HasStarted: func(id port.MemberID) bool { return m.admission.HasStarted(id) },
@@ -148,15 +148,15 @@ func (m *Member) wireRequests(c *core.Env) {
 		AwaitValue:      m.AwaitValue,
 		ReadAtSource:    func(done func(*statemachine.View, error)) { m.sourceReads.Add(done) },
 	}
-	m.backlog = request.NewBacklog(c, m.log)
-	m.appender = request.NewAppender(c, hooks, &m.raft)
-	m.proposals = request.NewProposals(c, ports, hooks, m.log, m.views, m.appender, m.backlog)
-	m.reads = request.NewReads(c, ports, hooks, &m.raft, m.views, m.backlog)
+	m.backlog = request.NewBacklog(env, m.log)
+	m.appender = request.NewAppender(env, hooks, &m.raft)
+	m.proposals = request.NewProposals(env, ports, hooks, m.log, m.views, m.appender, m.backlog)
+	m.reads = request.NewReads(env, ports, hooks, &m.raft, m.views, m.backlog)
 }
 
-func (m *Member) wirePeers(c *core.Env) {
+func (m *Member) wirePeers(env *core.Env) {
 	ports := &m.layers.peer
-	m.inbox = peer.NewInbox(c, ports, &m.raft, m.log, peer.Hooks{
+	m.inbox = peer.NewInbox(env, ports, &m.raft, m.log, peer.Hooks{
 		Paused:       m.paused,
 		Backpressure: func() bool { return m.storage.Backpressure() || m.space.DiskFull() },
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
@@ -170,17 +170,17 @@ func (m *Member) wirePeers(c *core.Env) {
 		AnswerReadIndex: m.reads.AnswerReadIndex,
 		HandleReady:     m.handleReadyWithin,
 	})
-	m.outbox = peer.NewOutbox(c.Config().Limits.AppendBytes, m.sendRaft)
-	m.formats = peer.NewFormats(c, ports, m.proposals, m.history.Origin)
-	m.hints = peer.NewCommitHints(c, ports, &m.raft, m.log, m.formats)
-	m.failover = peer.NewFailover(c, &m.raft, m.handleReadyWithin)
-	m.leaderTransfers = peer.NewLeaderTransfers(c, &m.raft)
-	m.heartbeats = peer.NewHeartbeats(c)
-	m.leaderWait = peer.NewLeaderWait(c)
+	m.outbox = peer.NewOutbox(env.Config().Limits.AppendBytes, m.sendRaft)
+	m.formats = peer.NewFormats(env, ports, m.proposals, m.history.Origin)
+	m.hints = peer.NewCommitHints(env, ports, &m.raft, m.log, m.formats)
+	m.failover = peer.NewFailover(env, &m.raft, m.handleReadyWithin)
+	m.leaderTransfers = peer.NewLeaderTransfers(env, &m.raft)
+	m.heartbeats = peer.NewHeartbeats(env)
+	m.leaderWait = peer.NewLeaderWait(env)
 }
 
 // wireStorage builds the storage layer, and the integrity layer that verifies it.
-func (m *Member) wireStorage(c *core.Env) {
+func (m *Member) wireStorage(env *core.Env) {
 	hooks := storage.Hooks{
 		StepPeer:     m.inbox.Step,
 		HandleReady:  m.handleReadyWithin,
@@ -190,65 +190,65 @@ func (m *Member) wireStorage(c *core.Env) {
 		LowOnMemory:  func() bool { return m.space.LowOnMemory() },
 		ValueDamaged: func(v *statemachine.ValueError) { m.valueRepair.ReportDamage(v) },
 	}
-	m.storage = storage.New(c, &m.layers.storage, hooks, &m.raft, m.log, m.views, &m.machine)
+	m.storage = storage.New(env, &m.layers.storage, hooks, &m.raft, m.log, m.views, &m.machine)
 
 	ports := &m.layers.integrity
-	m.scrubber = integrity.NewScrubber(c, ports, m.log, m.storage)
-	m.valueRepair = integrity.NewValueRepair(c, ports, m.log, m.views, &m.machine, m.storage)
-	m.pause = integrity.NewPause(c, m.valueRepair, func(e []*raftpb.Entry, r []*raftpb.Message) {
+	m.scrubber = integrity.NewScrubber(env, ports, m.log, m.storage)
+	m.valueRepair = integrity.NewValueRepair(env, ports, m.log, m.views, &m.machine, m.storage)
+	m.pause = integrity.NewPause(env, m.valueRepair, func(e []*raftpb.Entry, r []*raftpb.Message) {
 		m.applyEntries(e, r)
 		m.views.Publish() // in the middle of a turn: see handleReadyWithin
 	})
-	m.compactionHashes = integrity.NewCompactionHashes(c, ports, m.views)
-	m.hashCheck = integrity.NewHashCheck(c, ports, m.proposals, m.compactionHashes)
+	m.compactionHashes = integrity.NewCompactionHashes(env, ports, m.views)
+	m.hashCheck = integrity.NewHashCheck(env, ports, m.proposals, m.compactionHashes)
 }
 
-func (m *Member) wireMembership(c *core.Env) {
+func (m *Member) wireMembership(env *core.Env) {
 	ports := &m.layers.membership
-	m.admission = membership.NewAdmission(c, ports, m.log, m.history, m.proposals)
-	m.changes = membership.NewChanges(c, ports, m.proposals, m.admission, m.formats.ExpectRemoval)
-	m.removal = membership.NewRemoval(c, m.admission, m.retire)
-	m.departures = membership.NewDepartures(c, ports, m.log, m.proposals, m.departed)
-	m.promotions = membership.NewPromotions(c, ports, m.changes)
-	m.startup = membership.NewStartup(c, ports, m.proposals, m.changes)
-	m.noQuorum = membership.NewQuorumWarning(c, ports, func() bool { return m.bootstrap == nil })
-	m.tokenKeys = membership.NewTokenKeys(c, ports, m.log, m.proposals)
+	m.admission = membership.NewAdmission(env, ports, m.log, m.history, m.proposals)
+	m.changes = membership.NewChanges(env, ports, m.proposals, m.admission, m.formats.ExpectRemoval)
+	m.removal = membership.NewRemoval(env, m.admission, m.retire)
+	m.departures = membership.NewDepartures(env, ports, m.log, m.proposals, m.departed)
+	m.promotions = membership.NewPromotions(env, ports, m.changes)
+	m.startup = membership.NewStartup(env, ports, m.proposals, m.changes)
+	m.noQuorum = membership.NewQuorumWarning(env, ports, func() bool { return m.bootstrap == nil })
+	m.tokenKeys = membership.NewTokenKeys(env, ports, m.log, m.proposals)
 }
 
 // wireServices builds the top layers: leases, quotas, backups and the shadow.
-func (m *Member) wireServices(c *core.Env) {
-	m.leaseClient, m.leaseLeader = lease.New(c, &m.layers.lease, m.proposals, lease.Hooks{
+func (m *Member) wireServices(env *core.Env) {
+	m.leaseClient, m.leaseLeader = lease.New(env, &m.layers.lease, m.proposals, lease.Hooks{
 		Linearize:       m.reads.Linearize,
 		ProposalsQueued: m.proposals.QueuedInTerm,
 		Revoking:        m.appender.Revoking,
 	})
 
-	m.spaceMonitor = quota.NewSpaceMonitor(c, &m.layers.quota, m.log, m.proposals, quota.Hooks{
+	m.spaceMonitor = quota.NewSpaceMonitor(env, &m.layers.quota, m.log, m.proposals, quota.Hooks{
 		Joining:        m.startup.Pending,
 		StateMemory:    func() int64 { return m.machine.Memory() },
 		ReplayBytes:    m.storage.ReplayBytes,
 		QuorumHasSpace: func() (has, known bool) { return m.health.QuorumHasSpace() },
 	})
 	m.space = m.spaceMonitor
-	m.alarmClearer = quota.NewAlarmClearer(c, m.proposals, func() bool { return m.space.KeepsAlarm() },
+	m.alarmClearer = quota.NewAlarmClearer(env, m.proposals, func() bool { return m.space.KeepsAlarm() },
 		m.storage.Transfers().Sender().Acknowledged)
-	m.autoCompactor = quota.NewAutoCompactor(c, m.proposals)
+	m.autoCompactor = quota.NewAutoCompactor(env, m.proposals)
 
 	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, LowOnSpace: m.lowOnSpace}
-	m.shipper = shipper.New(c, &m.layers.shipper, hooks, m.log, m.views, m.proposals)
+	m.shipper = shipper.New(env, &m.layers.shipper, hooks, m.log, m.views, m.proposals)
 
-	m.shadow = shadow.New(c, &m.layers.shadow, m.views, m.proposals, m.startup)
-	m.sourceReads = shadow.NewSourceReads(c, &m.layers.shadow, m.views, m.startup, m.Linearize)
+	m.shadow = shadow.New(env, &m.layers.shadow, m.views, m.proposals, m.startup)
+	m.sourceReads = shadow.NewSourceReads(env, &m.layers.shadow, m.views, m.startup, m.Linearize)
 }
 
-func (m *Member) wireHealth(c *core.Env) {
-	m.health = health.NewMonitor(c, m.network, &m.catchUpLane, health.Hooks{
+func (m *Member) wireHealth(env *core.Env) {
+	m.health = health.NewMonitor(env, m.network, &m.catchUpLane, health.Hooks{
 		WALWait:   m.log.WriteWait,
 		ReadTicks: func() int { return m.storage.ValueFiles().ReadTicks() },
 		LowOnDisk: m.spaceMonitor.LowOnDisk,
 		DiskFull:  m.spaceMonitor.DiskFull,
 	})
-	m.handover = health.NewHandover(c, m.health, &m.raft, m.log.LastIndex)
+	m.handover = health.NewHandover(env, m.health, &m.raft, m.log.LastIndex)
 }
 
 // spaceVerdict is what the quota layer has concluded about memory and disk.

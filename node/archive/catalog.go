@@ -64,9 +64,9 @@ func (c *Catalog) objectsOf(kind Kind) *[]Object {
 
 // End returns the last point of any full backup or log segment, even if it is not restorable.
 func (c *Catalog) End() (end Point) {
-	for _, list := range [][]Object{c.Bases, c.Logs} {
-		if n := len(list); n > 0 && list[n-1].Index > end.Index {
-			end = list[n-1].Point
+	for _, objects := range [][]Object{c.Bases, c.Logs} {
+		if n := len(objects); n > 0 && objects[n-1].Index > end.Index {
+			end = objects[n-1].Point
 		}
 	}
 	return end
@@ -77,8 +77,8 @@ func (c *Catalog) Stored() int64 {
 	return totalBytes(c.Bases) + totalBytes(c.Logs) + totalBytes(c.Etcds)
 }
 
-func totalBytes(list []Object) (bytes int64) {
-	for _, o := range list {
+func totalBytes(objects []Object) (bytes int64) {
+	for _, o := range objects {
 		bytes += o.Stored
 	}
 	return bytes
@@ -211,9 +211,9 @@ func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
 
 func matchAll(Object) bool { return true }
 
-func last(list []Object) (o Object) {
-	if len(list) > 0 {
-		o = list[len(list)-1]
+func last(objects []Object) (o Object) {
+	if len(objects) > 0 {
+		o = objects[len(objects)-1]
 	}
 	return o
 }

@@ -35,8 +35,8 @@ type LogWriter struct {
 }
 
 // NewLogWriter starts a segment, and writes its header.
-func NewLogWriter(to io.Writer, o Object) *LogWriter {
-	w := &LogWriter{out: bufio.NewWriter(to), object: o, next: o.First}
+func NewLogWriter(out io.Writer, o Object) *LogWriter {
+	w := &LogWriter{out: bufio.NewWriter(out), object: o, next: o.First}
 	// later writes return the error
 	_ = w.writeRecord(append([]byte(logMagic), format.Archive), []byte(o.Name()))
 	return w
@@ -83,8 +83,8 @@ func (w *LogWriter) End(stateHash uint64) error {
 
 // ReadLog calls visit for each entry of a segment, after verifying its checksum, and returns the
 // final state hash. It stops if visit fails. Corruption is reported as port.ErrGarbled.
-func ReadLog(from io.Reader, o Object, visit func(*raftpb.Entry) error) (uint64, error) {
-	r := recordReader{in: bufio.NewReader(from)}
+func ReadLog(in io.Reader, o Object, visit func(*raftpb.Entry) error) (uint64, error) {
+	r := recordReader{in: bufio.NewReader(in)}
 	if err := r.readHeader(o); err != nil {
 		return 0, err
 	}

@@ -95,8 +95,8 @@ func Parse(name string) (o Object, ok bool) {
 	// Parse errors are caught by the final comparison with Name.
 	o.Index, _ = strconv.ParseUint(parts[0], 10, 64)
 	o.Revision, _ = strconv.ParseInt(strings.TrimPrefix(parts[1], "r"), 10, 64)
-	at, _ := time.Parse(timeLayout, parts[2])
-	o.UnixMs = at.UnixMilli()
+	timestamp, _ := time.Parse(timeLayout, parts[2])
+	o.UnixMs = timestamp.UnixMilli()
 	if o.Kind == Log {
 		o.First, _ = strconv.ParseUint(strings.TrimPrefix(parts[len(parts)-1], "f"), 10, 64)
 		if o.First == 0 || o.First > o.Index {

@@ -19,11 +19,11 @@ func Prune(b port.Bucket, history string, now time.Time, retention time.Duration
 	// far in the future is removed only if an expired one follows it.
 	isRecent := func(o Object) bool { return now.Sub(o.Time()).Abs() <= retention }
 	notRecent := func(o Object) bool { return !isRecent(o) }
-	trimFuture := func(list []Object) []Object {
-		for len(list) > 0 && last(list).Time().After(now) {
-			list = list[:len(list)-1]
+	trimFuture := func(objects []Object) []Object {
+		for len(objects) > 0 && last(objects).Time().After(now) {
+			objects = objects[:len(objects)-1]
 		}
-		return list
+		return objects
 	}
 	bases, err := listObjects(b, history, Base, 0, notRecent)
 	if err == nil && len(bases) > 1 {

@@ -99,10 +99,10 @@ func (f *File) Walk(bucket func(name string) func(key, value []byte) error) erro
 // walkFrom is Walk, but skips a bucket's pages whose keys all precede from.
 func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []byte) error) error {
 	w := f.newWalker()
-	return w.visit(f.root, 0, new(keyOrder), func(at location, flags uint32, key, value []byte) error {
+	return w.visit(f.root, 0, new(keyOrder), func(loc location, flags uint32, key, value []byte) error {
 		name := string(key)
 		if flags&bucketElement == 0 || len(value) < 16 {
-			return at.errorf("%q is not a bucket", name)
+			return loc.errorf("%q is not a bucket", name)
 		}
 		row := bucket(name)
 		if row == nil {
@@ -110,9 +110,9 @@ func (f *File) walkFrom(from []byte, bucket func(name string) func(key, value []
 		}
 		w.from = from
 		defer func() { w.from = nil }()
-		return w.visitBucket(at, value, func(at location, flags uint32, key, value []byte) error {
+		return w.visitBucket(loc, value, func(loc location, flags uint32, key, value []byte) error {
 			if flags != 0 {
-				return at.errorf("unexpected bucket %q in bucket %s", key, name)
+				return loc.errorf("unexpected bucket %q in bucket %s", key, name)
 			}
 			return row(key, value)
 		})
@@ -137,13 +137,13 @@ func (f *File) rowsFrom(bucket string, from []byte, row func(key, value []byte) 
 // Last returns the last key of a bucket, or nil if it has none.
 func (f *File) Last(bucket string) (last []byte, err error) {
 	w := f.newWalker()
-	err = w.visit(f.root, 0, new(keyOrder), func(at location, _ uint32, name, value []byte) error {
+	err = w.visit(f.root, 0, new(keyOrder), func(loc location, _ uint32, name, value []byte) error {
 		if string(name) != bucket || len(value) < 16 {
 			return nil
 		}
 		w.lastOnly = true
 		defer func() { w.lastOnly = false }()
-		return w.visitBucket(at, value, func(_ location, _ uint32, key, _ []byte) error {
+		return w.visitBucket(loc, value, func(_ location, _ uint32, key, _ []byte) error {
 			last = append(last[:0], key...)
 			return nil
 		})
@@ -157,8 +157,8 @@ type location struct {
 	pageSize int64
 }
 
-func (at location) errorf(format string, args ...any) error {
-	return fmt.Errorf("%w: page %d, at byte %d: %s", ErrDamaged, at.page, int64(at.page)*at.pageSize, fmt.Sprintf(format, args...))
+func (loc location) errorf(format string, args ...any) error {
+	return fmt.Errorf("%w: page %d, at byte %d: %s", ErrDamaged, loc.page, int64(loc.page)*loc.pageSize, fmt.Sprintf(format, args...))
 }
 
 // keyOrder tracks the last visited key of a tree, to check the order.
@@ -180,22 +180,22 @@ type walker struct {
 func (f *File) newWalker() *walker { return &walker{File: f, seen: make([]uint64, f.pageCount/64+1)} }
 
 // visitBucket visits the elements of a bucket, given its value in the root.
-func (w *walker) visitBucket(at location, value []byte, f elementFunc) error {
+func (w *walker) visitBucket(loc location, value []byte, f elementFunc) error {
 	if root := binary.LittleEndian.Uint64(value); root != 0 {
 		return w.visit(root, 0, new(keyOrder), f)
 	}
-	return w.visitLeaf(at, value[16:], new(keyOrder), f)
+	return w.visitLeaf(loc, value[16:], new(keyOrder), f)
 }
 
 // elementFunc is called with the flags, key and value of a leaf element.
-type elementFunc func(at location, flags uint32, key, value []byte) error
+type elementFunc func(loc location, flags uint32, key, value []byte) error
 
 // maxDepth exceeds the depth of any valid tree.
 const maxDepth = 64
 
 // readPage reads a page and its overflow pages.
 func (w *walker) readPage(id uint64) (page []byte, err error) {
-	at := location{id, w.pageSize}
+	loc := location{id, w.pageSize}
 	if id < freelistPageID || id >= w.pageCount {
 		return nil, fmt.Errorf("%w: there is no page %d", ErrDamaged, id)
 	}
@@ -205,11 +205,11 @@ func (w *walker) readPage(id uint64) (page []byte, err error) {
 	}
 	overflow := uint64(binary.LittleEndian.Uint32(header[12:]))
 	if got := binary.LittleEndian.Uint64(header); got != id || overflow >= w.pageCount-id {
-		return nil, at.errorf("invalid page header: ID %d, overflow %d", got, overflow)
+		return nil, loc.errorf("invalid page header: ID %d, overflow %d", got, overflow)
 	}
 	for i := id; i <= id+overflow; i++ {
 		if w.seen[i/64]&(1<<(i%64)) != 0 {
-			return nil, at.errorf("page %d is referenced more than once", i)
+			return nil, loc.errorf("page %d is referenced more than once", i)
 		}
 		w.seen[i/64] |= 1 << (i % 64)
 	}
@@ -221,25 +221,25 @@ func (w *walker) readPage(id uint64) (page []byte, err error) {
 }
 
 // visit visits all elements below a page.
-func (w *walker) visit(id uint64, depth int, o *keyOrder, f elementFunc) error {
+func (w *walker) visit(id uint64, depth int, order *keyOrder, f elementFunc) error {
 	page, err := w.readPage(id)
 	if err != nil {
 		return err
 	}
-	at := location{id, w.pageSize}
+	loc := location{id, w.pageSize}
 	kind, count := binary.LittleEndian.Uint16(page[8:]), int(binary.LittleEndian.Uint16(page[10:]))
 	switch {
 	case kind == leafPage:
-		return w.visitLeaf(at, page, o, f)
+		return w.visitLeaf(loc, page, order, f)
 	case kind != branchPage || count == 0 || pageHeaderBytes+count*elementBytes > len(page) || depth == maxDepth:
-		return at.errorf("unexpected page of type %#x with %d elements", kind, count)
+		return loc.errorf("unexpected page of type %#x with %d elements", kind, count)
 	}
 	for i := range count {
 		e := page[pageHeaderBytes+i*elementBytes:]
 		if i < count-1 && (w.lastOnly || w.startsAtOrBeforeFrom(e[elementBytes:])) {
 			continue
 		}
-		if err := w.visit(binary.LittleEndian.Uint64(e[8:]), depth+1, o, f); err != nil {
+		if err := w.visit(binary.LittleEndian.Uint64(e[8:]), depth+1, order, f); err != nil {
 			return err
 		}
 	}
@@ -253,27 +253,27 @@ func (w *walker) startsAtOrBeforeFrom(e []byte) bool {
 }
 
 // visitLeaf visits the elements of a leaf.
-func (w *walker) visitLeaf(at location, page []byte, o *keyOrder, f elementFunc) error {
+func (w *walker) visitLeaf(loc location, page []byte, order *keyOrder, f elementFunc) error {
 	if len(page) < pageHeaderBytes || binary.LittleEndian.Uint16(page[8:]) != leafPage {
-		return at.errorf("expected a leaf page")
+		return loc.errorf("expected a leaf page")
 	}
 	count := int(binary.LittleEndian.Uint16(page[10:]))
 	if pageHeaderBytes+count*elementBytes > len(page) {
-		return at.errorf("%d elements do not fit in the page", count)
+		return loc.errorf("%d elements do not fit in the page", count)
 	}
 	for i := range count {
 		e := page[pageHeaderBytes+i*elementBytes:]
 		offset, keyLen, valueLen := uint64(binary.LittleEndian.Uint32(e[4:])), uint64(binary.LittleEndian.Uint32(e[8:])), uint64(binary.LittleEndian.Uint32(e[12:]))
 		if offset+keyLen+valueLen > uint64(len(e)) {
-			return at.errorf("element %d extends past the end of the page", i)
+			return loc.errorf("element %d extends past the end of the page", i)
 		}
 		k := e[offset : offset+keyLen : offset+keyLen]
-		if o.started && bytes.Compare(k, o.last) <= 0 {
-			return at.errorf("the key of element %d is out of order", i)
+		if order.started && bytes.Compare(k, order.last) <= 0 {
+			return loc.errorf("the key of element %d is out of order", i)
 		}
-		o.last = append(o.last[:0], k...)
-		o.started = true
-		if err := f(at, binary.LittleEndian.Uint32(e), k, e[offset+keyLen:offset+keyLen+valueLen:offset+keyLen+valueLen]); err != nil {
+		order.last = append(order.last[:0], k...)
+		order.started = true
+		if err := f(loc, binary.LittleEndian.Uint32(e), k, e[offset+keyLen:offset+keyLen+valueLen:offset+keyLen+valueLen]); err != nil {
 			return err
 		}
 	}

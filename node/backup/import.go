@@ -110,7 +110,7 @@ func decodeKeyRow(key, value []byte) (s statemachine.Stored, err error) {
 
 // Aside reads the metadata: everything except the keys.
 func (f *File) Aside() (*statemachine.Imported, error) {
-	a := &metadataReader{Imported: statemachine.Imported{Revision: 1, Compacted: -1}}
+	mr := &metadataReader{Imported: statemachine.Imported{Revision: 1, Compacted: -1}}
 	last, err := f.Last(keyBucket)
 	if err != nil {
 		return nil, err
@@ -120,14 +120,14 @@ func (f *File) Aside() (*statemachine.Imported, error) {
 		if err != nil {
 			return nil, err
 		}
-		a.Revision = max(1, r.Main)
+		mr.Revision = max(1, r.Main)
 	}
 	for _, b := range []struct {
 		name string
 		row  func(key, value []byte) error
 	}{
-		{metaBucket, a.readMeta}, {clusterBucket, a.readCluster}, {membersBucket, a.readMember}, {removedBucket, a.readRemoved}, {alarmBucket, a.readAlarm},
-		{leaseBucket, a.readLease}, {authBucket, a.readAuth}, {usersBucket, a.readUser}, {rolesBucket, a.readRole},
+		{metaBucket, mr.readMeta}, {clusterBucket, mr.readCluster}, {membersBucket, mr.readMember}, {removedBucket, mr.readRemoved}, {alarmBucket, mr.readAlarm},
+		{leaseBucket, mr.readLease}, {authBucket, mr.readAuth}, {usersBucket, mr.readUser}, {rolesBucket, mr.readRole},
 	} {
 		if err := f.Rows(b.name, func(key, value []byte) error {
 			if err := b.row(key, value); err != nil {
@@ -139,8 +139,8 @@ func (f *File) Aside() (*statemachine.Imported, error) {
 		}
 	}
 	// If the last changes were deletions and are compacted, no row has the current revision.
-	a.Revision = max(a.Revision, a.Compacted)
-	return &a.Imported, nil
+	mr.Revision = max(mr.Revision, mr.Compacted)
+	return &mr.Imported, nil
 }
 
 // metadataReader decodes the rows of the small buckets. It ignores unknown rows, which are

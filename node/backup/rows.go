@@ -132,9 +132,9 @@ func alarmRows(v *statemachine.View) rowIterator {
 
 func authRows(v *statemachine.View) rowIterator {
 	l := new(rowList)
-	on, revision := v.Auth()
+	authEnabled, revision := v.Auth()
 	enabled := []byte{0}
-	if on {
+	if authEnabled {
 		enabled[0] = 1
 	}
 	l.add(authEnabledRow, enabled)

@@ -63,16 +63,16 @@ func (b *pageBuilder) clear() {
 }
 
 // write encodes a page, and returns its id.
-func (p *pageWriter) write(r *pageBuilder, kind uint16, flags uint32) uint64 {
-	id, n := p.nextID, (r.size()+pageBytes-1)/pageBytes
+func (p *pageWriter) write(page *pageBuilder, kind uint16, flags uint32) uint64 {
+	id, n := p.nextID, (page.size()+pageBytes-1)/pageBytes
 	p.nextID += uint64(n)
 	if p.countOnly {
 		return id
 	}
 	end := len(p.out) + n*pageBytes
-	p.writeHeader(id, kind, len(r.elements), n-1)
-	offset := elementBytes * len(r.elements) // of the key, relative to its element
-	for _, e := range r.elements {
+	p.writeHeader(id, kind, len(page.elements), n-1)
+	offset := elementBytes * len(page.elements) // of the key, relative to its element
+	for _, e := range page.elements {
 		if kind == leafPage {
 			p.out = binary.LittleEndian.AppendUint32(p.out, flags)
 			p.out = binary.LittleEndian.AppendUint32(p.out, uint32(offset))
@@ -85,7 +85,7 @@ func (p *pageWriter) write(r *pageBuilder, kind uint16, flags uint32) uint64 {
 		}
 		offset += e.keyLen + e.valueLen - elementBytes
 	}
-	p.out = append(p.out, r.data...)
+	p.out = append(p.out, page.data...)
 	p.padTo(end)
 	return id
 }

@@ -101,16 +101,16 @@ func (w *Writer) Next(n int) []byte {
 			return nil
 		}
 	}
-	part := w.pages.out[w.consumed:]
-	if len(part) == 0 {
+	chunk := w.pages.out[w.consumed:]
+	if len(chunk) == 0 {
 		w.done = true
 		return w.sum.Sum(nil)
 	}
-	part = part[:min(n, len(part))]
-	w.consumed += len(part)
-	_, _ = w.sum.Write(part) // never fails
-	w.sent += int64(len(part))
-	return part
+	chunk = chunk[:min(n, len(chunk))]
+	w.consumed += len(chunk)
+	_, _ = w.sum.Write(chunk) // never fails
+	w.sent += int64(len(chunk))
+	return chunk
 }
 
 // writeHeaderPages writes the meta, freelist and root pages.

@@ -77,15 +77,15 @@ func (c *comparison) expectedFlag() string {
 
 // formatMembers formats members for a message.
 func formatMembers(members []*pb.Member) string {
-	var list []string
+	var entries []string
 	for _, m := range members {
 		name := m.GetName()
 		if name == "" {
 			name = "(not started)"
 		}
-		list = append(list, name+"="+strings.Join(m.GetPeerURLs(), ","))
+		entries = append(entries, name+"="+strings.Join(m.GetPeerURLs(), ","))
 	}
-	return strings.Join(list, " ")
+	return strings.Join(entries, " ")
 }
 
 // Misled diagnoses a bootstrap that cannot succeed, by querying the other initial members. It

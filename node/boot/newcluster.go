@@ -30,20 +30,20 @@ type Recovery struct {
 func Recover(m Machine, dir *datadir.Dir, opts Recovery) (result offline.Recovered, err error) {
 	data := Data(m, dir.Path(), opts.WALDir, dir.LogPath(), dir.SnapshotPath(), opts.Logger)
 	data.Means = opts.Means
-	var fresh *datadir.Fresh
+	var staged *datadir.Fresh
 	result, err = data.Recover(opts.Refounding, OthersAt(m, opts.Others), func() (to node.Ports, err error) {
-		if fresh, err = dir.Fresh(true); err == nil {
-			to = node.Ports{WALDisk: m.Disk(fresh.Log), SnapshotDisk: m.Disk(fresh.Snapshots)}
+		if staged, err = dir.Fresh(true); err == nil {
+			to = node.Ports{WALDisk: m.Disk(staged.Log), SnapshotDisk: m.Disk(staged.Snapshots)}
 		}
 		return to, err
 	})
 	if err == nil && dir.FormatRaised() {
-		err = wal.Rename(m.Disk(fresh.Log))
+		err = wal.Rename(m.Disk(staged.Log))
 	}
 	if err != nil {
 		return result, err
 	}
-	if err := WriteIdentity(m, fresh.Notes, Identity{Self: result.Member, Cluster: result.Cluster}); err != nil {
+	if err := WriteIdentity(m, staged.Notes, Identity{Self: result.Member, Cluster: result.Cluster}); err != nil {
 		return result, err
 	}
 	result.Aside, err = dir.Exchange(fmt.Sprintf("cluster-%x", result.Before))

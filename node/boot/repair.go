@@ -227,9 +227,9 @@ func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) re
 		st.cluster = verdict.cluster
 		st.Lost = true
 	}
-	if founders, err := s.Founders(); st.ownID == 0 && !s.JoinExisting && err == nil {
-		st.ownID = founders.Self
-		st.cluster = founders.Cluster
+	if initial, err := s.Founders(); st.ownID == 0 && !s.JoinExisting && err == nil {
+		st.ownID = initial.Self
+		st.cluster = initial.Cluster
 	}
 	return st
 }
@@ -310,7 +310,7 @@ func (st *repairState) movedMembers() (ids []port.MemberID) {
 // requestReplacement tries the peers that have responded, until one replaces old. It returns the
 // new member, or else each peer's refusal. An error fails the start.
 func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *Identity, refusals, err error) {
-	remains, err := s.remains(st)
+	remains, err := s.remainingHistory(st)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -345,8 +345,8 @@ func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *I
 	return nil, refusals, nil
 }
 
-// remains returns the history whose entries the data directory may hold.
-func (s *Start) remains(st *repairState) (identity.Remains, error) {
+// remainingHistory returns the history whose entries the data directory may hold.
+func (s *Start) remainingHistory(st *repairState) (identity.Remains, error) {
 	if st.Disk == identity.Empty {
 		return identity.Remains{}, nil
 	}
@@ -435,17 +435,17 @@ func (s *Start) handleMissingWALDir(err error) error {
 
 // resetDataDir gives the data directory to the new member, and keeps the old data in it.
 func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
-	fresh, err := s.Dir.Fresh(false)
+	staged, err := s.Dir.Fresh(false)
 	if err != nil {
 		return err
 	}
-	if err := WriteIdentity(s.Machine, fresh.Notes, *ident); err != nil {
+	if err := WriteIdentity(s.Machine, staged.Notes, *ident); err != nil {
 		return err
 	}
 	// a truncated file would apply to any member
 	if s.Machine.Exists(s.metadataPath(offline.CorruptName)) {
 		text := fmt.Sprintf(corruptText, uint64(old))
-		if err := datadir.WriteNote(s.Machine, filepath.Join(fresh.Notes, offline.CorruptName), text); err != nil {
+		if err := datadir.WriteNote(s.Machine, filepath.Join(staged.Notes, offline.CorruptName), text); err != nil {
 			return err
 		}
 	}

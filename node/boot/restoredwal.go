@@ -21,7 +21,7 @@ func (s *Start) defaultWALPath() string {
 // hasRestoredWAL reports whether the data directory has the WAL of a restored member that has never
 // run, and --wal-dir has none.
 func (s *Start) hasRestoredWAL() bool {
-	if _, taken := datadir.FindLog(s.Machine, s.WALDir); s.WALDir == "" || taken {
+	if _, hasWAL := datadir.FindLog(s.Machine, s.WALDir); s.WALDir == "" || hasWAL {
 		return false
 	}
 	// A restore writes incarnation 1. So does a new member's first run, but that has a history.

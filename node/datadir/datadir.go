@@ -97,14 +97,14 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	if err = errors.Join(err, fsys.refuseEtcdWAL(o.WALDir)); err != nil {
 		return nil, err
 	}
-	log, err := fsys.locateWAL(path, o.WALDir, l)
+	walPath, err := fsys.locateWAL(path, o.WALDir, l)
 	if err != nil {
 		return nil, err
 	}
 	if err := fsys.MakeDir(path); err != nil {
 		return nil, err
 	}
-	d := &Dir{files: fsys, path: path, walPath: log, walDir: o.WALDir, isNew: l.isNew, stored: l.format}
+	d := &Dir{files: fsys, path: path, walPath: walPath, walDir: o.WALDir, isNew: l.isNew, stored: l.format}
 	d.legacyLayout.Store(l.legacy)
 	defer func() {
 		if err != nil {
@@ -121,7 +121,7 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	d.wanted = formatFile{Number: memberDirFormat, WAL: walInside, Recorded: true, Lived: true}
 	if l.legacy {
 		d.wanted.Number = legacyFormat
-	} else if l.format.Number == renamedFilesFormat || fsys.containsMatch(log, isSegment) {
+	} else if l.format.Number == renamedFilesFormat || fsys.containsMatch(walPath, isSegment) {
 		d.wanted.Number = renamedFilesFormat
 		if !l.hasFormat { // FORMAT was lost
 			d.stored.Number = renamedFilesFormat
@@ -332,9 +332,9 @@ func ForgetWALPlace(base Files, path, walDir string) error {
 		l.format.WAL = walOutside
 		err = errors.Join(fsys.RemoveAll(filepath.Join(path, MemberName, LogName)), fsys.MakeDir(walDir))
 	}
-	notes := FindNotes(base, path)
-	if err := errors.Join(err, fsys.MakeDir(notes)); err != nil {
+	metadataDir := FindNotes(base, path)
+	if err := errors.Join(err, fsys.MakeDir(metadataDir)); err != nil {
 		return err
 	}
-	return fsys.writeFormat(notes, l.format)
+	return fsys.writeFormat(metadataDir, l.format)
 }

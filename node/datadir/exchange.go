@@ -58,13 +58,13 @@ type Fresh struct{ Notes, Log, Snapshots string }
 // lived is the value of Dir.Lived for the new data.
 func (d *Dir) Fresh(hasRun bool) (*Fresh, error) {
 	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, legacyLayout: d.Beside()}
-	log, _ := e.walPaths()
-	for _, dir := range []string{e.path(""), log} {
+	walPath, _ := e.walPaths()
+	for _, dir := range []string{e.path(""), walPath} {
 		if err := d.files.RemoveAll(dir); err != nil {
 			return nil, err
 		}
 	}
-	for _, dir := range []string{log, e.path(SnapshotName)} {
+	for _, dir := range []string{walPath, e.path(SnapshotName)} {
 		if err := d.files.MakeDir(dir); err != nil {
 			return nil, err
 		}
@@ -74,7 +74,7 @@ func (d *Dir) Fresh(hasRun bool) (*Fresh, error) {
 	if err := d.files.writeFormat(e.path(""), format); err != nil {
 		return nil, err
 	}
-	return &Fresh{Notes: e.path(""), Log: log, Snapshots: e.path(SnapshotName)}, nil
+	return &Fresh{Notes: e.path(""), Log: walPath, Snapshots: e.path(SnapshotName)}, nil
 }
 
 // Exchange replaces the directory's data with the staged data, which must be durable. It moves the
@@ -133,15 +133,15 @@ func (e *exchange) finish() error {
 	if err := e.swap(e.path(SnapshotName), filepath.Join(e.dir, MemberName, SnapshotName), filepath.Join(e.dir, e.backupName, MemberName, SnapshotName)); err != nil {
 		return err
 	}
-	if err := e.swapLog(); err != nil {
+	if err := e.swapWAL(); err != nil {
 		return err
 	}
 	if old := filepath.Join(e.dir, e.backupName); e.fsys.Exists(filepath.Join(old, MemberName)) {
-		var oldLog string
+		var oldWALDir string
 		if e.walDir != "" && e.fsys.Exists(filepath.Join(e.walDir, e.backupName)) {
-			oldLog = filepath.Join(e.walDir, e.backupName)
+			oldWALDir = filepath.Join(e.walDir, e.backupName)
 		}
-		if err := e.fsys.ensureGuards(old, oldLog, false); err != nil {
+		if err := e.fsys.ensureGuards(old, oldWALDir, false); err != nil {
 			return err
 		}
 	}
@@ -168,8 +168,8 @@ func (e *exchange) replaceFile(name string) error {
 	return e.fsys.Move(e.path(name), target)
 }
 
-// swapLog moves the new WAL into place. The old one may be directly in walDir.
-func (e *exchange) swapLog() error {
+// swapWAL moves the new WAL into place. The old one may be directly in walDir.
+func (e *exchange) swapWAL() error {
 	from, to := e.walPaths()
 	if !e.fsys.Exists(from) {
 		return nil

@@ -97,9 +97,9 @@ func (h *Home) Own() Place { return h.dir }
 func (h *Home) Keep(dirs []Place) { h.required = dirs }
 
 // Close ends all waiting. If lost is not nil, blocked and later operations fail with it.
-func (h *Home) Close(lost error) {
+func (h *Home) Close(err error) {
 	h.closed = true
-	h.lastErr = lost
+	h.lastErr = err
 	h.required = nil
 }
 
@@ -143,11 +143,11 @@ func (h *Home) Found(err error) (closed bool, _ error) {
 }
 
 func checkPaths(dirs []Place, files []OpenFile) error {
-	for _, p := range dirs {
-		if p == nil {
+	for _, dir := range dirs {
+		if dir == nil {
 			continue
 		}
-		switch p.Holds() {
+		switch dir.Holds() {
 		case Nothing:
 			return ErrMissing
 		case Another:

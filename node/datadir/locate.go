@@ -20,18 +20,18 @@ type Places struct {
 // errors of Open, and ErrUnfinished.
 func Look(base Files, path, walDir string) (p Places, err error) {
 	fsys := files{base}
-	found, err := fsys.readLayout(path, false)
+	l, err := fsys.readLayout(path, false)
 	if err != nil {
 		return p, err
 	}
-	if found.isNew {
+	if l.isNew {
 		return p, Used(fsys, path)
 	}
-	if fsys.Exists((&exchange{dir: path, legacyLayout: found.legacy}).path(readyName)) {
+	if fsys.Exists((&exchange{dir: path, legacyLayout: l.legacy}).path(readyName)) {
 		return p, fmt.Errorf("%s: %w", path, ErrUnfinished)
 	}
-	p.Log, err = fsys.locateWAL(path, walDir, found)
+	p.Log, err = fsys.locateWAL(path, walDir, l)
 	p.Snapshots = filepath.Join(path, MemberName, SnapshotName)
-	p.Lived = found.format.Lived
+	p.Lived = l.format.Lived
 	return p, err
 }

@@ -21,11 +21,11 @@ func appendChecksum(text string) string {
 
 // stripChecksum returns the text without its checksum. ok is false if that is missing or wrong.
 func stripChecksum(raw string) (text string, ok bool) {
-	at := strings.LastIndexByte(strings.TrimSuffix(raw, "\n"), '\n') + 1
-	if appendChecksum(raw[:at]) != raw {
+	lastLineStart := strings.LastIndexByte(strings.TrimSuffix(raw, "\n"), '\n') + 1
+	if appendChecksum(raw[:lastLineStart]) != raw {
 		return raw, false
 	}
-	return raw[:at], true
+	return raw[:lastLineStart], true
 }
 
 // WriteNote writes a metadata file with a checksum, atomically and durably.

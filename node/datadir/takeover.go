@@ -74,9 +74,9 @@ func TakeOver(base Files, path, walDir string, write func(*Dir) error) ([]string
 
 // trySwap tests whether etcd's directories can be swapped, before anything is written. A symlink or
 // mount point would move aside with them, and the data would leave its intended disk.
-func (fsys files) trySwap(tmp, member string, logInside bool) error {
+func (fsys files) trySwap(tmp, member string, walIsInside bool) error {
 	dirs := []string{member, filepath.Join(member, snapName)}
-	if logInside {
+	if walIsInside {
 		dirs = append(dirs, filepath.Join(member, LogName))
 	}
 	if i := slices.IndexFunc(dirs, func(dir string) bool { return !fsys.isDir(dir) }); i >= 0 {
@@ -126,13 +126,13 @@ func (fsys files) prepareTakeover(tmp, walDir string, write func(*Dir) error) (e
 	if err := fsys.Write(filepath.Join(tmp, "README"), etcdBackupReadme); err != nil || walDir == "" {
 		return err
 	}
-	log := filepath.Join(walDir, LogName)
-	if fsys.Exists(log) { // from an interrupted attempt, or from detcd before a restore
-		if err := fsys.Move(log, fsys.unusedName(log+"-before")); err != nil {
+	walPath := filepath.Join(walDir, LogName)
+	if fsys.Exists(walPath) { // from an interrupted attempt, or from detcd before a restore
+		if err := fsys.Move(walPath, fsys.unusedName(walPath+"-before")); err != nil {
 			return err
 		}
 	}
-	return fsys.Move(d.LogPath(), log)
+	return fsys.Move(d.LogPath(), walPath)
 }
 
 // finishTakeover moves etcd's files aside if a takeover has completed its swap, and returns their

@@ -74,7 +74,7 @@ func (s *sourceSnapshot) checkRevision(revision int64, want uint64) error {
 	case err != nil && !errors.Is(err, errRetry):
 		return err
 	case hash != want:
-		return errRestored(revision)
+		return restoredError(revision)
 	}
 	return nil
 }

@@ -74,22 +74,22 @@ type errHashMismatch string
 func (e errHashMismatch) Error() string { return string(e) }
 
 // compare compares the hashes at the shadow's revision.
-func (l *Leader) compare(step uint64, end func(error)) {
+func (l *Leader) compare(step uint64, finish func(error)) {
 	v := l.Acquire()
 	f := v.Following()
 	revision := v.Revision()
-	b := &hashVote{Leader: l, step: step, revision: revision, voters: l.hashEndpoints(),
+	voting := &hashVote{Leader: l, step: step, revision: revision, voters: l.hashEndpoints(),
 		promoting: f.Phase.Promoting(),
 		pollAll:   f.Phase.Promoting() || f.Equal == 0 || f.Promotion.Dissent != ""}
-	b.done = func(err error) {
+	voting.done = func(err error) {
 		if !errors.As(err, new(errCancel)) {
 			l.compareErr = err
 		}
-		end(err)
+		finish(err)
 	}
 	if v.Keys() == 0 { // etcd's hash would cover rows that its compaction has not removed yet
 		v.Release()
-		b.poll(0, func(endpoint string, vote func(error)) { l.checkEmpty(endpoint, revision, vote) })
+		voting.poll(0, func(endpoint string, vote func(error)) { l.checkEmpty(endpoint, revision, vote) })
 		return
 	}
 	var shadowHash uint32
@@ -113,7 +113,7 @@ func (l *Leader) compare(step uint64, end func(error)) {
 	l.Lane.Run(func() { shadowHash, compacted, err = v.HashKVBumped(revision, bumped) }, func() {
 		v.Release()
 		if !l.closed {
-			then(b.done, func() { b.poll(0, check) })(err)
+			then(voting.done, func() { voting.poll(0, check) })(err)
 		}
 	})
 }

@@ -29,9 +29,9 @@ type fetchBackoff struct {
 
 // fetchSnapshot downloads a snapshot, and reads its metadata. next must close it, and report the
 // outcome.
-func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sourceSnapshot, func(error))) {
+func (l *Leader) fetchSnapshot(endpoint string, finish func(error), next func(*sourceSnapshot, func(error))) {
 	if b := l.backoff; b.failures > 0 && l.Now() < b.retryAt {
-		end(b.err)
+		finish(b.err)
 		return
 	}
 	done := func(err error) {
@@ -40,7 +40,7 @@ func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sour
 		if err != nil {
 			l.backoff = fetchBackoff{n + 1, err, l.Now().Add(l.Look / 4 << min(n, 10))}
 		}
-		end(err)
+		finish(err)
 	}
 	fail := func(err error) {
 		if !l.closed {
@@ -88,8 +88,8 @@ type copier struct {
 	done func(error)
 	// from is the next row to read.
 	from statemachine.Revision
-	// stale are keys of an unfinished copy that the source has since deleted and compacted.
-	stale []string
+	// staleKeys are keys of an unfinished copy that the source has since deleted and compacted.
+	staleKeys []string
 	// asEvents is set if the rows continue a complete copy.
 	asEvents bool
 }
@@ -162,8 +162,8 @@ func (c *copier) findStale(v *statemachine.View) error {
 	if err != nil && !errors.Is(err, errRetry) {
 		return err
 	}
-	c.stale = slices.Sorted(maps.Keys(keys))
-	markStaleKeys.HitIf(len(c.stale) > 0)
+	c.staleKeys = slices.Sorted(maps.Keys(keys))
+	markStaleKeys.HitIf(len(c.staleKeys) > 0)
 	return nil
 }
 
@@ -196,11 +196,11 @@ func (c *copier) deleteStale() {
 	if c.from.Main == main {
 		sub = c.from.Sub
 	}
-	for i, key := range c.stale {
+	for i, key := range c.staleKeys {
 		c.queue = append(c.queue, statemachine.Followed{
 			KeyValue: statemachine.KeyValue{Key: []byte(key), Mod: main}, Sub: sub + int64(i)})
 	}
-	c.stale = nil
+	c.staleKeys = nil
 }
 
 // next proposes a batch, reads more rows, or ends the copy.

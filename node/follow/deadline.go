@@ -27,10 +27,10 @@ type deadline struct {
 
 func newDeadline(f *statemachine.Following, now port.Instant) deadline {
 	return deadline{phase: f.Phase, renewals: f.Promotion.Renewals, freezeBy: now, observedAt: now,
-		expiresAt: now.Add(deadlineOf(f))}
+		expiresAt: now.Add(promotionTimeout(f))}
 }
 
-func deadlineOf(f *statemachine.Following) time.Duration {
+func promotionTimeout(f *statemachine.Following) time.Duration {
 	return cmp.Or(time.Duration(f.Promotion.DeadlineMs)*time.Millisecond, fixedDeadline)
 }
 
@@ -38,7 +38,7 @@ func deadlineOf(f *statemachine.Following) time.Duration {
 func (d *deadline) observe(f *statemachine.Following, now port.Instant) {
 	began := f.Phase.Promoting() && !d.phase.Promoting()
 	if began || f.Promotion.Renewals != d.renewals && now < d.expiresAt {
-		d.expiresAt = now.Add(deadlineOf(f))
+		d.expiresAt = now.Add(promotionTimeout(f))
 		d.freezeBy = d.expiresAt
 		if f.Promotion.DeadlineMs > 0 {
 			d.freezeBy = min(d.expiresAt, d.observedAt.Add(freezeWindow))

@@ -126,15 +126,15 @@ func (p *proof) extend() {
 	if !p.isValid() {
 		return
 	}
-	var seen []port.Instant
+	var downTimes []port.Instant
 	for _, m := range p.state().Source.Members {
-		if at, down := p.isDown(p.member(m)); down && slices.Contains(p.voters, m.ID) {
-			seen = append(seen, at)
+		if observedAt, down := p.isDown(p.member(m)); down && slices.Contains(p.voters, m.ID) {
+			downTimes = append(downTimes, observedAt)
 		}
 	}
-	if needed := (len(p.voters) + 1) / 2; len(seen) >= needed {
-		slices.Sort(seen)
-		p.verifiedAt = max(p.verifiedAt, seen[len(seen)-needed])
+	if needed := (len(p.voters) + 1) / 2; len(downTimes) >= needed {
+		slices.Sort(downTimes)
+		p.verifiedAt = max(p.verifiedAt, downTimes[len(downTimes)-needed])
 	}
 }
 

@@ -203,18 +203,18 @@ func (l *Leader) runIfDue(id int, interval time.Duration, round asyncFunc) {
 		return
 	}
 	t.busy = true
-	end := func(error) { t.busy, t.due = false, l.Now().Add(interval) }
+	reschedule := func(error) { t.busy, t.due = false, l.Now().Add(interval) }
 	round(func(err error) {
 		var diverged errDiverged
 		t.lastError = ""
 		switch {
 		case errors.As(err, &diverged):
-			l.propose(&statemachine.Follow{Kind: statemachine.FollowStop, Text: string(diverged)}, end)
+			l.propose(&statemachine.Follow{Kind: statemachine.FollowStop, Text: string(diverged)}, reschedule)
 			return
 		case err != nil && !errors.Is(err, errRetry):
 			t.lastError = err.Error()
 		}
-		end(nil)
+		reschedule(nil)
 	})
 }
 
@@ -251,13 +251,13 @@ func (l *Leader) reportErrors(done func(error)) {
 		lastError = cmp.Or(lastError, l.tasks[id].lastError)
 	}
 	// While the source is down, the endpoints are tried in turn, and each yields a different error.
-	awaiting := f.Phase >= statemachine.Frozen
+	awaitingStop := f.Phase >= statemachine.Frozen
 	repeated := lastError != "" && f.Trouble != "" && slices.Contains(l.reported, lastError)
-	if lastError == f.Trouble || repeated && !awaiting {
+	if lastError == f.Trouble || repeated && !awaitingStop {
 		done(nil)
 		return
 	}
-	if lastError == "" || awaiting {
+	if lastError == "" || awaitingStop {
 		l.reported = nil
 	} else {
 		l.reported = append(l.reported[max(0, len(l.reported)-maxReportedErrors):], lastError)

@@ -40,19 +40,19 @@ func (c *client) fetchVersions(done func(error)) {
 func (c *client) fetchVersionsOf(
 	members []statemachine.SourceMember, firstErr error, done func(error),
 ) {
-	missing := c.requireVersions()
+	versionErr := c.requireVersions()
 	i := slices.IndexFunc(members, func(m statemachine.SourceMember) bool {
 		return m.Endpoint != "" && c.statuses[m.Endpoint] == nil
 	})
 	switch {
-	case missing != nil && i >= 0:
+	case versionErr != nil && i >= 0:
 		call(c, members[i].Endpoint, &pb.StatusRequest{}, func(_ *pb.StatusResponse, err error) {
 			c.fetchVersionsOf(members[i+1:], cmp.Or(firstErr, err), done)
 		})
-	case missing != nil && firstErr != nil:
-		done(fmt.Errorf("%w (%w)", missing, firstErr))
+	case versionErr != nil && firstErr != nil:
+		done(fmt.Errorf("%w (%w)", versionErr, firstErr))
 	default:
-		done(missing)
+		done(versionErr)
 	}
 }
 
@@ -71,7 +71,7 @@ func (c *client) requireVersions() (err error) {
 }
 
 // alarmsOf separates a promotion's alarm, which names no member, from the others.
-func alarmsOf(r *pb.StatusResponse) (freeze bool, others []pb.AlarmType) {
+func alarmsOf(r *pb.StatusResponse) (hasFreezeAlarm bool, others []pb.AlarmType) {
 	for _, text := range r.GetErrors() {
 		switch {
 		case strings.Contains(text, pb.AlarmType_NOSPACE.String()):
@@ -80,10 +80,10 @@ func alarmsOf(r *pb.StatusResponse) (freeze bool, others []pb.AlarmType) {
 		case strings.Contains(text, "memberID") && !strings.Contains(text, "memberID:0 "):
 			others = append(others, pb.AlarmType_CORRUPT)
 		default:
-			freeze = true
+			hasFreezeAlarm = true
 		}
 	}
-	return freeze, others
+	return hasFreezeAlarm, others
 }
 
 func describeMember(m statemachine.SourceMember) string {

@@ -118,9 +118,9 @@ func (p *proof) pendingStops() (reasons []string, asOf port.Instant) {
 	asOf = p.now()
 	for _, member := range p.state().Source.Members {
 		m := p.member(member)
-		switch at, down := p.isDown(m); {
+		switch observedAt, down := p.isDown(m); {
 		case down && (m.stream == nil || m.attested):
-			asOf = min(asOf, at)
+			asOf = min(asOf, observedAt)
 		case down:
 			reasons = append(reasons, describeMember(member)+" is shutting down")
 		case p.isSilent(m):

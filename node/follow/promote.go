@@ -41,7 +41,7 @@ type errCancel string
 func (e errCancel) Error() string { return string(e) }
 
 // promote runs one round of a promotion, or of its cancellation.
-func (l *Leader) promote(end func(error)) {
+func (l *Leader) promote(finish func(error)) {
 	f := l.state()
 	step := f.Step
 	if l.step != step {
@@ -50,10 +50,10 @@ func (l *Leader) promote(end func(error)) {
 	}
 	done := func(err error) {
 		if errors.As(err, new(errCancel)) {
-			l.cancel(step, err.Error(), end)
+			l.cancel(step, err.Error(), finish)
 			return
 		}
-		end(err)
+		finish(err)
 	}
 	switch f.Phase {
 	case statemachine.Thawing:

@@ -48,9 +48,9 @@ var markWatchStalled = mark.Rare("a shadow's watch stalls while the source advan
 
 // closeStalledWatches closes watches that hang, as on a partitioned member.
 func (l *Leader) closeStalledWatches() {
-	for _, a := range l.compactionProbes {
-		if l.closed || l.Now().Sub(a.startedAt) > port.SourcePatience {
-			a.feed.Close()
+	for _, probe := range l.compactionProbes {
+		if l.closed || l.Now().Sub(probe.startedAt) > port.SourcePatience {
+			probe.feed.Close()
 		}
 	}
 	switch {
@@ -72,14 +72,14 @@ func (l *Leader) closeStalledWatches() {
 // replicate opens a watch, copies a snapshot if needed, and then proposes events until an error
 // occurs. The watch is opened first, so that it does not fall behind during the copy.
 func (l *Leader) replicate(done func(error)) {
-	end := func(err error) {
+	finish := func(err error) {
 		l.closeWatch()
 		done(err)
 	}
-	l.survey(then(end, func() {
+	l.survey(then(finish, func() {
 		endpoint := l.endpoint()
-		l.fetchHead(endpoint, end, func(head int64) {
-			l.fetchCompactRevision(endpoint, then(end, func() { l.startWatch(endpoint, head, end) }))
+		l.fetchHead(endpoint, finish, func(head int64) {
+			l.fetchCompactRevision(endpoint, then(finish, func() { l.startWatch(endpoint, head, finish) }))
 		})
 	}))
 }
@@ -116,10 +116,10 @@ func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
 	feed := l.feed
 	consume := func() {
 		v := l.View()
-		p := &watchReplicator{Leader: l, feed: feed, done: done, startRevision: v.Revision(), catchUpRevision: l.head,
+		replicator := &watchReplicator{Leader: l, feed: feed, done: done, startRevision: v.Revision(), catchUpRevision: l.head,
 			overlaps: from <= v.Revision() && v.Revision() > v.CompactRevision(),
 			wantHash: v.Following().LastHash, batcher: batcher{after: v.Revision()}}
-		p.next()
+		replicator.next()
 	}
 	switch {
 	case needsCopy:
@@ -228,11 +228,11 @@ func (w *watchReplicator) handleResponse(r *pb.WatchResponse) error {
 
 func changeFromEvent(e *mvccpb.Event) statemachine.Followed {
 	kv := e.GetKv()
-	f := statemachine.KeyValue{Key: kv.GetKey(), Mod: kv.GetModRevision()}
+	change := statemachine.KeyValue{Key: kv.GetKey(), Mod: kv.GetModRevision()}
 	if e.GetType() == mvccpb.Event_PUT {
-		f.Create, f.Number, f.Lease, f.Value = kv.GetCreateRevision(), kv.GetVersion(), kv.GetLease(), kv.GetValue()
+		change.Create, change.Number, change.Lease, change.Value = kv.GetCreateRevision(), kv.GetVersion(), kv.GetLease(), kv.GetValue()
 	}
-	return statemachine.Followed{KeyValue: f}
+	return statemachine.Followed{KeyValue: change}
 }
 
 // checkOverlap checks that the source still has the shadow's last revision. A compaction at that
@@ -250,10 +250,10 @@ func (w *watchReplicator) checkOverlap() error {
 	case !mismatchedBefore:
 		return errRetry
 	}
-	return errRestored(w.startRevision)
+	return restoredError(w.startRevision)
 }
 
-func errRestored(revision int64) error {
+func restoredError(revision int64) error {
 	return errDiverged(fmt.Sprintf("the source no longer matches the shadow at revision %d: "+
 		"it was restored", revision))
 }

@@ -178,7 +178,7 @@ func (l *Leader) fetchCompactRevision(endpoint string, done func(error)) {
 		l.compactionProbes = append(l.compactionProbes, compactionProbe{feed, l.Now()})
 		feed.Next(func(responses []*pb.WatchResponse, err error) {
 			feed.Close()
-			l.compactionProbes = slices.DeleteFunc(l.compactionProbes, func(a compactionProbe) bool { return a.feed == feed })
+			l.compactionProbes = slices.DeleteFunc(l.compactionProbes, func(probe compactionProbe) bool { return probe.feed == feed })
 			switch {
 			case l.closed:
 			case err != nil:

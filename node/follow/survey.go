@@ -19,7 +19,7 @@ func (l *Leader) survey(done func(error)) {
 // removed member's address may hang.
 func (l *Leader) fetchStatuses(done func(map[string]*pb.StatusResponse, error)) {
 	statuses := map[string]*pb.StatusResponse{} // never iterated
-	missing := func(m statemachine.SourceMember) bool {
+	isMissing := func(m statemachine.SourceMember) bool {
 		return statuses[m.Endpoint].GetHeader().GetMemberId() != m.ID
 	}
 	pending := len(l.Endpoints)
@@ -36,7 +36,7 @@ func (l *Leader) fetchStatuses(done func(map[string]*pb.StatusResponse, error)) 
 			case errors.As(err, new(errDiverged)):
 				pending = 0
 				done(nil, err)
-			case pending == 0, len(members) > 0 && !slices.ContainsFunc(members, missing):
+			case pending == 0, len(members) > 0 && !slices.ContainsFunc(members, isMissing):
 				pending = 0
 				done(statuses, nil)
 			}

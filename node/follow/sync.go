@@ -125,9 +125,9 @@ func (l *Leader) syncUsersIfDue(step uint64, done func(error)) {
 	if counter, ok := l.Source.(interface{ Logins() uint64 }); ok {
 		logins = counter.Logins()
 	}
-	enabled := logins != l.loginsAtUserSync && !l.state().Users.Enabled
+	newlyEnabled := logins != l.loginsAtUserSync && !l.state().Users.Enabled
 	backlogNext := l.feed == nil && l.farBehind()
-	if backlogNext || !enabled && l.Now().Sub(l.usersSyncedAt) < l.Compare {
+	if backlogNext || !newlyEnabled && l.Now().Sub(l.usersSyncedAt) < l.Compare {
 		done(nil)
 		return
 	}
@@ -189,14 +189,14 @@ func usersMarkOf(enabled bool, revision uint64) statemachine.UsersMark {
 	return statemachine.UsersMark{Enabled: enabled, Revision: max(1, revision)}
 }
 
-func (l *Leader) proposeUsers(step uint64, a statemachine.ImportedAuth, done func(error)) {
+func (l *Leader) proposeUsers(step uint64, auth statemachine.ImportedAuth, done func(error)) {
 	l.usersSyncedAt = l.Now()
-	a.Revision, a.TokenKey = max(1, a.Revision), []byte(l.TokenKey())
-	if usersMarkOf(a.Enabled, a.Revision) == l.state().Users {
+	auth.Revision, auth.TokenKey = max(1, auth.Revision), []byte(l.TokenKey())
+	if usersMarkOf(auth.Enabled, auth.Revision) == l.state().Users {
 		done(nil)
 		return
 	}
-	l.Logger.Log(port.Info, "copying the source's users and roles", "users", len(a.Users),
-		"roles", len(a.Roles), "authentication", a.Enabled)
-	l.propose(&statemachine.Follow{Kind: statemachine.FollowUsers, Step: step, Auth: a}, done)
+	l.Logger.Log(port.Info, "copying the source's users and roles", "users", len(auth.Users),
+		"roles", len(auth.Roles), "authentication", auth.Enabled)
+	l.propose(&statemachine.Follow{Kind: statemachine.FollowUsers, Step: step, Auth: auth}, done)
 }

@@ -71,7 +71,7 @@ var markLoadCheckpointed = mark.New("a new leader resumes a lease from its check
 // remaining TTL according to the log, plus extend, which compensates for the time without a leader.
 func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func(func(statemachine.Lease) bool)) {
 	l.leases = make(map[int64]*lease, n)
-	l.expiries.list, l.checkpoints.list = make([]*lease, 0, n), make([]*lease, 0, n)
+	l.expiries.items, l.checkpoints.items = make([]*lease, 0, n), make([]*lease, 0, n)
 	var slab []lease // one allocation for many
 	leases(func(s statemachine.Lease) bool {
 		if len(slab) == 0 {
@@ -92,8 +92,8 @@ func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func
 		e.deadline = deadlineAfter(now, remaining).Add(extend)
 		l.leases[e.id] = e
 		l.expiries.append(e, e.deadline)
-		if at, ok := l.nextCheckpoint(e, now); ok {
-			l.checkpoints.append(e, at)
+		if due, ok := l.nextCheckpoint(e, now); ok {
+			l.checkpoints.append(e, due)
 		}
 		return true
 	})
@@ -150,11 +150,11 @@ type End struct {
 
 // Ends returns all deadlines in arbitrary order. It takes O(n) time.
 func (l *Lessor) Ends() []End {
-	all := make([]End, len(l.expiries.list))
-	for i, e := range l.expiries.list {
-		all[i] = End{e.id, e.deadline}
+	deadlines := make([]End, len(l.expiries.items))
+	for i, e := range l.expiries.items {
+		deadlines[i] = End{e.id, e.deadline}
 	}
-	return all
+	return deadlines
 }
 
 // Renewal is the result of Renew.
@@ -190,7 +190,7 @@ func (l *Lessor) Renew(now port.Instant, id int64) (ttl int64, r Renewal) {
 	e.deadline = deadlineAfter(now, e.ttl)
 	// The heap may visit a lease too early, but never too late. A renewal shortens a lease that was
 	// extended beyond its TTL.
-	if e.deadline < e.expirySlot.at {
+	if e.deadline < e.expirySlot.due {
 		markRenewExtended.Hit()
 		l.expiries.put(e, e.deadline)
 	}
@@ -257,13 +257,13 @@ var (
 // Expired returns up to limit leases whose deadline has passed, in deadline order, and marks them
 // as expiring. Each is returned again after Options.Retry, unless it is dropped. A lease for which
 // busy returns true is skipped until then.
-func (l *Lessor) Expired(now port.Instant, limit int, busy func(id int64) bool) (ids []int64) {
-	for visits := 0; visits < maxVisits && len(ids) < limit && len(l.expiries.list) > 0; visits++ {
-		e := l.expiries.list[0]
-		if e.expirySlot.at > now {
+func (l *Lessor) Expired(now port.Instant, limit int, skip func(id int64) bool) (ids []int64) {
+	for visits := 0; visits < maxVisits && len(ids) < limit && len(l.expiries.items) > 0; visits++ {
+		e := l.expiries.items[0]
+		if e.expirySlot.due > now {
 			break
 		}
-		if !e.expiring && e.expirySlot.at != e.expiry() { // renewed or held
+		if !e.expiring && e.expirySlot.due != e.expiry() { // renewed or held
 			l.expiries.put(e, e.expiry())
 			continue
 		}
@@ -273,7 +273,7 @@ func (l *Lessor) Expired(now port.Instant, limit int, busy func(id int64) bool) 
 			l.checkpoints.remove(e)
 		}
 		l.expiries.put(e, now.Add(l.options.Retry))
-		if busy(e.id) {
+		if skip(e.id) {
 			markExpiryWaits.Hit()
 			continue
 		}
@@ -291,12 +291,12 @@ type Checkpoint struct {
 // Checkpoints returns up to limit due checkpoints, oldest first, for the caller to propose. If one
 // is lost, the next one replaces it.
 func (l *Lessor) Checkpoints(now port.Instant, limit int) (due []Checkpoint) {
-	for visits := 0; visits < maxVisits && len(due) < limit && len(l.checkpoints.list) > 0; visits++ {
-		e := l.checkpoints.list[0]
-		if e.checkpointSlot.at > now {
+	for visits := 0; visits < maxVisits && len(due) < limit && len(l.checkpoints.items) > 0; visits++ {
+		e := l.checkpoints.items[0]
+		if e.checkpointSlot.due > now {
 			break
 		}
-		if e.checkpointSlot.at != e.checkpointAt { // renewed
+		if e.checkpointSlot.due != e.checkpointAt { // renewed
 			l.checkpoints.put(e, e.checkpointAt)
 			continue
 		}
@@ -327,12 +327,12 @@ func (l *Lessor) nextCheckpoint(e *lease, now port.Instant) (port.Instant, bool)
 }
 
 func (l *Lessor) scheduleCheckpoint(e *lease, now port.Instant) {
-	at, ok := l.nextCheckpoint(e, now)
+	due, ok := l.nextCheckpoint(e, now)
 	switch {
 	case !ok:
 		l.checkpoints.remove(e)
 	case !e.checkpointSlot.queued():
-		l.checkpoints.put(e, at)
+		l.checkpoints.put(e, due)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 // slot is a lease's position in one of the heaps.
 type slot struct {
-	at port.Instant
+	due port.Instant
 	// position is the index in the heap plus one, or 0 if the lease is not queued.
 	position int
 }
@@ -17,22 +17,22 @@ func (s *slot) queued() bool { return s.position > 0 }
 
 // queue is a heap of leases by (instant, id). The id makes the order independent of insertion.
 type queue struct {
-	list []*lease
-	slot func(*lease) *slot
+	items []*lease
+	slot  func(*lease) *slot
 }
 
 var _ heap.Interface = (*queue)(nil)
 
 // append adds a lease without restoring the heap order. heap.Init must follow.
-func (q *queue) append(e *lease, at port.Instant) {
-	q.slot(e).at = at
+func (q *queue) append(e *lease, due port.Instant) {
+	q.slot(e).due = due
 	q.Push(e)
 }
 
 // put adds a lease, or moves it.
-func (q *queue) put(e *lease, at port.Instant) {
+func (q *queue) put(e *lease, due port.Instant) {
 	s := q.slot(e)
-	s.at = at
+	s.due = due
 	if s.queued() {
 		heap.Fix(q, s.position-1)
 		return
@@ -48,33 +48,33 @@ func (q *queue) remove(e *lease) {
 }
 
 // Len implements heap.Interface.
-func (q *queue) Len() int { return len(q.list) }
+func (q *queue) Len() int { return len(q.items) }
 
 // Less implements heap.Interface.
 func (q *queue) Less(i, j int) bool {
-	a, b := q.slot(q.list[i]), q.slot(q.list[j])
-	return a.at < b.at || a.at == b.at && q.list[i].id < q.list[j].id
+	a, b := q.slot(q.items[i]), q.slot(q.items[j])
+	return a.due < b.due || a.due == b.due && q.items[i].id < q.items[j].id
 }
 
 // Swap implements heap.Interface.
 func (q *queue) Swap(i, j int) {
-	q.list[i], q.list[j] = q.list[j], q.list[i]
-	q.slot(q.list[i]).position, q.slot(q.list[j]).position = i+1, j+1
+	q.items[i], q.items[j] = q.items[j], q.items[i]
+	q.slot(q.items[i]).position, q.slot(q.items[j]).position = i+1, j+1
 }
 
 // Push implements heap.Interface.
 func (q *queue) Push(x any) {
 	e := x.(*lease)
-	q.list = append(q.list, e)
-	q.slot(e).position = len(q.list)
+	q.items = append(q.items, e)
+	q.slot(e).position = len(q.items)
 }
 
 // Pop implements heap.Interface.
 func (q *queue) Pop() any {
-	n := len(q.list) - 1
-	e := q.list[n]
-	q.list[n] = nil
-	q.list = q.list[:n]
+	n := len(q.items) - 1
+	e := q.items[n]
+	q.items[n] = nil
+	q.items = q.items[:n]
 	q.slot(e).position = 0
 	return e
 }

@@ -53,8 +53,8 @@ type Link struct {
 	outbound  outboundConn
 	inbound   []inboundConn // newest last
 
-	// dialling is set while a dial to dialURL is in progress.
-	dialling bool
+	// dialing is set while a dial to dialURL is in progress.
+	dialing  bool
 	dialURL  string
 	attempts int
 	nextDial port.Instant // earliest time of the next dial
@@ -117,9 +117,9 @@ func (l *Link) SetURLs(now port.Instant, urls []string) {
 
 // URLs returns the peer's advertised URLs.
 func (l *Link) URLs() (urls []string) {
-	for _, p := range l.addresses {
-		if p.url != "" {
-			urls = append(urls, p.url)
+	for _, addr := range l.addresses {
+		if addr.url != "" {
+			urls = append(urls, addr.url)
 		}
 	}
 	return urls
@@ -139,12 +139,12 @@ func (l *Link) findAddress(url string) *address {
 // indefinitely.
 func (l *Link) Dial(now port.Instant) (url string, wait time.Duration, ok bool) {
 	switch {
-	case l.dialling, l.outbound.conn != 0 && l.findAddress(l.outbound.url) != nil:
+	case l.dialing, l.outbound.conn != 0 && l.findAddress(l.outbound.url) != nil:
 		return "", 0, false
 	case now < l.nextDial:
 		return "", l.nextDial.Sub(now), false
 	}
-	l.dialling = true
+	l.dialing = true
 	l.dialURL = l.addresses[l.attempts%len(l.addresses)].url
 	l.attempts++
 	return l.dialURL, 0, true
@@ -157,7 +157,7 @@ func (l *Link) Greeted(now port.Instant, c Conn, responder port.MemberID) (redun
 		l.Failed(now, SomebodyElse)
 		return c
 	}
-	l.dialling = false
+	l.dialing = false
 	addr := l.findAddress(l.dialURL)
 	if addr == nil && l.outbound.conn != 0 {
 		l.nextDial = now // the address is no longer advertised, and a connection exists
@@ -176,7 +176,7 @@ func (l *Link) Greeted(now port.Instant, c Conn, responder port.MemberID) (redun
 
 // Failed records a failed dial.
 func (l *Link) Failed(now port.Instant, reason Failure) {
-	l.dialling = false
+	l.dialing = false
 	if addr := l.findAddress(l.dialURL); addr != nil { // ignore failures at former addresses
 		l.liveness.recordFailure(now, reason)
 		addr.lastFailure = reason
@@ -218,7 +218,7 @@ func (l *Link) Ended(now port.Instant, c Conn) {
 		l.lastBorrowedAt = 0
 		l.backOff(now)
 	}
-	l.inbound = slices.DeleteFunc(l.inbound, func(t inboundConn) bool { return t.conn == c })
+	l.inbound = slices.DeleteFunc(l.inbound, func(in inboundConn) bool { return in.conn == c })
 	if l.sendConn == c {
 		l.sendConn = 0
 	}
@@ -237,9 +237,9 @@ var (
 func (l *Link) selectSendConn(now port.Instant) {
 	conn := l.outbound.conn
 	if conn == 0 && l.mayBorrow() {
-		for _, t := range l.inbound {
-			if t.duplex {
-				conn = t.conn
+		for _, in := range l.inbound {
+			if in.duplex {
+				conn = in.conn
 			}
 		}
 	}
@@ -253,8 +253,8 @@ func (l *Link) selectSendConn(now port.Instant) {
 // mayBorrow reports whether the peer is unreachable at all its addresses. An untried address keeps
 // the current decision.
 func (l *Link) mayBorrow() bool {
-	for _, p := range l.addresses {
-		if !p.lastFailure.allowsBorrowing() && (p.lastFailure != 0 || !l.Borrows()) {
+	for _, addr := range l.addresses {
+		if !addr.lastFailure.allowsBorrowing() && (addr.lastFailure != 0 || !l.Borrows()) {
 			return false
 		}
 	}

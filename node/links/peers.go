@@ -33,36 +33,36 @@ type knownPeer struct {
 func NewPeers(s Self) *Peers { return &Peers{self: s} }
 
 func (p *Peers) find(id port.MemberID) int {
-	return slices.IndexFunc(p.known, func(a knownPeer) bool { return a.id == id })
+	return slices.IndexFunc(p.known, func(known knownPeer) bool { return known.id == id })
 }
 
 // Set replaces the member list. The caller closes the links and connections of the dropped peers.
 // For each current peer, it updates the existing link (Link.SetURLs) or creates one.
-func (p *Peers) Set(list []port.Peer) (dropped []port.MemberID, current []port.Peer) {
+func (p *Peers) Set(members []port.Peer) (dropped []port.MemberID, current []port.Peer) {
 	p.initialized = true
 	p.removed = nil
-	for _, q := range list {
-		if q.Removed {
-			p.removed = append(p.removed, q.ID)
+	for _, peer := range members {
+		if peer.Removed {
+			p.removed = append(p.removed, peer.ID)
 		}
 	}
-	p.known = slices.DeleteFunc(p.known, func(a knownPeer) bool {
-		listed := slices.ContainsFunc(list, func(q port.Peer) bool { return q.ID == a.id })
-		if (listed || a.unlisted) && !p.wasRemoved(a.id) {
+	p.known = slices.DeleteFunc(p.known, func(known knownPeer) bool {
+		listed := slices.ContainsFunc(members, func(peer port.Peer) bool { return peer.ID == known.id })
+		if (listed || known.unlisted) && !p.wasRemoved(known.id) {
 			return false
 		}
-		dropped = append(dropped, a.id)
+		dropped = append(dropped, known.id)
 		return true
 	})
-	for _, q := range list {
-		if q.ID == p.self.ID || q.Removed {
+	for _, peer := range members {
+		if peer.ID == p.self.ID || peer.Removed {
 			continue
 		}
-		current = append(current, q)
-		if i := p.find(q.ID); i >= 0 {
+		current = append(current, peer)
+		if i := p.find(peer.ID); i >= 0 {
 			p.known[i].unlisted = false
 		} else {
-			p.known = append(p.known, knownPeer{id: q.ID})
+			p.known = append(p.known, knownPeer{id: peer.ID})
 		}
 	}
 	return dropped, current
@@ -112,8 +112,8 @@ func (p *Peers) Meet(id port.MemberID) bool {
 		return true // Set, or another connection, came first
 	}
 	unlisted := 0
-	for _, a := range p.known {
-		if a.unlisted {
+	for _, known := range p.known {
+		if known.unlisted {
 			unlisted++
 		}
 	}

@@ -52,7 +52,7 @@ func (i *Intact) Others() []statemachine.MemberInfo {
 
 // InitialCluster returns the --initial-cluster value for all members. name is the owner's --name.
 func (i *Intact) InitialCluster(name string) string {
-	var all []string
+	var entries []string
 	for _, m := range i.salvage.Members {
 		// an unstarted member has no name; any will do
 		memberName := cmp.Or(m.Name, fmt.Sprintf("member-%x", m.ID))
@@ -60,10 +60,10 @@ func (i *Intact) InitialCluster(name string) string {
 			memberName = name
 		}
 		for _, u := range m.PeerURLs {
-			all = append(all, memberName+"="+u)
+			entries = append(entries, memberName+"="+u)
 		}
 	}
-	return shellQuote(strings.Join(all, ","))
+	return shellQuote(strings.Join(entries, ","))
 }
 
 // newDir returns the target directory of restoreCommand.

@@ -75,14 +75,14 @@ func (e *UnreachableError) Error() string {
 }
 
 // compareToTarget returns -1, 0 or 1 if p is before, at or after the target m.
-func compareToTarget(m Moment, p archive.Point) int {
+func compareToTarget(target Moment, p archive.Point) int {
 	switch {
-	case m.Revision != 0:
-		return cmp.Compare(p.Revision, m.Revision)
-	case !m.Time.IsZero():
-		return cmp.Compare(p.UnixMs, m.Time.UnixMilli())
+	case target.Revision != 0:
+		return cmp.Compare(p.Revision, target.Revision)
+	case !target.Time.IsZero():
+		return cmp.Compare(p.UnixMs, target.Time.UnixMilli())
 	}
-	return cmp.Compare(p.Index, m.Index)
+	return cmp.Compare(p.Index, target.Index)
 }
 
 // StateAt rebuilds the state at a recovery target, with large values in outside, and returns the
@@ -91,17 +91,17 @@ func compareToTarget(m Moment, p archive.Point) int {
 //
 // It starts from the last full backup before the target. If an object is bad, it tries others with
 // the same entries. It never falls back to an earlier target, but returns an UnreachableError.
-func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachine.Machine,
+func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statemachine.Machine,
 	archive.Point, error) {
-	if at == (Moment{}) {
-		at.Index = s.Catalog.End().Index
+	if target == (Moment{}) {
+		target.Index = s.Catalog.End().Index
 	}
-	if after, regressed := s.crossings(at); regressed {
-		return nil, archive.Point{}, ambiguousTargetError(at, after)
+	if after, regressed := s.crossings(target); regressed {
+		return nil, archive.Point{}, ambiguousTargetError(target, after)
 	}
 	var bad []*ObjectError
 	for catalog := s.Catalog; ; catalog = catalog.Without(bad[len(bad)-1].Object) {
-		base, unreachable := findFullBackup(catalog, at)
+		base, unreachable := findFullBackup(catalog, target)
 		if unreachable != nil {
 			unreachable.Bad = bad
 			return nil, archive.Point{}, unreachable
@@ -111,19 +111,19 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 		}
 		r, err := s.load(base, outside)
 		if err == nil {
-			err = r.replay(catalog.Chain(base.Index), at)
+			err = r.replay(catalog.Chain(base.Index), target)
 		}
 		if err == nil && r.mismatch != nil {
 			err = r.mismatch
 			// The full backup may be wrong. Try only one other, as each costs a whole replay.
-			if _, unreachable := findFullBackup(catalog.Without(base), at); unreachable == nil && len(bad) == 0 {
+			if _, unreachable := findFullBackup(catalog.Without(base), target); unreachable == nil && len(bad) == 0 {
 				err = &ObjectError{base, errors.New("this object, or the log after it, yields a " +
 					"state that differs from the leader's")}
 			}
 		}
 		var objectErr *ObjectError
 		if err == nil {
-			return r.machine, r.point(), r.checkServed(at)
+			return r.machine, r.point(), r.checkServed(target)
 		} else if !errors.As(err, &objectErr) {
 			return nil, archive.Point{}, err
 		}
@@ -135,26 +135,26 @@ func (s *Shipped) StateAt(at Moment, outside statemachine.Outside) (*statemachin
 }
 
 // crossings calls Catalog.Crossings for a target. An entry index is never ambiguous.
-func (s *Shipped) crossings(at Moment) (after []archive.Point, regressed bool) {
+func (s *Shipped) crossings(target Moment) (after []archive.Point, regressed bool) {
 	switch {
-	case at.Revision != 0:
+	case target.Revision != 0:
 		revision := func(p archive.Point) int64 { return p.Revision }
-		return s.Catalog.Crossings(revision, at.Revision, 0)
-	case !at.Time.IsZero():
+		return s.Catalog.Crossings(revision, target.Revision, 0)
+	case !target.Time.IsZero():
 		unixMs := func(p archive.Point) int64 { return p.UnixMs }
-		return s.Catalog.Crossings(unixMs, at.Time.UnixMilli(), archive.SkewMostMs)
+		return s.Catalog.Crossings(unixMs, target.Time.UnixMilli(), archive.SkewMostMs)
 	}
 	return nil, false
 }
 
 // ambiguousTargetError reports a target on which members disagree, and lists the candidate points.
-func ambiguousTargetError(at Moment, after []archive.Point) error {
+func ambiguousTargetError(target Moment, after []archive.Point) error {
 	cause := "clock"
-	if at.Revision != 0 {
+	if target.Revision != 0 {
 		cause = "state"
 	}
 	text := fmt.Sprintf("a member's %s was wrong, so %v cannot be located in the backups: use "+
-		"--to-entry", cause, at)
+		"--to-entry", cause, target)
 	for _, p := range after {
 		text += fmt.Sprintf(". One member reached it after %v", p)
 	}
@@ -162,16 +162,16 @@ func ambiguousTargetError(at Moment, after []archive.Point) error {
 }
 
 // findFullBackup returns the last full backup from which the target can be reached.
-func findFullBackup(c *archive.Catalog, at Moment) (base archive.Object, unreachable *UnreachableError) {
-	unreachable = &UnreachableError{Wanted: at}
+func findFullBackup(c *archive.Catalog, target Moment) (base archive.Object, unreachable *UnreachableError) {
+	unreachable = &UnreachableError{Wanted: target}
 	for _, span := range slices.Backward(c.Spans()) {
 		switch {
-		case compareToTarget(at, span.From) > 0:
+		case compareToTarget(target, span.From) > 0:
 			unreachable.After = span.From
-		case compareToTarget(at, span.To) >= 0:
+		case compareToTarget(target, span.To) >= 0:
 			base = span.Bases[0]
 			for _, b := range span.Bases[1:] {
-				if compareToTarget(at, b.Point) > 0 {
+				if compareToTarget(target, b.Point) > 0 {
 					break
 				}
 				base = b
@@ -237,29 +237,29 @@ func (r *backupReplay) point() archive.Point {
 }
 
 // checkServed rejects a target at which a shadow had no client-visible state.
-func (r *backupReplay) checkServed(at Moment) error {
+func (r *backupReplay) checkServed(target Moment) error {
 	switch f := r.machine.Following(); {
 	case f.Phase == statemachine.Copying:
 		return fmt.Errorf("at %v the cluster was a shadow that had not finished copying its "+
-			"source: choose a later restore point", at)
-	case at.Revision != 0 && r.machine.Revision() != at.Revision:
-		return fmt.Errorf("a forced promotion skipped %v: use --to-revision %d or %d", at,
+			"source: choose a later restore point", target)
+	case target.Revision != 0 && r.machine.Revision() != target.Revision:
+		return fmt.Errorf("a forced promotion skipped %v: use --to-revision %d or %d", target,
 			f.Final, r.machine.Revision())
 	}
 	return nil
 }
 
 // replay applies the chain's entries up to the target, which the chain must cover.
-func (r *backupReplay) replay(chain []archive.Object, at Moment) error {
-	if compareToTarget(at, r.point()) == 0 {
+func (r *backupReplay) replay(chain []archive.Object, target Moment) error {
+	if compareToTarget(target, r.point()) == 0 {
 		return nil
 	}
 	for _, o := range chain {
-		err := r.read(o, func(in io.Reader) error { return r.replayObject(in, o, at) })
+		err := r.read(o, func(in io.Reader) error { return r.replayObject(in, o, target) })
 		if errors.Is(err, errTargetReached) {
 			return nil
 		}
-		if err != nil || compareToTarget(at, o.Point) >= 0 {
+		if err != nil || compareToTarget(target, o.Point) >= 0 {
 			return err
 		}
 	}
@@ -268,7 +268,7 @@ func (r *backupReplay) replay(chain []archive.Object, at Moment) error {
 
 // replayObject applies the new entries of one segment. It returns errTargetReached if the target is
 // within it.
-func (r *backupReplay) replayObject(in io.Reader, o archive.Object, at Moment) error {
+func (r *backupReplay) replayObject(in io.Reader, o archive.Object, target Moment) error {
 	hash, err := archive.ReadLog(in, o, func(e *raftpb.Entry) error {
 		index, term := r.machine.Applied()
 		switch {
@@ -277,42 +277,42 @@ func (r *backupReplay) replayObject(in io.Reader, o archive.Object, at Moment) e
 		case e.GetTerm() < term:
 			return fmt.Errorf("%w: entry %d belongs to a different Raft log",
 				port.ErrGarbled, e.GetIndex())
-		case at.Time.IsZero() && compareToTarget(at, r.point()) >= 0:
+		case target.Time.IsZero() && compareToTarget(target, r.point()) >= 0:
 			return errTargetReached
 		}
-		return r.apply(e, o, at)
+		return r.apply(e, o, target)
 	})
 	if err != nil {
 		return err
 	}
 	// A target revision may exclude some requests of the last entry.
-	partial := at.Revision != 0 && r.machine.Revision() >= at.Revision
-	if own := r.machine.StateHash(); hash == own {
+	partial := target.Revision != 0 && r.machine.Revision() >= target.Revision
+	if replayed := r.machine.StateHash(); hash == replayed {
 		r.mismatch = nil
 	} else if !partial && r.mismatch == nil {
 		r.mismatch = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
-			"but replay yields %016x", port.ErrGarbled, hash, own)}
+			"but replay yields %016x", port.ErrGarbled, hash, replayed)}
 	}
 	return nil
 }
 
-func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, at Moment) error {
+func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, target Moment) error {
 	envelope, err := decodeEntry(e, format.Newest)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
 	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
-		if !at.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(at.Time) {
+		if !target.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(target.Time) {
 			// The entry is dated after its upload, and either clock may be wrong.
 			if envelope.UnixMs-object.UnixMs > archive.SkewMostMs {
-				after, _ := r.crossings(at)
-				return ambiguousTargetError(at, append([]archive.Point{r.point()}, after...))
+				after, _ := r.crossings(target)
+				return ambiguousTargetError(target, append([]archive.Point{r.point()}, after...))
 			}
 			return errTargetReached
 		}
 		r.unixMs = envelope.UnixMs
 	}
-	if err := applyDecoded(r.machine, e, envelope, cmp.Or(at.Revision, math.MaxInt64)); err != nil {
+	if err := applyDecoded(r.machine, e, envelope, cmp.Or(target.Revision, math.MaxInt64)); err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
 	return r.reclaimer.shrink(r.machine)
@@ -320,8 +320,8 @@ func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, at Moment) 
 
 // Begin restores the state at a target as a new cluster's initial state. It also returns the point
 // reached in the old cluster.
-func (s *Shipped) Begin(at Moment, b Beginning) (*statemachine.Machine, archive.Point, error) {
-	machine, point, err := s.StateAt(at, b.Outside)
+func (s *Shipped) Begin(target Moment, b Beginning) (*statemachine.Machine, archive.Point, error) {
+	machine, point, err := s.StateAt(target, b.Outside)
 	if err == nil {
 		b.Refound(machine)
 	}

@@ -33,16 +33,16 @@ type Replayed struct {
 func (s *Shipped) Verify(means Means) (Replayed, error) {
 	v := verifier{Shipped: s, valid: s.Catalog, visited: map[archive.Object]bool{},
 		matched: map[archive.Object]bool{}}
-	tool, err := newReplayer(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
+	re, err := newReplayer(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
 	for i := 0; err == nil && i < len(s.Catalog.Bases); i++ {
-		err = v.replayFrom(tool, s.Catalog.Bases[i:])
+		err = v.replayFrom(re, s.Catalog.Bases[i:])
 	}
 	// The log after a bad full backup is replayed from the previous one, as a restore would.
 	for good := v.valid.Bases; err == nil && len(good) > 0; good = good[1:] {
 		later := s.Catalog.Bases[slices.Index(s.Catalog.Bases, good[0])+1:]
 		if len(later) > 0 && !slices.Contains(good, later[0]) {
 			v.reached = node.StateMark{}
-			err = v.replayFrom(tool, good)
+			err = v.replayFrom(re, good)
 		}
 	}
 	for _, o := range slices.Concat(s.Catalog.Logs, s.Catalog.Etcds) {
@@ -107,8 +107,8 @@ func (v *verifier) recordIfBad(err error) error {
 }
 
 // replayFrom replays from bases[0] to bases[1]. Only one state is in memory at a time.
-func (v *verifier) replayFrom(tool *replayer, bases []archive.Object) error {
-	outside, free, err := tool.scratchValues()
+func (v *verifier) replayFrom(re *replayer, bases []archive.Object) error {
+	outside, free, err := re.scratchValues()
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func (v Versus) String() string {
 type Others struct {
 	Paths []string
 	// Find opens the WAL of one path, and returns its directory.
-	Find func(path string) (log port.Disk, at string, err error)
+	Find func(path string) (log port.Disk, dir string, err error)
 }
 
 // compare checks that no other WAL ends after own, the end of d's WAL. identity is d's owner.
@@ -98,7 +98,7 @@ func Uncompared(members []statemachine.MemberInfo, self uint64, compared []Versu
 }
 
 // Named formats each member as its name and id.
-func Named(members []statemachine.MemberInfo) (all []string) {
+func Named(members []statemachine.MemberInfo) (names []string) {
 	for _, m := range members {
 		name := m.Name
 		if name == "" {
@@ -106,9 +106,9 @@ func Named(members []statemachine.MemberInfo) (all []string) {
 		} else if strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) }) {
 			name = strconv.Quote(name) // control characters could forge output
 		}
-		all = append(all, fmt.Sprintf("%s (%x)", name, m.ID))
+		names = append(names, fmt.Sprintf("%s (%x)", name, m.ID))
 	}
-	return all
+	return names
 }
 
 // MembersBut returns all members except id.

@@ -38,14 +38,14 @@ func Read(config node.Config, ports node.Ports, committedOnly bool) (*Holdings, 
 	if err := pendingWAL.Close(); err != nil {
 		return nil, err
 	}
-	c, all := &replayer{config: config, ports: ports}, r.recovered.Entries
+	re, all := &replayer{config: config, ports: ports}, r.recovered.Entries
 	if committedOnly {
 		r.recovered.Entries = slices.DeleteFunc(slices.Clone(all), func(e *raftpb.Entry) bool { return e.GetIndex() > r.recovered.HardState.GetCommit() })
 	}
-	r.replay, err = c.replayLog(r.recovered)
+	r.replay, err = re.replayLog(r.recovered)
 	if err == nil && len(r.recovered.Entries) < len(all) && hasSingleVoter(r.machine.Members()) {
 		for _, e := range all[len(r.recovered.Entries):] {
-			if err = c.config.CheckReadable([]*raftpb.Entry{e}); err == nil {
+			if err = re.config.CheckReadable([]*raftpb.Entry{e}); err == nil {
 				err = r.apply(e, math.MaxInt64)
 			}
 			if err != nil {

@@ -34,12 +34,12 @@ var errTargetReached = errors.New("there")
 // StateAt rebuilds the state at an earlier point in time, without modifying the disks. If the
 // member is running, StateAt may fail because files are removed, and succeed on a retry. It uses
 // the disks and Scratch of ports, and KnownFormat and Limits of config.
-func StateAt(config node.Config, ports node.Ports, at Moment) (*statemachine.Machine, error) {
-	c, err := newReplayer(config, ports)
+func StateAt(config node.Config, ports node.Ports, target Moment) (*statemachine.Machine, error) {
+	re, err := newReplayer(config, ports)
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.replayTo(at)
+	r, err := re.replayTo(target)
 	if err != nil {
 		return nil, err
 	}
@@ -48,15 +48,15 @@ func StateAt(config node.Config, ports node.Ports, at Moment) (*statemachine.Mac
 
 // replayTo implements StateAt. The result has lost values only if no snapshot yields a complete
 // state.
-func (re *replayer) replayTo(at Moment) (*replay, error) {
+func (re *replayer) replayTo(target Moment) (*replay, error) {
 	snapshots, err := snapshot.List(re.ports.SnapshotDisk)
 	if err != nil {
 		return nil, err
 	}
-	if !at.Time.IsZero() {
-		at.Index, err = re.indexAtTime(at.Time, snapshots)
+	if !target.Time.IsZero() {
+		target.Index, err = re.indexAtTime(target.Time, snapshots)
 		if err != nil {
-			return nil, re.withTimelineHint(err, at.Index)
+			return nil, re.withTimelineHint(err, target.Index)
 		}
 	}
 	// Try the newest snapshot before the target first. If it or the WAL after it is damaged, an
@@ -68,7 +68,7 @@ func (re *replayer) replayTo(at Moment) (*replay, error) {
 		if re.likelyReferencesLoss(start, loss) {
 			continue
 		}
-		r, err := replayFromSnapshotTo(re, start, newestSnapshotEnd(snapshots), at)
+		r, err := replayFromSnapshotTo(re, start, newestSnapshotEnd(snapshots), target)
 		if r != nil {
 			if loss, err = r.findLostValues(); err == nil && !loss.Any() {
 				return r, nil
@@ -86,7 +86,7 @@ func (re *replayer) replayTo(at Moment) (*replay, error) {
 		}
 	}
 	if lossy != nil {
-		return replayFromSnapshotTo(re, *lossy, newestSnapshotEnd(snapshots), at)
+		return replayFromSnapshotTo(re, *lossy, newestSnapshotEnd(snapshots), target)
 	}
 	// from the start of the WAL, which is tried last
 	if last := len(errs) - 1; last >= 0 && errors.Is(errs[last], wal.ErrGone) {
@@ -94,7 +94,7 @@ func (re *replayer) replayTo(at Moment) (*replay, error) {
 			errs = []error{errors.New("the retained history begins later")}
 		}
 	}
-	return nil, fmt.Errorf("%w: %v: %w", ErrNoMoment, at, errors.Join(errs...))
+	return nil, fmt.Errorf("%w: %v: %w", ErrNoMoment, target, errors.Join(errs...))
 }
 
 // Reasons why the WAL cannot show whether entries precede a time.
@@ -189,33 +189,33 @@ var errPastEndOfWAL = errors.New("the WAL ends")
 
 // replayFromSnapshotTo replays up to the target from a snapshot, or from the start of the WAL if
 // start is zero. It returns nil if the snapshot is after the target.
-func replayFromSnapshotTo(c *replayer, start snapshot.Info, newest wal.LogEnd, at Moment) (r *replay, err error) {
+func replayFromSnapshotTo(re *replayer, start snapshot.Info, newest wal.LogEnd, target Moment) (r *replay, err error) {
 	until := int64(math.MaxInt64)
-	if at.Revision != 0 {
-		until = at.Revision
+	if target.Revision != 0 {
+		until = target.Revision
 	}
 	if start.Index > 0 {
-		if later, err := isAfterTarget(c, start, at); later || err != nil {
+		if later, err := isAfterTarget(re, start, target); later || err != nil {
 			return nil, err
 		}
-		_, err = c.snapshotIdentity(start)
+		_, err = re.snapshotIdentity(start)
 	}
 	if err == nil {
-		r, err = c.replayFrom(start)
+		r, err = re.replayFrom(start)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("load the snapshot of entry %d: %w", start.Index, c.config.ExplainOutdated(err))
+		return nil, fmt.Errorf("load the snapshot of entry %d: %w", start.Index, re.config.ExplainOutdated(err))
 	}
 	machine := r.machine
 	reached := func() bool {
 		index, term := machine.Applied()
 		bootstrapped := term > 1 // the bootstrap entries, in term 1, define the membership
-		return at.Revision != 0 && machine.Revision() == at.Revision && bootstrapped || at.Index != 0 && index == at.Index
+		return target.Revision != 0 && machine.Revision() == target.Revision && bootstrapped || target.Index != 0 && index == target.Index
 	}
 	if reached() {
 		return r, nil
 	}
-	err = wal.ReplayAfter(c.ports.WALDisk, start.Index, newest, func(e *raftpb.Entry) error {
+	err = wal.ReplayAfter(re.ports.WALDisk, start.Index, newest, func(e *raftpb.Entry) error {
 		if last, _ := machine.Applied(); e.GetIndex() != last+1 {
 			return fmt.Errorf("entries %d to %d are missing, because a snapshot from another "+
 				"member replaced them: another member's data may have them", last+1, e.GetIndex()-1)
@@ -251,10 +251,10 @@ func (re *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
 		return id, err
 	}
 	// Other WAL errors surface during the replay.
-	if log, _, _, err := wal.Whose(re.ports.WALDisk); err == nil && log != id {
+	if walOwner, _, _, err := wal.Whose(re.ports.WALDisk); err == nil && walOwner != id {
 		return id, fmt.Errorf("%w: the WAL belongs to cluster %x member %x, but %s to cluster %x "+
 			"member %x: specify the directories of the same member",
-			wal.ErrIdentity, log.Cluster, log.Member, info.Name, id.Cluster, id.Member)
+			wal.ErrIdentity, walOwner.Cluster, walOwner.Member, info.Name, id.Cluster, id.Member)
 	}
 	return id, nil
 }
@@ -270,21 +270,21 @@ func (re *replayer) likelyReferencesLoss(info snapshot.Info, loss statemachine.L
 }
 
 // isAfterTarget reports whether a snapshot is later than the recovery target.
-func isAfterTarget(c *replayer, start snapshot.Info, at Moment) (bool, error) {
-	if at.Revision == 0 {
-		return start.Index > at.Index, nil
+func isAfterTarget(re *replayer, start snapshot.Info, target Moment) (bool, error) {
+	if target.Revision == 0 {
+		return start.Index > target.Index, nil
 	}
-	r, err := snapshot.Open(c.ports.SnapshotDisk, start.Index, start.Term)
+	r, err := snapshot.Open(re.ports.SnapshotDisk, start.Index, start.Term)
 	if err != nil {
 		return false, err
 	}
-	revision, err := statemachine.SnapshotRevision(r, c.config.KnownFormat)
-	return revision > at.Revision, errors.Join(err, r.Close())
+	revision, err := statemachine.SnapshotRevision(r, re.config.KnownFormat)
+	return revision > target.Revision, errors.Join(err, r.Close())
 }
 
 // RefoundAt is Refound for an earlier state; see StateAt. The member may be running. The member and
 // cluster ids are read from the WAL, not from config.
-func RefoundAt(config node.Config, ports node.Ports, at Moment, opts Refounding, to node.Ports) (remains Remains, err error) {
+func RefoundAt(config node.Config, ports node.Ports, target Moment, opts Refounding, to node.Ports) (remains Remains, err error) {
 	id, incarnation, term, err := wal.Whose(ports.WALDisk)
 	if err != nil {
 		return remains, err
@@ -294,7 +294,7 @@ func RefoundAt(config node.Config, ports node.Ports, at Moment, opts Refounding,
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, err
 	}
-	r, err := (&replayer{config: config, ports: ports}).replayTo(at)
+	r, err := (&replayer{config: config, ports: ports}).replayTo(target)
 	if err != nil {
 		return remains, err
 	}

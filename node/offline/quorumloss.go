@@ -51,12 +51,12 @@ type replayedMember struct {
 }
 
 func (r *replayedMember) summary() Remains {
-	t := Remains{Revision: r.machine.Revision(), Members: r.machine.Members(), Committed: r.recovered.HardState.GetCommit()}
-	t.Index, t.Term = r.machine.Applied()
+	remains := Remains{Revision: r.machine.Revision(), Members: r.machine.Members(), Committed: r.recovered.HardState.GetCommit()}
+	remains.Index, remains.Term = r.machine.Applied()
 	if s := r.recovered.Snapshot; s != nil {
-		t.Committed = max(t.Committed, s.Index)
+		remains.Committed = max(remains.Committed, s.Index)
 	}
-	return t
+	return remains
 }
 
 // termGap is added to the member's highest term on recovery. The lost members may have elected
@@ -70,8 +70,8 @@ func replayMember(config node.Config, ports node.Ports) (*replayedMember, error)
 		return nil, err
 	}
 	r := &replayedMember{pendingWAL: pendingWAL, recovered: pendingWAL.Recovered()}
-	c := &replayer{config: config, ports: ports}
-	r.replay, err = c.replayLog(r.recovered)
+	re := &replayer{config: config, ports: ports}
+	r.replay, err = re.replayLog(r.recovered)
 	if err != nil {
 		return nil, errors.Join(err, pendingWAL.Close())
 	}
@@ -128,7 +128,7 @@ func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed 
 	defer r.close()
 	remains = r.summary()
 	changes := r.singleMemberChanges(uint64(config.ID), membership.NewDiskID(&config))
-	if _, member := r.machine.Member(uint64(config.ID)); !member && !r.recovered.Empty {
+	if _, isMember := r.machine.Member(uint64(config.ID)); !isMember && !r.recovered.Empty {
 		return remains, false, errors.Join(fmt.Errorf("%w: according to its WAL, which ends with "+
 			"entry %d, member %x is not in cluster %x", ErrNotAlone, remains.Index,
 			uint64(config.ID), config.ClusterID), r.pendingWAL.Close())

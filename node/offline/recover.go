@@ -27,7 +27,7 @@ func (r *Recovered) Uncompared() string {
 
 // InitialCluster is the --initial-cluster of the new cluster.
 func (r *Recovered) InitialCluster() string {
-	var list []string
+	var entries []string
 	for _, m := range r.Members {
 		self := port.MemberID(m.ID) == r.Member
 		kept := slices.IndexFunc(r.Kept, func(p node.Peer) bool { return uint64(p.ID) == m.ID })
@@ -36,11 +36,11 @@ func (r *Recovered) InitialCluster() string {
 		}
 		if self || kept >= 0 {
 			for _, url := range m.PeerURLs {
-				list = append(list, m.Name+"="+url)
+				entries = append(entries, m.Name+"="+url)
 			}
 		}
 	}
-	return strings.Join(list, ",")
+	return strings.Join(entries, ",")
 }
 
 // Recover creates a new cluster, with the id opts.Cluster, from the whole WAL. It does not modify

@@ -59,15 +59,15 @@ func (d *Data) At(target Moment) (*Past, error) {
 // checkLatestState returns the error from rebuilding the latest state. Lost values are an error
 // only if that state has the target revision.
 func (d *Data) checkLatestState(id wal.Identity, target Moment) error {
-	held, err := Read(d.config(id), d.ports(), false)
+	state, err := Read(d.config(id), d.ports(), false)
 	if err != nil {
 		return err
 	}
-	defer held.Close()
-	if held.Revision != target.Revision {
+	defer state.Close()
+	if state.Revision != target.Revision {
 		return nil
 	}
-	return held.Whole(false)
+	return state.Whole(false)
 }
 
 // Compare returns ErrLaterEntries if another member has later entries.

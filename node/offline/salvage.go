@@ -36,7 +36,7 @@ type Salvage struct {
 // ReadIntact reads the salvageable data without modifying it, or returns ErrNothingLeft. It uses
 // the disks and Scratch of ports, and KnownFormat and Limits of config.
 func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
-	c, err := newReplayer(config, ports)
+	re, err := newReplayer(config, ports)
 	if err != nil {
 		return nil, err
 	}
@@ -49,10 +49,10 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 	var lossyIndex uint64      // index that it reached
 	var loss statemachine.Loss // of the last attempt
 	for _, start := range slices.Backward(append([]snapshot.Info{{}}, snapshots...)) {
-		if c.likelyReferencesLoss(start, loss) {
+		if re.likelyReferencesLoss(start, loss) {
 			continue
 		}
-		s, err := c.salvageFrom(start, newestSnapshotEnd(snapshots), nil)
+		s, err := re.salvageFrom(start, newestSnapshotEnd(snapshots), nil)
 		switch {
 		case errors.Is(err, node.ErrOutdated) || errors.Is(err, wal.ErrIdentity):
 			return nil, err // not damage: this needs a newer build, or another WAL
@@ -76,7 +76,7 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 	if lossy == nil {
 		return nil, errors.Join(ErrNothingLeft, damage)
 	}
-	s, err := c.salvageFrom(*lossy, newestSnapshotEnd(snapshots), nil)
+	s, err := re.salvageFrom(*lossy, newestSnapshotEnd(snapshots), nil)
 	if err == nil {
 		s.Damage = errors.Join(damage, s.Damage)
 	}

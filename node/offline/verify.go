@@ -115,7 +115,7 @@ func (v *Verified) addDamage(d *Data, dir, file string, err error, nonFatal bool
 func (v *Verified) checkWAL(d *Data, watermark *wal.Reach) {
 	summary, err := wal.Examine(d.Log, wal.Examination{
 		Reach:   watermark,
-		Damaged: func(c *wal.CorruptError, history bool) { v.addDamage(d, d.LogAt, "", c, history) },
+		Damaged: func(c *wal.CorruptError, nonFatal bool) { v.addDamage(d, d.LogAt, "", c, nonFatal) },
 	})
 	switch {
 	case errors.Is(err, port.ErrNotExist): // Read checks whether a WAL must exist

@@ -59,18 +59,18 @@ func (c *tokenCache) add(token, key string, caller statemachine.Caller, now time
 	bucket := c.bucket(token)
 	for {
 		old := bucket.Load()
-		first := &cacheEntry{token: token, key: key, caller: caller}
-		first.lastUsed.Store(now.Unix())
+		head := &cacheEntry{token: token, key: key, caller: caller}
+		head.lastUsed.Store(now.Unix())
 		evicted := old.evictionCandidate(caller.User)
 		for e := old; e != nil; e = e.next {
 			last := e.lastUsed.Load()
 			if e != evicted && e.token != token && now.Sub(time.Unix(last, 0)) <= ttl {
-				kept := &cacheEntry{token: e.token, key: e.key, caller: e.caller, next: first.next}
+				kept := &cacheEntry{token: e.token, key: e.key, caller: e.caller, next: head.next}
 				kept.lastUsed.Store(last)
-				first.next = kept
+				head.next = kept
 			}
 		}
-		if bucket.CompareAndSwap(old, first) {
+		if bucket.CompareAndSwap(old, head) {
 			return
 		}
 	}

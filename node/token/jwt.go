@@ -58,14 +58,14 @@ func NewJWT(o JWTOptions, now func() time.Time) (*JWT, error) {
 	if len(o.Public) == 0 && len(o.Private) == 0 {
 		return nil, ErrNoKey
 	}
-	if err := j.readKeys(o.Public, o.Private); err != nil {
+	if err := j.parseKeys(o.Public, o.Private); err != nil {
 		return nil, fmt.Errorf("auth: invalid token key for %s: %w", o.Method, err)
 	}
 	j.parser = jwt.NewParser(jwt.WithValidMethods([]string{o.Method}), jwt.WithTimeFunc(now))
 	return j, nil
 }
 
-func (j *JWT) readKeys(public, private []byte) error {
+func (j *JWT) parseKeys(public, private []byte) error {
 	switch j.method.(type) {
 	case *jwt.SigningMethodHMAC:
 		if len(private) == 0 {
@@ -75,17 +75,17 @@ func (j *JWT) readKeys(public, private []byte) error {
 		j.verifyKey = private
 		return nil
 	case *jwt.SigningMethodRSA, *jwt.SigningMethodRSAPSS:
-		return readPair(j, public, private, jwt.ParseRSAPublicKeyFromPEM, jwt.ParseRSAPrivateKeyFromPEM)
+		return parseKeyPair(j, public, private, jwt.ParseRSAPublicKeyFromPEM, jwt.ParseRSAPrivateKeyFromPEM)
 	case *jwt.SigningMethodECDSA:
-		return readPair(j, public, private, jwt.ParseECPublicKeyFromPEM, jwt.ParseECPrivateKeyFromPEM)
+		return parseKeyPair(j, public, private, jwt.ParseECPublicKeyFromPEM, jwt.ParseECPrivateKeyFromPEM)
 	}
-	return readPair(j, public, private, jwt.ParseEdPublicKeyFromPEM, jwt.ParseEdPrivateKeyFromPEM)
+	return parseKeyPair(j, public, private, jwt.ParseEdPublicKeyFromPEM, jwt.ParseEdPrivateKeyFromPEM)
 }
 
-// readPair reads a public key, a private one, or both.
-func readPair[Public, Private any](j *JWT, public, private []byte, readPublic func([]byte) (Public, error), readPrivate func([]byte) (Private, error)) error {
+// parseKeyPair reads a public key, a private one, or both.
+func parseKeyPair[Public, Private any](j *JWT, public, private []byte, parsePublic func([]byte) (Public, error), parsePrivate func([]byte) (Private, error)) error {
 	if len(private) > 0 {
-		key, err := readPrivate(private)
+		key, err := parsePrivate(private)
 		if err != nil {
 			return fmt.Errorf("priv-key: %w", err)
 		}
@@ -95,7 +95,7 @@ func readPair[Public, Private any](j *JWT, public, private []byte, readPublic fu
 		}
 	}
 	if len(public) > 0 {
-		key, err := readPublic(public)
+		key, err := parsePublic(public)
 		if err != nil {
 			return fmt.Errorf("pub-key: %w", err)
 		}
@@ -125,13 +125,13 @@ func (j *JWT) Read(v *statemachine.View, text string) (statemachine.Caller, erro
 	authEnabled, authRevision := v.Auth()
 	claims := jwt.MapClaims{}
 	if _, err := j.parser.ParseWithClaims(text, claims, func(*jwt.Token) (any, error) { return j.verifyKey, nil }); err != nil {
-		return rejectInvalid(authEnabled)
+		return invalidTokenResult(authEnabled)
 	}
 	user, _ := claims["username"].(string)
 	revision, hasRevision := parseUint(claims["revision"])
 	index, _ := parseUint(claims["index"])
 	if user == "" || !hasRevision {
-		return rejectInvalid(authEnabled)
+		return invalidTokenResult(authEnabled)
 	}
 	applied, _ := v.Applied()
 	switch {
@@ -143,9 +143,9 @@ func (j *JWT) Read(v *statemachine.View, text string) (statemachine.Caller, erro
 	return statemachine.Caller{User: user, AuthRevision: revision}, nil
 }
 
-// rejectInvalid returns the result for an invalid token, which is accepted as anonymous while
+// invalidTokenResult returns the result for an invalid token, which is accepted as anonymous while
 // authentication is disabled.
-func rejectInvalid(authEnabled bool) (statemachine.Caller, error) {
+func invalidTokenResult(authEnabled bool) (statemachine.Caller, error) {
 	if authEnabled {
 		return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 	}

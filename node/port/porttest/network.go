@@ -35,20 +35,20 @@ const maxAttempts = 10000
 
 // TestNetwork tests the contract of port.Network. join returns n members on a network that
 // eventually delivers a message that is resent.
-func TestNetwork(t *testing.T, join func(t *testing.T, n int) Stations) {
+func TestNetwork(t *testing.T, newNetwork func(t *testing.T, n int) Stations) {
 	for _, c := range []struct {
 		name string
 		run  func(t *testing.T, s Stations)
 	}{
 		{"MessagesArriveAsSent", messagesArrive},
-		{"CorruptedMessagesAreDropped", damagedIsLost},
+		{"CorruptedMessagesAreDropped", corruptedIsDropped},
 		{"UnknownMembersAreLostMessages", unknownIsLost},
 		{"NothingArrivesBeforeSetPeers", nothingBeforeSetPeers},
 		{"RemovedMemberIsCutOff", removedIsCutOff},
 		{"UnlistedMemberIsAccepted", unlistedIsAccepted},
 		{"OutdatedMemberIsCutOff", outdatedIsCutOff},
 	} {
-		t.Run(c.name, func(t *testing.T) { c.run(t, join(t, 3)) })
+		t.Run(c.name, func(t *testing.T) { c.run(t, newNetwork(t, 3)) })
 	}
 }
 
@@ -117,9 +117,9 @@ func messagesArrive(t *testing.T, s Stations) {
 	}
 }
 
-// damagedIsLost checks that no corrupted message is delivered, and that delivery resumes after the
+// corruptedIsDropped checks that no corrupted message is delivered, and that delivery resumes after the
 // bit flips end.
-func damagedIsLost(t *testing.T, s Stations) {
+func corruptedIsDropped(t *testing.T, s Stations) {
 	s.setPeers(allMembers, allMembers...)
 	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("before"))
 	sent := map[string]bool{"before": true, "after": true}

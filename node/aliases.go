@@ -97,7 +97,8 @@ const (
 	Leader    = core.Leader
 )
 
-// Causes.
+// Causes of waiting: the client's limit of pending requests, no leader, a stalled WAL disk, and
+// earlier requests in the queue.
 const (
 	ForRoom   = request.ForRoom
 	ForLeader = request.ForLeader
@@ -169,8 +170,8 @@ func ChangeEntry(c *statemachine.MemberChange, encoded []byte) *raftpb.Entry {
 	return core.ChangeEntry(c, encoded)
 }
 
-// DecodeEntry returns the batch in a Raft entry, or nil if the entry has no effect. known is the
-// newest format version to accept.
+// DecodeEntry returns the decoded payload of a Raft entry, or nil if the entry has no effect. known
+// is the newest format version to accept.
 func DecodeEntry(e *raftpb.Entry, known format.Version) (*statemachine.Envelope, error) {
 	p, err := core.DecodeStrict(e, known, nil)
 	return p.Envelope, err

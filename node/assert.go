@@ -13,7 +13,8 @@ import (
 // violate one. A panic here is therefore a bug, and precedes any wrong response.
 
 // assertNoPendingSnapshot runs before an entry is applied. Raft adopts a snapshot's configuration
-// when it is stepped, but the state is replaced only once the WAL records the snapshot.
+// as soon as it steps the message, but the state is replaced only once the WAL records the
+// snapshot.
 func (m *Member) assertNoPendingSnapshot(index uint64) {
 	if m.log.Installing() {
 		m.env.Panicf("entry %d is applied while an accepted snapshot waits for the WAL", index)

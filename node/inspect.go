@@ -42,7 +42,7 @@ type Progress struct {
 	Last uint64
 	// OpenChanges counts the membership changes that are durable, but not known to be committed.
 	OpenChanges int
-	// Departing counts the removed members whose farewell entry is not applied yet.
+	// Departing counts the removed members whose last entry (statemachine.Farewell) is not applied.
 	Departing int
 }
 

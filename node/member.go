@@ -28,7 +28,7 @@ type Member struct {
 	env    *core.Owner
 	ports  Ports
 	layers layerPorts
-	// network adds the history id to messages. All sends must use it.
+	// network adds the id of the cluster history to messages. All sends must use it.
 	network port.Network
 	// Components that may change Raft or the state machine get a pointer to these.
 	raft    core.RawNode
@@ -96,7 +96,7 @@ type Member struct {
 	nextTick, turnSteps func()
 
 	peersChanged    bool // since the last SetPeers
-	versionProposed bool // the cluster version, in this process
+	versionProposed bool // this process has proposed the cluster version
 }
 
 // departed forgets a removed member from which no more messages are accepted.
@@ -129,7 +129,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	case kind == wire.KindProbe:
 		return m.admission.ReceiveProbe(from, payload)
 	case kind == wire.KindProbeResp:
-		return nil // late
+		return nil // a late response: the log is already initialized
 	}
 	if !m.history.Accept(from, payload, identity.HistoryID(historyID)) {
 		return nil
@@ -185,9 +185,9 @@ func (m *Member) receiveUninitialized(from port.MemberID, kind byte, payload []b
 }
 
 // Stop shuts the member down gracefully. A leader transfers leadership if it has a successor,
-// pending requests fail with ErrStopped, and the WAL is closed. done is called last, within about
-// an election timeout. With continuous backup, uploading the last writes adds up to
-// BackupFlushTimeout.
+// pending requests fail with ErrStopped, and the WAL is closed. done is called within about an
+// election timeout, and the member does nothing after that. With continuous backup, uploading the
+// last writes adds up to BackupFlushTimeout.
 func (m *Member) Stop(done func()) { m.shutdown.begin(done) }
 
 // shutDown fails all pending requests, and closes the WAL.
@@ -203,7 +203,7 @@ func (m *Member) stopServing(err error) {
 	m.ports.Observer.Failed(err)
 }
 
-// retire redirects the clients of a removed member. It still votes for a while.
+// retire redirects the clients of a removed member. The member still votes for a while.
 func (m *Member) retire() {
 	m.changes.Stop()
 	m.proposals.Retire()

@@ -14,9 +14,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Open recovers a member from its disks, or prepares a bootstrap if they are empty. It blocks. It
-// fails, and leaves both disks unchanged, if their data is corrupt (wal.ErrCorrupt), incomplete
-// (ErrLogMissing) or another member's. The driver must call EndTurn after it.
+// Open recovers a member from its disks. If they are empty, it prepares to bootstrap or join a
+// cluster. It blocks. It fails, and leaves both disks unchanged, if their data is corrupt
+// (wal.ErrCorrupt), incomplete (ErrLogMissing) or another member's. The driver must call EndTurn
+// after it.
 func Open(config Config, ports Ports) (*Member, error) {
 	config, err := config.WithDefaults()
 	if err != nil {
@@ -160,7 +161,7 @@ func (m *Member) logInitialized(incarnation uint64, entries []*raftpb.Entry) {
 	m.bootstrap = nil
 	m.env.SetIncarnation(incarnation)
 	m.formats.NoteEntries(entries)
-	m.formats.Announce() // the origin is known now
+	m.formats.Announce() // port.Formats.Origin is known now
 	if err := m.startRaft(); err != nil {
 		m.env.Fail(err)
 		return

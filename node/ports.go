@@ -7,8 +7,8 @@ import "github.com/detcd/detcd/node/port"
 type Ports struct {
 	Clock   port.Clock
 	Network port.Network
-	// WALDisk holds the WAL, and SnapshotDisk the snapshots and the watermark. They may be the
-	// same.
+	// WALDisk holds the WAL, and SnapshotDisk the snapshots and the WAL's watermark. They may be
+	// the same.
 	WALDisk, SnapshotDisk port.Disk
 	// The lanes run blocking work:
 	//
@@ -30,10 +30,10 @@ type Ports struct {
 	// FreeMemory returns unused memory to the operating system, in the background. It may be nil.
 	FreeMemory func()
 	// Joined is called once, in a turn, when the member may serve clients (membership.Startup).
-	// Nil: the member does not publish itself, and claims no vote.
+	// Nil: the member neither publishes its attributes nor requests to become a voter.
 	Joined func()
 	// Serves reports whether clients are being served, which may need checks after Joined. Until
-	// then the member claims no vote. Nil: they are served at once.
+	// then the member does not request to become a voter. Nil: clients are served at once.
 	Serves func() bool
 	// TokenKey generates a secret token signing key (membership.TokenKeys). Nil: as leader, this
 	// member keeps a restored cluster's key, and no member joins.

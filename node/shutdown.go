@@ -22,7 +22,8 @@ type shutdown struct {
 	successor func() port.MemberID
 	// shutDown fails pending requests, and closes the WAL.
 	shutDown func()
-	// flushBackup uploads the last writes. It runs after the WAL is closed, so no more commit.
+	// flushBackup uploads the last writes. It runs after the WAL is closed, when this member can
+	// commit no further write.
 	flushBackup func(done func())
 	deadline    port.Instant // of the leadership transfer
 	done        func()       // called once, at the end

@@ -62,9 +62,10 @@ type Status struct {
 	PinnedViews int
 	OldestView  uint64
 	// HistoryID distinguishes this cluster history from another bootstrap or restore with the same
-	// cluster id. It is 0 until the log is initialized, and if the cluster began before format 13.
+	// cluster id. It is 0 until the log is initialized, and if the cluster began before data format
+	// 13.
 	HistoryID uint64
-	// Foreign lists the peers that recently sent messages of another history.
+	// Foreign lists the peers that recently sent messages of another cluster history.
 	Foreign []port.MemberID
 	// Corrupt reports that this member's state differs from its peers': an alarm names it, or it
 	// has halted with ErrDiffers.
@@ -143,7 +144,8 @@ func (s *Status) PointHash(revision int64) (h PointHash, known bool) {
 	return h, known
 }
 
-// isLearner reports whether clients see this member as a learner. A pending voter is not one.
+// isLearner reports whether clients see this member as a learner. A new voter that is still
+// catching up is a learner to Raft, but not to clients.
 func (m *Member) isLearner() bool {
 	if !slices.Contains(m.env.ConfState().GetLearners(), uint64(m.env.ID())) {
 		return false

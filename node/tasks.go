@@ -42,7 +42,7 @@ func (t tasks) stop() {
 	}
 }
 
-// listTasks orders the background tasks. The order matters only where it has a comment.
+// listTasks orders the background tasks. The order matters only for those with a comment.
 func (m *Member) listTasks() tasks {
 	store := m.storage.Tasks()
 	return tasks{
@@ -52,7 +52,7 @@ func (m *Member) listTasks() tasks {
 		store.Offers,
 		store.Transfers,
 		m.compactionHashes,
-		store.Compactions, // after offers: a pinned view blocks the removal of its data
+		store.Compactions, // after offers: a pinned view keeps compacted data in memory
 		store.History,
 		m.shipper,
 		m.shadow,

@@ -3,7 +3,7 @@ package node
 // endOfTurn lists the steps that end a turn, each with the reason for its position. An
 // uninitialized member runs Bootstrap.EndTurn instead.
 var endOfTurn = []func(*Member){
-	// Before the proposals: its checkpoints go into this turn's batches.
+	// Before the proposals: the lease checkpoints go into this turn's batches.
 	func(m *Member) { m.leaseLeader.ResetCheckpoints() },
 	// Before the proposals: an unblocked membership change is proposed in this turn.
 	func(m *Member) {
@@ -13,7 +13,8 @@ var endOfTurn = []func(*Member){
 	// Before Raft: one Ready then takes all requests of the turn. Otherwise they would wait for a
 	// next turn that is not scheduled.
 	func(m *Member) { m.proposals.Flush() },
-	// Before ConfirmLeadership: a leader's own requests share the round of forwarded ones.
+	// Before ConfirmLeadership: a leader's own lease requests share one confirmation with the
+	// forwarded ones.
 	func(m *Member) { m.leaseClient.Flush() },
 	// Before the reads: the confirmation is a read, and joins this turn's ReadIndex request.
 	func(m *Member) { m.leaseLeader.ConfirmLeadership() },
@@ -27,7 +28,8 @@ var endOfTurn = []func(*Member){
 	// After Raft: applied entries determine the membership. Once a turn: a member that is briefly
 	// omitted would count as removed.
 	(*Member).maybeSetPeers,
-	// After Raft: all entries of the turn share one write. Before the rest, which overlaps it.
+	// After Raft: all entries of the turn share one write. Before the remaining steps: they run
+	// while the disk writes.
 	func(m *Member) { m.log.Flush() },
 	// After Raft: the view has all applied entries. Responses follow this step, so a client finds
 	// its write in the view.

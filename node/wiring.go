@@ -251,7 +251,7 @@ func (m *Member) wireHealth(env *core.Env) {
 	m.handover = health.NewHandover(env, m.health, &m.raft, m.log.LastIndex)
 }
 
-// spaceVerdict is what the quota layer has concluded about memory and disk.
+// spaceVerdict reports the quota layer's latest check of free memory and disk space.
 type spaceVerdict interface {
 	LowOnSpace() bool
 	LowOnMemory() bool

@@ -11,7 +11,9 @@ import (
 
 // Catalog lists the objects of one backup series. Each list is sorted by last entry.
 type Catalog struct {
-	History            string
+	// History is the name of the series.
+	History string
+	// Bases are the full backups, Logs the log segments, and Etcds the etcd snapshot files.
 	Bases, Logs, Etcds []Object
 }
 

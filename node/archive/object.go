@@ -36,7 +36,7 @@ func (p Point) String() string {
 		p.Time().Format(time.RFC3339))
 }
 
-// Kind is an object's type, and the name of its folder.
+// Kind is an object's type, and the second element of its name.
 type Kind string
 
 // The kinds of objects: full backup, log segment and etcd snapshot file.
@@ -48,6 +48,7 @@ const (
 
 // Object is one object of a backup series.
 type Object struct {
+	// History is the name of the series.
 	History string
 	Kind    Kind
 	// First is the first entry of a Log.

@@ -287,7 +287,7 @@ func (l *leaseRows) next() (row, bool) {
 	}
 	lease := l.batch[l.pos]
 	l.pos++
-	// it would expire right after a restore
+	// A shadow's lease whose TTL is not known yet would expire right after a restore.
 	if lease.TTL == 0 && l.view.Following().Phase.Follows() {
 		lease.TTL = statemachine.UnknownTTL
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// VerdictOn returns the recorded verdict that refuses a start with this data, or nil. It is
+// VerdictOn returns the error in the file STALE if it refuses a start with this data, or nil. It is
 // enforceVerdict for tools, which do not know the flags. owner is zero if the data names no member.
 func VerdictOn(m Machine, dataDir string, log port.Disk, owner wal.Identity) error {
 	v, err := readVerdictAt(m, filepath.Join(dataDir, datadir.MemberName, datadir.StaleName))

@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// Before format 13 a cluster removes the old member and adds a learner in two steps, and records no
-// repair. So the member keeps the file REPAIR while the outcome of its request is unknown, and
-// until the learner has been promoted.
+// Before data format 13 a cluster removes the old member and adds a learner in two steps, and
+// records no repair. So the member keeps the file REPAIR while the outcome of its request is
+// unknown, and until the learner has been promoted.
 
 const (
 	repairName = "REPAIR"
@@ -26,7 +26,7 @@ const (
 type repairRecord struct {
 	cluster  uint64
 	old      port.MemberID
-	wasVoter bool     // of the old member
+	wasVoter bool     // the old member's role
 	urls     []string // of the new member; nil: those of --initial-cluster
 }
 
@@ -88,14 +88,14 @@ func (s *Start) checkLegacyRepair() error {
 		s.metadataPath(repairName), s.Dir.LogPath(), s.repairCommandHint())
 }
 
-// needsLegacyRepair reports whether a peer's response means that its format is too old. The data of
-// a newer history is never given up for such a cluster.
+// needsLegacyRepair reports whether a peer's response means that its data format is too old. Data
+// with a history id is newer than such a cluster, and is never discarded for it.
 func needsLegacyRepair(resp string, w Wish) bool {
 	tooOld := resp == call.ErrNoRepairRecords.Error() || resp == legacyMalformedResponse
 	return tooOld && w.History == 0
 }
 
-// legacyMalformedResponse is how a build before format 13 responds to a Wish with Recorded.
+// legacyMalformedResponse is how a build before data format 13 responds to a Wish with Recorded.
 const legacyMalformedResponse = "the question can't be read; is that member's build another one?"
 
 // requestLegacyRepair requests the repair r from a peer. stored is the content of REPAIR, or nil.
@@ -104,7 +104,7 @@ const legacyMalformedResponse = "the question can't be read; is that member's bu
 func (s *Start) requestLegacyRepair(url string, r, stored *repairRecord) (resp string, refusal, err error) {
 	isRetry := stored != nil && stored.old == r.old
 	if stored != nil {
-		// it may have been damaged again before its promotion
+		// The old member may be a replacement that was damaged before its promotion.
 		r.wasVoter = r.wasVoter || stored.wasVoter
 	}
 	if isRetry && stored.urls != nil {

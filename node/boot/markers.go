@@ -15,9 +15,9 @@ import (
 )
 
 // A refused start or a partial wipe leaves a directory without entries or snapshots, but with
-// markers of a member: FORMAT, IDENTITY, STALE, a watermark, an empty WAL. One rule covers all.
-// They forbid a bootstrap and the old member id, as the data may only be unmounted. They never
-// prevent joining under a new id that the peers list as unstarted, which has not voted.
+// markers of a member: FORMAT, IDENTITY, STALE, a watermark, an empty WAL. Any marker forbids a
+// bootstrap and a start under the old member id, as the data may only be unmounted. None prevents
+// joining under a new id that the peers list as unstarted, since that member has not voted.
 
 // onlyMarkers reports whether the open directory has neither entries nor snapshots.
 func (s *Start) onlyMarkers() bool { return s.emptyWAL() && !s.hasSnapshots() }

@@ -22,7 +22,8 @@ type Recovery struct {
 	// WALDir is the --wal-dir with which the data directory was opened.
 	WALDir string
 	Logger port.Logger
-	Means  offline.Means
+	// Means are the resources and limits of the recovery.
+	Means offline.Means
 }
 
 // Recover makes the data in an open directory the start of a new cluster, and keeps the old data
@@ -64,6 +65,7 @@ func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, opts offline.Refo
 
 // Restoration configures how a backup becomes the data of an initial member.
 type Restoration struct {
+	// Who is the identity of the member, and lists the initial members.
 	Who Identity
 	// State builds the state machine.
 	State func(offline.Beginning) (*statemachine.Machine, error)

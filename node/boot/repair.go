@@ -28,7 +28,7 @@ import (
 //  2. It moves its old data aside atomically, and joins under the new id.
 //
 // After a crash it starts over, and the replicated state makes step 1 idempotent. node/members.md
-// explains why this is safe. legacy.go has the extra steps for clusters before format 13.
+// explains why this is safe. legacy.go has the extra steps before data format 13.
 
 // Repairable reports whether --repair-from-peers can fix the error of a failed start.
 func Repairable(m Machine, err error) bool {
@@ -89,7 +89,7 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 	if damage == nil && s.lostOnlyWAL() {
 		damage = node.ErrLogMissing
 	}
-	var removed []port.MemberID // though lagging peers still list them
+	var removed []port.MemberID // known to be removed, though lagging peers still list them
 	announced := false
 	for s.round = 0; ; s.round++ {
 		st, err := s.gatherRepairState(self, cluster, damage, removed)
@@ -187,8 +187,8 @@ func (s *Start) gatherRepairState(
 	self port.MemberID, cluster uint64, damage error, removed []port.MemberID,
 ) (st repairState, err error) {
 	st = s.inspectDisk(self, cluster, damage)
-	// A --wal-dir can outlast its data directory. Without that, the flags alone would make this
-	// start join as the replacement of an interrupted repair, on the old member's WAL.
+	// A --wal-dir can outlast its data directory. With the directory gone, the flags alone would
+	// make this start join as the replacement of an interrupted repair, on the old member's WAL.
 	orphaned := st.Disk == identity.Intact && !s.identityKnown && s.JoinExisting
 	if st.Disk == identity.Intact && !orphaned {
 		return st, nil
@@ -345,7 +345,7 @@ func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *I
 	return nil, refusals, nil
 }
 
-// remainingHistory returns the history whose entries the data directory may hold.
+// remainingHistory returns the cluster history whose entries the data directory may hold.
 func (s *Start) remainingHistory(st *repairState) (identity.Remains, error) {
 	if st.Disk == identity.Empty {
 		return identity.Remains{}, nil
@@ -363,7 +363,7 @@ func (s *Start) remainingHistory(st *repairState) (identity.Remains, error) {
 	if found.Exists {
 		return identity.Remains{HasData: found.Final, History: found.Genesis.History()}, nil
 	}
-	// The directory is from before format 13, or its first start was interrupted.
+	// The directory is from before data format 13, or its first start was interrupted.
 	watermark, _ := wal.ReadReach(snapshots)
 	return identity.Remains{HasData: watermark == nil || watermark.Last > 0}, nil
 }
@@ -442,7 +442,7 @@ func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
 	if err := WriteIdentity(s.Machine, staged.Notes, *ident); err != nil {
 		return err
 	}
-	// a truncated file would apply to any member
+	// Rewrite CORRUPT, as a truncated one would refuse the new member too.
 	if s.Machine.Exists(s.metadataPath(offline.CorruptName)) {
 		text := fmt.Sprintf(corruptText, uint64(old))
 		if err := datadir.WriteNote(s.Machine, filepath.Join(staged.Notes, offline.CorruptName), text); err != nil {

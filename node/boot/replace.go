@@ -16,9 +16,10 @@ type Wish struct {
 	Again bool
 	// URLs are the peer URLs of the new member.
 	URLs []string
-	// Recorded requests the repair of format 13, which the replicated state records.
+	// Recorded requests the repair of data format 13, which the replicated state records.
 	Recorded bool
-	// HasData reports that the member's disk may hold entries of History. Only with Recorded.
+	// HasData reports that the member's disk may hold entries of the cluster history with the id
+	// History. Only with Recorded.
 	HasData bool
 	History uint64
 }

@@ -24,7 +24,8 @@ func (s *Start) hasRestoredWAL() bool {
 	if _, hasWAL := datadir.FindLog(s.Machine, s.WALDir); s.WALDir == "" || hasWAL {
 		return false
 	}
-	// A restore writes incarnation 1. So does a new member's first run, but that has a history.
+	// A restore writes incarnation 1. So does a new member's first run, but its lineage file then
+	// names a cluster history.
 	watermark, err := wal.ReadReach(s.snapshotDisk())
 	if err != nil || watermark == nil || watermark.Incarnation != 1 || watermark.Snapshot == 0 {
 		return false

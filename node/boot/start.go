@@ -62,7 +62,7 @@ type Others interface {
 	Prepare() error
 	// Inquire returns a peer's cluster id and member list.
 	Inquire(url string) (cluster uint64, members []*pb.Member, err error)
-	// AskToBeReplaced requests a new member in place of old. answer is empty on success, and
+	// AskToBeReplaced requests a new member in place of old. resp is empty on success, and
 	// otherwise the reason for the refusal.
 	AskToBeReplaced(url string, cluster uint64, old port.MemberID, w Wish) (resp string, err error)
 	// Wait sleeps between two rounds of requests. An error fails the start.
@@ -95,7 +95,7 @@ type Start struct {
 
 	identityKnown       bool // from the data directory
 	identityFileMissing bool // only the WAL has the identity
-	round               int  // of a repair's requests
+	round               int  // the current round of a repair's requests
 
 	replaced port.MemberID // the member that this start has replaced, or 0
 

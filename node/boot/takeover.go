@@ -19,15 +19,15 @@ import (
 //
 //   - The member is the only one, so it has every acknowledged write.
 //   - The directory is freshly restored. All members of that restore have the same state, and a
-//     write was acknowledged only if a majority has more, which is then not taken over.
+//     later write was acknowledged only if a majority has it. Their directories are not taken over.
 //
 // In any other case, members that took over their own directories would begin with different
 // states.
 
 // Etcd is an etcd data directory, which is locked until Close.
 type Etcd struct {
-	// Restoration has etcd's ids. Its initial members are all that the WAL may contain, including
-	// learners.
+	// Restoration has etcd's ids. Its initial members are all that the cluster may have according
+	// to the whole WAL, including learners.
 	Restoration
 	// Restored is set if the directory comes from a restore, and has no later entry.
 	Restored bool
@@ -46,8 +46,8 @@ const FrozenWarning = "this data has the cluster-wide CORRUPT alarm, so the clus
 	"writes. If a shadow's promotion raised it, the promoted cluster may have later writes. If " +
 	"this is the data that you want, start the cluster and run `detcdctl alarm disarm`"
 
-// errFrozen refuses the directory that a promotion leaves behind. A fresh restore with the same
-// alarm is taken over, since the operator has chosen that state.
+// errFrozen refuses the source's directory after a shadow's promotion. A fresh restore with the
+// same alarm is taken over, since the operator has chosen that state.
 var errFrozen = errors.New("it has the cluster-wide CORRUPT alarm, with which a promotion " +
 	"freezes etcd, so it may lack all later writes. If a shadow was promoted, set --data-dir to " +
 	"the shadow's directory. Otherwise start etcd, and resolve the alarm there first")

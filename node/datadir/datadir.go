@@ -114,7 +114,7 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	if err := o.Lock(path); err != nil {
 		return nil, err
 	}
-	// another process changed it before the lock
+	// Another process may have changed the directory before it was locked.
 	if current, err := fsys.readLayout(path, o.Anew); err != nil || current != l {
 		return d.reopen(o, err)
 	}
@@ -152,7 +152,7 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 			return nil, err
 		}
 	}
-	// the WAL may have moved
+	// Finishing an exchange may move the WAL, so the directory is then opened again.
 	if finished, err := fsys.finishExchange(path, l.legacy); err != nil || finished {
 		return d.reopen(o, err)
 	}

@@ -51,11 +51,11 @@ func (e *exchange) walPaths() (from, to string) {
 	return e.path(LogName), filepath.Join(e.dir, MemberName, LogName)
 }
 
-// Fresh holds the staging directories for new data.
+// Fresh holds the staging directories for the new metadata files, WAL and snapshots.
 type Fresh struct{ Notes, Log, Snapshots string }
 
 // Fresh returns empty staging directories, and removes the leftovers of an unfinished attempt.
-// lived is the value of Dir.Lived for the new data.
+// hasRun is the value of Dir.Lived for the new data.
 func (d *Dir) Fresh(hasRun bool) (*Fresh, error) {
 	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, legacyLayout: d.Beside()}
 	walPath, _ := e.walPaths()

@@ -42,7 +42,7 @@ type Entry struct {
 type files struct{ Files }
 
 func (fsys files) isDir(path string) bool {
-	entries, _ := fsys.List(filepath.Dir(path)) // as in holds
+	entries, _ := fsys.List(filepath.Dir(path)) // an unreadable directory counts as empty
 	return slices.Contains(entries, Entry{Name: filepath.Base(path), Dir: true})
 }
 

@@ -96,8 +96,8 @@ func (fsys files) writeFormat(dir string, f formatFile) error {
 // FormatRaised reports whether files may have their new names: see RaiseFormat.
 func (d *Dir) FormatRaised() bool { return d.wanted.Number == renamedFilesFormat }
 
-// RaiseFormat durably makes builds before format version 13 refuse the directory. It must succeed
-// before the first file gets a new name, and can't before Gather.
+// RaiseFormat durably makes builds before data format 13 refuse the directory. It must succeed
+// before the first file gets a new name. It fails in the legacy layout: see Gather.
 func (d *Dir) RaiseFormat() error {
 	if d.Beside() {
 		return fmt.Errorf("the metadata files in %s have not been moved into %s yet",

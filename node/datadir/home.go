@@ -6,13 +6,13 @@ import (
 	"fmt"
 )
 
-// Home detects that a disk's directories have disappeared.
+// Home detects that another process has taken away a disk's directories or files.
 //
-// They may be deleted, moved, unmounted or mounted over while the member runs. Writes to open files
-// are then lost, although no system call fails. So the disk behaves as if it hung: fsyncs, and
-// operations that change or list names, block until the directory is back. Reads never block. The
-// member handles this like any stalled disk: it acknowledges nothing, transfers leadership, and
-// serves the reads that it can.
+// A directory may be deleted, moved, unmounted or mounted over while the member runs. Writes to
+// open files are then lost, although no system call fails. So the disk behaves as if it hung:
+// fsyncs, and operations that change or list names, block until the directory is back. Reads never
+// block. The member handles this like any stalled disk: it acknowledges nothing, transfers
+// leadership, and serves the reads that it can.
 //
 // The zero value is ready for use. A Home is not safe for concurrent use.
 type Home struct {
@@ -55,7 +55,8 @@ type OpenFile interface {
 // sizedFile is an OpenFile that can detect truncation by another process.
 type sizedFile interface{ Truncated() bool }
 
-// ErrAstray means that a member's files were moved or deleted. The errors of Look wrap it.
+// ErrAstray means that a member's files are no longer as it left them: they were deleted, moved,
+// unmounted, replaced or mounted over, or its WAL was truncated. The errors of Look wrap it.
 var ErrAstray = errors.New("its files may lack the latest writes, so save a snapshot before you " +
 	"stop the member")
 
@@ -96,7 +97,7 @@ func (h *Home) Own() Place { return h.dir }
 // Keep sets further directories that must stay in place for the disk to work.
 func (h *Home) Keep(dirs []Place) { h.required = dirs }
 
-// Close ends all waiting. If lost is not nil, blocked and later operations fail with it.
+// Close ends all waiting. If err is not nil, blocked and later operations fail with it.
 func (h *Home) Close(err error) {
 	h.closed = true
 	h.lastErr = err
@@ -134,7 +135,7 @@ func checkSizes(files []OpenFile) error {
 }
 
 // Found records the result of a check, and returns the result in force. If closed is set, callers
-// must not wait for a repair.
+// must not wait for the error to clear.
 func (h *Home) Found(err error) (closed bool, _ error) {
 	if !h.closed {
 		h.lastErr = err

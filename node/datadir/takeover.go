@@ -120,7 +120,8 @@ func (fsys files) prepareTakeover(tmp, walDir string, write func(*Dir) error) (e
 	if err := write(d); err != nil {
 		return err
 	}
-	if err := fsys.Remove(filepath.Join(tmp, FormatName)); err != nil { // it will be etcd's
+	// This directory will hold etcd's files after the swap.
+	if err := fsys.Remove(filepath.Join(tmp, FormatName)); err != nil {
 		return err
 	}
 	if err := fsys.Write(filepath.Join(tmp, "README"), etcdBackupReadme); err != nil || walDir == "" {

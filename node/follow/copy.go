@@ -54,7 +54,7 @@ func (l *Leader) fetchSnapshot(endpoint string, finish func(error), next func(*s
 			return
 		}
 		s := &sourceSnapshot{close: file.Close}
-		// Finding a bump scans all rows, which would prolong a freeze.
+		// Finding a revision bump scans all rows, which would prolong a freeze.
 		frozen := l.state().Phase.Promoting() && l.state().Compared
 		var bumped int64
 		l.Lane.Run(func() {
@@ -144,8 +144,8 @@ func (c *copier) runOnLaneThen(work func() error, after, next func()) {
 
 var markStaleKeys = mark.Rare("an unfinished copy has keys that the next snapshot lacks")
 
-// findStale blocks. If the snapshot is compacted past the shadow, the deletions in between are
-// lost. The deleted keys are those without a row before the compacted revision.
+// findStale sets staleKeys. It blocks. If the snapshot is compacted past the shadow, the deletions
+// in between are lost. The deleted keys are those without a row before the compacted revision.
 func (c *copier) findStale(v *statemachine.View) error {
 	if v.Revision() >= c.Compacted-1 || v.Keys() == 0 {
 		return nil
@@ -190,7 +190,8 @@ func (c *copier) read() error {
 	return err
 }
 
-// deleteStale deletes the stale keys just before the compacted revision, which no client can read.
+// deleteStale queues the deletion of staleKeys in the revision before the compacted one. No client
+// can read that revision.
 func (c *copier) deleteStale() {
 	main, sub := c.Compacted-1, int64(0)
 	if c.from.Main == main {

@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// fixedDeadline applies to clients that do not renew.
+	// fixedDeadline applies if the promote command does not renew.
 	fixedDeadline = 5 * time.Minute
 	// freezeWindow is how long a renewal permits raising the alarm.
 	freezeWindow = 3 * time.Second
 )
 
-// deadline times the operator's renewals on this leader's clock.
+// deadline tracks, on this leader's clock, when a promotion expires unless the promote command
+// renews it.
 type deadline struct {
 	// phase and renewals are the state at the last observation.
 	phase      statemachine.Phase
@@ -45,7 +46,7 @@ func (d *deadline) observe(f *statemachine.Following, now port.Instant) {
 		}
 	}
 	if f.Phase == statemachine.Freezing && d.phase > statemachine.Freezing {
-		d.expiresAt = now // format 12 returns to Freezing when the frozen source changes
+		d.expiresAt = now // data format 12 returns to Freezing when the frozen source changes
 		d.freezeBy = now
 	}
 	d.observedAt = now

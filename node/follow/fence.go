@@ -21,13 +21,14 @@ const (
 	errMembersChanged = errCancel("the source's membership changed during the freeze")
 )
 
-// Fence verifies during a promotion that the source cannot have accepted a write. Every member runs
-// one, so that the evidence survives a leader change. It proposes nothing.
+// Fence verifies that the source cannot have accepted a write since a promotion froze it with a
+// CORRUPT alarm. Every member runs one, so that the evidence survives a leader change. It proposes
+// nothing.
 type Fence struct {
 	options Options
 	host    Host
 	proof   *proof // nil outside a promotion
-	// freezingStep is the last step seen in the phase Freezing.
+	// freezingStep is the last Following.Step seen in the phase Freezing.
 	freezingStep uint64
 }
 

@@ -188,7 +188,7 @@ func then(done func(error), next func()) func(error) {
 	}
 }
 
-// errRetry ends a round early, without reporting a failure.
+// errRetry ends a round or a scan of rows early, without reporting a failure.
 var errRetry = errors.New("not yet")
 
 // errDiverged is why the source's history does not continue the shadow's. It stops the shadow.

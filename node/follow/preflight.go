@@ -174,6 +174,7 @@ func isTransient(err error) bool {
 	return err != nil && !errors.Is(err, errRetry) && !errors.As(err, new(errDiverged))
 }
 
+// storesPromotion reports whether the data format can record obstacles and cancellation reasons.
 func (l *Leader) storesPromotion() bool { return l.View().Format() >= format.FileNames }
 
 // publishPreflight replicates the obstacles, so that every member can report them.

@@ -29,7 +29,8 @@ type memberProbe struct {
 	// refused is the result of the probe that started at probedAt.
 	refused  bool
 	probedAt port.Instant
-	// attested is set once the operator's attestation was seen, first at attestedAt.
+	// attested is set once the operator has declared the member stopped (--stopped). attestedAt is
+	// when that was first seen.
 	attested   bool
 	attestedAt port.Instant
 	// stream is an idle watch. An etcd in graceful shutdown refuses connections at once, but renews

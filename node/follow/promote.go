@@ -25,7 +25,7 @@ type promotionState struct {
 	foreignEndpoints []string
 }
 
-// stepProgress is this leader's progress within one step.
+// stepProgress is this leader's progress within one step. Each phase change begins a new step.
 type stepProgress struct {
 	step          uint64
 	startedAt     port.Instant

@@ -105,8 +105,8 @@ func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
 			"lacks, and etcd %s drops that revision's deletions", l.compacted, version)))
 		return
 	}
-	// The watch repeats a revision if it can. Some etcd versions omit deletions at the compacted
-	// revision.
+	// The watch repeats the last revision for checkOverlap, unless that is compacted: some etcd
+	// versions omit deletions at the compacted revision.
 	if from <= max(1, l.compacted) {
 		from++
 	}

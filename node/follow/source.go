@@ -150,8 +150,8 @@ func (c *client) fetchHead(endpoint string, done func(error), next func(head int
 func (l *Leader) pollSource(done func(error)) {
 	endpoint := l.endpoint()
 	onError := func(err error) {
-		// An open watch outlives its credentials, but the users that protect its keys could not be
-		// copied.
+		// An open watch outlives its credentials. Close it, as the users that protect its keys
+		// could no longer be copied.
 		if isDenied(err) {
 			l.closeWatch()
 		}

@@ -256,7 +256,7 @@ var (
 
 // Expired returns up to limit leases whose deadline has passed, in deadline order, and marks them
 // as expiring. Each is returned again after Options.Retry, unless it is dropped. A lease for which
-// busy returns true is skipped until then.
+// skip returns true is also marked, but not returned before that retry.
 func (l *Lessor) Expired(now port.Instant, limit int, skip func(id int64) bool) (ids []int64) {
 	for visits := 0; visits < maxVisits && len(ids) < limit && len(l.expiries.items) > 0; visits++ {
 		e := l.expiries.items[0]
@@ -307,7 +307,7 @@ func (l *Lessor) Checkpoints(now port.Instant, limit int) (due []Checkpoint) {
 		if e.checkpointed > 0 {
 			logged = e.checkpointed
 		}
-		// Log only less than a later leader would grant anyway. An extension must not persist.
+		// Checkpoint only a TTL below the one in the log. The extension by Load must not persist.
 		if remaining > 0 && remaining < logged {
 			e.checkpointed = remaining
 			due = append(due, Checkpoint{ID: e.id, Remaining: remaining})

@@ -123,7 +123,7 @@ func (s Self) Greet(to port.MemberID, v Verdict, f port.Formats) Greeting {
 // Refusal is a failed handshake: the responder is not the expected peer, or it rejects this member.
 type Refusal struct {
 	Text string
-	Why  Failure
+	Why  Failure // the reason, for Link.Failed
 }
 
 func (r *Refusal) Error() string { return r.Text }

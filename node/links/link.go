@@ -17,7 +17,7 @@ type Failure uint8
 // Failures. After one of the first three, the member may borrow the peer's inbound connection.
 const (
 	NobodyListens Failure = iota + 1 // connection refused
-	// unreachable: unknown name, no route, timeout or rejected certificate
+	// NoWay means unreachable: unknown name, no route, timeout or rejected certificate.
 	NoWay
 	SomebodyElse // the responder is not the peer
 	Cut          // the connection was established, and then timed out or closed

@@ -74,7 +74,7 @@ func (e *UnreachableError) Error() string {
 	return text
 }
 
-// compareToTarget returns -1, 0 or 1 if p is before, at or after the target m.
+// compareToTarget returns -1, 0 or 1 if p is before, at or after target.
 func compareToTarget(target Moment, p archive.Point) int {
 	switch {
 	case target.Revision != 0:
@@ -211,7 +211,7 @@ type backupReplay struct {
 	*Shipped
 	machine *statemachine.Machine
 	unixMs  int64 // of the full backup, or the last entry with a timestamp
-	// mismatch is the first object of the current run of segments whose state hash differs from the
+	// mismatch is the first of the latest consecutive segments whose state hash differs from the
 	// replay's. A later matching hash shows that the leader was wrong, and clears it.
 	mismatch  *ObjectError
 	reclaimer *reclaimer

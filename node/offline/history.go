@@ -11,9 +11,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// readHistoryID returns the cluster history of the data on two disks, which may be the same. It is
-// 0 for data from before format 13. known is false if the record is unreadable, or names no history
-// yet.
+// readHistoryID returns the id of the cluster history of the data on two disks, which may be the
+// same. A cluster history is the Raft log that one bootstrap, restore or forced start begins. The
+// id is 0 for data from before data format 13. known is false if the lineage file is unreadable, or
+// names no history yet.
 func readHistoryID(log, snapshots port.Disk) (id identity.HistoryID, known bool) {
 	record, err := lineage.Read(log, snapshots)
 	if err != nil || record.Exists && !record.Final {
@@ -35,7 +36,8 @@ func (d *Data) refuseOtherHistory(path string, log port.Disk) error {
 		path, uint64(other), d.Dir, uint64(own))
 }
 
-// checkLineage checks both copies of the lineage file. Startup needs one, and rewrites the other.
+// checkLineage checks both copies of the lineage file, which records the disk id and the cluster
+// history. Startup needs one copy, and rewrites the other.
 func (v *Verified) checkLineage(d *Data) {
 	record, errBoth := lineage.Read(d.Log, d.Snapshots)
 	admitted := func(m statemachine.MemberInfo) bool {

@@ -26,7 +26,7 @@ type Data struct {
 	// Dir is the data directory. LogDir is the separate WAL directory, as a command must specify
 	// it, or empty.
 	Dir, LogDir string
-	// LogAt, SnapshotsAt and NotesAt are the actual directories of the WAL, snapshots and marker
+	// LogAt, SnapshotsAt and NotesAt are the actual directories of the WAL, snapshots and metadata
 	// files.
 	LogAt, SnapshotsAt, NotesAt string
 	// LogGuessed is set if LogAt is the member's recorded WAL directory, not one that the user

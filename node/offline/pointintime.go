@@ -88,7 +88,8 @@ func (re *replayer) replayTo(target Moment) (*replay, error) {
 	if lossy != nil {
 		return replayFromSnapshotTo(re, *lossy, newestSnapshotEnd(snapshots), target)
 	}
-	// from the start of the WAL, which is tried last
+	// The last attempt starts at the beginning of the WAL. That it is gone matters only if there is
+	// no other error.
 	if last := len(errs) - 1; last >= 0 && errors.Is(errs[last], wal.ErrGone) {
 		if errs = errs[:last]; last == 0 {
 			errs = []error{errors.New("the retained history begins later")}
@@ -259,8 +260,9 @@ func (re *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
 	return id, nil
 }
 
-// likelyReferencesLoss reports whether a snapshot is at or after the oldest lost value's revision.
-// Such snapshots are skipped, because trying hundreds would be slow.
+// likelyReferencesLoss reports whether a snapshot is at or after the oldest lost value's revision,
+// and so probably references that value. Such snapshots are skipped, because trying hundreds would
+// be slow.
 func (re *replayer) likelyReferencesLoss(info snapshot.Info, loss statemachine.Loss) bool {
 	if !loss.Any() || info.Index == 0 {
 		return false

@@ -115,8 +115,8 @@ var (
 // returns learns that it was removed. StandAlone uses the disks and logger of ports.
 //
 // The WAL stays as it is, and changed is false, if the disks are empty, or the member is already
-// alone and has no continuous backup. From format 13 on, a member with data begins a new cluster
-// history.
+// alone and has no continuous backup. Since data format 13, a member with data begins a new
+// cluster history.
 func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, false, err
@@ -167,7 +167,8 @@ func beginHistory(config *node.Config, ports node.Ports, version format.Version)
 	if version < format.Admission {
 		return nil // members of an older build must be able to join
 	}
-	// Removed members accept their removal only if it has their origin, or an unknown one.
+	// Removed members accept their removal only from a peer with the same origin (port.Formats), or
+	// an unknown one.
 	var origin identity.Origin
 	record, err := lineage.Read(ports.WALDisk, ports.SnapshotDisk)
 	if err == nil && record.Final {
@@ -213,8 +214,9 @@ func (r *replayedMember) singleMemberChanges(
 }
 
 // applyMemberChanges encodes changes as entries, and applies them. They are self's proposals, in
-// its new incarnation and a new term, and they commit the whole WAL. Farewells come last, so that
-// messages from the removed members are never accepted: those may still form a quorum.
+// its new incarnation and a new term, and they commit the whole WAL. The last entries end the
+// removed members' departures (statemachine.Farewell), so that their messages are never accepted:
+// they may still form a quorum.
 func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.MemberChange) wal.Batch {
 	last, term := r.machine.Applied()
 	term = max(term, r.recovered.HardState.GetTerm()) + termGap
@@ -354,11 +356,11 @@ func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incar
 		return err
 	}
 	machine := state.machine
-	for i := range members[1:] { // they restart with empty disks
+	for i := range members[1:] { // the kept members restart with empty disks
 		members[1+i].Vacant = machine.Format() >= format.Admission
 	}
 	machine.Refound(members, node.EncodeConfState(confState))
-	// first, so that lost values in the compacted history do not count
+	// Bump the revision first, so that lost values in the history that it compacts do not count.
 	machine.SkipRevisions(opts.RevisionBump)
 	r.Dropped, err = state.checkOrDropLost(opts.DropLost)
 	if err != nil {

@@ -112,7 +112,7 @@ func (r *reclaimer) collect(m *statemachine.Machine) error {
 	if total <= r.live/2+r.slack {
 		return nil
 	}
-	// Newest first: copies are appended to it, which outdates its listed size.
+	// Start with the newest file: copies are appended to it, which outdates its listed size.
 	for _, f := range slices.Backward(files) {
 		if garbage(f) <= f.Bytes/4 {
 			continue

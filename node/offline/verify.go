@@ -20,8 +20,8 @@ type Damage struct {
 	File   string `json:"file"` // path
 	Offset int64  `json:"offset"`
 	Reason string `json:"reason"`
-	// Spare is set if the damage is not fatal at startup: the data is unused, or only retained for
-	// lagging followers.
+	// Spare is set if the member starts despite the damage: the data is unused, only retained for
+	// lagging followers, or a redundant copy of the lineage file.
 	Spare bool `json:"spare"`
 }
 
@@ -40,7 +40,7 @@ type Verified struct {
 	History *uint64
 }
 
-// Note is the member identity that a marker file in the data directory records.
+// Note is the member identity that a metadata file in the data directory records.
 type Note struct {
 	Name     string
 	Identity wal.Identity

@@ -91,8 +91,8 @@ type Formats struct {
 	// Needs is the newest version that its messages may have, so receivers must read it. Zero means
 	// unknown.
 	Needs format.Version
-	// Origin identifies the bootstrap or restore from which the member's data descends. It travels
-	// in the same handshake, and scopes a dismissal. Zero means unknown.
+	// Origin identifies the bootstrap or restore from which the member's data descends. A member
+	// with data ignores a report of its removal from a peer of another origin. Zero means unknown.
 	Origin uint32
 }
 
@@ -107,8 +107,9 @@ type Peer struct {
 // Disk is the files of one directory. Its methods block, so they run on a lane, or during Open.
 // Names are plain file names without separators.
 type Disk interface {
-	// Create creates a file preallocated with size zero bytes, or returns ErrExist. The name is
-	// durable only after SyncDir, and the content and size after File.Sync.
+	// Create creates a file and preallocates size bytes, which read as zeros. It returns ErrExist
+	// if the name is taken. The name is durable only after SyncDir, and the content and size after
+	// File.Sync.
 	Create(name string, size int64) (File, error)
 	// Open opens an existing file for reading and writing, or returns ErrNotExist.
 	Open(name string) (File, error)

@@ -20,7 +20,8 @@ type Machine struct{ machine *statemachine.Machine }
 // MachineOf returns a read-only wrapper of a state machine.
 func MachineOf(m *statemachine.Machine) Machine { return Machine{m} }
 
-// The applied position and cluster-wide state.
+// The applied position and cluster-wide state. Shipping is the state of continuous backup, and
+// Following that of a shadow.
 
 func (m Machine) Applied() (index, term uint64)     { return m.machine.Applied() }
 func (m Machine) Revision() int64                   { return m.machine.Revision() }
@@ -44,7 +45,7 @@ func (m Machine) ValuesInFiles() int64   { return m.machine.ValuesInFiles() }
 
 func (m Machine) Unpublished() bool { return m.machine.Unpublished() }
 
-// The read sets of requests.
+// The read sets ("findings") of requests.
 
 func (m Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 	return m.machine.NeedsFindings(r)

@@ -65,8 +65,8 @@ func (l Limit) restartBytes(u *Use) int64 {
 func (l Limit) Crowded(u *Use) bool { return withMargin(l.restartBytes(u)) > l.Bytes }
 
 // deleteAllBytes returns the memory that guarantees a restart after all keys are deleted, and
-// before the compaction. So freeing space never fails for lack of it. Even if memory is Crowded,
-// the WAL grows by a quarter of the usual threshold between snapshots.
+// before the compaction. So freeing space never fails for lack of memory. Even if memory is
+// Crowded, the WAL grows by a quarter of the usual threshold between snapshots.
 func (l Limit) deleteAllBytes(u *Use) int64 {
 	overhead := processBytes + max(64<<20, u.Memory)/4
 	return withMargin(u.Memory + u.Reserve + deletionBytes*u.Keys + min(overhead, l.Bytes/2))

@@ -50,8 +50,8 @@ func (e *cacheEntry) touch(now time.Time, ttl time.Duration) bool {
 }
 
 // maxEntriesPerUser bounds one user's tokens in a bucket, so that repeated logins neither fill the
-// memory nor slow down other users. An evicted token is verified again, and its TTL counts from its
-// issue.
+// memory nor slow down other users. An evicted token is verified again, and its TTL then counts
+// from the time it was issued.
 const maxEntriesPerUser = 16
 
 // add inserts a token, and evicts the expired tokens of its bucket.

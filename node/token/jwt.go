@@ -82,7 +82,7 @@ func (j *JWT) parseKeys(public, private []byte) error {
 	return parseKeyPair(j, public, private, jwt.ParseEdPublicKeyFromPEM, jwt.ParseEdPrivateKeyFromPEM)
 }
 
-// parseKeyPair reads a public key, a private one, or both.
+// parseKeyPair parses a public key, a private one, or both.
 func parseKeyPair[Public, Private any](j *JWT, public, private []byte, parsePublic func([]byte) (Public, error), parsePrivate func([]byte) (Private, error)) error {
 	if len(private) > 0 {
 		key, err := parsePrivate(private)
@@ -143,8 +143,8 @@ func (j *JWT) Read(v *statemachine.View, text string) (statemachine.Caller, erro
 	return statemachine.Caller{User: user, AuthRevision: revision}, nil
 }
 
-// invalidTokenResult returns the result for an invalid token, which is accepted as anonymous while
-// authentication is disabled.
+// invalidTokenResult returns the result of Read for an invalid token. While authentication is
+// disabled, no token is required, so the caller is anonymous and there is no error.
 func invalidTokenResult(authEnabled bool) (statemachine.Caller, error) {
 	if authEnabled {
 		return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken

@@ -117,8 +117,8 @@ func messagesArrive(t *testing.T, s Stations) {
 	}
 }
 
-// corruptedIsDropped checks that no corrupted message is delivered, and that delivery resumes after the
-// bit flips end.
+// corruptedIsDropped checks that no corrupted message is delivered, and that delivery resumes after
+// the bit flips end.
 func corruptedIsDropped(t *testing.T, s Stations) {
 	s.setPeers(allMembers, allMembers...)
 	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("before"))

@@ -29,7 +29,7 @@ type Moment = recovery.Moment
 var ErrNoMoment = recovery.ErrNoMoment
 
 // errTargetReached stops a replay at the recovery target.
-var errTargetReached = errors.New("there")
+var errTargetReached = errors.New("recovery target reached")
 
 // StateAt rebuilds the state at an earlier point in time, without modifying the disks. If the
 // member is running, StateAt may fail because files are removed, and succeed on a retry. It uses

@@ -14,9 +14,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Open recovers a member from its disks, or prepares a bootstrap if they are empty. It blocks. It
-// fails, and leaves both disks unchanged, if their data is corrupt (wal.ErrCorrupt), incomplete
-// (ErrLogMissing) or another member's. The driver must call EndTurn after it.
+// Open recovers a member from its disks. If they are empty, it prepares to bootstrap or join a
+// cluster. It blocks. It fails, and leaves both disks unchanged, if their data is corrupt
+// (wal.ErrCorrupt), incomplete (ErrLogMissing) or another member's. The driver must call EndTurn
+// after it.
 func Open(config Config, ports Ports) (*Member, error) {
 	config, err := config.WithDefaults()
 	if err != nil {
@@ -35,29 +36,29 @@ func Open(config Config, ports Ports) (*Member, error) {
 		ports.ValueLane = ports.HistoryLane
 	}
 	m := newMember(config, ports)
-	found, err := ReadLog(config, ports)
+	pendingWAL, err := ReadLog(config, ports)
 	if err != nil {
 		return nil, err
 	}
 	if err := m.storage.Open(); err != nil {
-		return nil, errors.Join(err, found.Close())
+		return nil, errors.Join(err, pendingWAL.Close())
 	}
-	recovered := found.Recovered()
+	recovered := pendingWAL.Recovered()
 	if err := m.recover(recovered); err != nil {
-		return nil, errors.Join(err, m.storage.Undo(), found.Close())
+		return nil, errors.Join(err, m.storage.Undo(), pendingWAL.Close())
 	}
 	base, uninitialized := membership.BaseOf(recovered, config.KnownFormat)
 	lineage, err := m.log.RecoverLineage(recovered, uninitialized)
 	if err != nil {
-		return nil, errors.Join(err, m.storage.Undo(), found.Close())
+		return nil, errors.Join(err, m.storage.Undo(), pendingWAL.Close())
 	}
 	// All checks have passed, so the disks may now be changed.
 	if recovered.None && lineage.Exists {
 		if err := m.log.DiscardLineage(); err != nil {
-			return nil, errors.Join(err, m.storage.Undo(), found.Close())
+			return nil, errors.Join(err, m.storage.Undo(), pendingWAL.Close())
 		}
 	}
-	if err := m.log.Open(found); err != nil {
+	if err := m.log.Open(pendingWAL); err != nil {
 		return nil, errors.Join(err, m.CloseFiles())
 	}
 	if err := m.storage.Start(); err != nil {
@@ -160,7 +161,7 @@ func (m *Member) logInitialized(incarnation uint64, entries []*raftpb.Entry) {
 	m.bootstrap = nil
 	m.env.SetIncarnation(incarnation)
 	m.formats.NoteEntries(entries)
-	m.formats.Announce() // the origin is known now
+	m.formats.Announce() // port.Formats.Origin is known now
 	if err := m.startRaft(); err != nil {
 		m.env.Fail(err)
 		return

@@ -36,7 +36,7 @@ func (p Point) String() string {
 		p.Time().Format(time.RFC3339))
 }
 
-// Kind is an object's type, and the name of its folder.
+// Kind is an object's type, and the second element of its name.
 type Kind string
 
 // The kinds of objects: full backup, log segment and etcd snapshot file.
@@ -48,6 +48,7 @@ const (
 
 // Object is one object of a backup series.
 type Object struct {
+	// History is the name of the series.
 	History string
 	Kind    Kind
 	// First is the first entry of a Log.
@@ -95,8 +96,8 @@ func Parse(name string) (o Object, ok bool) {
 	// Parse errors are caught by the final comparison with Name.
 	o.Index, _ = strconv.ParseUint(parts[0], 10, 64)
 	o.Revision, _ = strconv.ParseInt(strings.TrimPrefix(parts[1], "r"), 10, 64)
-	at, _ := time.Parse(timeLayout, parts[2])
-	o.UnixMs = at.UnixMilli()
+	timestamp, _ := time.Parse(timeLayout, parts[2])
+	o.UnixMs = timestamp.UnixMilli()
 	if o.Kind == Log {
 		o.First, _ = strconv.ParseUint(strings.TrimPrefix(parts[len(parts)-1], "f"), 10, 64)
 		if o.First == 0 || o.First > o.Index {

@@ -28,7 +28,7 @@ import (
 //  2. It moves its old data aside atomically, and joins under the new id.
 //
 // After a crash it starts over, and the replicated state makes step 1 idempotent. node/members.md
-// explains why this is safe. legacy.go has the extra steps for clusters before format 13.
+// explains why this is safe. legacy.go has the extra steps before data format 13.
 
 // Repairable reports whether --repair-from-peers can fix the error of a failed start.
 func Repairable(m Machine, err error) bool {
@@ -89,7 +89,7 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 	if damage == nil && s.lostOnlyWAL() {
 		damage = node.ErrLogMissing
 	}
-	var removed []port.MemberID // though lagging peers still list them
+	var removed []port.MemberID // known to be removed, though lagging peers still list them
 	announced := false
 	for s.round = 0; ; s.round++ {
 		st, err := s.gatherRepairState(self, cluster, damage, removed)
@@ -187,8 +187,8 @@ func (s *Start) gatherRepairState(
 	self port.MemberID, cluster uint64, damage error, removed []port.MemberID,
 ) (st repairState, err error) {
 	st = s.inspectDisk(self, cluster, damage)
-	// A --wal-dir can outlast its data directory. Without that, the flags alone would make this
-	// start join as the replacement of an interrupted repair, on the old member's WAL.
+	// A --wal-dir can outlast its data directory. With the directory gone, the flags alone would
+	// make this start join as the replacement of an interrupted repair, on the old member's WAL.
 	orphaned := st.Disk == identity.Intact && !s.identityKnown && s.JoinExisting
 	if st.Disk == identity.Intact && !orphaned {
 		return st, nil
@@ -227,9 +227,9 @@ func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) re
 		st.cluster = verdict.cluster
 		st.Lost = true
 	}
-	if founders, err := s.Founders(); st.ownID == 0 && !s.JoinExisting && err == nil {
-		st.ownID = founders.Self
-		st.cluster = founders.Cluster
+	if initial, err := s.Founders(); st.ownID == 0 && !s.JoinExisting && err == nil {
+		st.ownID = initial.Self
+		st.cluster = initial.Cluster
 	}
 	return st
 }
@@ -310,7 +310,7 @@ func (st *repairState) movedMembers() (ids []port.MemberID) {
 // requestReplacement tries the peers that have responded, until one replaces old. It returns the
 // new member, or else each peer's refusal. An error fails the start.
 func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *Identity, refusals, err error) {
-	remains, err := s.remains(st)
+	remains, err := s.remainingHistory(st)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -345,8 +345,8 @@ func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *I
 	return nil, refusals, nil
 }
 
-// remains returns the history whose entries the data directory may hold.
-func (s *Start) remains(st *repairState) (identity.Remains, error) {
+// remainingHistory returns the cluster history whose entries the data directory may hold.
+func (s *Start) remainingHistory(st *repairState) (identity.Remains, error) {
 	if st.Disk == identity.Empty {
 		return identity.Remains{}, nil
 	}
@@ -363,7 +363,7 @@ func (s *Start) remains(st *repairState) (identity.Remains, error) {
 	if found.Exists {
 		return identity.Remains{HasData: found.Final, History: found.Genesis.History()}, nil
 	}
-	// The directory is from before format 13, or its first start was interrupted.
+	// The directory is from before data format 13, or its first start was interrupted.
 	watermark, _ := wal.ReadReach(snapshots)
 	return identity.Remains{HasData: watermark == nil || watermark.Last > 0}, nil
 }
@@ -435,17 +435,17 @@ func (s *Start) handleMissingWALDir(err error) error {
 
 // resetDataDir gives the data directory to the new member, and keeps the old data in it.
 func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
-	fresh, err := s.Dir.Fresh(false)
+	staged, err := s.Dir.Fresh(false)
 	if err != nil {
 		return err
 	}
-	if err := WriteIdentity(s.Machine, fresh.Notes, *ident); err != nil {
+	if err := WriteIdentity(s.Machine, staged.Notes, *ident); err != nil {
 		return err
 	}
-	// a truncated file would apply to any member
+	// Rewrite CORRUPT, as a truncated one would refuse the new member too.
 	if s.Machine.Exists(s.metadataPath(offline.CorruptName)) {
 		text := fmt.Sprintf(corruptText, uint64(old))
-		if err := datadir.WriteNote(s.Machine, filepath.Join(fresh.Notes, offline.CorruptName), text); err != nil {
+		if err := datadir.WriteNote(s.Machine, filepath.Join(staged.Notes, offline.CorruptName), text); err != nil {
 			return err
 		}
 	}

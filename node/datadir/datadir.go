@@ -97,14 +97,14 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	if err = errors.Join(err, fsys.refuseEtcdWAL(o.WALDir)); err != nil {
 		return nil, err
 	}
-	log, err := fsys.locateWAL(path, o.WALDir, l)
+	walPath, err := fsys.locateWAL(path, o.WALDir, l)
 	if err != nil {
 		return nil, err
 	}
 	if err := fsys.MakeDir(path); err != nil {
 		return nil, err
 	}
-	d := &Dir{files: fsys, path: path, walPath: log, walDir: o.WALDir, isNew: l.isNew, stored: l.format}
+	d := &Dir{files: fsys, path: path, walPath: walPath, walDir: o.WALDir, isNew: l.isNew, stored: l.format}
 	d.legacyLayout.Store(l.legacy)
 	defer func() {
 		if err != nil {
@@ -114,14 +114,14 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	if err := o.Lock(path); err != nil {
 		return nil, err
 	}
-	// another process changed it before the lock
+	// Another process may have changed the directory before it was locked.
 	if current, err := fsys.readLayout(path, o.Anew); err != nil || current != l {
 		return d.reopen(o, err)
 	}
 	d.wanted = formatFile{Number: memberDirFormat, WAL: walInside, Recorded: true, Lived: true}
 	if l.legacy {
 		d.wanted.Number = legacyFormat
-	} else if l.format.Number == renamedFilesFormat || fsys.containsMatch(log, isSegment) {
+	} else if l.format.Number == renamedFilesFormat || fsys.containsMatch(walPath, isSegment) {
 		d.wanted.Number = renamedFilesFormat
 		if !l.hasFormat { // FORMAT was lost
 			d.stored.Number = renamedFilesFormat
@@ -152,7 +152,7 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 			return nil, err
 		}
 	}
-	// the WAL may have moved
+	// Finishing an exchange may move the WAL, so the directory is then opened again.
 	if finished, err := fsys.finishExchange(path, l.legacy); err != nil || finished {
 		return d.reopen(o, err)
 	}
@@ -332,9 +332,9 @@ func ForgetWALPlace(base Files, path, walDir string) error {
 		l.format.WAL = walOutside
 		err = errors.Join(fsys.RemoveAll(filepath.Join(path, MemberName, LogName)), fsys.MakeDir(walDir))
 	}
-	notes := FindNotes(base, path)
-	if err := errors.Join(err, fsys.MakeDir(notes)); err != nil {
+	metadataDir := FindNotes(base, path)
+	if err := errors.Join(err, fsys.MakeDir(metadataDir)); err != nil {
 		return err
 	}
-	return fsys.writeFormat(notes, l.format)
+	return fsys.writeFormat(metadataDir, l.format)
 }

@@ -29,9 +29,9 @@ type fetchBackoff struct {
 
 // fetchSnapshot downloads a snapshot, and reads its metadata. next must close it, and report the
 // outcome.
-func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sourceSnapshot, func(error))) {
+func (l *Leader) fetchSnapshot(endpoint string, finish func(error), next func(*sourceSnapshot, func(error))) {
 	if b := l.backoff; b.failures > 0 && l.Now() < b.retryAt {
-		end(b.err)
+		finish(b.err)
 		return
 	}
 	done := func(err error) {
@@ -40,7 +40,7 @@ func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sour
 		if err != nil {
 			l.backoff = fetchBackoff{n + 1, err, l.Now().Add(l.Look / 4 << min(n, 10))}
 		}
-		end(err)
+		finish(err)
 	}
 	fail := func(err error) {
 		if !l.closed {
@@ -54,7 +54,7 @@ func (l *Leader) fetchSnapshot(endpoint string, end func(error), next func(*sour
 			return
 		}
 		s := &sourceSnapshot{close: file.Close}
-		// Finding a bump scans all rows, which would prolong a freeze.
+		// Finding a revision bump scans all rows, which would prolong a freeze.
 		frozen := l.state().Phase.Promoting() && l.state().Compared
 		var bumped int64
 		l.Lane.Run(func() {
@@ -88,8 +88,8 @@ type copier struct {
 	done func(error)
 	// from is the next row to read.
 	from statemachine.Revision
-	// stale are keys of an unfinished copy that the source has since deleted and compacted.
-	stale []string
+	// staleKeys are keys of an unfinished copy that the source has since deleted and compacted.
+	staleKeys []string
 	// asEvents is set if the rows continue a complete copy.
 	asEvents bool
 }
@@ -144,8 +144,8 @@ func (c *copier) runOnLaneThen(work func() error, after, next func()) {
 
 var markStaleKeys = mark.Rare("an unfinished copy has keys that the next snapshot lacks")
 
-// findStale blocks. If the snapshot is compacted past the shadow, the deletions in between are
-// lost. The deleted keys are those without a row before the compacted revision.
+// findStale sets staleKeys. It blocks. If the snapshot is compacted past the shadow, the deletions
+// in between are lost. The deleted keys are those without a row before the compacted revision.
 func (c *copier) findStale(v *statemachine.View) error {
 	if v.Revision() >= c.Compacted-1 || v.Keys() == 0 {
 		return nil
@@ -162,8 +162,8 @@ func (c *copier) findStale(v *statemachine.View) error {
 	if err != nil && !errors.Is(err, errRetry) {
 		return err
 	}
-	c.stale = slices.Sorted(maps.Keys(keys))
-	markStaleKeys.HitIf(len(c.stale) > 0)
+	c.staleKeys = slices.Sorted(maps.Keys(keys))
+	markStaleKeys.HitIf(len(c.staleKeys) > 0)
 	return nil
 }
 
@@ -190,17 +190,18 @@ func (c *copier) read() error {
 	return err
 }
 
-// deleteStale deletes the stale keys just before the compacted revision, which no client can read.
+// deleteStale queues the deletion of staleKeys in the revision before the compacted one. No client
+// can read that revision.
 func (c *copier) deleteStale() {
 	main, sub := c.Compacted-1, int64(0)
 	if c.from.Main == main {
 		sub = c.from.Sub
 	}
-	for i, key := range c.stale {
+	for i, key := range c.staleKeys {
 		c.queue = append(c.queue, statemachine.Followed{
 			KeyValue: statemachine.KeyValue{Key: []byte(key), Mod: main}, Sub: sub + int64(i)})
 	}
-	c.stale = nil
+	c.staleKeys = nil
 }
 
 // next proposes a batch, reads more rows, or ends the copy.

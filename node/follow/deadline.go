@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// fixedDeadline applies to clients that do not renew.
+	// fixedDeadline applies if the promote command does not renew.
 	fixedDeadline = 5 * time.Minute
 	// freezeWindow is how long a renewal permits raising the alarm.
 	freezeWindow = 3 * time.Second
 )
 
-// deadline times the operator's renewals on this leader's clock.
+// deadline tracks, on this leader's clock, when a promotion expires unless the promote command
+// renews it.
 type deadline struct {
 	// phase and renewals are the state at the last observation.
 	phase      statemachine.Phase
@@ -27,10 +28,10 @@ type deadline struct {
 
 func newDeadline(f *statemachine.Following, now port.Instant) deadline {
 	return deadline{phase: f.Phase, renewals: f.Promotion.Renewals, freezeBy: now, observedAt: now,
-		expiresAt: now.Add(deadlineOf(f))}
+		expiresAt: now.Add(promotionTimeout(f))}
 }
 
-func deadlineOf(f *statemachine.Following) time.Duration {
+func promotionTimeout(f *statemachine.Following) time.Duration {
 	return cmp.Or(time.Duration(f.Promotion.DeadlineMs)*time.Millisecond, fixedDeadline)
 }
 
@@ -38,14 +39,14 @@ func deadlineOf(f *statemachine.Following) time.Duration {
 func (d *deadline) observe(f *statemachine.Following, now port.Instant) {
 	began := f.Phase.Promoting() && !d.phase.Promoting()
 	if began || f.Promotion.Renewals != d.renewals && now < d.expiresAt {
-		d.expiresAt = now.Add(deadlineOf(f))
+		d.expiresAt = now.Add(promotionTimeout(f))
 		d.freezeBy = d.expiresAt
 		if f.Promotion.DeadlineMs > 0 {
 			d.freezeBy = min(d.expiresAt, d.observedAt.Add(freezeWindow))
 		}
 	}
 	if f.Phase == statemachine.Freezing && d.phase > statemachine.Freezing {
-		d.expiresAt = now // format 12 returns to Freezing when the frozen source changes
+		d.expiresAt = now // data format 12 returns to Freezing when the frozen source changes
 		d.freezeBy = now
 	}
 	d.observedAt = now

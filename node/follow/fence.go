@@ -21,13 +21,14 @@ const (
 	errMembersChanged = errCancel("the source's membership changed during the freeze")
 )
 
-// Fence verifies during a promotion that the source cannot have accepted a write. Every member runs
-// one, so that the evidence survives a leader change. It proposes nothing.
+// Fence verifies that the source cannot have accepted a write since a promotion froze it with a
+// CORRUPT alarm. Every member runs one, so that the evidence survives a leader change. It proposes
+// nothing.
 type Fence struct {
 	options Options
 	host    Host
 	proof   *proof // nil outside a promotion
-	// freezingStep is the last step seen in the phase Freezing.
+	// freezingStep is the last Following.Step seen in the phase Freezing.
 	freezingStep uint64
 }
 
@@ -126,15 +127,15 @@ func (p *proof) extend() {
 	if !p.isValid() {
 		return
 	}
-	var seen []port.Instant
+	var downTimes []port.Instant
 	for _, m := range p.state().Source.Members {
-		if at, down := p.isDown(p.member(m)); down && slices.Contains(p.voters, m.ID) {
-			seen = append(seen, at)
+		if observedAt, down := p.isDown(p.member(m)); down && slices.Contains(p.voters, m.ID) {
+			downTimes = append(downTimes, observedAt)
 		}
 	}
-	if needed := (len(p.voters) + 1) / 2; len(seen) >= needed {
-		slices.Sort(seen)
-		p.verifiedAt = max(p.verifiedAt, seen[len(seen)-needed])
+	if needed := (len(p.voters) + 1) / 2; len(downTimes) >= needed {
+		slices.Sort(downTimes)
+		p.verifiedAt = max(p.verifiedAt, downTimes[len(downTimes)-needed])
 	}
 }
 

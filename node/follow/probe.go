@@ -29,7 +29,8 @@ type memberProbe struct {
 	// refused is the result of the probe that started at probedAt.
 	refused  bool
 	probedAt port.Instant
-	// attested is set once the operator's attestation was seen, first at attestedAt.
+	// attested is set once the operator has declared the member stopped (--stopped). attestedAt is
+	// when that was first seen.
 	attested   bool
 	attestedAt port.Instant
 	// stream is an idle watch. An etcd in graceful shutdown refuses connections at once, but renews
@@ -118,9 +119,9 @@ func (p *proof) pendingStops() (reasons []string, asOf port.Instant) {
 	asOf = p.now()
 	for _, member := range p.state().Source.Members {
 		m := p.member(member)
-		switch at, down := p.isDown(m); {
+		switch observedAt, down := p.isDown(m); {
 		case down && (m.stream == nil || m.attested):
-			asOf = min(asOf, at)
+			asOf = min(asOf, observedAt)
 		case down:
 			reasons = append(reasons, describeMember(member)+" is shutting down")
 		case p.isSilent(m):

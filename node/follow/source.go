@@ -150,8 +150,8 @@ func (c *client) fetchHead(endpoint string, done func(error), next func(head int
 func (l *Leader) pollSource(done func(error)) {
 	endpoint := l.endpoint()
 	onError := func(err error) {
-		// An open watch outlives its credentials, but the users that protect its keys could not be
-		// copied.
+		// An open watch outlives its credentials. Close it, as the users that protect its keys
+		// could no longer be copied.
 		if isDenied(err) {
 			l.closeWatch()
 		}
@@ -178,7 +178,7 @@ func (l *Leader) fetchCompactRevision(endpoint string, done func(error)) {
 		l.compactionProbes = append(l.compactionProbes, compactionProbe{feed, l.Now()})
 		feed.Next(func(responses []*pb.WatchResponse, err error) {
 			feed.Close()
-			l.compactionProbes = slices.DeleteFunc(l.compactionProbes, func(a compactionProbe) bool { return a.feed == feed })
+			l.compactionProbes = slices.DeleteFunc(l.compactionProbes, func(probe compactionProbe) bool { return probe.feed == feed })
 			switch {
 			case l.closed:
 			case err != nil:

@@ -122,18 +122,18 @@ var Leader = Unary[*v3electionpb.LeaderRequest, *v3electionpb.LeaderResponse]{
 		return Step{Need: Need{Kind: Linearize}}, nil
 	},
 	Weigh: func(r *v3electionpb.LeaderRequest, v *statemachine.View) int64 { return weighRange(leaderRange(r), v) },
-	May: func(a statemachine.Access, r *v3electionpb.LeaderRequest) error {
-		return authorizeRange(a, leaderRange(r))
+	May: func(answer statemachine.Access, r *v3electionpb.LeaderRequest) error {
+		return authorizeRange(answer, leaderRange(r))
 	},
 	Finish: func(r *v3electionpb.LeaderRequest, o Outcome) (*v3electionpb.LeaderResponse, error) {
-		a, err := Range.Finish(leaderRange(r), o)
+		answer, err := Range.Finish(leaderRange(r), o)
 		switch {
 		case err != nil:
 			return nil, err
-		case a.Result.Len() == 0:
+		case answer.Result.Len() == 0:
 			return nil, errNoLeader
 		}
-		return &v3electionpb.LeaderResponse{Header: a.Header, Kv: a.Result.KeyValue(0)}, nil
+		return &v3electionpb.LeaderResponse{Header: answer.Header, Kv: answer.Result.KeyValue(0)}, nil
 	},
 }
 

@@ -42,10 +42,10 @@ var History = Unary[*inspectpb.HistoryRequest, *inspectpb.HistoryResponse]{
 			resp.Versions[i] = &inspectpb.KeyVersion{
 				ModRevision: p.ModRevision, CreateRevision: p.CreateRevision, Version: p.Version, Deleted: p.Deleted, Value: p.Value, Lease: p.Lease,
 			}
-			if by := p.Author; by != nil {
-				resp.Versions[i].Author = &inspectpb.Author{User: by.User, UnixMs: by.UnixMs}
+			if author := p.Author; author != nil {
+				resp.Versions[i].Author = &inspectpb.Author{User: author.User, UnixMs: author.UnixMs}
 				if a.Admin() == nil {
-					resp.Versions[i].Author.Address = by.Address
+					resp.Versions[i].Author.Address = author.Address
 				}
 			}
 		}

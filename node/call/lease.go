@@ -112,7 +112,7 @@ var LeaseLeases = Unary[*pb.LeaseLeasesRequest, *pb.LeaseLeasesResponse]{
 		resp.Leases = make([]*pb.LeaseStatus, 0, o.View.LeaseCount())
 		slices.SortFunc(o.Ends, func(a, b lessor.End) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID)) })
 		listed := make(map[int64]bool, len(o.Ends))
-		list := func(l statemachine.Lease) bool {
+		addOnce := func(l statemachine.Lease) bool {
 			if !listed[l.ID] {
 				listed[l.ID] = true
 				resp.Leases = append(resp.Leases, &pb.LeaseStatus{ID: l.ID})
@@ -121,10 +121,10 @@ var LeaseLeases = Unary[*pb.LeaseLeasesRequest, *pb.LeaseLeasesResponse]{
 		}
 		for _, e := range o.Ends {
 			if l, ok := o.View.Lease(e.ID); ok { // otherwise it is newer than the view
-				list(l)
+				addOnce(l)
 			}
 		}
-		o.View.Leases(list)
+		o.View.Leases(addOnce)
 		return resp, nil
 	},
 }

@@ -58,13 +58,13 @@ func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(er
 // fails if another member uses one of them.
 func (r *Replacement) isAdded(v *statemachine.View) (bool, error) {
 	urls := slices.Sorted(slices.Values(r.PeerURLs))
-	for _, o := range v.Members() {
+	for _, member := range v.Members() {
 		switch {
-		case o.ID == uint64(r.Old) || !slices.ContainsFunc(o.PeerURLs, func(u string) bool { return slices.Contains(urls, u) }):
-		case len(o.ClientURLs) == 0 && slices.Equal(slices.Sorted(slices.Values(o.PeerURLs)), urls):
+		case member.ID == uint64(r.Old) || !slices.ContainsFunc(member.PeerURLs, func(u string) bool { return slices.Contains(urls, u) }):
+		case len(member.ClientURLs) == 0 && slices.Equal(slices.Sorted(slices.Values(member.PeerURLs)), urls):
 			return true, nil
 		default:
-			return false, fmt.Errorf("member %x has one of the peer URLs %v: %w", o.ID, urls, rpctypes.ErrGRPCPeerURLExist)
+			return false, fmt.Errorf("member %x has one of the peer URLs %v: %w", member.ID, urls, rpctypes.ErrGRPCPeerURLExist)
 		}
 	}
 	return false, nil

@@ -105,14 +105,14 @@ func (res *reservation) reserveMessage(size int64) error { return res.reserve(si
 
 // reserveRange is for key-values that have not been loaded yet. A list may be encoded in pieces,
 // and packed if so; a chunk of a RangeStream is neither.
-func (res *reservation) reserveRange(r *statemachine.RangeResult, list, packed bool) error {
+func (res *reservation) reserveRange(r *statemachine.RangeResult, allowPieces, packed bool) error {
 	if !res.metered() {
 		return nil
 	}
 	size, n := int64(r.Size()), int64(r.Len())
 	f := r.Footprint(packed)
 	switch shared := f.Stored && n > 0 && size/n >= SharedFrom; {
-	case f.Packed || list && !shared && size >= PiecewiseFrom:
+	case f.Packed || allowPieces && !shared && size >= PiecewiseFrom:
 		f.Bytes += 2*PieceBytes + f.Largest
 	case shared && size > PieceBytes/4:
 		f.Bytes += n * sharedOverheadBytes

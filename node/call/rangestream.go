@@ -161,33 +161,33 @@ func (s *RangeStream) read(v *statemachine.View) (Chunk, error) {
 
 // readInKeyOrder reads the next chunk of an unsorted stream.
 func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
-	part, err := v.RangePart(&s.next, 2*s.targetBytes)
+	result, err := v.RangePart(&s.next, 2*s.targetBytes)
 	if err == nil {
-		err = s.reservation.reserveRange(part, false, false)
+		err = s.reservation.reserveRange(result, false, false)
 	}
 	if err == nil {
-		err = part.Load()
+		err = result.Load()
 	}
 	if err != nil {
 		return Chunk{}, err
 	}
-	n := int64(part.Len())
+	n := int64(result.Len())
 	s.sent += n
 	if s.remaining >= 0 {
 		s.remaining -= n
 	}
-	if part.More {
-		s.next.Key = append(part.KeyValue(part.Len()-1).GetKey(), 0)
+	if result.More {
+		s.next.Key = append(result.KeyValue(result.Len()-1).GetKey(), 0)
 	}
-	if part.More && s.remaining != 0 {
-		s.growLimit(n, part.Size())
-		return Chunk{Result: part}, nil
+	if result.More && s.remaining != 0 {
+		s.growLimit(n, result.Size())
+		return Chunk{Result: result}, nil
 	}
-	c := Chunk{Result: part, Last: true, Revision: s.headerRev, Count: s.sent, More: part.More}
+	c := Chunk{Result: result, Last: true, Revision: s.headerRev, Count: s.sent, More: result.More}
 	switch {
 	case s.filtered(): // the count ignores the filters
 		c.Count, err = s.count(v, s.request.Key)
-	case part.More:
+	case result.More:
 		c.Count, err = s.count(v, s.next.Key)
 		c.Count += s.sent
 	}
@@ -212,12 +212,12 @@ func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 		}
 		s.sorted = all
 	}
-	part := s.sorted.Take(s.next.Limit, 2*s.targetBytes)
+	result := s.sorted.Take(s.next.Limit, 2*s.targetBytes)
 	if s.sorted.Len() > 0 {
-		s.growLimit(int64(part.Len()), part.Size())
-		return Chunk{Result: part}, nil
+		s.growLimit(int64(result.Len()), result.Size())
+		return Chunk{Result: result}, nil
 	}
-	return Chunk{Result: part, Last: true, Revision: s.headerRev, Count: s.sorted.Count, More: s.sorted.More}, nil
+	return Chunk{Result: result, Last: true, Revision: s.headerRev, Count: s.sorted.Count, More: s.sorted.More}, nil
 }
 
 // count returns the number of keys in the range, starting at from.
@@ -276,20 +276,20 @@ const (
 // Around returns the bytes before and after the key-values (RangeResult.AppendKVs) in the encoded
 // RangeStreamResponse, so a transport can write the stored bytes directly.
 func (c *Chunk) Around(st node.Status) (before, after []byte) {
-	kvs := 0
+	kvsBytes := 0
 	if c.Result != nil {
-		kvs = c.Result.Size()
+		kvsBytes = c.Result.Size()
 	}
-	var head []byte
+	var header []byte
 	if c.Last {
 		encoded, err := proto.Marshal(newHeader(st, c.Revision))
 		if err != nil {
 			panic("call: cannot encode a response header: " + err.Error())
 		}
-		head = pbfield.AppendMessage(nil, fieldHeader, encoded)
+		header = pbfield.AppendMessage(nil, fieldHeader, encoded)
 		after = pbfield.AppendInt(pbfield.AppendBool(nil, fieldMore, c.More), fieldCount, c.Count)
 	}
-	before = append(pbfield.BeginMessage(nil, fieldRangeResponse, len(head)+kvs+len(after)), head...)
+	before = append(pbfield.BeginMessage(nil, fieldRangeResponse, len(header)+kvsBytes+len(after)), header...)
 	return before, after
 }
 

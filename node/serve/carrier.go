@@ -64,13 +64,13 @@ type WatchCounts struct {
 
 // New returns a carrier without calls.
 func New(c Config) *Carrier {
-	k := &Carrier{Config: c}
-	k.long.init(c.Host, c.Places)
-	k.hashing.init(c.Host, c.Places)
-	k.backups.init(c.Host, c.Places)
-	k.sending.init(c.Host, c.Places)
-	k.reading.init(c.Host, readsPerPermit*c.Places)
-	return k
+	ca := &Carrier{Config: c}
+	ca.long.init(c.Host, c.Places)
+	ca.hashing.init(c.Host, c.Places)
+	ca.backups.init(c.Host, c.Places)
+	ca.sending.init(c.Host, c.Places)
+	ca.reading.init(c.Host, readsPerPermit*c.Places)
+	return ca
 }
 
 // semaphoreFor returns the semaphore for work of an effort, or nil if it needs no permit.

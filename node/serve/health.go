@@ -12,21 +12,21 @@ import (
 // bypasses the gate, as probes have no credentials. A watch rechecks whenever its call is woken.
 var Health = []*Method{
 	{Path: healthpb.Health_Check_FullMethodName, allocJob: func() job { return new(healthJob) }},
-	{Path: healthpb.Health_List_FullMethodName, allocJob: func() job { return &healthJob{list: true} }},
-	{Path: healthpb.Health_Watch_FullMethodName, allocJob: func() job { return &healthJob{watch: true} }},
+	{Path: healthpb.Health_List_FullMethodName, allocJob: func() job { return &healthJob{isList: true} }},
+	{Path: healthpb.Health_Watch_FullMethodName, allocJob: func() job { return &healthJob{isWatch: true} }},
 }
 
 type healthJob struct {
 	streamBase
-	list, watch  bool
-	serviceKnown bool
-	lastSent     healthpb.HealthCheckResponse_ServingStatus
+	isList, isWatch bool
+	serviceKnown    bool
+	lastSent        healthpb.HealthCheckResponse_ServingStatus
 }
 
 func (h *healthJob) step(c *Call) (stepResult, error) {
 	if !h.opened {
 		r, err := receiveOne(c, func(*healthpb.HealthCheckRequest) bool { return true })
-		if r != nil && h.watch {
+		if r != nil && h.isWatch {
 			c.memory.request.Release()
 			err = c.admitStream()
 		}
@@ -41,12 +41,12 @@ func (h *healthJob) step(c *Call) (stepResult, error) {
 		r.Status = healthpb.HealthCheckResponse_SERVING
 	}
 	switch {
-	case h.list:
+	case h.isList:
 		all := map[string]*healthpb.HealthCheckResponse{"": r}
 		return c.send(&healthpb.HealthListResponse{Statuses: all}, stepDone)
-	case !h.watch && h.serviceKnown:
+	case !h.isWatch && h.serviceKnown:
 		return c.send(r, stepDone)
-	case !h.watch:
+	case !h.isWatch:
 		return stepDone, status.Error(codes.NotFound, "unknown service")
 	case !h.serviceKnown:
 		r.Status = healthpb.HealthCheckResponse_SERVICE_UNKNOWN

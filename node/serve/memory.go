@@ -110,7 +110,7 @@ func (c *Call) Evict() {
 
 // chargeRequest charges the request that was just received. It is in memory already, so waiting
 // would save nothing. urgent lifts the limit per client.
-func (c *Call) chargeRequest(urgent bool) error {
+func (c *Call) chargeRequest(priority bool) error {
 	b, m := c.carrier.Budget, &c.memory
 	var size int64
 	if meter, ok := c.link.(Meter); ok {
@@ -129,7 +129,7 @@ func (c *Call) chargeRequest(urgent bool) error {
 	}
 	m.request.Release() // it was compressed
 	claim.Client = c.client
-	if urgent {
+	if priority {
 		claim.Mode = Exempt
 	}
 	if b.Reserve(&m.request, claim) {

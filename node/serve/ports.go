@@ -56,7 +56,7 @@ type Link interface {
 	Ready(bytes int64) bool
 	// Send accepts the next response, once the previous one is sent: a proto.Message, a
 	// call.RangeAnswer or a *call.Chunk. The call leaves it unchanged until it is sent.
-	Send(answer any) error
+	Send(response any) error
 	// Tell is Send for watch responses. It accepts the first, and any number of small ones after
 	// it.
 	Tell([]watch.Response) (taken int, err error)

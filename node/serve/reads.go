@@ -71,9 +71,9 @@ func (s *rangeStreamJob) step(c *Call) (stepResult, error) {
 	case err == call.ErrMemoryWait:
 		return stepContinue, nil
 	}
-	var waits bool
-	s.repairNeed, waits = s.source.Await(err)
-	if waits {
+	var mustWait bool
+	s.repairNeed, mustWait = s.source.Await(err)
+	if mustWait {
 		err = nil
 	}
 	return stepContinue, err
@@ -90,9 +90,9 @@ func (s *snapshotJob) step(c *Call) (stepResult, error) {
 	if chunk := s.source.Next(); chunk != nil {
 		return c.send(chunk, stepContinue)
 	}
-	var waits bool
-	s.repairNeed, waits = s.source.Await()
-	if waits {
+	var mustWait bool
+	s.repairNeed, mustWait = s.source.Await()
+	if mustWait {
 		return stepContinue, nil
 	}
 	return stepDone, s.source.Err()

@@ -20,14 +20,14 @@ var errNoRequest = status.Error(codes.Internal, "detcd: the stream ended without
 
 // receiveOne returns a call's single request, or nil if the step must pause. urgent, unless nil,
 // reports whether a request has priority.
-func receiveOne[M any, Req messagePtr[M]](c *Call, urgent func(Req) bool) (Req, error) {
+func receiveOne[M any, Req messagePtr[M]](c *Call, hasPriority func(Req) bool) (Req, error) {
 	r := Req(new(M))
 	received, err := c.link.Receive(r)
 	if err == io.EOF {
 		err = errNoRequest
 	}
 	if received {
-		err = c.chargeRequest(urgent != nil && urgent(r))
+		err = c.chargeRequest(hasPriority != nil && hasPriority(r))
 	}
 	if !received || err != nil {
 		return nil, err

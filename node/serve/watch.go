@@ -216,7 +216,7 @@ func (w *watchJob) updateCounts(c *Call, watchers, behind, pending int) {
 const maxRequestBurst, requestInterval = 4, 25 * time.Millisecond
 
 // handleNextRequest passes the client's next request to the stream, and reports whether it did.
-func (w *watchJob) handleNextRequest(c *Call) (taken bool, _ error) {
+func (w *watchJob) handleNextRequest(c *Call) (handled bool, _ error) {
 	c.inBurst = false
 	if w.recvDone {
 		return false, nil

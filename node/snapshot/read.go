@@ -101,7 +101,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 
 // advance reads the next block. It returns io.EOF after a valid trailer.
 func (r *Reader) advance() error {
-	at, blocks := r.offset, r.number-1
+	blockStart, blocks := r.offset, r.number-1
 	p, kind, err := r.readBlock(maxContentBytes)
 	switch {
 	case err != nil:
@@ -112,9 +112,9 @@ func (r *Reader) advance() error {
 		r.crcs = crc32.Update(r.crcs, castagnoli, r.block[:4])
 		return nil
 	case kind != kindTrailer || len(p) != trailerBytes:
-		return corrupt(r.name, at, "block is neither content nor a valid trailer")
+		return corrupt(r.name, blockStart, "block is neither content nor a valid trailer")
 	case order.Uint64(p) != blocks || order.Uint64(p[8:]) != r.contentBytes || order.Uint32(p[16:]) != r.crcs:
-		return corrupt(r.name, at, "trailer does not match the content")
+		return corrupt(r.name, blockStart, "trailer does not match the content")
 	case r.offset != r.size:
 		return corrupt(r.name, r.offset, "bytes after the trailer")
 	}

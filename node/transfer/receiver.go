@@ -30,7 +30,7 @@ type Follower interface {
 	// Begin returns the Intake that stores an accepted snapshot. It does not block.
 	Begin(o *Offer) Intake
 	// NoRoom is called for an intake that was abandoned for lack of disk space.
-	NoRoom(of Intake)
+	NoRoom(intake Intake)
 	// Arrived is called once a snapshot is durable. The member calls settled once the snapshot's
 	// effect is durable too, with whether it has reached that state. Only then is the leader
 	// acknowledged, and another snapshot accepted.

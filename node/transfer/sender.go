@@ -120,8 +120,8 @@ func (s *Sender) Start(to port.MemberID, incarnation uint64, snapshot Snapshot) 
 	s.streams++
 	o := &outgoing{to: to, stream: incarnation<<32 | s.streams, Snapshot: snapshot,
 		source: newSource(snapshot, s.options), lastProgress: s.leader.Now()}
-	at, _ := slices.BinarySearchFunc(s.outgoing, to, func(o *outgoing, to port.MemberID) int { return cmp.Compare(o.to, to) })
-	s.outgoing = slices.Insert(s.outgoing, at, o)
+	i, _ := slices.BinarySearchFunc(s.outgoing, to, func(o *outgoing, to port.MemberID) int { return cmp.Compare(o.to, to) })
+	s.outgoing = slices.Insert(s.outgoing, i, o)
 	s.pendingInstalls = append(s.pendingInstalls, pendingInstall{to: to, index: o.Index})
 	s.options.Logger.Log(port.Info, "sending snapshot to a follower that is too far behind", "to", to, "snapshot-index", o.Index)
 	s.fillWindow(o)
@@ -251,8 +251,8 @@ func (s *Sender) finish(to port.MemberID, delivered bool) {
 		s.removePendingInstall(to)
 	}
 	for i := range s.pendingInstalls {
-		if a := &s.pendingInstalls[i]; a.to == to {
-			a.delivered, a.deliveredAt = true, s.leader.Now()
+		if p := &s.pendingInstalls[i]; p.to == to {
+			p.delivered, p.deliveredAt = true, s.leader.Now()
 		}
 	}
 	s.leader.Sent(to, delivered)
@@ -277,7 +277,7 @@ func (o *outgoing) closeState() {
 }
 
 func (s *Sender) removePendingInstall(to port.MemberID) {
-	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(a pendingInstall) bool { return a.to == to })
+	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(p pendingInstall) bool { return p.to == to })
 }
 
 // Stop ends all transfers, when the member loses leadership.
@@ -346,13 +346,13 @@ func (s *Sender) Awaited(match func() map[port.MemberID]uint64) (indexes []uint6
 		return nil
 	}
 	now, matched := s.leader.Now(), match()
-	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(a pendingInstall) bool {
-		matchIndex, isMember := matched[a.to]
+	s.pendingInstalls = slices.DeleteFunc(s.pendingInstalls, func(p pendingInstall) bool {
+		matchIndex, isMember := matched[p.to]
 		// Stop waiting for a follower that stays silent long after delivery.
-		return !isMember || matchIndex >= a.index || a.delivered && now.Sub(a.deliveredAt) >= GiveUpTicks*s.options.TickInterval
+		return !isMember || matchIndex >= p.index || p.delivered && now.Sub(p.deliveredAt) >= GiveUpTicks*s.options.TickInterval
 	})
-	for _, a := range s.pendingInstalls {
-		indexes = append(indexes, a.index)
+	for _, p := range s.pendingInstalls {
+		indexes = append(indexes, p.index)
 	}
 	return indexes
 }
@@ -360,5 +360,5 @@ func (s *Sender) Awaited(match func() map[port.MemberID]uint64) (indexes []uint6
 // HasBeyond reports whether a follower has received a snapshot after index, and is not known to
 // have installed it.
 func (s *Sender) HasBeyond(follower port.MemberID, index uint64) bool {
-	return slices.ContainsFunc(s.pendingInstalls, func(a pendingInstall) bool { return a.to == follower && a.delivered && index < a.index })
+	return slices.ContainsFunc(s.pendingInstalls, func(p pendingInstall) bool { return p.to == follower && p.delivered && index < p.index })
 }

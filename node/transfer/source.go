@@ -30,14 +30,14 @@ func newSource(snapshot Snapshot, o SenderOptions) *source {
 
 // read returns the data of 1 to maxChunks chunks.
 func (s *source) read(maxChunks int) (result readResult) {
-	for read := 0; len(result.data) < maxChunks && read < s.readBytes && !result.last; {
+	for bytesRead := 0; len(result.data) < maxChunks && bytesRead < s.readBytes && !result.last; {
 		data, n, err := s.next()
 		if err != nil && err != io.EOF {
 			return readResult{err: err}
 		}
 		result.data = append(result.data, data)
 		result.last = err == io.EOF
-		read += n
+		bytesRead += n
 	}
 	return result
 }

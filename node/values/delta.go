@@ -79,23 +79,23 @@ func appendOp(dst, inserted []byte, copied, moved int) []byte {
 	return dst
 }
 
-func hasWordAt(base []byte, at int, word uint64) bool {
-	return at >= 0 && at+wordBytes <= len(base) && order.Uint64(base[at:]) == word
+func hasWordAt(base []byte, offset int, word uint64) bool {
+	return offset >= 0 && offset+wordBytes <= len(base) && order.Uint64(base[offset:]) == word
 }
 
 // buildIndex indexes the words of base. A large base is only sampled, which still finds long
 // matches.
 func (d *deltaEncoder) buildIndex(base []byte) {
-	size := min(max(bits.Len(uint(len(base)/wordBytes)), 4), indexBits)
-	d.shift = 64 - size
-	if len(d.index) < 1<<size {
-		d.index = make([]uint32, 1<<size)
+	bucketBits := min(max(bits.Len(uint(len(base)/wordBytes)), 4), indexBits)
+	d.shift = 64 - bucketBits
+	if len(d.index) < 1<<bucketBits {
+		d.index = make([]uint32, 1<<bucketBits)
 	} else {
 		clear(d.index)
 	}
 	step := max(wordBytes, len(base)>>indexBits)
-	for at := 0; at+wordBytes <= len(base); at += step {
-		d.index[d.bucket(order.Uint64(base[at:]))] = uint32(at + 1)
+	for offset := 0; offset+wordBytes <= len(base); offset += step {
+		d.index[d.bucket(order.Uint64(base[offset:]))] = uint32(offset + 1)
 	}
 }
 

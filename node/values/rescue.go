@@ -49,8 +49,8 @@ func (f *Files) rewrite(vf *file, src port.File) error {
 	if err != nil {
 		return err
 	}
-	for at := int64(0); at < vf.bytes.Load() && err == nil; at += syncBytes {
-		if _, err = io.Copy(io.NewOffsetWriter(dst, at), io.NewSectionReader(src, at, syncBytes)); err == nil {
+	for offset := int64(0); offset < vf.bytes.Load() && err == nil; offset += syncBytes {
+		if _, err = io.Copy(io.NewOffsetWriter(dst, offset), io.NewSectionReader(src, offset, syncBytes)); err == nil {
 			err = dst.Sync()
 		}
 	}

@@ -101,17 +101,17 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 		}
 	}
 	copies := make([]statemachine.Piece, len(pieces))
-	var old []byte
+	var srcFrame []byte
 	for i, p := range pieces {
 		var err error
-		if old, err = f.readFrame(p, old); err != nil {
+		if srcFrame, err = f.readFrame(p, srcFrame); err != nil {
 			return nil, cmp.Or(f.flush(), err)
 		}
 		frame, err := f.beginFrame()
 		if err != nil {
 			return nil, err
 		}
-		copies[i], err = f.endFrame(append(frame, old[frameBytes:]...), old[8])
+		copies[i], err = f.endFrame(append(frame, srcFrame[frameBytes:]...), srcFrame[8])
 		if err != nil {
 			return nil, err
 		}

@@ -41,16 +41,16 @@ func Examine(d port.Disk, exam Examination) (*Summary, error) {
 			return nil, err
 		}
 	}
-	p := &replay{disk: d, visit: exam.Visit, segments: needed, watermark: exam.Reach}
-	summary, err := p.summary(old)
+	re := &replay{disk: d, visit: exam.Visit, segments: needed, watermark: exam.Reach}
+	summary, err := re.summary(old)
 	damage := (*CorruptError)(nil)
 	if !errors.As(err, &damage) {
 		return summary, err
 	}
 	exam.Damaged(damage, false)
-	from := p.current + 1
-	if p.current > 0 && damage.File == needed[p.current-1].name() {
-		from = p.current // this segment's header revealed the damage
+	from := re.current + 1
+	if re.current > 0 && damage.File == needed[re.current-1].name() {
+		from = re.current // this segment's header revealed the damage
 	}
 	// Startup would stop here, but an operator may want to see the rest.
 	for i := from; i < len(needed); i++ {
@@ -68,8 +68,8 @@ func Examine(d port.Disk, exam Examination) (*Summary, error) {
 // examineSegment checks one segment, starting from the state in its header. The header of segment
 // nextSeq determines where it must end; nextSeq is 0 if there is none.
 func (exam *Examination) examineSegment(d port.Disk, s segment, nextSeq uint64, history bool) error {
-	p := &replay{disk: d, visit: exam.Visit, segments: []segment{s}}
-	err := p.replaySingle(nextSeq)
+	re := &replay{disk: d, visit: exam.Visit, segments: []segment{s}}
+	err := re.replaySingle(nextSeq)
 	if damage := (*CorruptError)(nil); errors.As(err, &damage) {
 		exam.Damaged(damage, history)
 		return nil
@@ -113,6 +113,6 @@ func (re *replay) replaySingle(nextSeq uint64) error {
 }
 
 // endsEarlyReason describes a segment that ends before the next one begins.
-func endsEarlyReason(next string, batch, read uint64) string {
-	return fmt.Sprintf("no intact record, but %s says that more follows (batches up to %d, read up to %d)", next, batch, read)
+func endsEarlyReason(next string, batch, lastRead uint64) string {
+	return fmt.Sprintf("no intact record, but %s says that more follows (batches up to %d, read up to %d)", next, batch, lastRead)
 }

@@ -62,16 +62,16 @@ func ReplayAfter(
 	if first < 0 {
 		return fmt.Errorf("%w: entry %d", ErrGone, after+1)
 	}
-	p := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, emit: func(e *raftpb.Entry) error {
+	re := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, emit: func(e *raftpb.Entry) error {
 		if e.GetIndex() <= after {
 			return nil
 		}
 		return visit(e)
 	}}
-	if err := p.run(); err != nil {
+	if err := re.run(); err != nil {
 		return err
 	}
-	return errors.Join(p.emitUncommitted(committed), p.file.Close())
+	return errors.Join(re.emitUncommitted(committed), re.file.Close())
 }
 
 // emitUncommitted emits the uncommitted entries, unless the WAL has another term at the committed

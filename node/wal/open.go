@@ -43,34 +43,34 @@ func Read(d port.Disk, id Identity, o Options) (*Found, error) {
 	}
 	old, needed := splitHistory(d, &id, segments)
 	read := func(skipThrough uint64) (*replay, error) {
-		p := &replay{
+		re := &replay{
 			disk: d, id: &id, segments: needed, watermark: o.Reach, legacySize: min(o.SegmentBytes, legacySegmentBytes),
 			readBytes: o.ReadBytes, scanBytes: o.ScanBytes, fits: o.Fits, skipThrough: skipThrough,
 		}
-		return p, p.run()
+		return re, re.run()
 	}
-	p, err := read(0)
-	if p.fitsErr != nil {
+	re, err := read(0)
+	if re.fitsErr != nil {
 		// Entries are kept until a snapshot mark covers them, so find the last mark first.
-		if p, err = read(math.MaxUint64); err == nil {
-			if err = p.file.Close(); err == nil {
-				p, err = read(p.state.snapshot.Index)
+		if re, err = read(math.MaxUint64); err == nil {
+			if err = re.file.Close(); err == nil {
+				re, err = read(re.state.snapshot.Index)
 			}
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &Found{disk: d, id: id, options: o, replay: p, history: old, temps: temps}, nil
+	return &Found{disk: d, id: id, options: o, replay: re, history: old, temps: temps}, nil
 }
 
 // Recovered returns the WAL's contents, with the incarnation that Begin would start.
 func (f *Found) Recovered() *Recovered {
-	p := f.replay
-	incarnation := p.incarnation + 1
-	r := p.recovered(incarnation, p.dirtyEnd-p.end)
+	re := f.replay
+	incarnation := re.incarnation + 1
+	r := re.recovered(incarnation, re.dirtyEnd-re.end)
 	if r.Snapshot != nil {
-		r.History = historyStart(append(slices.Clone(f.history), p.segments...), r.Snapshot)
+		r.History = historyStart(append(slices.Clone(f.history), re.segments...), r.Snapshot)
 	}
 	return r
 }
@@ -89,9 +89,9 @@ func (f *Found) Close() error {
 // Begin opens the WAL for writing, and creates the first segment if needed. On return, the
 // recovered state and the new incarnation are durable. Found must not be used afterwards.
 func (f *Found) Begin() (*Log, error) {
-	p := f.replay
-	l := &Log{disk: f.disk, id: f.id, minSegmentBytes: roundUp(diskspace.MinSegment(f.options.SegmentBytes)), segments: append(f.history, p.segments...), state: p.state,
-		incarnation: p.incarnation, file: p.file, offset: p.end, syncedEnd: p.end, chain: p.chain, batch: p.batch, syncedCRC: p.syncedCRC,
+	re := f.replay
+	l := &Log{disk: f.disk, id: f.id, minSegmentBytes: roundUp(diskspace.MinSegment(f.options.SegmentBytes)), segments: append(f.history, re.segments...), state: re.state,
+		incarnation: re.incarnation, file: re.file, offset: re.end, syncedEnd: re.end, chain: re.chain, batch: re.batch, syncedCRC: re.syncedCRC,
 		readBytes: f.options.ReadBytes}
 	l.segmentBytes.Store(f.options.SegmentBytes)
 	for _, s := range l.segments {
@@ -101,7 +101,7 @@ func (f *Found) Begin() (*Log, error) {
 	l.segmentCount.Store(int64(len(l.segments)))
 	l.publishSpans()
 
-	err := l.repair(p, f.temps)
+	err := l.repair(re, f.temps)
 	renamed := slices.ContainsFunc(l.segments, func(s segment) bool { return s.newName })
 	if err == nil && (f.options.NewNames || renamed) {
 		err = l.Rename()
@@ -138,7 +138,7 @@ var (
 
 // repair zeroes a torn tail, and syncs the replayed data. If the process was killed, some of that
 // data may be in the page cache only.
-func (l *Log) repair(p *replay, temps []string) error {
+func (l *Log) repair(re *replay, temps []string) error {
 	for _, name := range temps {
 		markTempLeft.Hit()
 		if err := l.disk.Remove(name); err != nil {
@@ -148,10 +148,10 @@ func (l *Log) repair(p *replay, temps []string) error {
 	if len(l.segments) == 0 {
 		return nil
 	}
-	markTornTail.HitIf(p.dirtyEnd > p.end)
-	zeroes := make([]byte, min(cmp.Or(p.scanBytes, scanBytesDefault), p.dirtyEnd-p.end))
-	for at := p.end; at < p.dirtyEnd; at += int64(len(zeroes)) {
-		if _, err := l.file.WriteAt(zeroes[:min(int64(len(zeroes)), p.dirtyEnd-at)], at); err != nil {
+	markTornTail.HitIf(re.dirtyEnd > re.end)
+	zeroes := make([]byte, min(cmp.Or(re.scanBytes, scanBytesDefault), re.dirtyEnd-re.end))
+	for offset := re.end; offset < re.dirtyEnd; offset += int64(len(zeroes)) {
+		if _, err := l.file.WriteAt(zeroes[:min(int64(len(zeroes)), re.dirtyEnd-offset)], offset); err != nil {
 			return fmt.Errorf("wal: cut the torn tail of %s: %w", l.name(), err)
 		}
 	}

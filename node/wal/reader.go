@@ -109,9 +109,9 @@ const zeroBlockSlack = 16
 func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd int64, hasLaterBatch bool, err error) {
 	dirtyEnd = off
 	buf := make([]byte, max(0, min(scanBytes+frameBytes, r.size-off)))
-	for at := off; at < r.size; at += scanBytes {
-		b := buf[:min(int64(len(buf)), r.size-at)]
-		if err := r.readFull(b, at); err != nil {
+	for blockStart := off; blockStart < r.size; blockStart += scanBytes {
+		b := buf[:min(int64(len(buf)), r.size-blockStart)]
+		if err := r.readFull(b, blockStart); err != nil {
 			return 0, false, err
 		}
 		for i := 0; i < len(b) && int64(i) < scanBytes; i += 8 {
@@ -126,13 +126,13 @@ func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd in
 			}
 			for j, c := range word {
 				if c != 0 {
-					dirtyEnd = at + int64(i+j) + 1
+					dirtyEnd = blockStart + int64(i+j) + 1
 				}
 			}
 			if hasLaterBatch || len(b)-i < frameBytes {
 				continue
 			}
-			pos := at + int64(i)
+			pos := blockStart + int64(i)
 			f, plausible := parseFrame(b[i:], r.size-pos)
 			// A batch takes at least one frame, which bounds the batch numbers in a segment.
 			if !plausible || f.batch <= batch || f.batch-batch > uint64(r.size)/frameBytes {
@@ -150,13 +150,13 @@ func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd in
 func (r *reader) verifyCRC(off int64, f *frame) (bool, error) {
 	var buf [4096]byte
 	crc := r.crc.checksum(r.seq, off, nil)
-	for at, end := off+4, off+recordBytes(int(f.length)); at < end; {
-		b := buf[:min(int64(len(buf)), end-at)]
-		if err := r.readFull(b, at); err != nil {
+	for pos, end := off+4, off+recordBytes(int(f.length)); pos < end; {
+		b := buf[:min(int64(len(buf)), end-pos)]
+		if err := r.readFull(b, pos); err != nil {
 			return false, err
 		}
 		crc = crc32.Update(crc, castagnoli, b)
-		at += int64(len(b))
+		pos += int64(len(b))
 	}
 	return crc == f.crc, nil
 }

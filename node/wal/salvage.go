@@ -55,25 +55,25 @@ func SalvageAfter(
 		return s, fmt.Errorf("%w: entry %d", ErrGone, after+1)
 	}
 	var visitErr error
-	p := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, salvage: true, emit: func(e *raftpb.Entry) error {
+	re := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, salvage: true, emit: func(e *raftpb.Entry) error {
 		if e.GetIndex() > after {
 			visitErr = visit(e)
 		}
 		return visitErr
 	}}
-	if err = p.run(); err == nil {
-		_ = p.file.Close() // read-only
+	if err = re.run(); err == nil {
+		_ = re.file.Close() // read-only
 	}
 	if visitErr != nil {
 		return s, visitErr
 	}
-	s.Identity = p.header.id
-	s.Incarnation = p.incarnation
-	s.Term = p.state.term
-	s.Commit = p.state.commit
+	s.Identity = re.header.id
+	s.Incarnation = re.incarnation
+	s.Term = re.state.term
+	s.Commit = re.state.commit
 	if err != nil {
 		s.Damage = err
-		markSalvagedTail.HitIf(len(p.entries) > 0)
+		markSalvagedTail.HitIf(len(re.entries) > 0)
 	}
-	return s, p.emitUncommitted(committed)
+	return s, re.emitUncommitted(committed)
 }

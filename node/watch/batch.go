@@ -42,7 +42,7 @@ type batchLimits struct {
 	// revisionCost is the cost of the responses for each revision with matching events.
 	revisionCost int
 	// shared, if not nil, caches events of at least sharedMinBytes.
-	shared         *Encodings
+	encodings      *Encodings
 	sharedMinBytes int
 	inMemoryOnly   bool // forbids disk reads
 }
@@ -59,7 +59,7 @@ func (l *batchLimits) splitsBatch(priorEvents, priorBytes, eventBytes, totalByte
 	if priorEvents == 0 {
 		return false
 	}
-	return totalBytes > min(l.bytes, l.memory) || l.shared != nil && (eventBytes >= l.sharedMinBytes || priorEvents == 1 && priorBytes >= l.sharedMinBytes)
+	return totalBytes > min(l.bytes, l.memory) || l.encodings != nil && (eventBytes >= l.sharedMinBytes || priorEvents == 1 && priorBytes >= l.sharedMinBytes)
 }
 
 var markBatchFull = mark.New("a revision does not fit into the current watch response")
@@ -131,8 +131,8 @@ func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until i
 		err = errNotInMemory
 	case !b.large && size > limits.memory: // all events belong to one revision
 		err = errMemoryLimit
-	case len(b.events) == 1 && limits.shared != nil && size >= limits.sharedMinBytes:
-		b.encoded, err = limits.shared.encode(&b.events[0], prevKV, size)
+	case len(b.events) == 1 && limits.encodings != nil && size >= limits.sharedMinBytes:
+		b.encoded, err = limits.encodings.encode(&b.events[0], prevKV, size)
 		b.ends = append(b.ends, size)
 	case len(b.events) > 0:
 		err = b.encode(make([]byte, 0, size), prevKV)

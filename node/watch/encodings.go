@@ -17,8 +17,8 @@ type Encodings struct {
 
 // Bounds of the cache. The newest event is kept whatever its size.
 const (
-	encodingsMax      = 64
-	encodingsBytesMax = 8 << 20
+	maxCachedEvents = 64
+	maxCachedBytes  = 8 << 20
 )
 
 // An event of at least sharedBytesDefault gets its own response, whose bytes streams share. Live
@@ -68,10 +68,10 @@ func (en *Encodings) list() []*encoding {
 
 // add prepends an encoding, and evicts the oldest ones that exceed the bounds.
 func (en *Encodings) add(e *encoding) {
-	list, bytes := append(make([]*encoding, 0, encodingsMax), e), len(e.bytes)
+	list, bytes := append(make([]*encoding, 0, maxCachedEvents), e), len(e.bytes)
 	for _, older := range en.list() {
 		bytes += len(older.bytes)
-		if bytes > encodingsBytesMax || len(list) == encodingsMax {
+		if bytes > maxCachedBytes || len(list) == maxCachedEvents {
 			break
 		}
 		list = append(list, older)

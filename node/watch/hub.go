@@ -148,24 +148,24 @@ func (h *Hub) matchEvents(events statemachine.EventIterator) {
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
 		rev, key := e.Revision().Main, e.Key()
 		h.keySets = h.ranges.appendContaining(h.keySets[:0], key)
-		if a := h.keys[string(key)]; a != nil {
-			h.keySets = append(h.keySets, a)
+		if set := h.keys[string(key)]; set != nil {
+			h.keySets = append(h.keySets, set)
 		}
-		for _, a := range h.keySets {
-			if a.first == 0 {
-				a.first = rev
-				h.matched = append(h.matched, a)
+		for _, set := range h.keySets {
+			if set.first == 0 {
+				set.first = rev
+				h.matched = append(h.matched, set)
 			}
-			a.last = rev
+			set.last = rev
 		}
 	}
 }
 
 // markMatches marks the interests of each matched set once, however many events matched.
 func (h *Hub) markMatches() {
-	for _, a := range h.matched {
-		for _, i := range a.interests.items {
-			if i != nil && i.mark(a.first, a.last) {
+	for _, set := range h.matched {
+		for _, i := range set.interests.items {
+			if i != nil && i.mark(set.first, set.last) {
 				h.toNotify = append(h.toNotify, i)
 			}
 		}
@@ -177,9 +177,9 @@ func (h *Hub) markMatches() {
 }
 
 func (h *Hub) clearMatches() {
-	for _, a := range h.matched {
-		a.first = 0
-		a.last = 0
+	for _, set := range h.matched {
+		set.first = 0
+		set.last = 0
 	}
 	clear(h.matched)
 	h.matched = h.matched[:0]
@@ -254,21 +254,21 @@ func (h *Hub) matchingRevisions(s span, from int64) (first, last int64) {
 // Detach undoes Attach: i is no longer woken, and may be attached again. It does nothing if i is
 // not attached.
 func (h *Hub) Detach(i *Interest) {
-	a := i.set
-	if a == nil {
+	set := i.set
+	if set == nil {
 		return
 	}
 	i.hubMarkedRev.Store(nil)
 	i.set = nil
 	h.all.remove(i)
-	a.interests.remove(i)
-	if a.interests.len() > 0 {
+	set.interests.remove(i)
+	if set.interests.len() > 0 {
 		return
 	}
-	if a.span.single() {
-		delete(h.keys, a.span.start)
+	if set.span.single() {
+		delete(h.keys, set.span.start)
 	} else {
-		h.ranges.remove(a.span)
+		h.ranges.remove(set.span)
 	}
 }
 
@@ -276,15 +276,15 @@ func (h *Hub) setFor(s span) *interestSet {
 	if !s.single() {
 		return h.ranges.get(s)
 	}
-	a := h.keys[s.start]
-	if a == nil {
+	set := h.keys[s.start]
+	if set == nil {
 		if h.keys == nil {
 			h.keys = make(map[string]*interestSet)
 		}
-		a = newInterestSet(s)
-		h.keys[s.start] = a
+		set = newInterestSet(s)
+		h.keys[s.start] = set
 	}
-	return a
+	return set
 }
 
 func newInterestSet(s span) *interestSet {

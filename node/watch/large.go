@@ -128,10 +128,10 @@ func (r *Response) Parts() (next func() (*Response, error)) {
 		maxBytes = max(0, r.Large.stream.options.FragmentBytes-responseOverheadBytes)
 	}
 	return func() (_ *Response, err error) {
-		part := &Response{WatchID: r.WatchID, Revision: r.Revision}
-		part.Events, part.EventCount, err = reader.append(make([]byte, 0, maxBytes), maxBytes)
-		part.Fragment = reader.read < reader.events
-		return part, err
+		message := &Response{WatchID: r.WatchID, Revision: r.Revision}
+		message.Events, message.EventCount, err = reader.append(make([]byte, 0, maxBytes), maxBytes)
+		message.Fragment = reader.read < reader.events
+		return message, err
 	}
 }
 
@@ -143,9 +143,9 @@ func (r *Response) Messages() iter.Seq2[Response, error] {
 			return
 		}
 		for next := r.Parts(); ; {
-			part, err := next()
-			wantsMore := yield(*part, err)
-			if !wantsMore || err != nil || !part.Fragment {
+			message, err := next()
+			wantsMore := yield(*message, err)
+			if !wantsMore || err != nil || !message.Fragment {
 				return
 			}
 		}

@@ -229,7 +229,7 @@ func (s *Stream) runCohort(c *cohort, v *statemachine.View, budget int, inMemory
 		markCompactedPartly.Hit()
 		events, _ = c.events(v, s.options.Seek) // empty if everything up to until is compacted
 	}
-	limits := batchLimits{cost: budget, bytes: s.options.PackBytes, events: s.options.PackEvents, shared: s.options.Encodings, inMemoryOnly: inMemoryOnly}
+	limits := batchLimits{cost: budget, bytes: s.options.PackBytes, events: s.options.PackEvents, encodings: s.options.Encodings, inMemoryOnly: inMemoryOnly}
 	limits.sharedMinBytes = cmp.Or(s.options.SharedBytes, sharedBytesDefault)
 	if c.live {
 		limits.sharedMinBytes = cmp.Or(s.options.SharedBytes, sharedBytesLiveDefault)
@@ -402,11 +402,11 @@ func (b *batch) appendFragments(out []Response, whole Response, from, limit int)
 	markFragments.Hit()
 	for end := from + whole.EventCount; from < end; {
 		to := min(end, b.fragmentEnd(from, limit-responseOverheadBytes))
-		part := whole
-		part.Events = b.bytes(from, to)
-		part.EventCount = to - from
-		part.Fragment = to < end
-		out = append(out, part)
+		fragment := whole
+		fragment.Events = b.bytes(from, to)
+		fragment.EventCount = to - from
+		fragment.Fragment = to < end
+		out = append(out, fragment)
 		from = to
 	}
 	return out

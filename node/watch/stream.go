@@ -60,7 +60,7 @@ type Options struct {
 	// called for each new watch, with begins set, and for all watches when users or roles change.
 	// Denied watches are cancelled before the stream sends any event of that view. It runs only
 	// within the stream's methods. Nil allows everything.
-	May func(v *statemachine.View, key, end []byte, begins bool) error
+	May func(v *statemachine.View, key, end []byte, creating bool) error
 	// Await starts the repair of a damaged value from peers. It calls done in a turn, once the
 	// value is repaired or no peer has it. If Await is nil, a watch that needs such a value is
 	// cancelled.

@@ -50,10 +50,10 @@ func (t *tree) get(s span) *interestSet {
 			n = n.right
 		}
 	}
-	a := newInterestSet(s)
-	t.root = t.root.insert(&node{set: a, priority: priorityOf(s), maxEnd: s})
+	set := newInterestSet(s)
+	t.root = t.root.insert(&node{set: set, priority: priorityOf(s), maxEnd: s})
 	t.len++
-	return a
+	return set
 }
 
 func priorityOf(s span) uint64 {

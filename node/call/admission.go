@@ -93,7 +93,7 @@ func (p *Pending[Req, Resp]) validate() (err error) {
 		return err
 	}
 	p.priority = p.method.Mends != nil && p.method.Mends(p.request)
-	// A client may reset requests as fast as it can send them, so these must cost little.
+	// A client may reset requests as fast as it can send them, so a reset request must cost little.
 	if err = Impatient(p.caller.canceledErr(), p.step.Kind); err != nil || !p.shadow {
 		return err
 	}
@@ -145,7 +145,8 @@ func (p *Pending[Req, Resp]) authorize(linearized *statemachine.View) error {
 	return nil
 }
 
-// reserveMemory covers a write and its response. Once it is proposed, it can no longer wait.
+// reserveMemory reserves the memory for a write and its response. A write that is already proposed
+// can no longer wait for memory.
 func (p *Pending[Req, Resp]) reserveMemory(waited bool) (err error) {
 	switch {
 	case p.step.Kind != Propose || !p.reservation.metered():
@@ -181,8 +182,8 @@ func (p *Pending[Req, Resp]) prepare(waited bool) error {
 var markDeniedLocally = mark.Rare("a call that the local state denies is authorized by a linearizable read")
 
 // needsLinearizedAuth reports whether a linearized view must authorize the caller first. A write
-// that the local state allows proceeds, as it is authorized again on apply. One that it denies may
-// be allowed by a newer state, but must not reach the log otherwise.
+// that the local state allows proceeds, as it is authorized again on apply. A write that the local
+// state denies must not reach the log, unless a newer state allows it.
 func (p *Pending[Req, Resp]) needsLinearizedAuth() bool {
 	switch p.step.Kind {
 	case Work, Linearize, TimeToLive:

@@ -154,8 +154,8 @@ func proposeAuth(l Limits, r *pb.InternalRaftRequest) (Step, error) {
 	return propose(l, r)
 }
 
-// proposePassword proposes a request whose hash prepare completes: the log holds no plain password.
-// Hashing is expensive, so the caller's permission is checked first.
+// proposePassword proposes a request in which prepare fills in the password hash, so the log holds
+// no plain password. Hashing is expensive, so the caller's permission is checked first.
 func proposePassword(l Limits, r *pb.InternalRaftRequest, prepare func(Secrets) error) (Step, error) {
 	s, err := proposeAuth(l, r)
 	s.Judged = true

@@ -31,7 +31,8 @@ type Limits struct {
 	// membership changes that risk quorum loss (etcd's --strict-reconfig-check).
 	MaxLearners    int
 	StrictReconfig bool
-	// LargeAnswer is the size from which a list stays compressed until it is sent, 1 MiB if 0.
+	// LargeAnswer is the size from which a range response stays compressed until it is sent, 1 MiB
+	// if 0.
 	LargeAnswer int
 	// LongWork is the size in bytes from which work needs a permit, 256 KiB if 0.
 	LongWork int64
@@ -44,15 +45,16 @@ func DefaultLimits() Limits {
 
 // Step is a call's route, with its preconditions.
 type Step struct {
-	// Need is the route. Work reads the newest local view, which may be stale.
+	// Need is the route: the first operation that the call waits for after admission. With Work,
+	// the call reads the newest local view, which may be stale.
 	Need
 	// View, with TimeToLive, also requests a linearized view after the leader's response. With
 	// Propose, it requests the newest local view after the apply.
 	View bool
 	// Ends, with Linearize, also requests the lease deadlines that the member knows.
 	Ends bool
-	// Judged authorizes the caller by a linearized view before routing. It is for routes that yield
-	// no view, and for an expensive Prepare.
+	// Judged requests early authorization: by a linearized view, before routing. It is for routes
+	// that yield no view, and for an expensive Prepare.
 	Judged bool
 	// Look, unless nil, inspects a linearized view before routing, and may refuse the call. It must
 	// not keep the view.
@@ -99,11 +101,12 @@ type Unary[Req, Resp any] struct {
 	// Mends reports whether a request has priority: it repairs an overloaded or full cluster, or
 	// queries its health. If nil, none has.
 	Mends func(r Req) bool
-	// Begin validates the request. It returns API errors (rpctypes), after which the call has had
-	// no effect.
+	// Begin validates the request, and chooses its route. It returns API errors (rpctypes), after
+	// which the call has had no effect.
 	Begin func(l Limits, r Req) (Step, error)
-	// Weigh cheaply estimates the bytes that the call reads from v, and so its Effort. 0 means a
-	// few bytes in memory. If Weigh is nil, the effort is Aside.
+	// Weigh estimates the request's cost: the bytes that it reads from v. That decides its Effort.
+	// It must be cheap. 0 means a few bytes in memory, which is Brief. If Weigh is nil, a read's
+	// effort is Aside.
 	Weigh func(r Req, v *statemachine.View) int64
 	// May authorizes the call by the view that it reads. If nil, the call is authorized on apply,
 	// or needs no permission.

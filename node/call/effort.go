@@ -16,14 +16,14 @@ type Effort uint8
 const (
 	// Brief work takes microseconds, and never waits for the disk. It runs inline.
 	Brief Effort = iota
-	// Aside work runs on its own goroutine, so it delays no other call.
+	// Aside work is offloaded to its own goroutine, so it delays no other call.
 	Aside
 	// Long work is CPU-intensive. It needs a permit, which clients get round-robin.
 	Long
-	// Hashing is work on a password. It has its own permits, so that lists delay no login.
+	// Hashing is work on a password. It has its own permits, so that large reads delay no login.
 	Hashing
 	// Backup is work on a snapshot. It has its own permits, as each of its thousands of steps would
-	// otherwise wait behind all lists from its address.
+	// otherwise wait behind all large reads from the same address.
 	Backup
 )
 
@@ -36,7 +36,8 @@ func (p *Pending[Req, Resp]) workNeed() Need {
 	if n.Effort == Brief && (p.step.Kind != Propose || p.step.loadsManyValues) {
 		n.Effort = p.estimateEffort()
 	}
-	// Such a read may block a thread on the disk, so their number needs a bound.
+	// A small read may block a thread on the disk. A nonzero Bytes lets package serve bound the
+	// number of such reads.
 	if p.step.Kind != Propose && n.Effort == Aside && p.method.Weigh != nil {
 		n.Bytes = defaultLargeResponseBytes
 	}

@@ -18,8 +18,8 @@ var (
 
 // Campaign waits until the caller is elected (Election.Campaign). It queues, fails and is cancelled
 // like Lock. A lease that already campaigns keeps its position, and gets the request's value. As in
-// etcd, the header is that of the enqueuing transaction, or of the revision before if that only
-// updated the value. If the key is deleted during the wait, the error is "election: not leader";
+// etcd, the header has the revision of the enqueuing transaction, or the previous revision if the
+// key already existed. If the key is deleted during the wait, the error is "election: not leader";
 // etcd would report success.
 func Campaign(g *Gate, m Replica, caller Caller, r *v3electionpb.CampaignRequest, done func(*v3electionpb.CampaignResponse, error)) (cancel func()) {
 	c := &contender{
@@ -81,8 +81,8 @@ func proclaim(g *Gate, m Replica, caller Caller, r *v3electionpb.ProclaimRequest
 	})
 }
 
-// Resign deletes the leader's key, unless that was recreated (Election.Resign). Like Do, it runs on
-// the event loop.
+// Resign deletes the leader's key, unless the key was recreated since the election
+// (Election.Resign). Like Do, it runs on the event loop.
 func Resign(g *Gate, m Replica, caller Caller, r *v3electionpb.ResignRequest, done func(*v3electionpb.ResignResponse, error)) {
 	leader := r.GetLeader()
 	g.admit(caller, m, v3electionpb.Election_Resign_FullMethodName, checkLeaderKey(leader), func(caller Caller, err error) {

@@ -95,8 +95,8 @@ type Gate struct {
 	Memory Memory
 	// Recorder, unless nil, provides this member's activity.
 	Recorder Recorder
-	// Astray, unless nil, checks that the member can still write its files. Its error is shown to
-	// clients.
+	// Astray, unless nil, returns an error while the member cannot write because its files are
+	// missing. Clients may be shown that error.
 	Astray func() error
 }
 
@@ -221,8 +221,8 @@ func (g *Gate) Prove(caller Caller, member Local, caughtUp bool) (_ Caller, behi
 var markFilesMissing = mark.Staged("a member whose files are missing refuses a write")
 
 // checkWritable refuses a write if the member cannot write its files. The request was not proposed,
-// so clients may safely retry, at another voter if there is one. A request that completes an
-// earlier one proceeds, as another member may still write it.
+// so clients may safely retry, at another voter if there is one. The retry or cleanup of a lock or
+// campaign (exemptReplica) proceeds, as another member may still write it.
 func (g *Gate) checkWritable(kind Kind, member Local) error {
 	if g.Astray == nil || kind != Propose && kind != ChangeMembers && kind != Tidy {
 		return nil
@@ -299,7 +299,7 @@ func (g *Gate) admit(caller Caller, m Replica, method string, validationErr erro
 	proceed(err)
 }
 
-// Stream defines a streaming call that lasts until its client ends it.
+// Stream defines a streaming call that may last as long as its client wants.
 type Stream struct {
 	// Method is the full gRPC method name.
 	Method string

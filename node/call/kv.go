@@ -8,8 +8,8 @@ import (
 )
 
 // RangeAnswer is a range response that is not yet a message, so a transport can write the stored
-// bytes directly. It stays valid after its view is released. A large list may be compressed
-// (RangeResult.Packed).
+// bytes directly. It stays valid after its view is released. The values of a large range may still
+// be compressed (RangeResult.Packed).
 type RangeAnswer struct {
 	Header *pb.ResponseHeader
 	Result *statemachine.RangeResult
@@ -44,7 +44,7 @@ var Range = Unary[*pb.RangeRequest, RangeAnswer]{
 	},
 }
 
-// loadValues loads a result's values. Those of a large list stay compressed until they are sent.
+// loadValues loads a result's values. Those of a large range stay compressed until they are sent.
 func (o *Outcome) loadValues(result *statemachine.RangeResult) error {
 	packed := result.Len() > 1 && result.Size() >= o.Limits.largeResponseBytes()
 	if err := o.reservation.reserveRange(result, true, packed); err != nil {

@@ -12,15 +12,16 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file is the serving side of a repair before format 13. boot/legacy.go is the requesting one.
+// This file is the serving side of a repair before data format 13. boot/legacy.go is the requesting
+// side.
 
 var (
 	markAlreadyReplaced = mark.Rare("a retried repair finds the member already replaced")
 	markRemovedNotAdded = mark.Rare("a retried repair finds the member removed, and no learner added")
 )
 
-// removeAndAdd is the repair before format 13: it removes the old member, and adds a learner. A
-// repeated request completes the remaining steps.
+// removeAndAdd is the repair before data format 13: it removes the old member, and adds a learner.
+// A repeated request completes the remaining steps.
 func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(error)) {
 	_, exists := v.Member(uint64(r.Old))
 	added, err := r.isAdded(v)

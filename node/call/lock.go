@@ -7,7 +7,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// errSessionExpired is etcd's error for a lease that expires while Lock waits.
+// errSessionExpired is etcd's error for a key that is deleted while Lock waits, usually with its
+// lease.
 var errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
 
 // Lock waits for a lock and acquires it (Lock.Lock). The response's key exists while the lock is

@@ -34,11 +34,11 @@ var ErrStreamMemory = status.Error(codes.Unavailable, "detcd: this member has no
 
 // Thresholds of the gRPC encoding of key-values, which determines a response's memory.
 const (
-	// SharedFrom is the mean size from which key-values are sent as they are stored. Copying
-	// smaller ones is cheaper than tracking them.
+	// SharedFrom is the zero-copy threshold. If the key-values of a response have at least this
+	// mean size, they are sent without a copy. Copying smaller ones is cheaper than tracking them.
 	SharedFrom = 512
-	// PiecewiseFrom is the size from which a list of smaller ones is encoded while it is sent, in
-	// pieces of about PieceBytes.
+	// PiecewiseFrom is the incremental encoding threshold. A range response of at least this size
+	// whose key-values are copied is encoded while it is sent, in pieces of about PieceBytes.
 	PiecewiseFrom, PieceBytes = 4 << 20, 128 << 10
 	// sharedOverheadBytes is the cost of tracking one key-value that is sent without a copy.
 	sharedOverheadBytes = 88
@@ -49,11 +49,11 @@ const (
 const (
 	// defaultLargeResponseBytes is the default of Limits.LargeAnswer.
 	defaultLargeResponseBytes = 1 << 20
-	// maxBriefValues is how many stored values a write may load as brief work.
+	// maxBriefValues is how many stored values a write may load, by key, as Brief work.
 	maxBriefValues = 2
 )
 
-// reservation is the memory of one call's response. A nil grant allows everything.
+// reservation is the memory of one call's response. A nil reservation allows everything.
 type reservation struct {
 	reserver Reserver
 	copies   int64 // Caller.Copies
@@ -65,7 +65,8 @@ type reservation struct {
 // ReserveFrom makes the call reserve its response's memory from r. It must be called before Begin.
 func (p *Pending[Req, Resp]) ReserveFrom(r Reserver) { p.reservation.reserver = r }
 
-// End is like Release, for when the response is sent or abandoned.
+// End releases the call's view and the memory taken from Gate.Memory. Call it once the response is
+// sent or abandoned.
 func (p *Pending[Req, Resp]) End() {
 	p.Release()
 	p.reservation.hook.release()
@@ -103,8 +104,9 @@ func (res *reservation) release() {
 // reserveMessage is for a response that is built as a message, and then encoded.
 func (res *reservation) reserveMessage(size int64) error { return res.reserve(size, 2*size, false) }
 
-// reserveRange is for key-values that have not been loaded yet. A list may be encoded in pieces,
-// and packed if so; a chunk of a RangeStream is neither.
+// reserveRange reserves memory for key-values that are not loaded yet. A Range response may be
+// encoded in pieces (allowPieces), and may stay compressed until then (packed). A chunk of a
+// RangeStream does neither.
 func (res *reservation) reserveRange(r *statemachine.RangeResult, allowPieces, packed bool) error {
 	if !res.metered() {
 		return nil
@@ -122,7 +124,8 @@ func (res *reservation) reserveRange(r *statemachine.RangeResult, allowPieces, p
 	return res.reserve(size, f.Bytes, false)
 }
 
-// reserveResponse covers reads whose responses are usually small, and so are built first.
+// reserveResponse reserves memory for a read's response after it is built. It is for reads whose
+// responses are usually small.
 func (p *Pending[Req, Resp]) reserveResponse() error {
 	k := p.step.Kind
 	if !p.reservation.metered() || p.reservation.reserved || k != Work && k != Linearize && k != TimeToLive {

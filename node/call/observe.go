@@ -132,7 +132,7 @@ var markObservedCompacted = mark.Rare("an election's changes are compacted befor
 
 // processEvents processes all changes up to the newest view, if the client may still read them.
 func (o *observer) processEvents() {
-	// Take the mark first, so that the view contains every marked event.
+	// Take the interest's mark first, so that the view contains every marked event.
 	from, marked := o.interest.Take()
 	v := o.member.AcquireView()
 	defer v.Release()

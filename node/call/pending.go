@@ -39,7 +39,7 @@ const (
 	AwaitLeader
 	// AwaitValue waits until a damaged value on the member's disk is repaired, or no member has it.
 	AwaitValue
-	// InTurns calls Need.Begin on the event loop, which calls done in that turn or a later one.
+	// InTurns runs Need.Begin on the event loop. Begin calls done in that turn or a later one.
 	InTurns
 	// Backoff lets package serve decide when to redirect the client, based on its earlier attempts.
 	Backoff
@@ -47,12 +47,14 @@ const (
 
 // Need describes the operation that a call waits for.
 type Need struct {
-	Kind    Kind
-	Strict  bool                    // with ChangeMembers: see Limits.StrictReconfig
-	Effort  Effort                  // with Work
-	InTime  bool                    // with Backoff: the member would be slow, but meet the deadline
-	Digest  uint32                  // with Backoff: equal for all attempts of a call
-	Bytes   int64                   // with Propose: the values that it reads; with Work: not 0 if it may read the disk
+	Kind   Kind
+	Strict bool   // with ChangeMembers: see Limits.StrictReconfig
+	Effort Effort // with Work
+	InTime bool   // with Backoff: the member would be slow, but meet the deadline
+	Digest uint32 // with Backoff: equal for all attempts of a call
+	// Bytes, with Propose, is the size of the stored values that the write loads. With Work, it is
+	// not 0 if the call may read the disk.
+	Bytes   int64
 	Request *pb.InternalRaftRequest // with Propose; it belongs to the member
 	Lease   int64                   // with TimeToLive and Renew
 	Change  *statemachine.MemberChange

@@ -48,7 +48,8 @@ type contender struct {
 
 	ownsLease bool   // the lease was granted for this call alone
 	key       []byte // in the queue
-	// createRev and modRev are the key's after enqueuing, or 0 if that is not known to be done.
+	// createRev and modRev are the key's revisions after enqueuing. They are 0 until enqueuing is
+	// known to have succeeded.
 	createRev, modRev int64
 	// keyShared is set if another call may have succeeded with the key, which then stays.
 	keyShared bool

@@ -159,7 +159,7 @@ func (s *RangeStream) read(v *statemachine.View) (Chunk, error) {
 	}
 }
 
-// readInKeyOrder reads the next chunk of an unsorted stream.
+// readInKeyOrder reads the next chunk of a stream in ascending key order.
 func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
 	result, err := v.RangePart(&s.next, 2*s.targetBytes)
 	if err == nil {

@@ -25,8 +25,8 @@ type Replacement struct {
 	Again bool
 	// Strict is Limits.StrictReconfig.
 	Strict bool
-	// Recorded requests the repair of format 13, which needs no Again. The fields below are part of
-	// it.
+	// Recorded requests the repair of data format 13, which the replicated state records. It needs
+	// no Again. The fields below belong to it.
 	Recorded bool
 	// HasData reports that the old member's disk may hold entries of the history History.
 	HasData bool
@@ -36,7 +36,7 @@ type Replacement struct {
 // ErrOtherHistory refuses to replace a member whose data the cluster does not have.
 var ErrOtherHistory = errors.New("this member's data and the cluster's are of different histories")
 
-// ErrNoRepairRecords refuses Replacement.Recorded in a cluster before format 13.
+// ErrNoRepairRecords refuses Replacement.Recorded in a cluster before data format 13.
 var ErrNoRepairRecords = errors.New("the cluster's format version does not record repairs")
 
 // ErrUntouched ends the text of a refusal that has certainly changed nothing. A retry after it does

@@ -85,7 +85,7 @@ func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
 		EqualRevision: f.Equal, EqualUnixMs: f.EqualUnixMs,
 		SourceEndpoints: f.Source.Endpoints, Forced: f.Forced,
 	}
-	if f.Phase >= statemachine.Frozen { // earlier, it belongs to a failed promotion
+	if f.Phase >= statemachine.Frozen { // before that, Final is left from a failed promotion
 		s.FinalRevision = f.Final
 	}
 	// A promotion drops the source's URLs from the state. detcdctl needs them to detect a rollback.

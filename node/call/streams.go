@@ -9,9 +9,11 @@ import (
 // The long-lived streams. Package watch implements watches. Each request of a keep-alive stream is
 // a LeaseKeepAlive.
 var (
-	// Each watch and renewal is authorized separately, as a stream may outlive a permission.
+	// WatchStream is Watch.Watch. Each watch, like each renewal, is authorized separately, as a
+	// stream may outlive a permission.
 	WatchStream = Stream{Method: pb.Watch_Watch_FullMethodName, Anonymous: true, Bytes: streamBytes}
-	// Leases would expire if their renewals were refused for lack of memory.
+	// KeepAliveStream is Lease.LeaseKeepAlive. It is never refused for lack of memory, as leases
+	// would then expire.
 	KeepAliveStream = Stream{Method: pb.Lease_LeaseKeepAlive_FullMethodName, Anonymous: true}
 )
 

@@ -22,7 +22,7 @@ const (
 	// SmallReads and LargeReads are responses to reads, and watch events.
 	SmallReads
 	LargeReads
-	// Buffers is output buffers of connections, which work without them too.
+	// Buffers is the optional output buffers of connections.
 	Buffers
 )
 
@@ -85,7 +85,8 @@ func (b *Budget) Resize(bytes int64) {
 	}
 }
 
-// SetCeiling sets how much all calls may hold while an oversized response exceeds the pool.
+// SetCeiling sets how much all calls may hold while an oversized response exceeds the pool. The
+// part beyond the pool's size is the headroom.
 func (b *Budget) SetCeiling(bytes int64) { b.ceiling.Store(max(bytes, 1)) }
 
 // Usage returns the reserved bytes of a share, and the size of the pool.

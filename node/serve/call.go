@@ -33,7 +33,7 @@ type Call struct {
 	offloaded bool
 	// effort is that of the current work. It is Brief while the call waits for its member.
 	effort call.Effort
-	// inBurst keeps a permit through the brief steps between two requests.
+	// inBurst keeps a watch stream's permit through the brief steps between two requests.
 	inBurst bool
 	// hasEffect is set if the call may have changed state, so its response is never dropped.
 	hasEffect bool
@@ -94,7 +94,7 @@ func (c *Call) End(err error) {
 	c.Wake()
 }
 
-// Ended implements node.Patience.
+// Ended implements node.Patience. It returns why the call was interrupted, or nil.
 func (c *Call) Ended() error {
 	if c.endErr.Load() != nil {
 		return call.ErrClientGone
@@ -244,7 +244,8 @@ func (c *Call) tryStartWith(e call.Effort, sem *semaphore) bool {
 	return held
 }
 
-// send passes a response to the link. The caller must be allowed work of the response's effort.
+// send passes a response to the link. Unless the response is Brief work, tryStart must have
+// succeeded.
 func (c *Call) send(resp any, next stepResult) (stepResult, error) {
 	c.sending = true
 	return next, c.link.Send(resp)

@@ -56,7 +56,8 @@ const readsPerPermit = 128
 
 // WatchCounts are the metrics of watch streams.
 type WatchCounts struct {
-	// Behind counts the watchers that are catching up, and Pending the unsent events.
+	// Behind counts the watchers with unscanned events (watch.Stream.Behind), and Pending the
+	// unsent events.
 	Streams, Watchers, Behind, Pending atomic.Int64
 	// Sent counts an event once for each watcher.
 	Sent atomic.Int64

@@ -107,7 +107,7 @@ func (k *keepAliveJob) release(*Call) {
 // streamBase is embedded in the jobs of long-lived streams.
 type streamBase struct{ opened bool }
 
-// open admits the stream on its first call.
+// open admits the stream, unless that was already done.
 func (b *streamBase) open(c *Call, s *call.Stream) (err error) {
 	if !b.opened {
 		b.opened = true

@@ -50,7 +50,8 @@ func (m *callMemory) release(b *Budget) {
 	m.request.Release()
 }
 
-// parkUpload is for a call that may wait for its client, or for other clients, forever.
+// parkUpload parks the memory of a large request (see Reservation.park). It is for a call that may
+// wait forever, for its client or for other clients.
 func (m *callMemory) parkUpload() {
 	if m.request.stage == upload {
 		m.request.park()
@@ -73,7 +74,7 @@ var (
 type CallMemory struct {
 	// Total is all memory that the call holds, and Response the part for its current response.
 	Total, Response int64
-	// ResponseShare is that of Response, unless that is 0.
+	// ResponseShare is the share that Response is charged to. It is meaningless if Response is 0.
 	ResponseShare Share
 	// Waits reports that the call is queued for AwaitedShare.
 	Waits        bool
@@ -109,7 +110,7 @@ func (c *Call) Evict() {
 }
 
 // chargeRequest charges the request that was just received. It is in memory already, so waiting
-// would save nothing. urgent lifts the limit per client.
+// would save nothing. priority lifts the limit per client.
 func (c *Call) chargeRequest(priority bool) error {
 	b, m := c.carrier.Budget, &c.memory
 	var size int64
@@ -142,8 +143,9 @@ func (c *Call) chargeRequest(priority bool) error {
 // jsonRequestCopies bounds the copies of a request that a transport keeps during its call.
 const jsonRequestCopies = 5
 
-// admitStream admits a call that may never end, and so is not charged to the pool. The estimate
-// assumes a connection per stream, and the measurement may be stale, so either one admits it.
+// admitStream admits a call that may never end, and so is not charged to the pool. It suffices that
+// the estimate for all streams fits, or that BudgetConfig.Fits finds free memory. The estimate
+// assumes a connection per stream, and the measurement may be stale.
 func (c *Call) admitStream() error {
 	b := c.carrier.Budget
 	if b == nil {
@@ -190,14 +192,14 @@ func (r *callReserver) Reserve(bytes int64, write bool) error {
 	return call.ErrMemory
 }
 
-// A write is delayed for at most 3/5 of the stall timeout: the disk may hang, and etcdctl waits 5
-// s.
+// A write is delayed at most maxWriteDelays times, each for 1/delaysPerTimeout of the stall
+// timeout. That is 3 s by default: the disk may hang, and etcdctl waits only 5 s.
 const maxWriteDelays, delaysPerTimeout = 150, 250
 
 var markWriteDelayed = mark.Rare("a large write waits for storage to catch up")
 
-// delayWrite throttles an import to the speed of storage. Otherwise unwritten values would fill the
-// memory, and a WAL too large to replay would raise NOSPACE for all clients.
+// delayWrite throttles a bulk load to the speed of storage. Otherwise unwritten values would fill
+// the memory, and a WAL too large to replay would raise NOSPACE for all clients.
 func (c *Call) delayWrite() bool {
 	carrier, m := c.carrier, &c.memory
 	if m.request.share != Writes || m.delayCount == maxWriteDelays || !carrier.Member.Status().Backpressure {

@@ -62,7 +62,7 @@ type queueKey struct {
 	share           Share
 	stage           stage
 	small, priority bool
-	// magnitude keeps a page from waiting behind a whole list.
+	// magnitude is a size class. It keeps a paginated read from waiting behind an unpaginated one.
 	magnitude uint8
 }
 

@@ -18,8 +18,8 @@ type messagePtr[M any] interface {
 
 var errNoRequest = status.Error(codes.Internal, "detcd: the stream ended without a request")
 
-// receiveOne returns a call's single request, or nil if the step must pause. urgent, unless nil,
-// reports whether a request has priority.
+// receiveOne returns a call's single request, or nil if the step must pause. hasPriority may be
+// nil.
 func receiveOne[M any, Req messagePtr[M]](c *Call, hasPriority func(Req) bool) (Req, error) {
 	r := Req(new(M))
 	received, err := c.link.Receive(r)
@@ -69,8 +69,8 @@ type admission[M any, Req messagePtr[M], Resp any] struct {
 	started, finished bool
 }
 
-// open takes a step. After stepDone the result is ready, and the call may do work of the response's
-// effort.
+// open takes a step. After stepDone the result is ready, and the call is still offloaded, or holds
+// a permit, if the response's effort needs that.
 func (a *admission[M, Req, Resp]) open(c *Call) (resp Resp, _ stepResult, _ error) {
 	if !a.started {
 		if err := a.begin(c); !a.started {

@@ -22,8 +22,8 @@ const (
 	waitDropped
 )
 
-// await submits need on its first call, and returns the result once it is available. Until then the
-// step must pause.
+// await submits need, unless that was already done, and returns the result once it is available.
+// Until then the step must pause.
 func (w *memberWait) await(c *Call, need call.Need) (result call.Result, ok bool) {
 	switch w.state.Load() {
 	case waitIdle:

@@ -29,8 +29,8 @@ type watchJob struct {
 	scheduler stepScheduler
 	backlog   Reservation // callMemory.backlog
 
-	// out has the last step's responses, of which sent were passed to the link. nextFragment splits
-	// the large one that is being sent.
+	// out has the last step's responses, and sent counts those passed to the link. nextFragment
+	// splits the large response that is being sent.
 	out             []watch.Response
 	sent            int
 	uncountedEvents int // events passed to the link, but not yet in WatchCounts.Sent

@@ -90,8 +90,8 @@ func (s *stepScheduler) update(scope watch.Scope, step *watch.Step) {
 }
 
 // fullStepFactor is the memory for a step of watch.ChunkBytesDefault, in multiples of
-// BudgetConfig.Small. While memory is short, steps are small calls: clientv3's locks wait through a
-// watch that starts in the past.
+// BudgetConfig.Small. While memory is short, a step claims only Small, and may use the reserve.
+// clientv3's locks depend on that, as they wait on a watch that starts at a past revision.
 const fullStepFactor = 32
 
 // reserve returns how much memory a step may use, or false if it has to wait for that.

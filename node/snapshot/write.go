@@ -129,9 +129,8 @@ func createTemp(d port.Disk, id wal.Identity, mark wal.SnapshotMark, o Options) 
 	t := &tempFile{disk: d, name: Name(mark.Index, mark.Term) + tempSuffix, crc: newChecksummer(mark.Index, mark.Term)}
 	t.fullBlockBytes, t.syncBytes = frameBytes+cmp.Or(o.BlockBytes, maxContentBytes), int64(cmp.Or(o.SyncBytes, defaultSyncBytes))
 	var err error
-	// left by a crash or an abandoned write
 	t.file, err = d.Create(t.name, 0)
-	if errors.Is(err, port.ErrExist) {
+	if errors.Is(err, port.ErrExist) { // left by a crash or an abandoned write
 		markTempExists.Hit()
 		if err = d.Remove(t.name); err == nil {
 			t.file, err = d.Create(t.name, 0)

@@ -44,7 +44,7 @@ func newCompressor(chunkBytes int) *compressor {
 		zstd.WithEncoderConcurrency(1), // no goroutines
 		zstd.WithZeroFrames(true))      // empty content also yields a frame
 	if err != nil {
-		// they are constants
+		// The options are constants.
 		panic(fmt.Sprintf("transfer: invalid encoder options: %v", err))
 	}
 	raw := make([]byte, min(max(1, chunkBytes/8), compressStepBytes))
@@ -83,7 +83,7 @@ func newDecompressor() *decompressor {
 		zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 		zstd.WithDecoderMaxMemory(maxContentBytes), zstd.WithDecoderMaxWindow(maxContentBytes))
 	if err != nil {
-		// they are constants
+		// The options are constants.
 		panic(fmt.Sprintf("transfer: invalid decoder options: %v", err))
 	}
 	return &decompressor{decoder: decoder}

@@ -32,8 +32,8 @@ type Follower interface {
 	// NoRoom is called for an intake that was abandoned for lack of disk space.
 	NoRoom(intake Intake)
 	// Arrived is called once a snapshot is durable. The member calls settled once the snapshot's
-	// effect is durable too, with whether it has reached that state. Only then is the leader
-	// acknowledged, and another snapshot accepted.
+	// effect is durable too. delivered reports whether the member has reached the snapshot's state.
+	// Only then does the receiver send the final ack, and accept another snapshot.
 	Arrived(o *Offer, a *Arrived, settled func(delivered bool))
 	// Failed reports whether the member has stopped. Lane work that completes afterwards has no
 	// effect.
@@ -167,8 +167,8 @@ func (r *Receiver) HandleChunk(from port.MemberID, payload []byte) error {
 	case !isCurrent && c.sequence == 0:
 		return r.handleFirstChunk(from, c)
 	case !isCurrent:
-		// The first chunk is lost, so the sender must restart. This is not reordering: no other
-		// chunk is sent before the first is acknowledged.
+		// The receiver never had this stream, or has abandoned it, so the sender must restart. This
+		// is not reordering: no other chunk is sent before the first is acknowledged.
 		r.sendAck(from, ack{stream: c.stream, state: ackRejected})
 	case c.sequence != in.next || in.receivedLast:
 		markChunkRepeated.Hit()

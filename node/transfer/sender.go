@@ -27,8 +27,9 @@ type Leader interface {
 	Now() port.Instant
 	// Send is port.Network.Send.
 	Send(to port.MemberID, class port.Class, payload []byte)
-	// Sent is called when a transfer ends: the follower has the snapshot, rejected it, or timed
-	// out. It is not called for a transfer that Stop ends, or that a newer one replaces.
+	// Sent is called when a transfer ends: the follower has the snapshot, rejected it or timed out,
+	// or the leader's state was unreadable. It is not called for a transfer that Stop ends, or that
+	// a newer one replaces.
 	Sent(to port.MemberID, delivered bool)
 }
 

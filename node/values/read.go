@@ -36,7 +36,8 @@ func (f *Files) ReadPiece(
 
 const reasonWrongSize = "the piece does not hold a value of the expected size"
 
-// Unpack implements statemachine.PackedFiles. Its error wraps wal.ErrCorrupt.
+// Unpack decompresses a value, and implements statemachine.PackedFiles. Its error wraps
+// wal.ErrCorrupt.
 func (f *Files) Unpack(dst, packed []byte, size int) ([]byte, error) {
 	dst = slices.Grow(dst, size)
 	// With little capacity beyond size, the decoder's assembly never writes past the end, even
@@ -48,7 +49,8 @@ func (f *Files) Unpack(dst, packed []byte, size int) ([]byte, error) {
 	return append(dst, value...), nil // already in place, unless the decoder reallocated
 }
 
-// ReadPacked implements statemachine.PackedFiles. Its errors are those of ReadPiece.
+// ReadPacked is like ReadPiece, but leaves a compressed value compressed. It implements
+// statemachine.PackedFiles.
 func (f *Files) ReadPacked(
 	p statemachine.Piece, size int, base func() ([]byte, error),
 ) ([]byte, error) {

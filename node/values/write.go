@@ -19,8 +19,8 @@ type Value struct {
 	// Like is an optional delta base, such as the next newer version of the key. Only the delta is
 	// stored if that saves much space.
 	Like []byte
-	// OnlyDifference means that the value is already stored, and is rewritten only as a delta.
-	// Otherwise its piece is zero.
+	// OnlyDifference means that the value is already stored, and is rewritten only as a delta. If
+	// no delta is small enough, Write skips the value, and returns a zero piece.
 	OnlyDifference bool
 }
 
@@ -290,8 +290,8 @@ func (f *Files) Sync() error {
 	return w.syncErr
 }
 
-// Broken returns the error of a failed Sync. The member must then stop, as values that it has
-// dropped from memory may be lost.
+// Broken returns the error of a failed fsync, or nil. After such an error the member must stop, as
+// values that it has dropped from memory may be lost.
 func (f *Files) Broken() error { return f.writer.syncErr }
 
 // Undo removes the files that this process created, and closes the others. It is for an aborted

@@ -77,7 +77,7 @@ func (exam *Examination) examineSegment(d port.Disk, s segment, nextSeq uint64, 
 	return err
 }
 
-// replaySingle replays p's only segment.
+// replaySingle replays re's only segment.
 func (re *replay) replaySingle(nextSeq uint64) error {
 	r, err := re.open(&re.segments[0])
 	if err != nil {

@@ -20,8 +20,8 @@ import (
 type Span struct {
 	seq     uint64
 	newName bool
-	// Before is the lowest last index at the start of this segment or a later one. Every valid
-	// entry after that index is in this segment or a later one.
+	// Before is the log's last index when this segment began, or when a later one did, if that
+	// index is lower. Every valid entry after it is in this segment or a later one.
 	Before uint64
 	// Bytes is the size of the file.
 	Bytes int64

@@ -33,9 +33,9 @@ func Whose(d port.Disk) (id Identity, incarnation, term uint64, err error) {
 
 // Replay calls visit for each entry after an index, oldest first, including entries that a restart
 // no longer needs. It changes nothing, and buffers only entries that the WAL does not yet show as
-// committed. These come last, since they may still have been acknowledged. The indexes have a gap
-// where a snapshot replaced part of the log. Replay stops at an error from visit, and returns it.
-// It fails with ErrGone if the WAL starts later.
+// committed. It visits these too, at the end, since they may have been acknowledged. The indexes
+// have a gap where a snapshot replaced part of the log. Replay stops at an error from visit, and
+// returns it. It fails with ErrGone if the WAL starts later.
 func Replay(d port.Disk, after uint64, visit func(*raftpb.Entry) error) error {
 	return ReplayAfter(d, after, LogEnd{}, visit)
 }

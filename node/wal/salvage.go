@@ -27,7 +27,8 @@ func Salvage(d port.Disk, after uint64, visit func(*raftpb.Entry) error) (s Salv
 	return SalvageAfter(d, after, LogEnd{}, visit)
 }
 
-// SalvageAfter is to Salvage what ReplayAfter is to Replay.
+// SalvageAfter is like Salvage, but omits an uncommitted tail that contradicts the committed entry,
+// as ReplayAfter does.
 func SalvageAfter(
 	d port.Disk, after uint64, committed LogEnd, visit func(*raftpb.Entry) error,
 ) (s Salvaged, err error) {

@@ -45,8 +45,8 @@ func (s *state) addEntry(index, term uint64) string {
 	return ""
 }
 
-// isNewer reports whether m is newer than the current snapshot mark. It is obsolete if the leader
-// sent a later snapshot while m's was being written in the background.
+// isNewer reports whether m is newer than the current snapshot mark. It is not if the leader sent a
+// later snapshot while m's snapshot was being written in the background.
 func (s *state) isNewer(m *SnapshotMark) bool { return !s.hasSnapshot || m.Index > s.snapshot.Index }
 
 // contradicts reports whether the log ends before m, or has another term at m's index.

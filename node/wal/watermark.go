@@ -28,7 +28,8 @@ type Reach struct {
 	Last, Commit, Snapshot uint64
 }
 
-// The watermark file has four slots. Each starts its own page, so that no write touches two:
+// ReachName is the name of the watermark file, which has ReachSlots slots. Each starts its own
+// page, so that no write touches two:
 //
 //	offset  field
 //	0       CRC u32, version u32

@@ -41,7 +41,7 @@ type batchLimits struct {
 	memory int // hard limit
 	// revisionCost is the cost of the responses for each revision with matching events.
 	revisionCost int
-	// shared, if not nil, caches events of at least sharedMinBytes.
+	// encodings, if not nil, caches events of at least sharedMinBytes.
 	encodings      *Encodings
 	sharedMinBytes int
 	inMemoryOnly   bool // forbids disk reads

@@ -27,7 +27,7 @@ type topic struct {
 	behind   []*cohort                // unsynced cohorts
 	slot     int                      // index in Stream.topics
 	removed  bool                     // it has no watchers left
-	// interest.markedRev at the start of a step with pending progress
+	// markedRev is interest.markedRev at the start of a step with pending progress.
 	markedRev int64
 
 	nextReady *topic // in Stream.ready

@@ -15,15 +15,17 @@ type Encodings struct {
 	recent atomic.Pointer[[]*encoding]
 }
 
-// Bounds of the cache. The newest event is kept whatever its size.
+// Bounds of the cache: the number of events, and their total size. The newest event is always kept,
+// even if it alone exceeds maxCachedBytes.
 const (
 	maxCachedEvents = 64
 	maxCachedBytes  = 8 << 20
 )
 
-// An event of at least sharedBytesDefault gets its own response, whose bytes streams share. Live
-// streams send an event at the same time, so sharing pays off at a smaller size. A stream that
-// catches up reuses its memory instead.
+// These are the defaults of Options.SharedBytes, for watchers that catch up and for live ones. An
+// event of at least that size gets its own response, whose bytes streams share. Live streams send
+// an event at the same time, so sharing pays off at a smaller size. A stream that catches up reuses
+// its memory instead.
 const sharedBytesDefault, sharedBytesLiveDefault = 64 << 10, 8 << 10
 
 // encoding is an encoded event.

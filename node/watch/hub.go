@@ -128,8 +128,8 @@ var markLookTwice = mark.New("two compactions are applied in one turn")
 // head. The member calls Look within a turn, and must not attach an interest until that turn has
 // published.
 //
-// Look is called in the middle of a batch. Batches cannot simply end at a compaction, because older
-// members do not end them there.
+// Look is called between two requests of one Raft entry. Entries cannot simply end at a compaction,
+// because older members do not end them there.
 func (h *Hub) Look(changes func(from int64) (statemachine.EventIterator, error), head int64) {
 	markLookTwice.HitIf(h.scannedRev > h.publishedRev)
 	if h.publishedRev == 0 {

@@ -40,7 +40,8 @@ var errMemoryLimit = errors.New("a revision does not fit the memory of a step")
 
 var markStepLacksMemory = mark.New("a watcher's next revision needs more memory than its step has")
 
-// postpone requeues a cohort that lacks memory. It runs first in the next step, which has enough.
+// postpone requeues a cohort that lacks memory. The cohort runs first in the next step, for which
+// the caller provides Step.Needed.
 func (s *Stream) postpone(c *cohort, needed int) {
 	markStepLacksMemory.Hit()
 	s.result.Needed = needed

@@ -57,7 +57,7 @@ type Options struct {
 	// watchers).
 	SharedBytes int
 	// May authorizes the stream's client to read a key range, given in the API's form, in v. It is
-	// called for each new watch, with begins set, and for all watches when users or roles change.
+	// called for each new watch, with creating set, and for all watches when users or roles change.
 	// Denied watches are cancelled before the stream sends any event of that view. It runs only
 	// within the stream's methods. Nil allows everything.
 	May func(v *statemachine.View, key, end []byte, creating bool) error
@@ -142,8 +142,8 @@ func NewStream(p Port, o Options) *Stream {
 // Watchers returns the number of watchers.
 func (s *Stream) Watchers() int { return len(s.watchers) }
 
-// Behind returns the number of watchers with pending work, for metrics: unsynced ones, and those
-// that the last steps had no budget for.
+// Behind returns the number of watchers with pending work, for metrics: unsynced ones, and synced
+// ones that the last steps had no budget for.
 func (s *Stream) Behind() (n int) { return s.live.watchers() + s.behind.watchers() }
 
 // Handle processes a client request. Call Step next, which returns the response. To bound the

@@ -12,15 +12,16 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// This file is the serving side of a repair before format 13. boot/legacy.go is the requesting one.
+// This file is the serving side of a repair before data format 13. boot/legacy.go is the requesting
+// side.
 
 var (
 	markAlreadyReplaced = mark.Rare("a retried repair finds the member already replaced")
 	markRemovedNotAdded = mark.Rare("a retried repair finds the member removed, and no learner added")
 )
 
-// removeAndAdd is the repair before format 13: it removes the old member, and adds a learner. A
-// repeated request completes the remaining steps.
+// removeAndAdd is the repair before data format 13: it removes the old member, and adds a learner.
+// A repeated request completes the remaining steps.
 func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(error)) {
 	_, exists := v.Member(uint64(r.Old))
 	added, err := r.isAdded(v)
@@ -58,13 +59,13 @@ func (r *Replacement) removeAndAdd(m Replica, v *statemachine.View, done func(er
 // fails if another member uses one of them.
 func (r *Replacement) isAdded(v *statemachine.View) (bool, error) {
 	urls := slices.Sorted(slices.Values(r.PeerURLs))
-	for _, o := range v.Members() {
+	for _, member := range v.Members() {
 		switch {
-		case o.ID == uint64(r.Old) || !slices.ContainsFunc(o.PeerURLs, func(u string) bool { return slices.Contains(urls, u) }):
-		case len(o.ClientURLs) == 0 && slices.Equal(slices.Sorted(slices.Values(o.PeerURLs)), urls):
+		case member.ID == uint64(r.Old) || !slices.ContainsFunc(member.PeerURLs, func(u string) bool { return slices.Contains(urls, u) }):
+		case len(member.ClientURLs) == 0 && slices.Equal(slices.Sorted(slices.Values(member.PeerURLs)), urls):
 			return true, nil
 		default:
-			return false, fmt.Errorf("member %x has one of the peer URLs %v: %w", o.ID, urls, rpctypes.ErrGRPCPeerURLExist)
+			return false, fmt.Errorf("member %x has one of the peer URLs %v: %w", member.ID, urls, rpctypes.ErrGRPCPeerURLExist)
 		}
 	}
 	return false, nil

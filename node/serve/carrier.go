@@ -56,7 +56,8 @@ const readsPerPermit = 128
 
 // WatchCounts are the metrics of watch streams.
 type WatchCounts struct {
-	// Behind counts the watchers that are catching up, and Pending the unsent events.
+	// Behind counts the watchers with unscanned events (watch.Stream.Behind), and Pending the
+	// unsent events.
 	Streams, Watchers, Behind, Pending atomic.Int64
 	// Sent counts an event once for each watcher.
 	Sent atomic.Int64
@@ -64,13 +65,13 @@ type WatchCounts struct {
 
 // New returns a carrier without calls.
 func New(c Config) *Carrier {
-	k := &Carrier{Config: c}
-	k.long.init(c.Host, c.Places)
-	k.hashing.init(c.Host, c.Places)
-	k.backups.init(c.Host, c.Places)
-	k.sending.init(c.Host, c.Places)
-	k.reading.init(c.Host, readsPerPermit*c.Places)
-	return k
+	ca := &Carrier{Config: c}
+	ca.long.init(c.Host, c.Places)
+	ca.hashing.init(c.Host, c.Places)
+	ca.backups.init(c.Host, c.Places)
+	ca.sending.init(c.Host, c.Places)
+	ca.reading.init(c.Host, readsPerPermit*c.Places)
+	return ca
 }
 
 // semaphoreFor returns the semaphore for work of an effort, or nil if it needs no permit.

@@ -15,15 +15,17 @@ type Encodings struct {
 	recent atomic.Pointer[[]*encoding]
 }
 
-// Bounds of the cache. The newest event is kept whatever its size.
+// Bounds of the cache: the number of events, and their total size. The newest event is always kept,
+// even if it alone exceeds maxCachedBytes.
 const (
-	encodingsMax      = 64
-	encodingsBytesMax = 8 << 20
+	maxCachedEvents = 64
+	maxCachedBytes  = 8 << 20
 )
 
-// An event of at least sharedBytesDefault gets its own response, whose bytes streams share. Live
-// streams send an event at the same time, so sharing pays off at a smaller size. A stream that
-// catches up reuses its memory instead.
+// These are the defaults of Options.SharedBytes, for watchers that catch up and for live ones. An
+// event of at least that size gets its own response, whose bytes streams share. Live streams send
+// an event at the same time, so sharing pays off at a smaller size. A stream that catches up reuses
+// its memory instead.
 const sharedBytesDefault, sharedBytesLiveDefault = 64 << 10, 8 << 10
 
 // encoding is an encoded event.
@@ -68,10 +70,10 @@ func (en *Encodings) list() []*encoding {
 
 // add prepends an encoding, and evicts the oldest ones that exceed the bounds.
 func (en *Encodings) add(e *encoding) {
-	list, bytes := append(make([]*encoding, 0, encodingsMax), e), len(e.bytes)
+	list, bytes := append(make([]*encoding, 0, maxCachedEvents), e), len(e.bytes)
 	for _, older := range en.list() {
 		bytes += len(older.bytes)
-		if bytes > encodingsBytesMax || len(list) == encodingsMax {
+		if bytes > maxCachedBytes || len(list) == maxCachedEvents {
 			break
 		}
 		list = append(list, older)

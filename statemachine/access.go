@@ -254,9 +254,9 @@ func (a Access) Request(r *pb.InternalRaftRequest) error {
 	return a.Admin()
 }
 
-// readable returns the parts of a range that the caller may read. Other keys are not even counted.
+// permittedRanges returns the parts of a range that the caller may read. Other keys are not even counted.
 // Skipping them is cheaper than checking each key.
-func (a Access) readable(requested auth.Range) auth.Ranges {
+func (a Access) permittedRanges(requested auth.Range) auth.Ranges {
 	if a.err != nil {
 		return nil
 	}

@@ -82,13 +82,13 @@ func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 
 // Find searches the keys that the caller may read. It visits at least one key.
 func (v *View) Find(a Access, q *FindQuery, proceed GoOn) Findings {
-	return inspect.Find(&v.keys, a.readable, q, proceed)
+	return inspect.Find(&v.keys, a.permittedRanges, q, proceed)
 }
 
 // Usage sums the sizes of the keys under a prefix that the caller may read. It returns false if
 // proceed cancelled it. The first call visits all versions, and later calls only the changes.
 func (v *View) Usage(a Access, q *UsageQuery, proceed GoOn) (Usage, bool) {
-	return v.usage.Usage(&v.keys, a.readable, q, proceed)
+	return v.usage.Usage(&v.keys, a.permittedRanges, q, proceed)
 }
 
 // UsageOutdated reports whether the next Usage with this UsageQuery.Since would be slow. A member

@@ -78,7 +78,7 @@ func (m *Machine) ReadAhead(e *Envelope) (valueErrs []*ValueError) {
 		if _, slow := m.NeedsFindings(r); !slow {
 			continue
 		}
-		if f, _ := entry.DecodeReadSet(r); f != nil && f.LargeSize != entry.NoLargeValues {
+		if readSet, _ := entry.DecodeReadSet(r); readSet != nil && readSet.LargeSize != entry.NoLargeValues {
 			continue
 		}
 		maxFailures := 1

@@ -30,11 +30,11 @@ func Restore(r io.Reader) (*Machine, error) { return RestoreWith(r, format.Newes
 // RestoreWith is like Restore for a build that reads format versions up to known, and stores
 // external values as o configures. A snapshot that references value files requires Outside.Files.
 func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error) {
-	s := NewRestorer(known, o)
-	if _, err := io.Copy(s, r); err != nil {
+	restorer := NewRestorer(known, o)
+	if _, err := io.Copy(restorer, r); err != nil {
 		return nil, err
 	}
-	return s.Finish()
+	return restorer.Finish()
 }
 
 // Restorer is like RestoreWith for a snapshot that arrives in chunks.
@@ -50,9 +50,9 @@ type Restorer struct {
 
 // NewRestorer returns a Restorer. Its arguments are those of RestoreWith.
 func NewRestorer(known format.Version, o Outside) *Restorer {
-	s := &Restorer{recordDecoder: recordDecoder{known: known}, builder: NewBuilderWith(o), hasValueFiles: o.Files != nil}
-	s.splitter = newRecordSplitter(s.handleRecord)
-	return s
+	restorer := &Restorer{recordDecoder: recordDecoder{known: known}, builder: NewBuilderWith(o), hasValueFiles: o.Files != nil}
+	restorer.splitter = newRecordSplitter(restorer.handleRecord)
+	return restorer
 }
 
 // Write consumes the next chunk, and does not retain it. It may wait for the disk. Its errors are
@@ -114,14 +114,14 @@ func (r *Restorer) handleRecord(body []byte) error {
 // SnapshotFiles reads a snapshot, and returns the sorted numbers of the value files that it
 // references. It builds no machine.
 func SnapshotFiles(r io.Reader, known format.Version) ([]uint32, error) {
-	s, files := recordDecoder{known: known}, map[uint32]bool{}
+	decoder, files := recordDecoder{known: known}, map[uint32]bool{}
 	err := newRecordSplitter(func(body []byte) (err error) {
 		switch body[0] {
 		case headItem:
-			_, err = s.decodeHeader(body[1:])
+			_, err = decoder.decodeHeader(body[1:])
 		case baseItem + referenceKindOffset, eventItem + referenceKindOffset:
 			var c store.Change
-			if c, err = s.decodeReference(body[1:]); err == nil {
+			if c, err = decoder.decodeReference(body[1:]); err == nil {
 				files[c.NamedFile()] = true
 			}
 		}

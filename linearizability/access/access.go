@@ -39,7 +39,7 @@ type Run struct {
 	Calls   []*Call
 	Watches []*watches.Record
 	// RanOut reports whether a token may have expired by a true time.
-	RanOut func(caller model.Caller, at int64) bool
+	RanOut func(caller model.Caller, trueTime int64) bool
 }
 
 const (
@@ -52,20 +52,20 @@ const (
 // Check checks all invariants of this package. It returns how many calls were allowed and denied
 // while authentication was enabled.
 func Check(r Run) (Tally, *linearizability.Violation) {
-	p := newReplay(r.Truth)
+	rp := newReplay(r.Truth)
 	for i := range r.History {
-		r.addEarlyRejection(p, i)
+		r.addEarlyRejection(rp, i)
 	}
 	for _, c := range r.Calls {
-		r.addCall(p, c)
+		r.addCall(rp, c)
 	}
 	for i, w := range r.Watches {
-		r.addWatch(p, i, w)
+		r.addWatch(rp, i, w)
 	}
-	if v := p.run(); v != nil {
+	if v := rp.run(); v != nil {
 		return nil, v
 	}
-	return r.tally(p), nil
+	return r.tally(rp), nil
 }
 
 // isIdentityError reports whether err is about a missing or invalid token.
@@ -85,26 +85,26 @@ func sameError(a, b error) bool {
 // tokenMayHaveExpired reports whether token expiry, which no state records, explains err. A member
 // that has not yet learned that authentication is enabled ignores such a token, and treats the
 // caller as anonymous.
-func (r *Run) tokenMayHaveExpired(caller model.Caller, err error, at int64) bool {
-	return isIdentityError(err) && r.RanOut(caller, at)
+func (r *Run) tokenMayHaveExpired(caller model.Caller, err error, trueTime int64) bool {
+	return isIdentityError(err) && r.RanOut(caller, trueTime)
 }
 
 // addEarlyRejection queues an operation that was rejected without a log position. Some state that
 // its member may have had must also reject it.
-func (r *Run) addEarlyRejection(p *replay, i int) {
+func (r *Run) addEarlyRejection(rp *replay, i int) {
 	o := &r.History[i]
 	if o.Index > 0 || o.Outcome != linearizability.Refused || !isAuthError(o.Err) || r.tokenMayHaveExpired(o.By, o.Err, int64(o.Return)) {
 		return
 	}
-	p.add(&decision{from: 0, to: r.Truth.Known(o.Return), caller: o.By, requests: []proto.Message{o.Request}, err: o.Err, violation: func() *linearizability.Violation {
+	rp.add(&decision{from: 0, to: r.Truth.Known(o.Return), caller: o.By, requests: []proto.Message{o.Request}, err: o.Err, violation: func() *linearizability.Violation {
 		return linearizability.Broken(invariantCalls, []int{i}, "op %d of %s was denied (%s), but no state denies it: %s", i, describeCaller(o.By), rpctypes.ErrorDesc(o.Err), linearizability.Text(o.Request))
 	}})
 }
 
-func (r *Run) addCall(p *replay, c *Call) {
+func (r *Run) addCall(rp *replay, c *Call) {
 	if c.Stands {
 		end := len(r.Truth.Log())
-		p.add(&decision{from: end, to: end, caller: c.By, requests: impliedRequests(c.Request), violation: func() *linearizability.Violation {
+		rp.add(&decision{from: end, to: end, caller: c.By, requests: impliedRequests(c.Request), violation: func() *linearizability.Violation {
 			return linearizability.Broken(invariantObserveEnds, nil, "the call of client %d as %s is still open at the end, without permission: %s", c.Client, describeCaller(c.By), linearizability.Text(c.Request)).
 				About(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From}})
 		}})
@@ -121,15 +121,15 @@ func (r *Run) addCall(p *replay, c *Call) {
 		return linearizability.Broken(invariantCalls, nil, "client %d made a call as %s that was %s at %s. No state between entries %d and %d agrees: %s", c.Client, describeCaller(c.By), verdict,
 			linearizability.Clock(c.At), c.From, c.To, linearizability.Text(c.Request)).About(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From, c.To}, Until: uint64(c.At)})
 	}
-	d := decision{from: p.stateAfter(c.From), to: p.stateAfter(c.To), caller: c.By, requests: impliedRequests(c.Request), err: c.Err, violation: violation}
+	d := decision{from: rp.stateAfter(c.From), to: rp.stateAfter(c.To), caller: c.By, requests: impliedRequests(c.Request), err: c.Err, violation: violation}
 	if c.Err != nil {
-		p.add(&d)
+		rp.add(&d)
 		return
 	}
 	for _, req := range d.requests { // each may be authorized against a different state
 		single := d
 		single.requests = []proto.Message{req}
-		p.add(&single)
+		rp.add(&single)
 	}
 }
 
@@ -170,7 +170,7 @@ func impliedRequests(m proto.Message) []proto.Message {
 
 // addWatch queues each response of a watch, for checking against the state that it was built from.
 // The member may have authorized the watch slightly earlier.
-func (r *Run) addWatch(p *replay, i int, w *watches.Record) {
+func (r *Run) addWatch(rp *replay, i int, w *watches.Record) {
 	open := false
 	for _, received := range w.Told {
 		resp := received.Response
@@ -178,7 +178,7 @@ func (r *Run) addWatch(p *replay, i int, w *watches.Record) {
 			return // the run has no users
 		}
 		open = resp.GetCreated() && !resp.GetCanceled() || open && !resp.GetCanceled()
-		d := decision{from: p.stateAfter(received.From), to: p.stateAfter(received.Applied), caller: w.By, requests: []proto.Message{w.Request}}
+		d := decision{from: rp.stateAfter(received.From), to: rp.stateAfter(received.Applied), caller: w.By, requests: []proto.Message{w.Request}}
 		switch {
 		case watches.Forbidden(resp.GetCancelReason()):
 			d.err = cancelReasonError(resp.GetCancelReason())
@@ -192,11 +192,11 @@ func (r *Run) addWatch(p *replay, i int, w *watches.Record) {
 			return linearizability.Broken(invariantWatchEvents, nil, "watch %d of %s (%s) received a response from the state after entry %d: %s %s. That state's permissions contradict it", i, describeCaller(w.By),
 				linearizability.Text(w.Request), received.Applied, linearizability.Text(resp), resp.GetCancelReason()).About(linearizability.Subject{Watches: []int{i}, Entries: []uint64{received.Applied}, Until: received.Stamp})
 		}
-		p.add(&d)
+		rp.add(&d)
 	}
 	if open && w.Live {
 		end := len(r.Truth.Log())
-		p.add(&decision{from: end, to: end, caller: w.By, requests: []proto.Message{w.Request}, violation: func() *linearizability.Violation {
+		rp.add(&decision{from: end, to: end, caller: w.By, requests: []proto.Message{w.Request}, violation: func() *linearizability.Violation {
 			return linearizability.Broken(invariantWatchEnds, nil, "watch %d of %s (%s) is still open at the end, without permission", i, describeCaller(w.By), linearizability.Text(w.Request)).
 				About(linearizability.Subject{Watches: []int{i}})
 		}})

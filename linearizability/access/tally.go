@@ -55,21 +55,21 @@ func (t *Tally) record(m proto.Message, err error) {
 }
 
 // tally counts the checked calls.
-func (r *Run) tally(p *replay) (t Tally) {
+func (r *Run) tally(rp *replay) (t Tally) {
 	for i := range r.History {
 		switch o := &r.History[i]; {
 		case o.Outcome == linearizability.Unknown:
-		case o.Index > 0 && (p.authEnabled[p.stateAfter(o.Index)] || p.authEnabled[p.stateAfter(o.Index-1)]), o.Index == 0 && isAuthError(o.Err):
+		case o.Index > 0 && (rp.authEnabled[rp.stateAfter(o.Index)] || rp.authEnabled[rp.stateAfter(o.Index-1)]), o.Index == 0 && isAuthError(o.Err):
 			t.record(o.Request, o.Err)
 		}
 	}
 	for _, c := range r.Calls {
-		if c.At > 0 && p.authEnabled[p.stateAfter(c.To)] {
+		if c.At > 0 && rp.authEnabled[rp.stateAfter(c.To)] {
 			t.record(c.Request, c.Err)
 		}
 	}
 	for _, w := range r.Watches {
-		if len(w.Told) > 0 && p.authEnabled[p.stateAfter(w.Told[0].Applied)] {
+		if len(w.Told) > 0 && rp.authEnabled[rp.stateAfter(w.Told[0].Applied)] {
 			var err error
 			if last := w.Told[len(w.Told)-1].Response; last.GetCanceled() && last.GetCancelReason() != "" && last.GetCompactRevision() == 0 {
 				err = cancelReasonError(last.GetCancelReason())

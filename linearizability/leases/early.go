@@ -28,8 +28,8 @@ func (ch *checker) grantMatches(r *Record, lt lifetime) bool {
 	if r.Index > 0 {
 		return ch.isAt(lt.grantPos, r.Index, r.Position)
 	}
-	at := ch.truth.When(lt.grantPos).Time
-	return r.Grant.Outcome != linearizability.Refused && r.Grant.Asked <= at && at <= r.Grant.Until
+	grantedAt := ch.truth.When(lt.grantPos).Time
+	return r.Grant.Outcome != linearizability.Refused && r.Grant.Asked <= grantedAt && grantedAt <= r.Grant.Until
 }
 
 // checkRenewals checks that a lease with an acknowledged renewal existed, and lives for at least
@@ -118,10 +118,10 @@ func (ch *checker) checkNotFound(r *Record, notFound Act) *linearizability.Viola
 }
 
 // revokeRequested reports whether a client had requested a lease's revocation by a time.
-func (ch *checker) revokeRequested(id, by int64) bool {
+func (ch *checker) revokeRequested(id, deadline int64) bool {
 	for _, r := range ch.recordsByID[id] {
 		for _, a := range r.Revokes {
-			if a.Asked <= by {
+			if a.Asked <= deadline {
 				return true
 			}
 		}

@@ -7,21 +7,21 @@ import "github.com/detcd/detcd/linearizability"
 // if no leader lasted long enough.
 func (ch *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 	end := min(ch.endTime(lt), ch.bounds.Now)
-	base := ch.truth.When(lt.grantPos).Time
+	lastRenewal := ch.truth.When(lt.grantPos).Time
 	for _, r := range ch.recordsByID[lt.id] {
 		for _, a := range r.Renewals {
 			if a.Outcome != linearizability.Refused && a.Asked <= end {
-				base = max(base, a.Until)
+				lastRenewal = max(lastRenewal, a.Until)
 			}
 		}
 	}
-	deadline := ch.bounds.expiryDeadline(lt.ttl, base)
+	deadline := ch.bounds.expiryDeadline(lt.ttl, lastRenewal)
 	if ch.bounds.Expired != nil && ch.endTime(lt) != Forever && !ch.mayBeRevoked(lt, end) {
 		ch.bounds.Expired(deadline != Forever)
 	}
 	if end > deadline {
-		return ch.violation(lt, "every lease ends", "it was not renewed after %s, so it had to expire by %s", linearizability.Clock(base), linearizability.Clock(deadline)).
-			About(subject(lt.id, base, deadline))
+		return ch.violation(lt, "every lease ends", "it was not renewed after %s, so it had to expire by %s", linearizability.Clock(lastRenewal), linearizability.Clock(deadline)).
+			About(subject(lt.id, lastRenewal, deadline))
 	}
 	return nil
 }
@@ -32,23 +32,23 @@ func (ch *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 // A new leader gives a lease its remaining TTL plus Bounds.Promotion. If that leader does not last,
 // its successor starts over, minus the checkpointed time. There is one checkpoint per interval
 // while more than an interval remains, rounded up to whole seconds.
-func (b *Bounds) expiryDeadline(ttl, base int64) int64 {
-	if base == Forever {
+func (b *Bounds) expiryDeadline(ttl, lastRenewal int64) int64 {
+	if lastRenewal == Forever {
 		return Forever
 	}
 	const second = 1_000_000_000
 	fullTTL := min(ttl, maxTTL) * second
 	remaining := fullTTL
 	for _, tenure := range b.Tenures {
-		if tenure.To <= base {
+		if tenure.To <= lastRenewal {
 			continue
 		}
-		start := max(base, tenure.From+b.maxTrueDuration(b.Promotion))
+		start := max(lastRenewal, tenure.From+b.maxTrueDuration(b.Promotion))
 		if deadline := start + b.maxTrueDuration(remaining) + b.Slack; deadline <= tenure.To {
 			return deadline
 		}
 		checkpointed := false
-		for at := max(base, tenure.From) + b.maxTrueDuration(b.Checkpoint); b.Checkpoint > 0 && remaining > b.Checkpoint && at+b.Slack <= tenure.To; at += b.maxTrueDuration(b.Checkpoint) {
+		for checkpointAt := max(lastRenewal, tenure.From) + b.maxTrueDuration(b.Checkpoint); b.Checkpoint > 0 && remaining > b.Checkpoint && checkpointAt+b.Slack <= tenure.To; checkpointAt += b.maxTrueDuration(b.Checkpoint) {
 			remaining, checkpointed = remaining-b.Checkpoint, true
 		}
 		if checkpointed {

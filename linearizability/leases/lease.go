@@ -98,28 +98,28 @@ type Tenure struct{ From, To int64 }
 // Check checks that no lease expires early, that every lease expires, and that responses about
 // leases are accurate. A lease's keys must be deleted with it, in the same revision.
 func Check(t *linearizability.Truth, records []*Record, lists []List, b Bounds) *linearizability.Violation {
-	l := &checker{truth: t, bounds: b, recordsByID: make(map[int64][]*Record)}
-	if v := l.scanLog(); v != nil {
+	ch := &checker{truth: t, bounds: b, recordsByID: make(map[int64][]*Record)}
+	if v := ch.scanLog(); v != nil {
 		return v
 	}
 	for _, r := range records {
-		l.recordsByID[r.ID] = append(l.recordsByID[r.ID], r)
+		ch.recordsByID[r.ID] = append(ch.recordsByID[r.ID], r)
 	}
 	for _, r := range records {
-		for _, check := range []func(*Record) *linearizability.Violation{l.checkGrant, l.checkRenewals, l.checkTimeToLive, l.checkTTLDecreases} {
+		for _, check := range []func(*Record) *linearizability.Violation{ch.checkGrant, ch.checkRenewals, ch.checkTimeToLive, ch.checkTTLDecreases} {
 			if v := check(r); v != nil {
 				return v
 			}
 		}
 	}
-	if v := l.checkReportedState(records, lists); v != nil {
+	if v := ch.checkReportedState(records, lists); v != nil {
 		return v
 	}
-	for _, lt := range l.lifetimes {
-		if v := l.checkNoEarlyExpiry(lt); v != nil {
+	for _, lt := range ch.lifetimes {
+		if v := ch.checkNoEarlyExpiry(lt); v != nil {
 			return v
 		}
-		if v := l.checkExpiresInTime(lt); v != nil {
+		if v := ch.checkExpiresInTime(lt); v != nil {
 			return v
 		}
 	}
@@ -189,11 +189,11 @@ func (ch *checker) endTime(lt lifetime) int64 {
 }
 
 // mayBeRevoked reports whether a client may have revoked lt, which ended at time by.
-func (ch *checker) mayBeRevoked(lt lifetime, by int64) bool {
+func (ch *checker) mayBeRevoked(lt lifetime, end int64) bool {
 	for _, r := range ch.recordsByID[lt.id] {
 		for _, a := range r.Revokes {
 			revokedOther := a.Index > 0 && lt.endPos != linearizability.Nowhere && !ch.isAt(lt.endPos, a.Index, a.Position)
-			if a.Outcome != linearizability.Refused && !revokedOther && a.Asked <= by && by <= a.Until {
+			if a.Outcome != linearizability.Refused && !revokedOther && a.Asked <= end && end <= a.Until {
 				return true
 			}
 		}
@@ -203,8 +203,8 @@ func (ch *checker) mayBeRevoked(lt lifetime, by int64) bool {
 
 // isAt reports whether pos is the log position that a response named.
 func (ch *checker) isAt(pos int, index uint64, position uint32) bool {
-	at := &ch.truth.Log()[pos]
-	return at.Index == index && at.Position == position
+	entry := &ch.truth.Log()[pos]
+	return entry.Index == index && entry.Position == position
 }
 
 // maxTTL caps TTLs, in seconds, so that no sum overflows.

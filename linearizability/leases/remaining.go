@@ -22,28 +22,28 @@ func (ch *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 		if a.Outcome != linearizability.Answered || a.TTL >= maxTTL || a.Remaining == 0 {
 			continue
 		}
-		base, extension := int64(0), int64(0)
+		timerStart, extension := int64(0), int64(0)
 		for _, lt := range ch.lifetimes {
-			if at := ch.truth.When(lt.grantPos).Time; lt.id == r.ID && at <= a.Until {
-				base = max(base, at, min(ch.leaderAppliedAt(lt.grantPos), a.Until))
+			if startedAt := ch.truth.When(lt.grantPos).Time; lt.id == r.ID && startedAt <= a.Until {
+				timerStart = max(timerStart, startedAt, min(ch.leaderAppliedAt(lt.grantPos), a.Until))
 			}
 		}
 		for _, record := range ch.recordsByID[r.ID] {
 			for _, renewal := range record.Renewals {
 				if renewal.Outcome != linearizability.Refused && renewal.Asked <= a.Until {
-					base = max(base, min(renewal.Until, a.Until))
+					timerStart = max(timerStart, min(renewal.Until, a.Until))
 				}
 			}
 		}
-		for _, at := range ch.bounds.Begun {
-			if at >= base && at <= a.Until { // even in the turn that applied the grant
-				base, extension = at, ch.bounds.Promotion
+		for _, startedAt := range ch.bounds.Begun {
+			if startedAt >= timerStart && startedAt <= a.Until { // even in the turn that applied the grant
+				timerStart, extension = startedAt, ch.bounds.Promotion
 			}
 		}
-		elapsed := max(0, a.Asked-base) / 1_000_000 * (1_000_000 - ch.bounds.Drift)
+		elapsed := max(0, a.Asked-timerStart) / 1_000_000 * (1_000_000 - ch.bounds.Drift)
 		if maxRemaining := a.TTL*second + extension - elapsed; (a.Remaining-1)*second > maxRemaining {
 			return linearizability.Broken("a lease's time runs out", nil, "lease %x with TTL %d s was reported between %s and %s to have %d s left, but was not renewed since %s",
-				r.ID, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until), a.Remaining, linearizability.Clock(base)).About(subject(r.ID, base, a.Until))
+				r.ID, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until), a.Remaining, linearizability.Clock(timerStart)).About(subject(r.ID, timerStart, a.Until))
 		}
 	}
 	return nil

@@ -149,17 +149,17 @@ func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
 		next++
 	}
 	for i, received := range o.Told {
-		at := next
-		for at < len(q.ownerships) && !proto.Equal(q.ownerships[at].kv, received.KV) {
-			at++
+		match := next
+		for match < len(q.ownerships) && !proto.Equal(q.ownerships[match].kv, received.KV) {
+			match++
 		}
-		if at == len(q.ownerships) || q.ownerships[at].from > t.Known(received.Stamp) {
+		if match == len(q.ownerships) || q.ownerships[match].from > t.Known(received.Stamp) {
 			return fmt.Sprintf("response %d at %s matches no leader since the previous response: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(received.KV))
 		}
-		if i > 0 && at > next && !t.CompactedBy(o.Told[i-1].KV.GetModRevision()+1, received.Stamp) {
+		if i > 0 && match > next && !t.CompactedBy(o.Told[i-1].KV.GetModRevision()+1, received.Stamp) {
 			return fmt.Sprintf("response %d at %s skips an earlier leader or value: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(q.ownerships[next].kv))
 		}
-		next = at + 1
+		next = match + 1
 	}
 	return ""
 }

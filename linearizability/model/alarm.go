@@ -15,7 +15,7 @@ func (s *State) Alarms() []*pb.AlarmMember { return s.alarms }
 func (s *State) Alarm(r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	resp := &pb.AlarmResponse{Header: header(s.revision)}
 	alarm := &pb.AlarmMember{MemberID: r.GetMemberID(), Alarm: r.GetAlarm()}
-	at, active := slices.BinarySearchFunc(s.alarms, alarm, func(a, b *pb.AlarmMember) int {
+	i, active := slices.BinarySearchFunc(s.alarms, alarm, func(a, b *pb.AlarmMember) int {
 		return cmp.Or(cmp.Compare(a.GetAlarm(), b.GetAlarm()), cmp.Compare(a.GetMemberID(), b.GetMemberID()))
 	})
 	switch r.GetAction() {
@@ -31,7 +31,7 @@ func (s *State) Alarm(r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 		}
 		resp.Alarms = []*pb.AlarmMember{alarm}
 		if !active {
-			s.alarms = slices.Insert(slices.Clone(s.alarms), at, alarm)
+			s.alarms = slices.Insert(slices.Clone(s.alarms), i, alarm)
 		}
 		if alarm.GetAlarm() == pb.AlarmType_NOSPACE {
 			s.addReserve(r)
@@ -39,7 +39,7 @@ func (s *State) Alarm(r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	case pb.AlarmRequest_DEACTIVATE:
 		if active {
 			resp.Alarms = []*pb.AlarmMember{alarm}
-			s.alarms = slices.Delete(slices.Clone(s.alarms), at, at+1)
+			s.alarms = slices.Delete(slices.Clone(s.alarms), i, i+1)
 			if alarm.GetAlarm() == pb.AlarmType_NOSPACE {
 				s.removeReserve(alarm.GetMemberID())
 			}

@@ -14,16 +14,16 @@ import (
 // HashKV returns etcd's hash of the keys at a revision and their changes since the last compaction:
 // a CRC-32C of etcd's backend rows. Errors: rpctypes.ErrGRPCFutureRev, rpctypes.ErrGRPCCompacted.
 func (s *State) HashKV(r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
-	at := r.GetRevision()
+	revision := r.GetRevision()
 	switch {
-	case at > s.revision:
+	case revision > s.revision:
 		return nil, rpctypes.ErrGRPCFutureRev
-	case at > 0 && at < s.compacted:
+	case revision > 0 && revision < s.compacted:
 		return nil, rpctypes.ErrGRPCCompacted
-	case at <= 0: // docs/differences.md: etcd hashes nothing for a negative revision
-		at = s.revision
+	case revision <= 0: // docs/differences.md: etcd hashes nothing for a negative revision
+		revision = s.revision
 	}
-	return s.hashKV(at, s.compacted), nil
+	return s.hashKV(revision, s.compacted), nil
 }
 
 // HashKVBefore returns HashKV's response, except for the header, just before the compaction to that
@@ -40,11 +40,11 @@ func (s *State) HashKVBefore(r *pb.HashKVRequest) *pb.HashKVResponse {
 }
 
 // hashKV returns the hash at a revision, given the compact revision.
-func (s *State) hashKV(at, compacted int64) *pb.HashKVResponse {
+func (s *State) hashKV(revision, compacted int64) *pb.HashKVResponse {
 	// A compacted version counts only if it is visible at the revision. If no key is visible there,
 	// the versions visible at the compact revision count.
 	kept := map[*version]bool{}
-	visible := s.versionsAt(at)
+	visible := s.versionsAt(revision)
 	if len(visible) == 0 {
 		visible = s.versionsAt(compacted)
 	}
@@ -59,12 +59,12 @@ func (s *State) hashKV(at, compacted int64) *pb.HashKVResponse {
 		if i == 0 || s.history[i-1].modRevision != v.modRevision {
 			sub = 0
 		}
-		if v.modRevision > at || v.modRevision <= compacted && !kept[v] {
+		if v.modRevision > revision || v.modRevision <= compacted && !kept[v] {
 			continue
 		}
 		hash = crc32.Update(hash, table, encodeRow(v, sub))
 	}
-	return &pb.HashKVResponse{Header: header(s.revision), Hash: hash, CompactRevision: compacted, HashRevision: at}
+	return &pb.HashKVResponse{Header: header(s.revision), Hash: hash, CompactRevision: compacted, HashRevision: revision}
 }
 
 // encodeRow returns etcd's backend row for a change: its revision, a tombstone mark if it is a

@@ -28,7 +28,7 @@ func (s *State) Usage(c Caller, r *inspectpb.UsageRequest,
 	resp := &inspectpb.UsageResponse{
 		Revision: s.revision, Total: &inspectpb.Amount{}, RecentSeconds: reported.GetRecentSeconds(),
 	}
-	keys, kept := s.readableVersions(c, r.GetPrefix())
+	keys, kept := s.permittedVersions(c, r.GetPrefix())
 	since := recentAfter(kept, reported.GetTotal().GetRecentWrites())
 	separator := cmp.Or(string(r.GetSeparator()), "/")
 	for _, key := range keys {
@@ -66,8 +66,8 @@ func (s *State) Usage(c Caller, r *inspectpb.UsageRequest,
 // own pace. Until then it may count them, or return one as Next.
 func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 	reported *inspectpb.FindResponse) *inspectpb.FindResponse {
-	resp, forgotten := &inspectpb.FindResponse{Revision: s.revision}, int64(0)
-	keys, kept := s.readableVersions(c, r.GetPrefix())
+	resp, compactedKeys := &inspectpb.FindResponse{Revision: s.revision}, int64(0)
+	keys, kept := s.permittedVersions(c, r.GetPrefix())
 	pattern := patternOf(r)
 	for _, key := range keys {
 		if key < string(r.GetFrom()) || !r.GetDeleted() && s.find([]byte(key)) == nil {
@@ -79,7 +79,7 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 			break
 		}
 		if len(kept[key]) == 0 {
-			forgotten++
+			compactedKeys++
 			continue
 		}
 		resp.Searched++
@@ -92,7 +92,7 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 			})
 		}
 	}
-	resp.Searched = min(max(reported.GetSearched(), resp.Searched), resp.Searched+forgotten)
+	resp.Searched = min(max(reported.GetSearched(), resp.Searched), resp.Searched+compactedKeys)
 	return resp
 }
 
@@ -101,7 +101,7 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
 	reported *inspectpb.HistoryResponse) *inspectpb.HistoryResponse {
 	resp := &inspectpb.HistoryResponse{Revision: s.revision, CompactRevision: max(s.compacted, 0)}
-	_, kept := s.readableVersions(c, r.GetKey())
+	_, kept := s.permittedVersions(c, r.GetKey())
 	limit := int(cmp.Or(max(r.GetLimit(), 0), defaultItems))
 	for _, v := range kept[string(r.GetKey())] {
 		if r.GetBefore() > 0 && v.modRevision >= r.GetBefore() {
@@ -160,9 +160,9 @@ func (s *State) isVisible(c Caller, key string, prefix []byte) bool {
 		(!s.auth.enabled || s.isPermitted(c.User, requirement{kind: needRead, key: []byte(key)}))
 }
 
-// readableVersions returns, sorted, all visible keys ever written. kept has their uncompacted
+// permittedVersions returns, sorted, all visible keys ever written. kept has their uncompacted
 // versions, newest first.
-func (s *State) readableVersions(c Caller, prefix []byte) (keys []string, kept map[string][]*version) {
+func (s *State) permittedVersions(c Caller, prefix []byte) (keys []string, kept map[string][]*version) {
 	kept = map[string][]*version{}
 	for _, v := range s.history {
 		switch {

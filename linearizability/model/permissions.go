@@ -68,8 +68,8 @@ func (s *State) May(c Caller, m proto.Message) error {
 	if err := s.Proved(c); err != nil {
 		return err
 	}
-	for _, n := range required {
-		if !s.isPermitted(c.User, n) {
+	for _, req := range required {
+		if !s.isPermitted(c.User, req) {
 			return rpctypes.ErrGRPCPermissionDenied
 		}
 	}
@@ -213,24 +213,24 @@ func InLog(r *pb.InternalRaftRequest) proto.Message {
 	return nil
 }
 
-func (s *State) isPermitted(name string, n requirement) bool {
+func (s *State) isPermitted(name string, req requirement) bool {
 	u := s.auth.user(name)
-	if n.kind == needUser || slices.Contains(u.roles, rootName) {
+	if req.kind == needUser || slices.Contains(u.roles, rootName) {
 		return true
 	}
-	if n.kind == needRoot {
+	if req.kind == needRoot {
 		return false
 	}
 	// Each step skips to the end of a permission that covers the first uncovered key.
-	for cursor := n.key; ; {
-		end, covered := s.permissionEnd(u, n.kind, cursor)
+	for cursor := req.key; ; {
+		end, covered := s.permissionEnd(u, req.kind, cursor)
 		switch {
 		case !covered:
 			return false
-		case end == nil, len(n.end) == 0:
+		case end == nil, len(req.end) == 0:
 			return true
-		case bytes.Equal(n.end, []byte{0}):
-		case bytes.Compare(end, n.end) >= 0:
+		case bytes.Equal(req.end, []byte{0}):
+		case bytes.Compare(end, req.end) >= 0:
 			return true
 		}
 		cursor = end

@@ -24,8 +24,8 @@ type replacedVersion struct{ revision, bytes int64 }
 
 func (res *reserve) remaining() int64 {
 	remaining := res.bytes - res.grown
-	for _, f := range res.replaced {
-		remaining -= f.bytes
+	for _, old := range res.replaced {
+		remaining -= old.bytes
 	}
 	return remaining
 }
@@ -42,13 +42,13 @@ const (
 // Lent returns the reserve in bytes of a request that raises a NOSPACE alarm, or 0.
 func Lent(r *pb.AlarmRequest) (bytes int64) {
 	for rest := []byte(r.ProtoReflect().GetUnknown()); len(rest) > 0; {
-		number, kind, value := protowire.ConsumeTag(rest)
-		end := protowire.ConsumeFieldValue(number, kind, rest[value:])
+		number, wireType, tagLen := protowire.ConsumeTag(rest)
+		valueLen := protowire.ConsumeFieldValue(number, wireType, rest[tagLen:])
 		if number == reserveFieldNumber {
-			n, _ := protowire.ConsumeVarint(rest[value:])
+			n, _ := protowire.ConsumeVarint(rest[tagLen:])
 			bytes = int64(n)
 		}
-		rest = rest[value+end:]
+		rest = rest[tagLen+valueLen:]
 	}
 	return bytes
 }
@@ -57,14 +57,14 @@ func Lent(r *pb.AlarmRequest) (bytes int64) {
 // smaller than the remainder.
 func (s *State) addReserve(r *pb.AlarmRequest) {
 	bytes := Lent(r)
-	at := slices.IndexFunc(s.reserves, func(res reserve) bool { return res.member == r.GetMemberID() })
+	i := slices.IndexFunc(s.reserves, func(res reserve) bool { return res.member == r.GetMemberID() })
 	switch fresh := (reserve{member: r.GetMemberID(), bytes: bytes, refundRevision: s.revision}); {
 	case bytes == 0:
-	case at < 0:
+	case i < 0:
 		s.reserves = append(slices.Clone(s.reserves), fresh)
-	case s.reserves[at].remaining() > bytes:
+	case s.reserves[i].remaining() > bytes:
 		s.reserves = slices.Clone(s.reserves)
-		s.reserves[at] = fresh
+		s.reserves[i] = fresh
 	}
 }
 
@@ -123,7 +123,7 @@ func (s *State) refundReserves(compacted int64) {
 	reserves := slices.Clone(s.reserves)
 	for i := range reserves {
 		if res := &reserves[i]; compacted >= res.refundRevision {
-			res.replaced = slices.DeleteFunc(slices.Clone(res.replaced), func(f replacedVersion) bool { return f.revision <= res.refundRevision || compacted == s.revision })
+			res.replaced = slices.DeleteFunc(slices.Clone(res.replaced), func(old replacedVersion) bool { return old.revision <= res.refundRevision || compacted == s.revision })
 			res.refundRevision = s.revision
 			if excess := res.remaining() - res.bytes; excess > 0 {
 				res.grown += excess // the remainder never exceeds the reserve

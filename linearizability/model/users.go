@@ -79,36 +79,36 @@ func (s *authStore) invalidateTokens(name string) {
 // applyAuth applies an auth write, or returns ErrNotModelled. It copies the slices first, so that
 // clones keep their own.
 func (s *State) applyAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
-	u := &s.auth
-	u.users, u.roles = slices.Clone(u.users), slices.Clone(u.roles)
+	auth := &s.auth
+	auth.users, auth.roles = slices.Clone(auth.users), slices.Clone(auth.roles)
 	h := header(s.revision)
 	switch {
 	case r.GetAuthEnable() != nil:
-		return responseOrError(&pb.AuthEnableResponse{Header: h}, u.enable())
+		return responseOrError(&pb.AuthEnableResponse{Header: h}, auth.enable())
 	case r.GetAuthDisable() != nil:
-		if u.enabled {
-			u.enabled = false
-			u.invalidateTokens("")
+		if auth.enabled {
+			auth.enabled = false
+			auth.invalidateTokens("")
 		}
 		return &pb.AuthDisableResponse{Header: h}, nil
 	case r.GetAuthUserAdd() != nil:
-		return responseOrError(&pb.AuthUserAddResponse{Header: h}, u.addUser(r.GetAuthUserAdd()))
+		return responseOrError(&pb.AuthUserAddResponse{Header: h}, auth.addUser(r.GetAuthUserAdd()))
 	case r.GetAuthUserDelete() != nil:
-		return responseOrError(&pb.AuthUserDeleteResponse{Header: h}, u.deleteUser(r.GetAuthUserDelete().GetName()))
+		return responseOrError(&pb.AuthUserDeleteResponse{Header: h}, auth.deleteUser(r.GetAuthUserDelete().GetName()))
 	case r.GetAuthUserChangePassword() != nil:
-		return responseOrError(&pb.AuthUserChangePasswordResponse{Header: h}, u.changePassword(r.GetAuthUserChangePassword()))
+		return responseOrError(&pb.AuthUserChangePasswordResponse{Header: h}, auth.changePassword(r.GetAuthUserChangePassword()))
 	case r.GetAuthUserGrantRole() != nil:
-		return responseOrError(&pb.AuthUserGrantRoleResponse{Header: h}, u.grantRole(r.GetAuthUserGrantRole()))
+		return responseOrError(&pb.AuthUserGrantRoleResponse{Header: h}, auth.grantRole(r.GetAuthUserGrantRole()))
 	case r.GetAuthUserRevokeRole() != nil:
-		return responseOrError(&pb.AuthUserRevokeRoleResponse{Header: h}, u.revokeRole(r.GetAuthUserRevokeRole()))
+		return responseOrError(&pb.AuthUserRevokeRoleResponse{Header: h}, auth.revokeRole(r.GetAuthUserRevokeRole()))
 	case r.GetAuthRoleAdd() != nil:
-		return responseOrError(&pb.AuthRoleAddResponse{Header: h}, u.addRole(r.GetAuthRoleAdd().GetName()))
+		return responseOrError(&pb.AuthRoleAddResponse{Header: h}, auth.addRole(r.GetAuthRoleAdd().GetName()))
 	case r.GetAuthRoleDelete() != nil:
-		return responseOrError(&pb.AuthRoleDeleteResponse{Header: h}, u.deleteRole(r.GetAuthRoleDelete().GetRole()))
+		return responseOrError(&pb.AuthRoleDeleteResponse{Header: h}, auth.deleteRole(r.GetAuthRoleDelete().GetRole()))
 	case r.GetAuthRoleGrantPermission() != nil:
-		return responseOrError(&pb.AuthRoleGrantPermissionResponse{Header: h}, u.grantPermission(r.GetAuthRoleGrantPermission()))
+		return responseOrError(&pb.AuthRoleGrantPermissionResponse{Header: h}, auth.grantPermission(r.GetAuthRoleGrantPermission()))
 	case r.GetAuthRoleRevokePermission() != nil:
-		return responseOrError(&pb.AuthRoleRevokePermissionResponse{Header: h}, u.revokePermission(r.GetAuthRoleRevokePermission()))
+		return responseOrError(&pb.AuthRoleRevokePermissionResponse{Header: h}, auth.revokePermission(r.GetAuthRoleRevokePermission()))
 	}
 	return nil, ErrNotModelled
 }
@@ -283,14 +283,14 @@ var errNoPassword = status.Error(codes.Unknown, "auth: authentication failed, pa
 // AskUsers executes a read-only Auth call, or returns ErrNotModelled. Authenticate's response has
 // no token.
 func (s *State) AskUsers(m proto.Message) (proto.Message, error) {
-	u, h := &s.auth, header(s.revision)
+	auth, h := &s.auth, header(s.revision)
 	switch r := m.(type) {
 	case *pb.AuthStatusRequest:
-		return &pb.AuthStatusResponse{Header: h, Enabled: u.enabled, AuthRevision: u.revision}, nil
+		return &pb.AuthStatusResponse{Header: h, Enabled: auth.enabled, AuthRevision: auth.revision}, nil
 	case *pb.AuthenticateRequest:
-		item := u.user(r.GetName())
+		item := auth.user(r.GetName())
 		switch {
-		case !u.enabled:
+		case !auth.enabled:
 			return nil, rpctypes.ErrGRPCAuthNotEnabled
 		case item != nil && item.hash == "":
 			return nil, errNoPassword
@@ -299,13 +299,13 @@ func (s *State) AskUsers(m proto.Message) (proto.Message, error) {
 		}
 		return &pb.AuthenticateResponse{Header: h}, nil
 	case *pb.AuthUserGetRequest:
-		item := u.user(r.GetName())
+		item := auth.user(r.GetName())
 		if item == nil {
 			return nil, rpctypes.ErrGRPCUserNotFound
 		}
 		return &pb.AuthUserGetResponse{Header: h, Roles: slices.Sorted(slices.Values(item.roles))}, nil
 	case *pb.AuthRoleGetRequest:
-		item := u.role(r.GetRole())
+		item := auth.role(r.GetRole())
 		if item == nil {
 			return nil, rpctypes.ErrGRPCRoleNotFound
 		}
@@ -318,14 +318,14 @@ func (s *State) AskUsers(m proto.Message) (proto.Message, error) {
 		return &pb.AuthRoleGetResponse{Header: h, Perm: perm}, nil
 	case *pb.AuthUserListRequest:
 		resp := &pb.AuthUserListResponse{Header: h}
-		for _, item := range u.users {
+		for _, item := range auth.users {
 			resp.Users = append(resp.Users, item.name)
 		}
 		slices.Sort(resp.Users)
 		return resp, nil
 	case *pb.AuthRoleListRequest:
 		resp := &pb.AuthRoleListResponse{Header: h}
-		for _, item := range u.roles {
+		for _, item := range auth.roles {
 			resp.Roles = append(resp.Roles, item.name)
 		}
 		slices.Sort(resp.Roles)

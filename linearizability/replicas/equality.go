@@ -18,8 +18,8 @@ type hashReport struct{ member, hash uint64 }
 
 // At returns the state hash after an entry, if a member has reported it.
 func (e *Equality) At(index uint64) (hash uint64, known bool) {
-	s, known := e.seen[index]
-	return s.hash, known
+	report, known := e.seen[index]
+	return report.hash, known
 }
 
 // Observe checks a member's state hash after it applies the entry at index, or installs a snapshot

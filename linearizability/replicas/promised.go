@@ -75,10 +75,10 @@ func (p *Promised) check(member uint64, s Stored, invariant, prefix string) *lin
 		return linearizability.Broken(invariant, nil, prefix+format, append([]any{member}, args...)...).
 			About(linearizability.Subject{Members: []uint64{member}})
 	}
-	at := min(p.ackedIndex, s.Last)
+	index := min(p.ackedIndex, s.Last)
 	var storedTerm, ackedTerm uint64
-	if at > 0 {
-		storedTerm, ackedTerm = s.TermOf(at), p.terms[at]
+	if index > 0 {
+		storedTerm, ackedTerm = s.TermOf(index), p.terms[index]
 	}
 	// Only a later leader may replace entries, with its own.
 	replaced := storedTerm != 0 && ackedTerm != 0 && storedTerm != ackedTerm
@@ -88,7 +88,7 @@ func (p *Promised) check(member uint64, s Stored, invariant, prefix string) *lin
 	case s.Term == p.term && p.vote != 0 && s.Vote != p.vote:
 		return violation("with a vote for %x in term %d, though it has voted for %x", s.Vote, s.Term, p.vote)
 	case replaced && s.Term <= p.ackedInTerm:
-		return violation("with entry %d of term %d, though it has acknowledged one of term %d", at, storedTerm, ackedTerm)
+		return violation("with entry %d of term %d, though it has acknowledged one of term %d", index, storedTerm, ackedTerm)
 	case !replaced && s.Last < p.ackedIndex:
 		return violation("with the entries up to %d, though it has acknowledged entry %d", s.Last, p.ackedIndex)
 	case s.OpenChanges > 1:

@@ -69,9 +69,9 @@ func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto
 		subject := linearizability.Subject{}
 		if d.Revision > 0 {
 			subject.Revisions = []int64{d.Revision}
-			at, writer := w.findWriter(d.Revision)
-			if at != nil {
-				d.Why = fmt.Sprintf("entry %d.%d: %s", at.Index, at.Position, linearizability.Text(at.Request))
+			entry, writer := w.findWriter(d.Revision)
+			if entry != nil {
+				d.Why = fmt.Sprintf("entry %d.%d: %s", entry.Index, entry.Position, linearizability.Text(entry.Request))
 			}
 			if writer >= 0 {
 				d.Why = fmt.Sprintf("op %d, %s", writer, d.Why)
@@ -93,8 +93,8 @@ const maxOpsShown = 6
 // findWriter returns the logged request that created a revision, and its operation or -1.
 func (w *witness) findWriter(revision int64) (*linearizability.Applied, int) {
 	state := model.New()
-	for at := range w.log {
-		a := &w.log[at]
+	for pos := range w.log {
+		a := &w.log[pos]
 		_, _ = state.Apply(a.Request) // a failed request creates no revision
 		if state.Revision() >= revision {
 			if i, known := w.claimed[logPosition{a.Index, a.Position}]; known {

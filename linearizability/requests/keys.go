@@ -119,10 +119,10 @@ func put(before, k keys, r *pb.PutRequest, resp *pb.PutResponse) (keys, bool) {
 	if _, exists := before.find(r.GetKey()); !exists && (r.GetIgnoreValue() || r.GetIgnoreLease()) {
 		return nil, false
 	}
-	at, exists := k.find(r.GetKey())
+	i, exists := k.find(r.GetKey())
 	kv := key{name: r.GetKey(), value: r.GetValue(), version: 1, lease: r.GetLease()}
 	if exists {
-		old := k[at]
+		old := k[i]
 		kv.version = old.version + 1
 		if r.GetIgnoreValue() {
 			kv.value = old.value
@@ -132,16 +132,16 @@ func put(before, k keys, r *pb.PutRequest, resp *pb.PutResponse) (keys, bool) {
 		}
 	}
 	if resp != nil && r.GetPrevKv() {
-		if exists != (resp.GetPrevKv() != nil) || exists && !matchesKV(k[at], resp.GetPrevKv()) {
+		if exists != (resp.GetPrevKv() != nil) || exists && !matchesKV(k[i], resp.GetPrevKv()) {
 			return nil, false
 		}
 	}
 	if exists {
 		to := slices.Clone(k)
-		to[at] = kv
+		to[i] = kv
 		return to, true
 	}
-	return slices.Concat(k[:at], keys{kv}, k[at:]), true
+	return slices.Concat(k[:i], keys{kv}, k[i:]), true
 }
 
 func deleteRange(k keys, r *pb.DeleteRangeRequest, resp *pb.DeleteRangeResponse) (keys, bool) {

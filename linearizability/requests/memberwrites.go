@@ -23,25 +23,25 @@ const Nobody = -1
 // may run before or after. An added operation belongs to its keys' group, so a lock's keys must
 // share a group with the transactions that they fence.
 func WithServed(t *linearizability.Truth, h linearizability.History) linearizability.History {
-	s := clientWrites{claimed: make(map[logPosition]int), unknown: make(map[string]bool)}
+	writes := clientWrites{claimed: make(map[logPosition]int), unknown: make(map[string]bool)}
 	for i := range h {
 		switch o := &h[i]; {
 		case !mayWrite(o.Request):
 		case o.Outcome == linearizability.Unknown:
-			s.unknown[requestKey(wrapRequest(o.Request))] = true
+			writes.unknown[requestKey(wrapRequest(o.Request))] = true
 		case o.Index > 0:
-			s.claimed[logPosition{o.Index, o.Position}] = i
+			writes.claimed[logPosition{o.Index, o.Position}] = i
 		}
 	}
 	all := append(linearizability.History(nil), h...)
 	lastCall := uint64(0)
-	for at, a := range t.Log() {
-		if i, claimed := s.claimed[logPosition{a.Index, a.Position}]; claimed {
+	for pos, a := range t.Log() {
+		if i, claimed := writes.claimed[logPosition{a.Index, a.Position}]; claimed {
 			lastCall = max(lastCall, h[i].Call)
-		} else if t.Answer(at) != nil && s.isMemberWrite(a.Request) {
-			applied := t.When(at).Stamp
+		} else if t.Answer(pos) != nil && writes.isMemberWrite(a.Request) {
+			applied := t.When(pos).Stamp
 			all = append(all, linearizability.Operation{Client: Nobody, Call: min(lastCall, applied), Return: applied,
-				Request: unwrapRequest(a.Request), Outcome: linearizability.Answered, Response: t.Answer(at), Index: a.Index, Position: a.Position})
+				Request: unwrapRequest(a.Request), Outcome: linearizability.Answered, Response: t.Answer(pos), Index: a.Index, Position: a.Position})
 		}
 	}
 	return all

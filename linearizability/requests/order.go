@@ -23,20 +23,20 @@ func (o ordering) check(h linearizability.History) *linearizability.Violation {
 	byCall, byReturn := slices.Clone(o.ops), slices.Clone(o.ops)
 	slices.SortStableFunc(byCall, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
 	slices.SortStableFunc(byReturn, func(a, b int) int { return cmp.Compare(h[a].Return, h[b].Return) })
-	best, next := -1, 0
+	highest, next := -1, 0
 	for _, i := range byCall {
 		for ; next < len(byReturn) && h[byReturn[next]].Return < h[i].Call; next++ {
-			if j := byReturn[next]; best < 0 || o.rank(&h[j]) > o.rank(&h[best]) {
-				best = j
+			if j := byReturn[next]; highest < 0 || o.rank(&h[j]) > o.rank(&h[highest]) {
+				highest = j
 			}
 		}
-		if best < 0 || o.exempt != nil && o.exempt(&h[i]) {
+		if highest < 0 || o.exempt != nil && o.exempt(&h[i]) {
 			continue
 		}
-		minRank, got := o.rank(&h[best]), o.rank(&h[i])
+		minRank, got := o.rank(&h[highest]), o.rank(&h[i])
 		if got < minRank || got == minRank && o.strict != nil && o.strict(&h[i]) {
-			return linearizability.Broken(o.invariant, []int{best, i}, "op %d was called after op %d had returned, but is ordered before it:\n%s\n%s",
-				i, best, describe(best, &h[best]), describe(i, &h[i]))
+			return linearizability.Broken(o.invariant, []int{highest, i}, "op %d was called after op %d had returned, but is ordered before it:\n%s\n%s",
+				i, highest, describe(highest, &h[highest]), describe(i, &h[i]))
 		}
 	}
 	return nil
@@ -44,17 +44,17 @@ func (o ordering) check(h linearizability.History) *linearizability.Violation {
 
 // groupByProcess groups operations by the responding process, in order of first appearance.
 func groupByProcess(h linearizability.History, ops []int) [][]int {
-	type run struct{ member, incarnation uint64 }
-	groupIndex := make(map[run]int)
-	var parts [][]int
+	type process struct{ member, incarnation uint64 }
+	groupIndex := make(map[process]int)
+	var groups [][]int
 	for _, i := range ops {
-		at := run{h[i].Member, h[i].Incarnation}
-		part, known := groupIndex[at]
+		proc := process{h[i].Member, h[i].Incarnation}
+		group, known := groupIndex[proc]
 		if !known {
-			part = len(parts)
-			groupIndex[at], parts = part, append(parts, nil)
+			group = len(groups)
+			groupIndex[proc], groups = group, append(groups, nil)
 		}
-		parts[part] = append(parts[part], i)
+		groups[group] = append(groups[group], i)
 	}
-	return parts
+	return groups
 }

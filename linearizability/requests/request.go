@@ -112,15 +112,15 @@ func describe(i int, o *linearizability.Operation) string {
 	if o.Return != linearizability.Never {
 		result += ", at " + linearizability.Clock(o.Return)
 	}
-	at := ""
+	position := ""
 	switch {
 	case o.Index > 0 && mayWrite(o.Request):
-		at = fmt.Sprintf(" (entry %d.%d)", o.Index, o.Position)
+		position = fmt.Sprintf(" (entry %d.%d)", o.Index, o.Position)
 	case o.Index > 0:
-		at = fmt.Sprintf(" (from the state after entry %d)", o.Index)
+		position = fmt.Sprintf(" (from the state after entry %d)", o.Index)
 	}
 	return fmt.Sprintf("  op %d: client %d calls member %x at %s: %s → %s%s",
-		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), result, at)
+		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), result, position)
 }
 
 // unwrapRequest returns the client request inside a logged one, or nil.

@@ -104,8 +104,8 @@ func (s *search) step(from stateSet, o *linearizability.Operation, output any) s
 }
 
 func (s *search) successors(from *state, o *linearizability.Operation, output any) stateSet {
-	m := transition{from, o}
-	to, cached := s.transitions[m]
+	key := transition{from, o}
+	to, cached := s.transitions[key]
 	if !cached {
 		for _, k := range step(from.keys, o, output) {
 			if k.sameSlice(from.keys) {
@@ -114,7 +114,7 @@ func (s *search) successors(from *state, o *linearizability.Operation, output an
 				to = append(to, s.intern(k))
 			}
 		}
-		s.transitions[m] = to
+		s.transitions[key] = to
 	}
 	return to
 }

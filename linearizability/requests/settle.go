@@ -33,9 +33,9 @@ func Settle(log []linearizability.Applied, h linearizability.History) linearizab
 	}
 	unclaimed, clientIDs := make(map[string][]logPosition), clientLeaseIDs(h)
 	for _, a := range log {
-		if at := (logPosition{a.Index, a.Position}); !claimed[at] {
+		if pos := (logPosition{a.Index, a.Position}); !claimed[pos] {
 			reqKey := clientIDs.loggedRequestKey(a.Request)
-			unclaimed[reqKey] = append(unclaimed[reqKey], at)
+			unclaimed[reqKey] = append(unclaimed[reqKey], pos)
 		}
 	}
 	for reqKey, ops := range unknown { // the keys share no operation, so map order is irrelevant
@@ -62,15 +62,15 @@ func inferReturns(h linearizability.History) linearizability.History {
 		}
 	}
 	slices.SortStableFunc(positioned, func(a, b int) int { return cmp.Compare(rankOf(&h[b]), rankOf(&h[a])) })
-	first := uint64(linearizability.Never)
+	earliestReturn := uint64(linearizability.Never)
 	for _, i := range positioned {
 		switch o := &h[i]; {
 		case o.Outcome == linearizability.Unknown && mayWrite(o.Request):
-			if first > o.Call {
-				o.Return = first
+			if earliestReturn > o.Call {
+				o.Return = earliestReturn
 			}
 		case o.Outcome == linearizability.Answered && !mayBeStale(o.Request):
-			first = min(first, o.Return)
+			earliestReturn = min(earliestReturn, o.Return)
 		}
 	}
 	return h

@@ -15,7 +15,7 @@ func (w *witness) checkAllRequested() *linearizability.Violation {
 	unclaimed := make(map[string][]int) // indexes into w.log, by requestKey
 	var reqKeys []string                // keys of unclaimed, in log order
 	clientIDs := clientLeaseIDs(w.history)
-	for at, a := range w.log {
+	for pos, a := range w.log {
 		if _, claimed := w.claimed[logPosition{a.Index, a.Position}]; claimed || !isClientOnly(a.Request) || w.served(a.Request) {
 			continue
 		}
@@ -23,7 +23,7 @@ func (w *witness) checkAllRequested() *linearizability.Violation {
 		if unclaimed[reqKey] == nil {
 			reqKeys = append(reqKeys, reqKey)
 		}
-		unclaimed[reqKey] = append(unclaimed[reqKey], at)
+		unclaimed[reqKey] = append(unclaimed[reqKey], pos)
 	}
 	if len(reqKeys) == 0 {
 		return nil
@@ -36,8 +36,8 @@ func (w *witness) checkAllRequested() *linearizability.Violation {
 		}
 	}
 	for _, reqKey := range reqKeys {
-		if at := w.firstUnmatched(unclaimed[reqKey], unknown[reqKey], floors); at >= 0 {
-			a := &w.log[at]
+		if pos := w.firstUnmatched(unclaimed[reqKey], unknown[reqKey], floors); pos >= 0 {
+			a := &w.log[pos]
 			return w.unrequestedViolation(a, reqKey, unknown[reqKey])
 		}
 	}
@@ -66,13 +66,13 @@ func (w *witness) firstUnmatched(unclaimed, unknown []int, floors map[int]uint64
 	byFloor := slices.Clone(unknown)
 	slices.SortStableFunc(byFloor, func(a, b int) int { return cmp.Compare(floors[a], floors[b]) })
 	eligible := 0
-	for matched, at := range unclaimed {
-		logged := linearizability.Operation{Request: unwrapRequest(w.log[at].Request), Index: w.log[at].Index, Position: w.log[at].Position}
+	for matched, pos := range unclaimed {
+		logged := linearizability.Operation{Request: unwrapRequest(w.log[pos].Request), Index: w.log[pos].Index, Position: w.log[pos].Position}
 		for eligible < len(byFloor) && floors[byFloor[eligible]] < rankOf(&logged) {
 			eligible++
 		}
 		if eligible <= matched {
-			return at
+			return pos
 		}
 	}
 	return -1

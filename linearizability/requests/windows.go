@@ -29,18 +29,18 @@ func splitWindows(h linearizability.History, group []int) []window {
 	group = slices.Clone(group)
 	slices.SortStableFunc(group, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
 	minKey, maxKey := writtenKeyBounds(h, group)
-	var ws []window
-	var pending, part []int
-	from, carried := keys(nil), 0
+	var windows []window
+	var pending, ops []int
+	initial, carried := keys(nil), 0
 	closeWindow := func(cut uint64) {
-		w := window{initial: from, newOps: len(part) - carried}
-		w.fill(h, part, cut)
-		ws = append(ws, w)
+		w := window{initial: initial, newOps: len(ops) - carried}
+		w.fill(h, ops, cut)
+		windows = append(windows, w)
 	}
 	lastReturn := uint64(0)
 	for n, i := range group {
 		o := &h[i]
-		part = append(part, i)
+		ops = append(ops, i)
 		if o.Return == linearizability.Never && mayWrite(o.Request) {
 			pending = append(pending, i)
 		}
@@ -50,26 +50,26 @@ func splitWindows(h linearizability.History, group []int) []window {
 		}
 		if isolated && isFullRead(o, minKey, maxKey) {
 			closeWindow(linearizability.Never)
-			from = stateFromRange(o.Response.(*pb.RangeResponse))
-			part, carried = slices.Clone(pending), len(pending)
+			initial = stateFromRange(o.Response.(*pb.RangeResponse))
+			ops, carried = slices.Clone(pending), len(pending)
 		}
 	}
-	if len(part) > carried {
+	if len(ops) > carried {
 		closeWindow(linearizability.Never)
 	}
-	return ws
+	return windows
 }
 
 // fill converts a window's first operations for porcupine. An operation that overlaps dropped ones
 // may have seen their effects, so it loses its response.
-func (w *window) fill(h linearizability.History, part []int, cut uint64) {
-	if len(part) > maxPorcupineOps {
-		cut = h[part[maxPorcupineOps]].Call
-		w.dropped = len(part) - maxPorcupineOps
+func (w *window) fill(h linearizability.History, ops []int, cut uint64) {
+	if len(ops) > maxPorcupineOps {
+		cut = h[ops[maxPorcupineOps]].Call
+		w.dropped = len(ops) - maxPorcupineOps
 		w.newOps -= w.dropped
-		part = part[:maxPorcupineOps]
+		ops = ops[:maxPorcupineOps]
 	}
-	for _, i := range part {
+	for _, i := range ops {
 		o := &h[i]
 		// Porcupine treats a call without a return as a violation, so it returns at the end of
 		// time.

@@ -124,12 +124,12 @@ func (w *witness) claimPositions() *linearizability.Violation {
 			w.reads = append(w.reads, i)
 			continue
 		}
-		at := logPosition{o.Index, o.Position}
-		if other, taken := w.claimed[at]; taken {
-			return linearizability.Broken("linearizability", []int{other, i}, "ops %d and %d both claim entry %d.%d:\n%s\n%s", other, i, at.index, at.position,
-				describe(other, &w.history[other]), describe(i, o)).About(linearizability.Subject{Entries: []uint64{at.index}})
+		pos := logPosition{o.Index, o.Position}
+		if other, taken := w.claimed[pos]; taken {
+			return linearizability.Broken("linearizability", []int{other, i}, "ops %d and %d both claim entry %d.%d:\n%s\n%s", other, i, pos.index, pos.position,
+				describe(other, &w.history[other]), describe(i, o)).About(linearizability.Subject{Entries: []uint64{pos.index}})
 		}
-		w.claimed[at] = i
+		w.claimed[pos] = i
 	}
 	slices.SortStableFunc(w.reads, func(a, b int) int { return cmp.Compare(w.history[a].Index, w.history[b].Index) })
 	return nil
@@ -194,9 +194,9 @@ func (w *witness) missingWriteViolation() *linearizability.Violation {
 	}
 	for i := range w.history {
 		o := &w.history[i]
-		if at := (logPosition{o.Index, o.Position}); w.claimed[at] == i && mayWrite(o.Request) && o.Index > 0 && !inLog[at] {
-			return linearizability.Broken("nothing acknowledged is lost", []int{i}, "op %d was acknowledged as entry %d.%d, which is not in the log:\n%s", i, at.index, at.position, describe(i, o)).
-				About(linearizability.Subject{Entries: []uint64{at.index}})
+		if pos := (logPosition{o.Index, o.Position}); w.claimed[pos] == i && mayWrite(o.Request) && o.Index > 0 && !inLog[pos] {
+			return linearizability.Broken("nothing acknowledged is lost", []int{i}, "op %d was acknowledged as entry %d.%d, which is not in the log:\n%s", i, pos.index, pos.position, describe(i, o)).
+				About(linearizability.Subject{Entries: []uint64{pos.index}})
 		}
 	}
 	panic("linearizability: a write is missing and can't be found")
@@ -255,10 +255,10 @@ func (w *witness) checkResponse(i int, response proto.Message, err error) *linea
 // sameResponse reports whether a response equals the model's, ignoring member-specific fields. It
 // copies those header fields into want.
 func sameResponse(got, want proto.Message) bool {
-	if t, w := headerOf(got), headerOf(want); t != nil && w != nil {
-		w.ClusterId = t.ClusterId
-		w.MemberId = t.MemberId
-		w.RaftTerm = t.RaftTerm
+	if gotHeader, wantHeader := headerOf(got), headerOf(want); gotHeader != nil && wantHeader != nil {
+		wantHeader.ClusterId = gotHeader.ClusterId
+		wantHeader.MemberId = gotHeader.MemberId
+		wantHeader.RaftTerm = gotHeader.RaftTerm
 	}
 	return proto.Equal(got, want) || proto.Equal(withoutMemberFields(got), withoutMemberFields(want))
 }
@@ -280,9 +280,9 @@ func withoutMemberFields(m proto.Message) proto.Message {
 
 // sameRequest reports whether a request matches a logged one. It allows for a lease id that the
 // member chose, and a TTL that it raised to the minimum.
-func sameRequest(requested, b *pb.InternalRaftRequest) bool {
-	if a, g := requested.GetLeaseGrant(), b.GetLeaseGrant(); a != nil && g != nil {
+func sameRequest(requested, logged *pb.InternalRaftRequest) bool {
+	if a, g := requested.GetLeaseGrant(), logged.GetLeaseGrant(); a != nil && g != nil {
 		return (a.GetID() == 0 || a.GetID() == g.GetID()) && g.GetTTL() >= a.GetTTL()
 	}
-	return requestKey(requested) == requestKey(b)
+	return requestKey(requested) == requestKey(logged)
 }

@@ -42,8 +42,8 @@ func (h *History) checkRetained(t *linearizability.Truth) *linearizability.Viola
 		if !model.ByItself(t.Log()[c.Place].Request) {
 			continue
 		}
-		at := t.When(c.Place).Time
-		if maxRevision := h.compactableRevision(t, at, h.Time*1_000_000/(1_000_000+h.Drift)); c.Revision > maxRevision {
+		compactedAt := t.When(c.Place).Time
+		if maxRevision := h.compactableRevision(t, compactedAt, h.Time*1_000_000/(1_000_000+h.Drift)); c.Revision > maxRevision {
 			return linearizability.Broken("history is kept as long as it was promised", nil, "%s compacts to revision %d, but revision %d must stay readable", t.At(c.Place), c.Revision, maxRevision).
 				About(linearizability.Subject{Entries: []uint64{t.Log()[c.Place].Index}})
 		}
@@ -53,8 +53,8 @@ func (h *History) checkRetained(t *linearizability.Truth) *linearizability.Viola
 
 // compactableRevision returns the highest allowed compact revision at a time, if states up to age
 // old must stay readable.
-func (h *History) compactableRevision(t *linearizability.Truth, at, age int64) int64 {
-	return t.RevisionBy(at-age) - h.Revisions
+func (h *History) compactableRevision(t *linearizability.Truth, now, age int64) int64 {
+	return t.RevisionBy(now-age) - h.Revisions
 }
 
 // checkCompactedInTime checks each second of each tenure, once the leader has had time to learn its
@@ -68,10 +68,10 @@ func (h *History) checkCompactedInTime(t *linearizability.Truth) *linearizabilit
 	}
 	maxLag = maxLag/1_000_000*(1_000_000+h.Drift) + h.Slack
 	for _, tenure := range h.Tenures {
-		for at := tenure.From + maxLag; at <= tenure.To; at += second {
-			if want, got := h.compactableRevision(t, at, maxLag), compactedBy(t, at); got < want {
+		for now := tenure.From + maxLag; now <= tenure.To; now += second {
+			if want, got := h.compactableRevision(t, now, maxLag), compactedBy(t, now); got < want {
 				return linearizability.Broken("a leader compacts what is not to be kept", nil, "at %s history was compacted to revision %d, and should have been to %d at least: there was a leader since %s",
-					linearizability.Clock(at), got, want, linearizability.Clock(tenure.From))
+					linearizability.Clock(now), got, want, linearizability.Clock(tenure.From))
 			}
 		}
 	}

@@ -54,11 +54,11 @@ func (u *usage) applyEvent(e *mvccpb.Event) {
 }
 
 func (u *usage) compact(revision int64) {
-	u.old = slices.DeleteFunc(u.old, func(f oldVersion) bool {
-		if f.replacedAt <= revision {
-			u.bytes -= f.bytes
+	u.old = slices.DeleteFunc(u.old, func(old oldVersion) bool {
+		if old.replacedAt <= revision {
+			u.bytes -= old.bytes
 		}
-		return f.replacedAt <= revision
+		return old.replacedAt <= revision
 	})
 }
 
@@ -86,13 +86,13 @@ func checkBound(log []linearizability.Applied, t *linearizability.Truth) *linear
 			stored.compact(c.GetRevision())
 		}
 		if r := a.Request.GetAlarm(); r.GetAlarm() == pb.AlarmType_NOSPACE {
-			active := slices.IndexFunc(ceilings, func(c ceiling) bool { return c.member == r.GetMemberID() })
+			i := slices.IndexFunc(ceilings, func(c ceiling) bool { return c.member == r.GetMemberID() })
 			reserve := model.Lent(r)
 			switch {
-			case r.GetAction() == pb.AlarmRequest_ACTIVATE && active < 0 && reserve > 0:
+			case r.GetAction() == pb.AlarmRequest_ACTIVATE && i < 0 && reserve > 0:
 				ceilings = append(ceilings, ceiling{r.GetMemberID(), stored.bytes + reserve, pos})
-			case r.GetAction() == pb.AlarmRequest_DEACTIVATE && active >= 0:
-				ceilings = slices.Delete(ceilings, active, active+1)
+			case r.GetAction() == pb.AlarmRequest_DEACTIVATE && i >= 0:
+				ceilings = slices.Delete(ceilings, i, i+1)
 			}
 		}
 		for _, c := range ceilings {

@@ -8,19 +8,19 @@ import (
 // its header's revision, so no such event may follow. No header may be older than its response's
 // events.
 func checkBookmarks(w *parsedWatch) *linearizability.Violation {
-	bookmark, at := int64(0), uint64(0)
+	bookmark, bookmarkStamp := int64(0), uint64(0)
 	for i := range w.responses {
 		m := &w.responses[i]
 		for _, e := range m.events {
 			switch {
 			case revisionOf(e) <= bookmark:
-				return w.eventViolation(e, m.stamp, "bookmarkable", "a progress notification at %s had revision %d, but is followed by %s", linearizability.Clock(at), bookmark, linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "bookmarkable", "a progress notification at %s had revision %d, but is followed by %s", linearizability.Clock(bookmarkStamp), bookmark, linearizability.Text(e))
 			case m.complete && revisionOf(e) > m.revision:
 				return w.eventViolation(e, m.stamp, "bookmarkable", "the header at %s has revision %d, which is older than its event %s", linearizability.Clock(m.stamp), m.revision, linearizability.Text(e))
 			}
 		}
 		if m.isBookmark() && m.revision > bookmark {
-			bookmark, at = m.revision, m.stamp
+			bookmark, bookmarkStamp = m.revision, m.stamp
 		}
 	}
 	return nil

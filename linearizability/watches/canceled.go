@@ -7,20 +7,20 @@ import "github.com/detcd/detcd/linearizability"
 // stays silent.
 func checkCancelOrder(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
 	for _, stream := range groupByStream(t, watches) {
-		for _, old := range stream {
-			if old.CancelCall == 0 {
+		for _, canceled := range stream {
+			if canceled.CancelCall == 0 {
 				continue
 			}
 			endedAt := uint64(linearizability.Never)
-			if n := len(old.Told); n > 0 && freesID(old.Told[n-1]) {
-				endedAt = old.Told[n-1].Stamp
-			} else if old.cancelResponse != nil {
-				endedAt = old.cancelResponse.Stamp
+			if n := len(canceled.Told); n > 0 && freesID(canceled.Told[n-1]) {
+				endedAt = canceled.Told[n-1].Stamp
+			} else if canceled.cancelResponse != nil {
+				endedAt = canceled.cancelResponse.Stamp
 			}
 			for _, w := range stream {
-				if w.Call > old.CancelCall && len(w.Told) > 0 && w.Told[0].Stamp < endedAt {
-					return old.violation("a cancel is answered", "its cancel request at %s had no response by %s, when the later request for watch %d had one",
-						linearizability.Clock(old.CancelCall), linearizability.Clock(w.Told[0].Stamp), w.index)
+				if w.Call > canceled.CancelCall && len(w.Told) > 0 && w.Told[0].Stamp < endedAt {
+					return canceled.violation("a cancel is answered", "its cancel request at %s had no response by %s, when the later request for watch %d had one",
+						linearizability.Clock(canceled.CancelCall), linearizability.Clock(w.Told[0].Stamp), w.index)
 				}
 			}
 		}

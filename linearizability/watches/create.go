@@ -51,13 +51,13 @@ func (re *Record) rejectReasons() (reasons []string) {
 func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		taken := make(map[int64]bool)
-		for _, s := range stream.lifecycleResponses() {
-			r, requestedID := s.Response, s.watch.Request.GetWatchId()
+		for _, received := range stream.lifecycleResponses() {
+			r, requestedID := received.Response, received.watch.Request.GetWatchId()
 			if !r.GetCreated() {
 				delete(taken, r.GetWatchId())
 				continue
 			}
-			reasons := s.watch.rejectReasons()
+			reasons := received.watch.rejectReasons()
 			if requestedID != 0 && taken[requestedID] {
 				reasons = append(reasons, reasonDuplicateID)
 			}
@@ -65,16 +65,16 @@ func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability
 			case Forbidden(r.GetCancelReason()), r.GetCancelReason() == Behind:
 				// package access checks these
 			case r.GetCanceled() && !slices.Contains(reasons, r.GetCancelReason()):
-				return s.watch.violation("created as asked", "it was rejected at %s for %q, which does not apply", linearizability.Clock(s.Stamp), r.GetCancelReason())
+				return received.watch.violation("created as asked", "it was rejected at %s for %q, which does not apply", linearizability.Clock(received.Stamp), r.GetCancelReason())
 			case r.GetCanceled() && id != -1:
-				return s.watch.violation("created as asked", "it was rejected at %s, but has the id %d", linearizability.Clock(s.Stamp), id)
+				return received.watch.violation("created as asked", "it was rejected at %s, but has the id %d", linearizability.Clock(received.Stamp), id)
 			case r.GetCanceled():
 			case len(reasons) > 0:
-				return s.watch.violation("created as asked", "it was created at %s, but should have been rejected for %q", linearizability.Clock(s.Stamp), reasons)
+				return received.watch.violation("created as asked", "it was created at %s, but should have been rejected for %q", linearizability.Clock(received.Stamp), reasons)
 			case requestedID != 0 && id != requestedID:
-				return s.watch.violation("created as asked", "it was created at %s with the id %d", linearizability.Clock(s.Stamp), id)
+				return received.watch.violation("created as asked", "it was created at %s with the id %d", linearizability.Clock(received.Stamp), id)
 			case taken[id]:
-				return s.watch.violation("created as asked", "it was created at %s with the id %d, which another watch has", linearizability.Clock(s.Stamp), id)
+				return received.watch.violation("created as asked", "it was created at %s with the id %d, which another watch has", linearizability.Clock(received.Stamp), id)
 			default:
 				taken[id] = true
 			}
@@ -91,13 +91,13 @@ func groupByStream(t *linearizability.Truth, watches []*Record) (streams []strea
 	streamIndex := make(map[*Stream]int) // never ranged
 	for i, r := range watches {
 		w := &parsedWatch{Record: r, truth: t, index: i}
-		at, ok := streamIndex[r.Stream]
+		n, ok := streamIndex[r.Stream]
 		if !ok || r.Stream == nil {
-			at = len(streams)
+			n = len(streams)
 			streams = append(streams, nil)
-			streamIndex[r.Stream] = at
+			streamIndex[r.Stream] = n
 		}
-		streams[at] = append(streams[at], w)
+		streams[n] = append(streams[n], w)
 	}
 	return streams
 }

@@ -39,8 +39,8 @@ func CheckPrompt(t *linearizability.Truth, watches []*Record, calm linearizabili
 }
 
 func (s streamWatches) checkLatency(t *linearizability.Truth, calm linearizability.Calm) *linearizability.Violation {
-	for _, old := range s {
-		w, v := parseWatch(t, old.index, old.Record)
+	for _, unparsed := range s {
+		w, v := parseWatch(t, unparsed.index, unparsed.Record)
 		if v != nil {
 			return v
 		}

@@ -43,7 +43,7 @@ func checkCreatedRevisions(t *linearizability.Truth, watches []*Record) *lineari
 	}
 	for i, r := range watches {
 		all := headers[process{r.Member, r.Incarnation}]
-		before, _ := slices.BinarySearchFunc(all, r.Call, func(s header, call uint64) int { return cmp.Compare(s.stamp, call) })
+		before, _ := slices.BinarySearchFunc(all, r.Call, func(h header, call uint64) int { return cmp.Compare(h.stamp, call) })
 		responses := mergeFragments(r)
 		if before == 0 || len(responses) == 0 || responses[0].revision >= all[before-1].revision {
 			continue

@@ -34,8 +34,8 @@ func (s *Store) maybeStartAging(blockID uint32) {
 
 // canAge reports whether v's value is inline, and large enough to age out once superseded.
 func (s *Store) canAge(v *Version) bool {
-	from := s.external.AgingFrom
-	return from > 0 && v.kvSize() > from && len(v.Fields().Value) >= from
+	minSize := s.external.AgingFrom
+	return minSize > 0 && v.kvSize() > minSize && len(v.Fields().Value) >= minSize
 }
 
 func (b *blockState) mostlyReplaced() bool { return 2*b.replaced >= b.filled }

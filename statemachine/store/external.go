@@ -81,8 +81,8 @@ type valueLocation struct {
 // externalValues tracks the external key-values of a store.
 type externalValues struct {
 	Outside
-	pages atomicArray[slotPage]
-	used  atomic.Bool // some key's newest version has been external
+	pages    atomicArray[slotPage]
+	hasLarge atomic.Bool // some key's newest version has been external
 
 	// Only the writer uses the remaining fields.
 	filesAllowed bool // by the cluster's format version
@@ -325,8 +325,8 @@ func (s *Store) storeHandle(layout versionLayout, fields *KeyValue, handle value
 	p, v := s.allocate(stripped.Size(), layout)
 	stripped.Append(v.KV()[:0])
 	handle.slot = s.external.add(loc)
-	if !s.external.used.Load() {
-		s.external.used.Store(true)
+	if !s.external.hasLarge.Load() {
+		s.external.hasLarge.Store(true)
 	}
 	*v.handle() = handle
 	return p, v
@@ -382,4 +382,4 @@ func (s *Store) AllInMemory() bool { return s.external.fileOnly == 0 }
 
 // HasLarge reports whether any key's newest version has ever been external. Any goroutine may call
 // it.
-func (s *Store) HasLarge() bool { return s.external.used.Load() }
+func (s *Store) HasLarge() bool { return s.external.hasLarge.Load() }

@@ -37,19 +37,19 @@ type Match struct {
 }
 
 // Find searches the readable keys for a pattern. It visits at least one key.
-func Find(v *mvcc.View, readable Filter, q *FindQuery, proceed ContinueFunc) (res FindResult) {
+func Find(v *mvcc.View, permitted Filter, q *FindQuery, proceed ContinueFunc) (res FindResult) {
 	p := progress{proceed: proceed}
 	bounds := prefixRange(q.Prefix)
 	bounds.Start = max(bounds.Start, string(q.From))
 	var buf []byte
 	keyBytes := 0
-	for _, r := range readable(bounds) {
-		var live, dead mvcc.KeyScanner
+	for _, r := range permitted(bounds) {
+		var live, deleted mvcc.KeyScanner
 		live.Start(&v.Reader, mvcc.Live, r, false)
 		if q.Deleted {
-			dead.Start(&v.Reader, mvcc.Deleted, r, false)
+			deleted.Start(&v.Reader, mvcc.Deleted, r, false)
 		}
-		for keys := mvcc.FirstOf(&live, &dead); keys != nil; keys = mvcc.FirstOf(&live, &dead) {
+		for keys := mvcc.FirstOf(&live, &deleted); keys != nil; keys = mvcc.FirstOf(&live, &deleted) {
 			if p.cancelled || len(res.Keys) == q.Limit || keyBytes >= maxKeyBytes {
 				res.Searched = p.visited
 				res.Next = keys.Key()

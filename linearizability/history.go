@@ -72,7 +72,8 @@ type Operation struct {
 // History is a run's operation history, in call order.
 type History []Operation
 
-// Applied is one request in the committed log.
+// Applied is one request in the committed log. Index is its entry, and Position its offset in that
+// entry's batch.
 type Applied struct {
 	Index    uint64
 	Position uint32

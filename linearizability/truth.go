@@ -20,9 +20,10 @@ type Moment struct {
 
 // Truth is the committed log, replayed by package model: every key change, compaction and response,
 // with its time. Clients' observations are checked against it. Only the log comes from members, and
-// packages replicas and requests check that.
+// packages replicas and requests check the log itself.
 //
-// A position, "place" in exported names, is a request's zero-based offset in the log.
+// A position, "place" in exported names, is a request's zero-based offset in the whole log. It
+// differs from Applied.Position, which is relative to an entry.
 //
 // A Truth is immutable. Callers must not modify the values that it returns.
 type Truth struct {
@@ -41,7 +42,7 @@ type applyResult struct {
 	response   proto.Message // nil if the request failed
 }
 
-// Compaction is a compaction in the log.
+// Compaction is a compaction in the log. Place is its position.
 type Compaction struct {
 	Place    int
 	Revision int64
@@ -161,7 +162,7 @@ func (t *Truth) CompactedBy(revision int64, stamp uint64) bool {
 }
 
 // CompactedAt returns the compact revision at the time a revision was created. A reader that sees
-// that revision also sees the compaction.
+// the created revision also sees the compaction.
 func (t *Truth) CompactedAt(revision int64) (compacted int64) {
 	pos := t.PlaceOf(revision)
 	for _, c := range t.compactions {

@@ -105,7 +105,7 @@ func (a Access) covers(ranges rangeSelector, key, end []byte) bool {
 		return covered
 	}
 	unbounded := len(end) == 1 && end[0] == 0
-	// another role's range may continue
+	// Where one role's range ends, another role's may continue.
 	for covered && coveredTo != "" && (unbounded || coveredTo < string(end)) {
 		coveredTo, covered = coveredEnd(a, ranges, coveredTo)
 	}
@@ -233,8 +233,8 @@ func (a Access) Request(r *pb.InternalRaftRequest) error {
 	case a.unrestricted:
 		return nil
 	case r.ClusterMemberAttrSet != nil, r.ClusterVersionSet != nil:
-		// Only members propose these. One that has just started may use an older format, without
-		// callers.
+		// Only members propose these. A member that has just started may encode them in an older
+		// format version, which has no field for the caller.
 		return nil
 	case r.Put != nil:
 		return a.Put(r.Put)
@@ -254,8 +254,8 @@ func (a Access) Request(r *pb.InternalRaftRequest) error {
 	return a.Admin()
 }
 
-// permittedRanges returns the parts of a range that the caller may read. Other keys are not even counted.
-// Skipping them is cheaper than checking each key.
+// permittedRanges returns the parts of a range that the caller may read. The caller does not even
+// learn the number of other keys. Skipping them is cheaper than checking each key.
 func (a Access) permittedRanges(requested auth.Range) auth.Ranges {
 	if a.err != nil {
 		return nil

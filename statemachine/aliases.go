@@ -57,7 +57,7 @@ func Decode(data []byte, known format.Version) (*Envelope, error) {
 }
 
 // DecodeChange decodes the envelope in a Raft configuration change. It returns ErrChangeDisagrees
-// unless the envelope matches kind and id, which Raft's part of the change has.
+// unless the envelope matches kind and id, which come from Raft's ConfChange.
 func DecodeChange(
 	kind MemberChangeKind, id MemberID, context []byte, known format.Version,
 ) (*Envelope, error) {

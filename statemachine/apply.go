@@ -26,9 +26,9 @@ func (m *Machine) ApplyNothing(index, term uint64) { m.advance(index, term) }
 var markFormatMismatch = mark.Staged(
 	"an envelope has no effect: its format version is too new, or its upgrade is a repeat")
 
-// Apply applies a committed envelope: its requests in order, or its single change. It returns one
-// result per request, or one for the change. Without wantResults, requests have no results, but the
-// same effects.
+// Apply applies a committed envelope: its requests in order, or its single change, such as a
+// membership change or a format upgrade. It returns one result per request, or one for the change.
+// Without wantResults, requests have no results, but the same effects.
 //
 // fresh is false, and the envelope has no effect, if it is a duplicate, comes from an old
 // incarnation or a non-member, or the cluster's format version does not allow it.
@@ -94,9 +94,9 @@ func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelo
 // PutOff returns the indexes of the last envelope's requests that were aborted with ErrPutOff.
 func (m *Machine) PutOff() []int { return m.conflicts }
 
-// Undecided returns the error of an unreadable value that a request of the last envelope, without a
-// read set, depended on. That request's effect is unknown, so the machine is unusable. ReadAhead
-// detects this in advance.
+// Undecided returns the ValueError of an unreadable value that the last envelope needed for a
+// request without a read set, or nil. That request's effect is unknown, so the machine is unusable.
+// ReadAhead detects this in advance.
 func (m *Machine) Undecided() error { return m.valueErr }
 
 var markDeniedAtApply = mark.Rare("a request is denied permission at apply time")

@@ -12,12 +12,13 @@ import (
 type Shipping struct {
 	// History is the random name of the backup series. If it is empty, all fields are zero.
 	History string
-	// Shipped is the last restorable entry, as a leader reported it.
+	// Shipped is the index of the last uploaded, restorable entry, as a leader reported it.
 	Shipped uint64
-	// Written is the last entry that needs uploading. ShipNotes and Raft's own entries do not, or
-	// the cluster would never be idle.
+	// Written is the index of the last entry that needs uploading. ShipNotes and Raft's own entries
+	// do not, or the cluster would never be idle.
 	Written uint64
-	// SinceUnixMs is the time since which entries await upload, or 0 if none does or has a time.
+	// SinceUnixMs is the time since which entries await upload. It is 0 if no entry is waiting, or
+	// none of them has a timestamp.
 	SinceUnixMs int64
 }
 

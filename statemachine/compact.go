@@ -76,7 +76,7 @@ func (m *Machine) Shrink() error {
 
 // removeCompacted synchronously removes all compacted versions.
 func (m *Machine) removeCompacted() {
-	for range 2 { // the second round frees the retired items
+	for range 2 { // the second round frees the memory that the first one retired
 		m.Publish() // the previous view retains everything
 		for m.CompactStep(math.MaxInt) {
 			continue

@@ -14,9 +14,9 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// evaluator evaluates a request's compares, and finds the values that its puts keep. With a read
-// set it reads no large value, and its error is ErrPutOff. Without one it reads them synchronously,
-// and its error is a ValueError.
+// evaluator evaluates a request's compares, and finds its kept values: those that its puts with
+// ignore_value keep. With a read set it reads no large value, and its error is ErrPutOff. Without
+// one it reads them synchronously, and its error is a ValueError.
 type evaluator struct {
 	mvcc.Reader
 	readSet *entry.ReadSet

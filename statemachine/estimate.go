@@ -11,7 +11,7 @@ import (
 )
 
 // RangeWeight estimates the bytes that Range visits for r, from the current number of keys and
-// their mean size. It is cheap, so an expensive request can be queued first.
+// their mean size. It is cheap, so an expensive request can be made to wait before it runs.
 func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
 	keys := v.keys.ScanCost(r)
 	if keys == 0 {

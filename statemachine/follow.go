@@ -12,7 +12,8 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// This file applies requests to a shadow, except for changes of keys (followchanges.go).
+// This file applies requests to a shadow, except for changes of keys (followchanges.go). A
+// promotion freezes the source by raising a CORRUPT alarm there. To thaw it is to clear that alarm.
 
 func failedPrecondition(text string) error {
 	return status.Error(codes.FailedPrecondition, "detcd: "+text)
@@ -152,7 +153,8 @@ func (f *Following) enter(to Phase) {
 
 var markShadowStops = mark.Rare("a shadow stops following")
 
-// stopFollowing stops replication, and keeps the data. It thaws a source that may be frozen.
+// stopFollowing stops replication, and keeps the data. During a promotion it enters Thawing, as the
+// source may be frozen.
 func (m *Machine) stopFollowing(reason string) {
 	markShadowStops.Hit()
 	m.discardStaged()

@@ -101,7 +101,7 @@ func (m *Machine) takeStaged(last []Followed) (list []Followed) {
 func (m *Machine) validateRevision(list []Followed, changes *Changes) string {
 	main := list[0].Mod
 	sparse := changes.Copied && main <= changes.Compacted
-	// A snapshot may have no change at its compact revision.
+	// The source's snapshot may have no change at its compact revision.
 	isNext := main == m.Revision()+1 || changes.Copied && main > m.Revision() && main <= changes.Compacted+1
 	if !isNext {
 		return fmt.Sprintf("after revision %d the source has sent revision %d", m.Revision(), main)
@@ -178,7 +178,8 @@ func (m *Machine) followRevision(list []Followed, changes *Changes) {
 	}
 }
 
-// compactCopy compacts to the snapshot's compact revision, once the state has reached it.
+// compactCopy compacts to the compact revision of the source's snapshot, once the state has reached
+// it.
 func (m *Machine) compactCopy(to int64) {
 	if to > m.CompactRevision() && to <= m.Revision() {
 		_, _ = m.compact(&pb.CompactionRequest{Revision: to}) // cannot fail for this revision
@@ -188,8 +189,8 @@ func (m *Machine) compactCopy(to int64) {
 var markTombstoneCopied = mark.Rare(
 	"a shadow copies a tombstone whose deleted version is compacted")
 
-// copyTombstone stores a tombstone at the compact revision. The deleted version is unreadable, but
-// a watch may start there.
+// copyTombstone stores a tombstone at the compact revision. The deleted version is compacted, but a
+// watch may start at that revision.
 func (m *Machine) copyTombstone(key []byte) {
 	markTombstoneCopied.Hit()
 	m.keys.PutTombstone(key)

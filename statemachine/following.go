@@ -33,8 +33,8 @@ type Following struct {
 	Users UsersMark
 	// LastHash is the ChangesHash of the newest revision.
 	LastHash uint64
-	// Final is the source's last revision, from Frozen on. After a forced promotion it is the last
-	// replicated one.
+	// Final is the source's last revision, from Frozen on. If Forced is set, the operator forced
+	// the promotion, and Final is the last replicated revision.
 	Final  int64
 	Forced bool
 	// TermOffset is added to the Raft term that clients see, after a promotion.

@@ -5,7 +5,8 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// The bytes that a lease and an attached key add to View.Sizes. These approximate their memory use.
+// The fixed bytes that a lease and an attached key add to View.Sizes; the key also adds its length.
+// These approximate their memory use.
 const (
 	leaseOverhead = 64
 	leaseKeyBytes = 40

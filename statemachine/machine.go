@@ -25,8 +25,8 @@ type Result struct {
 type Machine struct {
 	head
 	keys *mvcc.Keyspace
-	// store has the versions of keys. Only keys adds and removes versions; this package reads their
-	// values, and moves them between memory and files.
+	// store holds the versions of keys. Versions are added and removed only through m.keys. This
+	// package reads their values, and moves them between memory and files.
 	store *store.Store
 	tables
 	totals table.Totals // of the tables

@@ -38,7 +38,7 @@ func (m *Machine) applyMemberChange(c *MemberChange) Result {
 var markReplacedAgain = mark.Rare("a repair is requested again, and the state has its replacement")
 
 // isReplaced reports whether a member has a replacement that has not started yet. A repeated
-// request for that repair succeeds. Any other removed member stays out.
+// request for that repair succeeds. No other removed member can be replaced.
 func (m *Machine) isReplaced(id MemberID) bool {
 	return id != 0 && slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
 		return o.Replaces == id && !m.HasProposed(o.ID)
@@ -117,9 +117,9 @@ func (m *Machine) learners() (n uint64) {
 	return n
 }
 
-// hasUnstartedVoter reports whether a voter has never proposed, as each member does at startup.
-// Before format.Admission such a voter already counts, and only a quorum without it can admit it.
-// With two such voters there might be none.
+// hasUnstartedVoter reports whether a voter has never proposed, which each member does at startup.
+// Before format.Admission such a voter already counts, and only a quorum of the others can admit
+// it. With two such voters there might be no such quorum.
 func (m *Machine) hasUnstartedVoter() bool {
 	return slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
 		return o.Votes() && !m.HasProposed(o.ID)
@@ -211,7 +211,7 @@ func pbMembers(members []MemberInfo) []*pb.Member {
 	return list
 }
 
-// publishMember stores a member's attributes. For an unknown member, the request is a farewell.
+// publishMember stores a member's attributes. For an unknown member, the request is a Farewell.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
 	member, ok := m.members.Get(MemberInfo{ID: r.GetMember_ID()})
 	if !ok {

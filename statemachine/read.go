@@ -28,7 +28,7 @@ func (v *View) TxnIfRoom(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb
 // Keys returns the number of live keys.
 func (v *View) Keys() int { return v.keys.Len(mvcc.Live) }
 
-// EventCount returns the number of readable events.
+// EventCount returns the number of events from the compact revision on.
 func (v *View) EventCount() int64 { return v.keys.EventCount() }
 
 // EachKey calls f with each live key, in order.
@@ -74,8 +74,8 @@ func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int
 	return v.keys.HashKV(rev, bumped)
 }
 
-// Past returns the readable versions of a key, newest first, and whether there are older ones. It
-// may wait for the disk; its error is a ValueError.
+// Past returns the revision history of a key, newest first, and whether there are older versions.
+// It omits compacted versions. It may wait for the disk; its error is a ValueError.
 func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 	return inspect.History(&v.keys, q)
 }

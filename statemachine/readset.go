@@ -125,7 +125,8 @@ func (f *Finder) Step(budget int) (more bool) {
 	if f.predict && len(f.compares) == 0 {
 		f.skipUntaken()
 	}
-	// Kept values that fit the read set are read in one step, so that waiting finders hold none.
+	// Kept values that fit the read set are read in one step, so that a Finder that waits between
+	// steps holds none in memory.
 	for ; budget > 0 && len(f.keptPuts) > 0; f.keptPuts = f.keptPuts[1:] {
 		read := f.readKeptValue(f.keptPuts[0].Key)
 		if f.tooLarge() {
@@ -134,7 +135,8 @@ func (f *Finder) Step(budget int) (more bool) {
 		}
 	}
 	if f.tooLarge() && len(f.skipped) > 0 {
-		// Such an entry is never aborted, so the values of all branches must be readable.
+		// The entry will carry no verdicts or values, and is never aborted. So the values of all
+		// branches must be readable.
 		f.keptPuts = append(f.keptPuts, f.skipped...)
 		f.skipped = nil
 	}
@@ -306,5 +308,5 @@ func (m *Machine) LacksFindings(r *pb.InternalRaftRequest) bool {
 	return needs && len(r.ProtoReflect().GetUnknown()) == 0
 }
 
-// largeValueSize returns the size in bytes from which a value is large on this member.
+// largeValueSize returns the minimum size in bytes of a large value on this member.
 func largeValueSize(s *store.Store) int { return cmp.Or(s.LongFrom(), entry.NoLargeValues) }

@@ -67,7 +67,7 @@ func (r *reserve) refill(compacted, rev int64) {
 	r.growth = max(r.growth, -r.older-r.newer)
 }
 
-// append encodes nothing for an empty reserve, which matches the formats before Reserve.
+// append encodes nothing for an empty reserve, as in the format versions before format.Reserve.
 func (r *reserve) append(b []byte) []byte {
 	if r.bytes == 0 {
 		return b

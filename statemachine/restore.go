@@ -133,7 +133,7 @@ func SnapshotFiles(r io.Reader, known format.Version) ([]uint32, error) {
 // recordDecoder decodes the records of one snapshot.
 type recordDecoder struct {
 	known  format.Version
-	signed bool // changes have signatures
+	signed bool // each change has a store.Signature, its encoded author
 }
 
 // decodeHeader decodes the header, whose first field is the format version.
@@ -217,7 +217,7 @@ type recordSplitter struct {
 	digest  *xxhash.Digest
 	pending []byte // an incomplete record
 	count   uint64
-	// stateHash comes from the trailer.
+	// sawMagic and sawTrailer are set once these were read. stateHash comes from the trailer.
 	sawMagic, sawTrailer bool
 	stateHash            uint64
 }

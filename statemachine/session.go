@@ -37,8 +37,8 @@ func (w *dedupWindow) seen(incarnation, seq uint64) bool {
 	return seq <= w.floor || seq-w.floor <= sessionWindow && w.has(seq)
 }
 
-// seenBeyond reports whether a later batch of this or a later incarnation was applied. Batches in
-// between may be lost.
+// seenBeyond reports whether a later batch of this incarnation, or any batch of a later one, was
+// applied. Batches in between may be lost.
 func (w *dedupWindow) seenBeyond(incarnation, seq uint64) bool {
 	if incarnation != w.incarnation {
 		return incarnation < w.incarnation
@@ -90,7 +90,8 @@ func (w *dedupWindow) admit(incarnation, seq uint64) bool {
 	return true
 }
 
-// bootstrapTerm is the Raft term of the bootstrap entries. All other entries have a higher one.
+// bootstrapTerm is the Raft term of an empty cluster's bootstrap entries. All other entries have a
+// higher one.
 const bootstrapTerm = 1
 
 var markProposerRemoved = mark.Rare("a batch is ignored, as its proposer is no longer a member")
@@ -101,7 +102,7 @@ func (m *Machine) admit(e *Envelope) bool {
 	o := e.Origin
 	if o == (Origin{}) {
 		if e.Raise != 0 || e.Change != nil && e.Change.Kind == Bootstrap {
-			return m.term <= bootstrapTerm+2 // they may follow a restored state, in the term between
+			return m.term <= bootstrapTerm+2 // they may follow a restored state, of bootstrapTerm+1
 		}
 		return e.Change != nil && (m.term == bootstrapTerm || m.format == format.Batches)
 	}
@@ -131,7 +132,8 @@ func (m *Machine) Seen(proposer MemberID, incarnation, sequence uint64) bool {
 	return known && s.seen(incarnation, sequence)
 }
 
-// SeenBeyond reports whether a later batch of this or a later incarnation was applied.
+// SeenBeyond reports whether a later batch of this incarnation, or any batch of a later one, was
+// applied.
 func (m *Machine) SeenBeyond(proposer MemberID, incarnation, sequence uint64) bool {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	return known && s.seenBeyond(incarnation, sequence)

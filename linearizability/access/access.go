@@ -18,8 +18,8 @@ import (
 	"github.com/detcd/detcd/linearizability/watches"
 )
 
-// Call is a call outside the operation history, such as a lease renewal. Its member authorized it
-// against states between From and To.
+// Call is a call outside the operation history, such as a lease renewal. By is its caller. Its
+// member authorized it against states between From and To.
 type Call struct {
 	Client  int
 	By      model.Caller

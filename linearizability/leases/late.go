@@ -27,11 +27,11 @@ func (ch *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 }
 
 // expiryDeadline returns the true time by which a lease must expire if it is not renewed after
-// base. It returns Forever if no tenure is long enough.
+// lastRenewal. It returns Forever if no tenure is long enough.
 //
 // A new leader gives a lease its remaining TTL plus Bounds.Promotion. If that leader does not last,
 // its successor starts over, minus the checkpointed time. There is one checkpoint per interval
-// while more than an interval remains, rounded up to whole seconds.
+// while more than an interval remains. It rounds the remaining TTL up to whole seconds.
 func (b *Bounds) expiryDeadline(ttl, lastRenewal int64) int64 {
 	if lastRenewal == Forever {
 		return Forever

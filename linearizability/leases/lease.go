@@ -38,7 +38,7 @@ type Record struct {
 	ID     int64 // 0 if the server was to choose it, and no response came
 	TTL    int64 // in seconds: as granted, or as requested if no response came
 	Grant  Act
-	Asked  *pb.LeaseGrantRequest // nil if the client only queries the lease
+	Asked  *pb.LeaseGrantRequest // the grant request; nil if the client only queries the lease
 	// Index and Position are the grant's log position from its response, or 0.
 	Index    uint64
 	Position uint32
@@ -188,7 +188,7 @@ func (ch *checker) endTime(lt lifetime) int64 {
 	return ch.truth.When(lt.endPos).Time
 }
 
-// mayBeRevoked reports whether a client may have revoked lt, which ended at time by.
+// mayBeRevoked reports whether a client may have revoked lt, which ended at the true time end.
 func (ch *checker) mayBeRevoked(lt lifetime, end int64) bool {
 	for _, r := range ch.recordsByID[lt.id] {
 		for _, a := range r.Revokes {

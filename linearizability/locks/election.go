@@ -43,7 +43,8 @@ type ElectionRecord struct {
 	KV       *mvccpb.KeyValue // Leader's response
 }
 
-// ObserveRecord is one Observe stream, as its client received it.
+// ObserveRecord is one Observe stream, as its client received it. Call is the stamp of the request,
+// and Told the responses in order.
 type ObserveRecord struct {
 	Client int
 	Name   []byte
@@ -64,7 +65,8 @@ type LeaderTold struct {
 //   - A successful campaigner is the leader at some time between call and response.
 //   - Only the leader can proclaim.
 //   - A Leader response is true at some time between call and response.
-//   - Observers receive exactly the leaders and their values, in order, once each.
+//   - Observers receive the leaders and their values in order, once each, and nothing else. They
+//     may miss one only because of a compaction.
 func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observers []*ObserveRecord) *linearizability.Violation {
 	queues := make(map[string]*queue)
 	cachedQueue := func(name []byte) *queue {
@@ -141,8 +143,8 @@ func (r *ElectionRecord) matchesLeaderKey(kv *mvccpb.KeyValue) bool {
 	return bytes.Equal(kv.GetKey(), r.Key) && kv.GetCreateRevision() == r.Revision
 }
 
-// findError describes an error in an observer's responses, or returns "". It must receive the
-// leaders since its call in order, and may miss one only because of a compaction.
+// findError describes an error in an observer's responses, or returns "". The observer must receive
+// the leaders since its call in order, and may miss one only because of a compaction.
 func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
 	next, first := 0, t.Known(o.Call)
 	for next < len(q.ownerships) && q.ownerships[next].to <= first {

@@ -160,8 +160,8 @@ func (s *State) isVisible(c Caller, key string, prefix []byte) bool {
 		(!s.auth.enabled || s.isPermitted(c.User, requirement{kind: needRead, key: []byte(key)}))
 }
 
-// permittedVersions returns, sorted, all visible keys ever written. kept has their uncompacted
-// versions, newest first.
+// permittedVersions returns, sorted, all keys ever written that pass isVisible. kept has their
+// uncompacted versions, newest first.
 func (s *State) permittedVersions(c Caller, prefix []byte) (keys []string, kept map[string][]*version) {
 	kept = map[string][]*version{}
 	for _, v := range s.history {

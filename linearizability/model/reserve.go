@@ -53,8 +53,8 @@ func Lent(r *pb.AlarmRequest) (bytes int64) {
 	return bytes
 }
 
-// addReserve records a raised alarm's reserve. It replaces an existing reserve only if it is
-// smaller than the remainder.
+// addReserve records a raised alarm's reserve. An existing reserve is replaced only if it has more
+// bytes left than the new one.
 func (s *State) addReserve(r *pb.AlarmRequest) {
 	bytes := Lent(r)
 	i := slices.IndexFunc(s.reserves, func(res reserve) bool { return res.member == r.GetMemberID() })
@@ -118,7 +118,8 @@ func (s *State) chargeReserves(puts []*pb.PutRequest, leases int64) error {
 }
 
 // refundReserves refunds replaced versions after a compaction. A compaction to the latest revision
-// refunds all. Others refund those replaced before the previous refund.
+// refunds all. Any other refunds the versions replaced up to refundRevision, and only if it reaches
+// that revision.
 func (s *State) refundReserves(compacted int64) {
 	reserves := slices.Clone(s.reserves)
 	for i := range reserves {

@@ -12,7 +12,7 @@ type Commits struct {
 	commitTerm uint64
 }
 
-// Moved checks a member, in a term, whose commit index has advanced.
+// Moved checks the newly committed entries (from, to] of a member whose current term is term.
 func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint64) *linearizability.Violation {
 	if missing := int(to) + 1 - len(c.terms); missing > 0 {
 		c.terms = append(c.terms, make([]uint64, missing)...)

@@ -12,7 +12,7 @@ type Promised struct {
 	terms                   []uint64
 }
 
-// Stored is the Raft state that a member reads from disk at startup.
+// Stored is the Raft state that a member reads from disk at startup. Last is its last log index.
 type Stored struct {
 	Term, Vote, Last uint64
 	// TermOf returns an entry's term, or 0 if it is in a snapshot.

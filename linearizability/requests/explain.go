@@ -87,7 +87,7 @@ func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto
 	}
 }
 
-// maxOpsShown limits the operations that an explanation adds to a violation.
+// maxOpsShown is the number of operations in a violation at which an explanation adds no more.
 const maxOpsShown = 6
 
 // findWriter returns the logged request that created a revision, and its operation or -1.

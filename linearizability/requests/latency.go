@@ -7,7 +7,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Wait is a client's wait for the response to any call. Times are true times, in nanoseconds.
+// Wait is a client's wait for the response to any call. Asked is when it sent the request. Times
+// are true times, in nanoseconds.
 type Wait struct {
 	What   string // describes the call
 	Asked  int64

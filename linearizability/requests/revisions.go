@@ -11,8 +11,9 @@ const invariantRevisions = "revisions only grow"
 
 // CheckRevisions checks that revisions only grow. A request made after another has returned gets no
 // older revision, from any member, and a newer one if it wrote. No two writes share a revision. A
-// serializable read may lag behind earlier responses, but still bounds later requests. A process
-// never goes back, for any request.
+// read that may be stale, such as a serializable range or Status, may lag behind earlier responses,
+// but still bounds later requests. A process never reports an older revision than before, for any
+// request.
 //
 // It reads only headers, and needs no log. It misses a wrong revision that is in order, which
 // CheckWitness detects.

@@ -22,8 +22,8 @@ import (
 //   - The log has no request that was never made, was rejected, or appears more often than it was
 //     made.
 //   - The positions agree with real time.
-//   - A serializable read matches the model at the entry that it names, and a process never goes
-//     back.
+//   - A read that may be stale matches the model at the entry that it names, and a process never
+//     serves an older state than before.
 //
 // It trusts only the log positions that members report, and detects a wrong one if responses or
 // times contradict it. CheckPorcupine ignores positions, and covers the rest. A request that is

@@ -11,10 +11,11 @@ import (
 // History is the members' auto-compaction configuration. Times are nanoseconds by their clocks. At
 // most one of Time and Revisions is set.
 type History struct {
-	// Time is the retention period, and Interval the longest time between its compactions.
+	// Time is the retention period of periodic compaction, and Interval the longest time between
+	// two such compactions.
 	Time, Interval int64
-	// Revisions is the number of retained old revisions, and Check the time between its
-	// compactions.
+	// Revisions is the number of old revisions that revision compaction retains, and Check the time
+	// between two such compactions.
 	Revisions, Check int64
 	// Drift is the maximum drift of a member's clock, in microseconds per second.
 	Drift int64

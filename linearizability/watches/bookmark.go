@@ -5,8 +5,8 @@ import (
 )
 
 // checkBookmarks checks progress notifications. A response without events confirms delivery up to
-// its header's revision, so no such event may follow. No header may be older than its response's
-// events.
+// its header's revision, so no event up to that revision may follow. No header may be older than
+// its response's events.
 func checkBookmarks(w *parsedWatch) *linearizability.Violation {
 	bookmark, bookmarkStamp := int64(0), uint64(0)
 	for i := range w.responses {

@@ -5,9 +5,9 @@ import (
 )
 
 // checkCancelReason checks that the server cancels a watch only after a compaction to
-// compact_revision, with an older revision still undelivered. Other cancellations must be
-// requested, or due to permissions or disk damage. checkIdleNotCanceled detects a canceled watch
-// that had delivered everything in its range.
+// compact_revision, with an older revision still undelivered. Any other cancellation must be
+// requested, reject the create request, or be due to permissions or a cause in Record.Unread.
+// checkIdleNotCanceled detects a canceled watch that had delivered everything in its range.
 func checkCancelReason(w *parsedWatch) *linearizability.Violation {
 	if len(w.responses) == 0 {
 		return nil

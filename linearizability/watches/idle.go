@@ -5,8 +5,8 @@ import (
 )
 
 // checkIdleNotCanceled checks that a compaction does not cancel a watch whose range had no changes,
-// as it has missed nothing. It skips watches that start in the past, whose clients cannot know when
-// they have caught up.
+// as it has missed nothing. It skips Unsure watches, and those that start in the past, whose
+// clients cannot know when they have caught up.
 func checkIdleNotCanceled(w *parsedWatch) *linearizability.Violation {
 	if len(w.responses) == 0 || w.Unsure {
 		return nil

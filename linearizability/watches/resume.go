@@ -8,8 +8,8 @@ import (
 )
 
 // checkResume checks that a watch can resume on any member after its last delivered revision,
-// without duplicates. checkNoneMissed holds for both watches, so there is no gap. checkCancelReason
-// checks when the second may be canceled.
+// without duplicates. checkNoneMissed holds for the old and the new watch, so there is no gap.
+// checkCancelReason checks when the new one may be canceled.
 func checkResume(w *parsedWatch) *linearizability.Violation {
 	prev := w.Resumes
 	if prev == nil {

@@ -42,8 +42,9 @@ const (
 	// Authors adds each version's user, client address and time to entries and state.
 	Authors
 	// Departures adds to the state the removed members whose votes may still be needed. A batch is
-	// sent to the leader of one term. Builds that read it send hints (node/internal/peer/hints.go),
-	// and recognize their own member/snap/db (node/datadir/guard.go). Entries are unchanged.
+	// sent to the leader of one term. Builds that read this version send hints
+	// (node/internal/peer/hints.go), and recognize their own member/snap/db
+	// (node/datadir/guard.go). Entries are unchanged.
 	Departures
 	// Findings adds read sets to entries, and hot keys to the state.
 	Findings
@@ -59,7 +60,7 @@ const (
 )
 
 // Admission records each member's disk in the state. A new voter counts only once it has caught up,
-// and a repair is one change (node/members.md). It is part of the same version.
+// and a repair is one change (node/members.md). It is the same version as FileNames.
 const Admission = FileNames
 
 const (
@@ -115,9 +116,9 @@ const (
 	Archive  = 1 // node/archive: log segments in a bucket
 
 	// Wire and WireOldest are the newest and oldest peer protocol (frames and message kinds) of
-	// this build. Two members use the newest common one. Version 2 added cards, by which unknown
-	// peers introduce themselves (netio/transport/payload.go). Version 3 uses a connection in both
-	// directions if one member cannot dial the other.
+	// this build. Two members use the newest common one. Version 2 added handshake payloads, by
+	// which unknown peers introduce themselves (netio/transport/payload.go). Version 3 uses a
+	// connection in both directions if one member cannot dial the other.
 	Wire       = 3
 	WireOldest = 1
 )

@@ -15,8 +15,8 @@ type Author struct {
 	UnixMs int64
 }
 
-// Signature is an encoded Author. It is stored after the key-value, in versions and in snapshots.
-// It has two encodings:
+// Signature is an encoded Author. In a version it follows the key-value, and in a snapshot record
+// it precedes it. It has two encodings:
 //
 //	plain: time 4 | address 4
 //	full:  size 1 | time 4 | kind 1 | address | user

@@ -27,8 +27,8 @@ func (s *Store) WholeOf(c Change) ([]byte, error) {
 // Outside reports whether the value is external, so that KV lacks it.
 func (c *Change) Outside() bool { return c.handle != nil }
 
-// AddBase stores a chain's first version, which is older than the event log, during a restore.
-// fields is the decoded c.KV.
+// AddBase stores a chain's first version, which is older than the event log, during a restore or
+// import. fields is the decoded c.KV.
 func (s *Store) AddBase(chain uint32, fields *KeyValue, c Change, compacted int64) *Version {
 	p, v := s.storeChange(chain, fields, c)
 	v.setChain(chain)
@@ -36,7 +36,7 @@ func (s *Store) AddBase(chain uint32, fields *KeyValue, c Change, compacted int6
 	return v
 }
 
-// AddEvent is like Put, during a restore. fields is the decoded c.KV.
+// AddEvent is like Put, during a restore or import. fields is the decoded c.KV.
 func (s *Store) AddEvent(chain uint32, fields *KeyValue, c Change, compacted int64) *Version {
 	p, v := s.storeChange(chain, fields, c)
 	if s.external.BuildDeltas {

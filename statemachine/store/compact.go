@@ -17,8 +17,8 @@ func (s *Store) Retired() Retired { return s.retired }
 
 var markDeletionAtCompaction = mark.New("a compaction keeps a tombstone at the compact revision")
 
-// CompactEvent processes the event at pos. It removes the previous version of the key, which the
-// event hides from the target on. An event below the target is also dropped from the event log.
+// CompactEvent processes the event at pos. It removes the previous version of the key, which is not
+// visible at the target or later. An event below the target is also dropped from the event log.
 //
 // onDrop is called for each version that becomes unreachable. nextView is the first view that
 // cannot reach it. The result is a deleted key that has no versions left, or nil.

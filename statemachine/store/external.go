@@ -17,14 +17,14 @@ import (
 // Outside configures external values: which values are stored outside the blocks, and where. The
 // zero value keeps all values inline. The setting is local, and other members cannot observe it.
 type Outside struct {
-	// From is the size in bytes from which a value is external; 0 means never.
+	// From is the minimum size in bytes of an external value; 0 means that none is external.
 	From int
-	// Budget limits the bytes of the blocks; 0 means no limit. While it is exceeded, values from
-	// SmallFrom bytes are external too.
+	// Budget limits the bytes of the blocks; 0 means no limit. While it is exceeded, values of at
+	// least SmallFrom bytes are external too.
 	Budget    int64
 	SmallFrom int
-	// AgingFrom is the size in bytes from which a superseded inline value may age out of memory
-	// (see Store.Aging); 0 means never.
+	// AgingFrom is the minimum size in bytes of a superseded inline value that may age out of
+	// memory (see Store.Aging); 0 means that none does.
 	AgingFrom int
 	// Files holds the values that are not in memory.
 	Files ValueFiles
@@ -32,24 +32,24 @@ type Outside struct {
 	Filed bool
 	// Damaged, if not nil, is called for each unreadable value, on the reader's goroutine.
 	Damaged func(*ValueError)
-	// Write, if not nil, writes key-values to the files during a restore, whenever more than Memory
-	// bytes are unwritten. If it returns neither pieces nor an error, these and all later values
-	// stay in memory.
+	// Write, if not nil, writes key-values to the files whenever more than Memory bytes are
+	// unwritten during a restore, an import or Machine.Shrink. If it returns neither pieces nor an
+	// error, these and all later values stay in memory.
 	Write  func(values []Unwritten) ([]Piece, error)
 	Memory int64
 	// WriteAging is like Write for superseded values, when the aging blocks exceed History bytes.
 	WriteAging func(*Aging) ([]Piece, error)
 	History    int64
-	// BuildDeltas makes Store.Replaced also report versions during a restore.
+	// BuildDeltas makes Store.Replaced also report versions during a restore or import.
 	BuildDeltas bool
-	// Fits, if not nil, is called repeatedly with Machine.Memory during a restore. An error aborts
-	// the restore.
+	// Fits, if not nil, is called repeatedly with Machine.Memory during a restore, an import or
+	// Machine.Shrink. An error aborts the operation.
 	Fits func(bytes int64) error
 }
 
 // valueHandle describes an external key-value. It is stored in the version.
 type valueHandle struct {
-	hash uint64 // its term of the state hash
+	hash uint64 // its contribution to the state hash
 	size uint32 // in bytes
 	crc  uint32 // CRC-32C
 	slot uint32 // in Store.external

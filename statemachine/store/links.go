@@ -40,8 +40,8 @@ var markLinkFollowed = mark.Rare("a search for an old version follows a skip lin
 // Towards returns a predecessor of v on the way to the version visible at rev, or nil at the end of
 // the chain. v must be newer than rev.
 //
-// It panics if a compaction has begun to remove versions visible at rev. That cannot happen from
-// the reader's compact revision on.
+// It panics if a compaction has begun to remove versions visible at rev. That cannot happen if rev
+// is at least the compact revision of the reader's view.
 func (s *Store) Towards(v *Version, rev int64) *Version {
 	if target := s.compactTarget.Load(); rev < target {
 		panic(fmt.Sprintf("statemachine: lookup of key %q at revision %d, below compact revision %d",

@@ -21,7 +21,7 @@ type slimIndexEntry struct{ original, actual uint16 }
 // version returns the version with this original offset.
 func (b *slimBlock) version(word uint16) *Version {
 	last := len(b.index) - 1
-	// exact if versions have equal sizes
+	// Guess the index by interpolation, which is exact if the versions have equal sizes.
 	i := int(word) * last / max(1, int(b.index[last].original))
 	if b.index[i].original != word {
 		i, _ = slices.BinarySearchFunc(b.index, word, func(s slimIndexEntry, word uint16) int {

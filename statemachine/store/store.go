@@ -83,7 +83,7 @@ type Retired []retiredItem
 
 // retiredItem is a block, a chain or a slot that views in use may still reference.
 type retiredItem struct {
-	view               uint64 // the first view that does not
+	view               uint64 // the first view that does not reference it
 	block, chain, slot uint32
 }
 

@@ -86,7 +86,7 @@ func (v *Version) Deleted() bool {
 // Revision returns the version's main and sub revision.
 func (v *Version) Revision() Revision { return Revision{Main: v.Main(), Sub: int64(v.Sub())} }
 
-// Hash returns the version's term of the state hash, which counts while it is current.
+// Hash returns the version's contribution to the state hash, which counts while it is current.
 func (v *Version) Hash() uint64 {
 	if handle := v.handle(); handle != nil {
 		return handle.hash
@@ -123,8 +123,8 @@ func (v *Version) ValueSize() int {
 	return size
 }
 
-// LongFrom returns the size in bytes from which a key's newest value is large, so that it may be
-// only in a file; 0 means never.
+// LongFrom returns the minimum size in bytes of a large value: one that may be only in a file
+// although it is its key's newest. 0 means that no value is large.
 func (s *Store) LongFrom() int {
 	ext := &s.external
 	return min(ext.From, cmp.Or(ext.SmallFrom, ext.From))

@@ -190,7 +190,7 @@ func (s *Store) Moved(pieces []Moving, to []Piece) {
 	ext := &s.external
 	for i, p := range pieces {
 		if !ext.isAt(p.slot, p.location) {
-			continue // it was removed, or has become a delta
+			continue // its location has changed, as by a compaction, a delta or a repair
 		}
 		newLoc := *p.location
 		newLoc.piece = to[i]
@@ -216,7 +216,7 @@ type WriteError struct{ error }
 // Unwrap returns the cause.
 func (e *WriteError) Unwrap() error { return e.error }
 
-// WriteOut frees memory during a restore; see Outside.Write. Its error is a WriteError.
+// WriteOut frees memory by calling Outside.WriteAging and Outside.Write. Its error is a WriteError.
 func (s *Store) WriteOut() error {
 	if err := s.writeOutAging(); err != nil {
 		return err

@@ -14,7 +14,7 @@ type FindQuery struct {
 	Prefix  []byte // only keys with this prefix
 	From    []byte // only keys from this one on
 	Limit   int    // the maximum number of matches
-	Deleted bool   // include deleted keys that are still readable
+	Deleted bool   // include deleted keys that still have an uncompacted version
 }
 
 // FindResult is the result of Find.
@@ -36,7 +36,7 @@ type Match struct {
 	Deleted     bool
 }
 
-// Find searches the readable keys for a pattern. It visits at least one key.
+// Find searches the keys in the permitted ranges for a pattern. It visits at least one key.
 func Find(v *mvcc.View, permitted Filter, q *FindQuery, proceed ContinueFunc) (res FindResult) {
 	p := progress{proceed: proceed}
 	bounds := prefixRange(q.Prefix)
@@ -72,7 +72,7 @@ func Find(v *mvcc.View, permitted Filter, q *FindQuery, proceed ContinueFunc) (r
 	return res
 }
 
-// newMatch describes a key. It returns false for a deleted key without any readable version.
+// newMatch describes a key. It returns false for a deleted key whose versions are all compacted.
 func newMatch(v *mvcc.View, newest *store.Version) (Match, bool) {
 	ver, rev, tombstone := v.Visible(newest)
 	kv := ver.Fields()

@@ -28,7 +28,7 @@ func (v *View) TxnIfRoom(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb
 // Keys returns the number of live keys.
 func (v *View) Keys() int { return v.keys.Len(mvcc.Live) }
 
-// EventCount returns the number of readable events.
+// EventCount returns the number of events from the compact revision on.
 func (v *View) EventCount() int64 { return v.keys.EventCount() }
 
 // EachKey calls f with each live key, in order.
@@ -74,21 +74,21 @@ func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int
 	return v.keys.HashKV(rev, bumped)
 }
 
-// Past returns the readable versions of a key, newest first, and whether there are older ones. It
-// may wait for the disk; its error is a ValueError.
+// Past returns the revision history of a key, newest first, and whether there are older versions.
+// It omits compacted versions. It may wait for the disk; its error is a ValueError.
 func (v *View) Past(q PastQuery) (found []Past, more bool, err error) {
 	return inspect.History(&v.keys, q)
 }
 
 // Find searches the keys that the caller may read. It visits at least one key.
 func (v *View) Find(a Access, q *FindQuery, proceed GoOn) Findings {
-	return inspect.Find(&v.keys, a.readable, q, proceed)
+	return inspect.Find(&v.keys, a.permittedRanges, q, proceed)
 }
 
 // Usage sums the sizes of the keys under a prefix that the caller may read. It returns false if
 // proceed cancelled it. The first call visits all versions, and later calls only the changes.
 func (v *View) Usage(a Access, q *UsageQuery, proceed GoOn) (Usage, bool) {
-	return v.usage.Usage(&v.keys, a.readable, q, proceed)
+	return v.usage.Usage(&v.keys, a.permittedRanges, q, proceed)
 }
 
 // UsageOutdated reports whether the next Usage with this UsageQuery.Since would be slow. A member

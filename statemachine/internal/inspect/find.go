@@ -14,7 +14,7 @@ type FindQuery struct {
 	Prefix  []byte // only keys with this prefix
 	From    []byte // only keys from this one on
 	Limit   int    // the maximum number of matches
-	Deleted bool   // include deleted keys that are still readable
+	Deleted bool   // include deleted keys that still have an uncompacted version
 }
 
 // FindResult is the result of Find.
@@ -36,20 +36,20 @@ type Match struct {
 	Deleted     bool
 }
 
-// Find searches the readable keys for a pattern. It visits at least one key.
-func Find(v *mvcc.View, readable Filter, q *FindQuery, proceed ContinueFunc) (res FindResult) {
+// Find searches the keys in the permitted ranges for a pattern. It visits at least one key.
+func Find(v *mvcc.View, permitted Filter, q *FindQuery, proceed ContinueFunc) (res FindResult) {
 	p := progress{proceed: proceed}
 	bounds := prefixRange(q.Prefix)
 	bounds.Start = max(bounds.Start, string(q.From))
 	var buf []byte
 	keyBytes := 0
-	for _, r := range readable(bounds) {
-		var live, dead mvcc.KeyScanner
+	for _, r := range permitted(bounds) {
+		var live, deleted mvcc.KeyScanner
 		live.Start(&v.Reader, mvcc.Live, r, false)
 		if q.Deleted {
-			dead.Start(&v.Reader, mvcc.Deleted, r, false)
+			deleted.Start(&v.Reader, mvcc.Deleted, r, false)
 		}
-		for keys := mvcc.FirstOf(&live, &dead); keys != nil; keys = mvcc.FirstOf(&live, &dead) {
+		for keys := mvcc.FirstOf(&live, &deleted); keys != nil; keys = mvcc.FirstOf(&live, &deleted) {
 			if p.cancelled || len(res.Keys) == q.Limit || keyBytes >= maxKeyBytes {
 				res.Searched = p.visited
 				res.Next = keys.Key()
@@ -72,7 +72,7 @@ func Find(v *mvcc.View, readable Filter, q *FindQuery, proceed ContinueFunc) (re
 	return res
 }
 
-// newMatch describes a key. It returns false for a deleted key without any readable version.
+// newMatch describes a key. It returns false for a deleted key whose versions are all compacted.
 func newMatch(v *mvcc.View, newest *store.Version) (Match, bool) {
 	ver, rev, tombstone := v.Visible(newest)
 	kv := ver.Fields()

@@ -44,8 +44,8 @@ func (ma *Marks) add(seed uint64, reached []string) {
 			continue
 		}
 		m.Seeds++
-		at, _ := slices.BinarySearch(m.Lowest, seed)
-		m.Lowest = slices.Insert(m.Lowest, at, seed)
+		pos, _ := slices.BinarySearch(m.Lowest, seed)
+		m.Lowest = slices.Insert(m.Lowest, pos, seed)
 		m.Lowest = m.Lowest[:min(len(m.Lowest), maxLowestSeeds)]
 	}
 }

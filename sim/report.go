@@ -100,7 +100,7 @@ func (t *Totals) MissedFloors() []string { return verdict.Missed(&t.Counts, t.Ru
 // FirstDifference compares two traces, ignoring comments. It returns the number of the first
 // differing line, or 0 if they are equal, and both lines. An empty line means that its trace has
 // ended.
-func FirstDifference(a, b io.Reader) (at int, lineA, lineB string, err error) {
+func FirstDifference(a, b io.Reader) (line int, lineA, lineB string, err error) {
 	sa, sb := bufio.NewScanner(a), bufio.NewScanner(b)
 	next := func(s *bufio.Scanner) (string, bool) {
 		for s.Scan() {

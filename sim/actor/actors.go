@@ -74,9 +74,9 @@ var Kinds = []Kind{
 }
 
 // allowRepeats makes operators send repeated, redundant requests in half of the runs.
-func allowRepeats(r *Actors) {
-	if prng.New(r.Setup.Seed, "operators repeat").Permille(500) {
-		r.repeatRNG = r.World.Stream("repeats")
+func allowRepeats(a *Actors) {
+	if prng.New(a.Setup.Seed, "operators repeat").Permille(500) {
+		a.repeatRNG = a.World.Stream("repeats")
 	}
 }
 
@@ -86,16 +86,16 @@ func (a *Actors) shouldRepeat() bool {
 }
 
 // FollowPlan schedules all requests of the plan, if there is one.
-func FollowPlan(r *Actors) {
-	maintenance := &planMaintenance{actors: r}
+func FollowPlan(a *Actors) {
+	maintenance := &planMaintenance{actors: a}
 	var membership *membershipOperator
-	r.Follow(func(e *plan.Event) func() {
+	a.Follow(func(e *plan.Event) func() {
 		if client.IsUpkeep(e.Request) {
 			return func() { maintenance.send(e) }
 		}
 		if membership == nil {
-			r.AllowChanges()
-			membership = newMembershipOperator(r)
+			a.AllowChanges()
+			membership = newMembershipOperator(a)
 			membership.followsPlan = true
 		}
 		return func() { membership.sendPlanned(e) }
@@ -103,24 +103,24 @@ func FollowPlan(r *Actors) {
 }
 
 // JoinCalm adds clients of each kind for the steady-state phase.
-func JoinCalm(r *Actors) {
-	if !r.Plan.Has(CalmClients) {
+func JoinCalm(a *Actors) {
+	if !a.Plan.Has(CalmClients) {
 		return
 	}
-	r.Part = CalmClients
+	a.Part = CalmClients
 	for range 2 {
-		r.Add().Think()
+		a.Add().Think()
 	}
-	for _, w := range r.Watchers {
+	for _, w := range a.Watchers {
 		w.ActSoon()
 	}
-	addLeaseProber(r, 1)
-	addLeaseHolder(r, 10)
-	maybeAddBulkRenewer(r)
+	addLeaseProber(a, 1)
+	addLeaseHolder(a, 10)
+	maybeAddBulkRenewer(a)
 	for i := range 2 {
-		addLocker(r, 10+i)
-		addCandidate(r, 10+i)
+		addLocker(a, 10+i)
+		addCandidate(a, 10+i)
 	}
-	addSharedLeaseClient(r, 2, client.LockName)
-	addSharedLeaseClient(r, 3, client.ElectionName)
+	addSharedLeaseClient(a, 2, client.LockName)
+	addSharedLeaseClient(a, 3, client.ElectionName)
 }

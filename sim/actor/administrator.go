@@ -37,22 +37,22 @@ type administrator struct {
 }
 
 // addAdministrator adds one to the runs that have users.
-func addAdministrator(r *Actors) {
-	if !r.Setup.Users {
+func addAdministrator(a *Actors) {
+	if !a.Setup.Users {
 		return
 	}
-	a := &administrator{Client: r.Add(), actors: r, nonRoot: r.Add(), sharedKeyRNG: r.World.Stream("permissions of coowners")}
-	a.passwordRNG = r.World.Stream("password changes")
-	r.ActAs(&a.Connection, "administrator", client.RootUser)
-	r.ActAs(&a.nonRoot.Connection, "pretender", append([]string{client.StaffUser}, client.Guests...)...)
-	a.nonRoot.Done = func(bool) {}
-	r.Unsettled = append(r.Unsettled, func() string {
-		if a.settled {
+	admin := &administrator{Client: a.Add(), actors: a, nonRoot: a.Add(), sharedKeyRNG: a.World.Stream("permissions of coowners")}
+	admin.passwordRNG = a.World.Stream("password changes")
+	a.ActAs(&admin.Connection, "administrator", client.RootUser)
+	a.ActAs(&admin.nonRoot.Connection, "pretender", append([]string{client.StaffUser}, client.Guests...)...)
+	admin.nonRoot.Done = func(bool) {}
+	a.Unsettled = append(a.Unsettled, func() string {
+		if admin.settled {
 			return ""
 		}
 		return "the administrator is still changing users"
 	})
-	r.World.After(a.Chance.Duration(0, 5*time.Second), world.Client, func() { a.runSteps(a.setupSteps(true), a.scheduleNext) })
+	a.World.After(admin.Chance.Duration(0, 5*time.Second), world.Client, func() { admin.runSteps(admin.setupSteps(true), admin.scheduleNext) })
 }
 
 // errTextOlderBuilds is the error while some members cannot store users.
@@ -192,9 +192,9 @@ func (a *administrator) act() {
 			steps = append(steps, proto.Clone(step))
 		}
 	}
-	if p := a.nonRoot; len(steps) > 0 && p.Op < 0 && a.Chance.Permille(400) {
-		p.Move()
-		p.Send(proto.Clone(steps[a.Chance.Intn(len(steps))]), "")
+	if nonRoot := a.nonRoot; len(steps) > 0 && nonRoot.Op < 0 && a.Chance.Permille(400) {
+		nonRoot.Move()
+		nonRoot.Send(proto.Clone(steps[a.Chance.Intn(len(steps))]), "")
 	}
 	a.runSteps(steps, a.scheduleNext)
 }

@@ -29,17 +29,17 @@ type backupClient struct {
 }
 
 // addBackupClient adds one to some runs.
-func addBackupClient(r *Actors) {
-	if prng.New(r.Setup.Seed, "backups").Permille(350) {
-		newBackupClient(r).scheduleNext()
+func addBackupClient(a *Actors) {
+	if prng.New(a.Setup.Seed, "backups").Permille(350) {
+		newBackupClient(a).scheduleNext()
 	}
 }
 
-func newBackupClient(r *Actors) *backupClient {
-	c := &client.Connection{Run: r.Clients, ID: backupClientID, Chance: r.World.Stream("archivist"), At: r.Seats[0],
-		Part: r.Part}
-	r.ActAs(c, "archivist", client.RootUser, client.RootUser, client.StaffUser)
-	return &backupClient{Connection: c, compactionRNG: r.World.Stream("unfinished compactions")}
+func newBackupClient(a *Actors) *backupClient {
+	c := &client.Connection{Run: a.Clients, ID: backupClientID, Chance: a.World.Stream("archivist"), At: a.Seats[0],
+		Part: a.Part}
+	a.ActAs(c, "archivist", client.RootUser, client.RootUser, client.StaffUser)
+	return &backupClient{Connection: c, compactionRNG: a.World.Stream("unfinished compactions")}
 }
 
 func (c *backupClient) scheduleNext() {
@@ -64,22 +64,22 @@ type backupDownload struct {
 
 // takeBackup streams a snapshot. The client stalls after some chunks.
 func (c *backupClient) takeBackup() {
-	t := &backupDownload{backupClient: c, member: c.At}
+	download := &backupDownload{backupClient: c, member: c.At}
 	r := &pb.SnapshotRequest{}
-	e := c.Prepare(c.Chance.Duration(time.Second, 20*time.Second), r, func(p client.Reply) {
-		if client.Is[*pb.SnapshotResponse](p.Value) {
-			t.restore()
+	call := c.Prepare(c.Chance.Duration(time.Second, 20*time.Second), r, func(reply client.Reply) {
+		if client.Is[*pb.SnapshotResponse](reply.Value) {
+			download.restore()
 		}
 		c.scheduleNext()
 	})
-	e.Hears = func(m proto.Message) {
-		t.file, t.lastChunk = append(t.file, t.lastChunk...), bytes.Clone(m.(*pb.SnapshotResponse).GetBlob())
+	call.Hears = func(m proto.Message) {
+		download.file, download.lastChunk = append(download.file, download.lastChunk...), bytes.Clone(m.(*pb.SnapshotResponse).GetBlob())
 		if c.Chance.Permille(500) {
-			e.Link.StallFor(c.Chance.Duration(0, 400*time.Millisecond))
+			call.Link.StallFor(c.Chance.Duration(0, 400*time.Millisecond))
 		}
 	}
-	e.Planned(r)
-	e.SetOut()
+	call.Planned(r)
+	call.SetOut()
 }
 
 // restore restores a complete backup, and records its state for the final checks.
@@ -115,7 +115,7 @@ func (d *backupDownload) restore() {
 	}
 	run.Story.Say("client %d has a backup of %s: entry %d, revision %d", d.ID, d.member.Name, b.Index, b.Revision)
 	run.Counts.Backups++
-	at, _ := slices.BinarySearchFunc(run.Backups, b, func(a, b *replicas.Backup) int { return int(a.Index) - int(b.Index) })
-	run.Backups = slices.Insert(run.Backups, at, b)
+	i, _ := slices.BinarySearchFunc(run.Backups, b, func(a, b *replicas.Backup) int { return int(a.Index) - int(b.Index) })
+	run.Backups = slices.Insert(run.Backups, i, b)
 	d.checkMidCompaction(v)
 }

@@ -23,18 +23,18 @@ type batchCompactor struct {
 const maxBatchPuts = 4
 
 // addBatchCompactor adds one to some runs with watchers, which it is meant to test.
-func addBatchCompactor(r *Actors) {
-	s := r.World.Stream("guesser")
-	if r.Setup.Watchers == 0 || !s.Permille(600) {
+func addBatchCompactor(a *Actors) {
+	s := a.World.Stream("guesser")
+	if a.Setup.Watchers == 0 || !s.Permille(600) {
 		return
 	}
-	g := &batchCompactor{actors: r, rng: s}
+	compactor := &batchCompactor{actors: a, rng: s}
 	for range maxBatchPuts + 1 {
-		c := r.Add()
-		c.Done = func(bool) { g.onDone() }
-		g.clients = append(g.clients, c)
+		c := a.Add()
+		c.Done = func(bool) { compactor.onDone() }
+		compactor.clients = append(compactor.clients, c)
 	}
-	g.scheduleNext()
+	compactor.scheduleNext()
 }
 
 func (b *batchCompactor) scheduleNext() {
@@ -50,21 +50,21 @@ func (b *batchCompactor) scheduleNext() {
 // revision.
 func (b *batchCompactor) sendBatch() {
 	puts := 2 + b.rng.Intn(maxBatchPuts-1)
-	at := b.actors.Seats[b.rng.Intn(len(b.actors.Seats))]
-	var all []*client.Call
+	member := b.actors.Seats[b.rng.Intn(len(b.actors.Seats))]
+	var calls []*client.Call
 	for _, c := range b.clients[:puts] {
-		c.At = at
+		c.At = member
 		put := c.Workload.Put()
-		e := c.Ask(put.Message, put.Group)
-		c.Travels(e, put.Message, put.Group)
-		all = append(all, e)
+		call := c.Ask(put.Message, put.Group)
+		c.Travels(call, put.Message, put.Group)
+		calls = append(calls, call)
 	}
 	last := b.clients[puts]
-	last.At = at
+	last.At = member
 	guess, ahead := &pb.CompactionRequest{Revision: 1}, b.rng.Between(1, int64(puts))
-	all = append(all, last.Ask(guess, ""))
-	b.pending = len(all)
-	first := all[0]
+	calls = append(calls, last.Ask(guess, ""))
+	b.pending = len(calls)
+	first := calls[0]
 	first.LostThere = false // all travel with the first; responses may still be lost
 	first.Travel(func() {
 		if first.To.Process == nil {
@@ -73,12 +73,12 @@ func (b *batchCompactor) sendBatch() {
 		v := first.To.Process.Member.AcquireView()
 		guess.Revision = v.Revision() + ahead
 		v.Release()
-		for _, e := range all {
-			e.Arrive()
+		for _, call := range calls {
+			call.Arrive()
 		}
 	}, func() {
-		for _, e := range all {
-			e.Refuse()
+		for _, call := range calls {
+			call.Refuse()
 		}
 	})
 }

@@ -18,13 +18,13 @@ type batchedPutPair struct {
 	puts               int
 }
 
-func addBatchedPutPair(r *Actors) {
-	if len(r.Seats) < 2 || !r.World.Stream("twins").Permille(300) {
+func addBatchedPutPair(a *Actors) {
+	if len(a.Seats) < 2 || !a.World.Stream("twins").Permille(300) {
 		return
 	}
-	t := &batchedPutPair{impatient: r.Add(), patient: r.Add()}
-	t.impatient.Done, t.patient.Done = func(bool) {}, func(bool) { t.scheduleNext() }
-	t.scheduleNext()
+	pair := &batchedPutPair{impatient: a.Add(), patient: a.Add()}
+	pair.impatient.Done, pair.patient.Done = func(bool) {}, func(bool) { pair.scheduleNext() }
+	pair.scheduleNext()
 }
 
 func (p *batchedPutPair) scheduleNext() {

@@ -24,18 +24,18 @@ type bulkRenewer struct {
 }
 
 // maybeAddBulkRenewer adds one to some runs. JoinCalm calls it again.
-func maybeAddBulkRenewer(r *Actors) {
-	if r.Plan.Has("crowd") && prng.New(r.Setup.Seed, "crowds").Permille(250) {
-		addBulkRenewer(r)
+func maybeAddBulkRenewer(a *Actors) {
+	if a.Plan.Has("crowd") && prng.New(a.Setup.Seed, "crowds").Permille(250) {
+		addBulkRenewer(a)
 	}
 }
 
-func addBulkRenewer(r *Actors) {
-	i := r.bulkRenewers
-	c := &bulkRenewer{Session: r.AddSession("crowd "+strconv.Itoa(i), client.SessionIDs+700+i)}
-	c.target = 10 + c.Chance.Intn(10)
-	r.bulkRenewers++
-	r.World.After(c.Chance.Duration(0, 5*time.Second), world.Client, c.grantLeases)
+func addBulkRenewer(a *Actors) {
+	i := a.bulkRenewers
+	renewer := &bulkRenewer{Session: a.AddSession("crowd "+strconv.Itoa(i), client.SessionIDs+700+i)}
+	renewer.target = 10 + renewer.Chance.Intn(10)
+	a.bulkRenewers++
+	a.World.After(renewer.Chance.Duration(0, 5*time.Second), world.Client, renewer.grantLeases)
 }
 
 // grantLeases grants leases one by one, up to the target.
@@ -79,37 +79,37 @@ func (r *bulkRenewer) scheduleNext() {
 // renewAll renews all leases, all at once on one stream.
 func (r *bulkRenewer) renewAll() {
 	held, requestedAt := r.held, r.Run.Now()
-	responses, at := make([]*pb.LeaseKeepAliveResponse, len(held)), make([]int, len(held))
+	responses, renewalIndex := make([]*pb.LeaseKeepAliveResponse, len(held)), make([]int, len(held))
 	for i, rec := range held {
-		at[i] = len(rec.Renewals)
+		renewalIndex[i] = len(rec.Renewals)
 		rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{Asked: requestedAt, Until: requestedAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
 	}
-	r.Calls.NewCall(r.Calls.Chance.Duration(500*time.Millisecond, 4*time.Second), func(e *client.Call) {
+	r.Calls.NewCall(r.Calls.Chance.Duration(500*time.Millisecond, 4*time.Second), func(rpc *client.Call) {
 		cred := r.Calls.Shown() // once for the stream
-		k := client.NewKeepAlive(e.Open(client.KeepAlivePath, call.Caller{Token: cred.Token}), func(error) { e.Answer(responses) })
+		k := client.NewKeepAlive(rpc.Open(client.KeepAlivePath, call.Caller{Token: cred.Token}), func(error) { rpc.Answer(responses) })
 		requests := make([]proto.Message, len(held))
 		for i, rec := range held {
 			requests[i] = &pb.LeaseKeepAliveRequest{ID: rec.ID}
-			auth := r.Calls.EnterWith(cred, e.To.Process, requests[i])
+			auth := r.Calls.EnterWith(cred, rpc.To.Process, requests[i])
 			k.Owed = append(k.Owed, func(m proto.Message, err error) {
 				auth.Over(err)
 				responses[i], _ = m.(*pb.LeaseKeepAliveResponse)
 			})
 		}
 		k.Ask(requests...)
-	}, func(p client.Reply) {
+	}, func(reply client.Reply) {
 		r.held = nil
 		for i, rec := range held {
-			act := &rec.Renewals[at[i]]
-			if !p.Got {
+			act := &rec.Renewals[renewalIndex[i]]
+			if !reply.Got {
 				responses[i] = nil
 			}
-			r.Renewed(rec, act, p, responses[i])
+			r.Renewed(rec, act, reply, responses[i])
 			if act.Outcome != linearizability.Refused {
 				r.held = append(r.held, rec)
 			}
 		}
-		if !p.Got {
+		if !reply.Got {
 			r.Calls.Move()
 		}
 		r.grantLeases()

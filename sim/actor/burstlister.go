@@ -22,22 +22,22 @@ type burstLister struct{ client.Connection }
 
 // addBurstListers adds two to runs with Setup.Rough. Runs with scarce memory get one that reads its
 // responses late, so that other calls wait for its memory.
-func addBurstListers(r *Actors) {
-	if r.Setup.Limits.LargeAnswer > 0 {
+func addBurstListers(a *Actors) {
+	if a.Setup.Limits.LargeAnswer > 0 {
 		const name = "hoarder"
-		w := &burstLister{client.Connection{Run: r.Clients, ID: burstListerIDs + 2, Address: name,
-			Chance: r.World.Stream(name), StallsFor: 5 * time.Second}}
-		r.ActAs(&w.Connection, name, client.RootUser, client.StaffUser)
-		w.scheduleNext()
+		lister := &burstLister{client.Connection{Run: a.Clients, ID: burstListerIDs + 2, Address: name,
+			Chance: a.World.Stream(name), StallsFor: 5 * time.Second}}
+		a.ActAs(&lister.Connection, name, client.RootUser, client.StaffUser)
+		lister.scheduleNext()
 	}
-	if !r.Setup.Rough.On {
+	if !a.Setup.Rough.On {
 		return
 	}
 	for i := range 2 {
 		name := "rowdy " + strconv.Itoa(i)
-		w := &burstLister{client.Connection{Run: r.Clients, ID: burstListerIDs + i, Chance: r.World.Stream(name), Address: name, Quits: 500}}
-		r.ActAs(&w.Connection, name, client.RootUser, client.StaffUser)
-		w.scheduleNext()
+		lister := &burstLister{client.Connection{Run: a.Clients, ID: burstListerIDs + i, Chance: a.World.Stream(name), Address: name, Quits: 500}}
+		a.ActAs(&lister.Connection, name, client.RootUser, client.StaffUser)
+		lister.scheduleNext()
 	}
 }
 
@@ -62,10 +62,10 @@ func (l *burstLister) burst() {
 		// A timeout below 1 ms is sent as 0, and the connection then responds instead of the
 		// member.
 		timeout := max(l.Chance.Duration(0, 2*time.Second+2*l.StallsFor), time.Millisecond)
-		e := l.Prepare(timeout, l.drawList(), func(client.Reply) {})
-		e.There = delay
-		e.Hasty = true
-		e.SetOut()
+		call := l.Prepare(timeout, l.drawList(), func(client.Reply) {})
+		call.There = delay
+		call.Hasty = true
+		call.SetOut()
 	}
 }
 

@@ -15,24 +15,24 @@ import (
 
 // addCandidates adds clients that campaign, proclaim values while they lead, and resign or vanish.
 // If there are any, it also adds an observer and a client that polls the leader.
-func addCandidates(r *Actors) {
-	for i := range r.Setup.Candidates {
-		addCandidate(r, i)
+func addCandidates(a *Actors) {
+	for i := range a.Setup.Candidates {
+		addCandidate(a, i)
 	}
-	if r.Setup.Candidates == 0 {
+	if a.Setup.Candidates == 0 {
 		return
 	}
-	conn := &client.Connection{Run: r.Clients, ID: client.CandidateIDs + 100, Chance: r.World.Stream("asker"), At: r.Seats[0]}
-	r.ActAs(conn, "asker", append([]string{client.StaffUser, client.RootUser}, client.Guests...)...)
-	pollLeader(r, conn)
-	o := &electionObserver{Connection: client.Connection{Run: r.Clients, ID: client.ObserverIDs, Chance: r.World.Stream("onlooker"), At: r.Seats[len(r.Seats)-1]}}
-	r.ActAs(&o.Connection, "onlooker", client.StaffUser, client.RootUser)
-	r.Unsettled = append(r.Unsettled, o.describePending)
+	conn := &client.Connection{Run: a.Clients, ID: client.CandidateIDs + 100, Chance: a.World.Stream("asker"), At: a.Seats[0]}
+	a.ActAs(conn, "asker", append([]string{client.StaffUser, client.RootUser}, client.Guests...)...)
+	pollLeader(a, conn)
+	o := &electionObserver{Connection: client.Connection{Run: a.Clients, ID: client.ObserverIDs, Chance: a.World.Stream("onlooker"), At: a.Seats[len(a.Seats)-1]}}
+	a.ActAs(&o.Connection, "onlooker", client.StaffUser, client.RootUser)
+	a.Unsettled = append(a.Unsettled, o.describePending)
 	o.scheduleConnect()
 }
 
-func addCandidate(r *Actors, i int) {
-	c := &candidate{Session: r.AddSession(fmt.Sprintf("candidate %d", i), client.CandidateIDs+i)}
+func addCandidate(a *Actors, i int) {
+	c := &candidate{Session: a.AddSession(fmt.Sprintf("candidate %d", i), client.CandidateIDs+i)}
 	c.start()
 }
 
@@ -125,26 +125,26 @@ func (c *candidate) endSession(key *v3electionpb.LeaderKey, rec *locks.Record) {
 }
 
 // pollLeader calls Election.Leader at random intervals.
-func pollLeader(r *Actors, c *client.Connection) {
-	r.World.After(c.Chance.Duration(0, 4*time.Second), world.Client, func() {
-		if r.Ended() {
+func pollLeader(a *Actors, c *client.Connection) {
+	a.World.After(c.Chance.Duration(0, 4*time.Second), world.Client, func() {
+		if a.Ended() {
 			return
 		}
 		c.Move()
-		rec := &locks.ElectionRecord{Kind: locks.Leader, Client: c.ID, Name: client.ElectionName, Call: r.Stamp(), Return: linearizability.Never}
-		r.Elections = append(r.Elections, rec)
+		rec := &locks.ElectionRecord{Kind: locks.Leader, Client: c.ID, Name: client.ElectionName, Call: a.Stamp(), Return: linearizability.Never}
+		a.Elections = append(a.Elections, rec)
 		q := &v3electionpb.LeaderRequest{Name: rec.Name}
-		c.Invoke(4*time.Second, q, func(p client.Reply) {
-			r.Story.SayOf(story.OfClients, "client %d receives the election's leader, requested at %s: %v", c.ID, linearizability.Clock(rec.Call), client.OutcomeText(p))
-			switch v := p.Value.(type) {
+		c.Invoke(4*time.Second, q, func(reply client.Reply) {
+			a.Story.SayOf(story.OfClients, "client %d receives the election's leader, requested at %s: %v", c.ID, linearizability.Clock(rec.Call), client.OutcomeText(reply))
+			switch v := reply.Value.(type) {
 			case *v3electionpb.LeaderResponse:
-				rec.Outcome, rec.KV, rec.Return = linearizability.Answered, v.GetKv(), r.Stamp()
+				rec.Outcome, rec.KV, rec.Return = linearizability.Answered, v.GetKv(), a.Stamp()
 			case error:
 				if client.Says(v, "election: no leader") {
-					rec.Outcome, rec.Return = linearizability.Refused, r.Stamp()
+					rec.Outcome, rec.Return = linearizability.Refused, a.Stamp()
 				}
 			}
-			pollLeader(r, c)
+			pollLeader(a, c)
 		})
 	})
 }

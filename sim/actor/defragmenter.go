@@ -20,14 +20,14 @@ type defragmenter struct {
 }
 
 // addDefragmenter adds one to some runs.
-func addDefragmenter(r *Actors) {
-	if prng.New(r.Setup.Seed, "tidier").Permille(200) {
-		newDefragmenter(r).scheduleNext()
+func addDefragmenter(a *Actors) {
+	if prng.New(a.Setup.Seed, "tidier").Permille(200) {
+		newDefragmenter(a).scheduleNext()
 	}
 }
 
-func newDefragmenter(r *Actors) *defragmenter {
-	return &defragmenter{newRootConnection(r, "tidier", defragmenterID), r}
+func newDefragmenter(a *Actors) *defragmenter {
+	return &defragmenter{newRootConnection(a, "tidier", defragmenterID), a}
 }
 
 func (d *defragmenter) scheduleNext() {
@@ -45,8 +45,8 @@ func (d *defragmenter) scheduleNext() {
 }
 
 func (d *defragmenter) defragment(done func()) {
-	d.Connection.Invoke(3*time.Second, &pb.DefragmentRequest{}, func(p client.Reply) {
-		if p.Got {
+	d.Connection.Invoke(3*time.Second, &pb.DefragmentRequest{}, func(reply client.Reply) {
+		if reply.Got {
 			d.Run.Counts.Tidied++
 		}
 		done()

@@ -29,14 +29,14 @@ type downgrader struct {
 }
 
 // addDowngrader adds one to some runs.
-func addDowngrader(r *Actors) {
-	if prng.New(r.Setup.Seed, "downgrades").Permille(250) {
-		newDowngrader(r).scheduleNext()
+func addDowngrader(a *Actors) {
+	if prng.New(a.Setup.Seed, "downgrades").Permille(250) {
+		newDowngrader(a).scheduleNext()
 	}
 }
 
-func newDowngrader(r *Actors) *downgrader {
-	return &downgrader{Connection: newRootConnection(r, "downgrader", downgraderID)}
+func newDowngrader(a *Actors) *downgrader {
+	return &downgrader{Connection: newRootConnection(a, "downgrader", downgraderID)}
 }
 
 func (d *downgrader) scheduleNext() {
@@ -61,29 +61,29 @@ func (d *downgrader) nextRequest() *pb.DowngradeRequest {
 }
 
 func (d *downgrader) send(r *pb.DowngradeRequest, done func()) {
-	d.Connection.Invoke(3*time.Second, r, func(p client.Reply) {
-		d.checkReply(r, p)
+	d.Connection.Invoke(3*time.Second, r, func(reply client.Reply) {
+		d.checkReply(r, reply)
 		done()
 	})
 }
 
 // checkReply checks a reply, and updates the expected state.
-func (d *downgrader) checkReply(r *pb.DowngradeRequest, p client.Reply) {
-	err, failed := p.Value.(error)
+func (d *downgrader) checkReply(r *pb.DowngradeRequest, reply client.Reply) {
+	err, failed := reply.Value.(error)
 	// it has not yet applied its promotion
-	if p.Refused || failed && errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) {
+	if reply.Refused || failed && errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) {
 		return
 	}
 	if failed && client.OfIdentity(err) {
 		return
 	}
-	if !p.Got || failed && status.Code(err) != codes.InvalidArgument && status.Code(err) != codes.FailedPrecondition {
+	if !reply.Got || failed && status.Code(err) != codes.InvalidArgument && status.Code(err) != codes.FailedPrecondition {
 		d.uncertain = d.uncertain || r.GetAction() != pb.DowngradeRequest_VALIDATE
 		return
 	}
 	want := d.expectedError(r)
 	if !d.uncertain && fmt.Sprint(err) != fmt.Sprint(want) {
-		d.Run.Failf("there is one downgrade at a time, and who asks is told of it", "%s responds %v to %v; want %v (downgrade enabled: %t)", d.At.Name, client.OutcomeText(p), r, want, d.enabled)
+		d.Run.Failf("there is one downgrade at a time, and who asks is told of it", "%s responds %v to %v; want %v (downgrade enabled: %t)", d.At.Name, client.OutcomeText(reply), r, want, d.enabled)
 	}
 	if failed {
 		return
@@ -98,8 +98,8 @@ func (d *downgrader) checkReply(r *pb.DowngradeRequest, p client.Reply) {
 }
 
 // hasPendingProposals reports whether any member may have a proposal in flight.
-func hasPendingProposals(r *cluster.Cluster) bool {
-	return slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Member.Status().PendingProposals > 0 })
+func hasPendingProposals(c *cluster.Cluster) bool {
+	return slices.ContainsFunc(c.Present(), func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Member.Status().PendingProposals > 0 })
 }
 
 // expectedError returns the error that a request must get, or nil.

@@ -30,9 +30,9 @@ const (
 var hotKey = []byte("z/hot")
 
 // addHotKeyPair adds one to some runs.
-func addHotKeyPair(r *Actors) {
-	if prng.New(r.Setup.Seed, "rivals").Permille(250) {
-		(&hotKeyPair{writer: r.Add(), reader: r.Add()}).scheduleNext()
+func addHotKeyPair(a *Actors) {
+	if prng.New(a.Setup.Seed, "rivals").Permille(250) {
+		(&hotKeyPair{writer: a.Add(), reader: a.Add()}).scheduleNext()
 	}
 }
 

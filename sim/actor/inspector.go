@@ -20,17 +20,17 @@ type inspector struct{ *client.Client }
 var inspectedKeys = []string{"z/pods", "z/pods/web-1", "z/pods/Web-2", "z/pods/db/É", "z/01/é-1"}
 
 // addInspectors adds one to half of the runs, and one with few permissions to all runs with users.
-func addInspectors(r *Actors) {
+func addInspectors(a *Actors) {
 	add := func(name string, users ...string) {
-		q := &inspector{r.Add()}
-		r.ActAs(&q.Connection, name, users...)
-		q.Address, q.Done = name, func(bool) { q.scheduleNext() }
-		q.scheduleNext()
+		insp := &inspector{a.Add()}
+		a.ActAs(&insp.Connection, name, users...)
+		insp.Address, insp.Done = name, func(bool) { insp.scheduleNext() }
+		insp.scheduleNext()
 	}
-	if prng.New(r.Setup.Seed, "inquirers").Permille(500) {
+	if prng.New(a.Setup.Seed, "inquirers").Permille(500) {
 		add("inquirer", client.RootUser, client.StaffUser)
 	}
-	if r.Setup.Users {
+	if a.Setup.Users {
 		add("inquiring guest", client.Guests...)
 	}
 }

@@ -33,8 +33,8 @@ type kubeWriter struct {
 const kubeWriterBurst = 25
 
 // addKubeWriter adds one, for runs with a tight quota.
-func addKubeWriter(r *Actors) *kubeWriter {
-	k := &kubeWriter{Client: r.Add(), group: "z", key: []byte("z/node")}
+func addKubeWriter(a *Actors) *kubeWriter {
+	k := &kubeWriter{Client: a.Add(), group: "z", key: []byte("z/node")}
 	k.scheduleNext()
 	return k
 }

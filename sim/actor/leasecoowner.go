@@ -31,21 +31,21 @@ const (
 var sharedLeaseKeys = []string{"a/one", "a/other", "a/third"}
 
 // addLeaseCoOwners adds three to runs with users. The first can usually write all keys.
-func addLeaseCoOwners(r *Actors) {
-	if !r.Setup.Users {
+func addLeaseCoOwners(a *Actors) {
+	if !a.Setup.Users {
 		return
 	}
 	for i := range 3 {
 		name := fmt.Sprintf("coowner %d", i)
-		s := &leaseProber{Session: r.AddSession(name, client.SessionIDs+600+i), records: make(map[int64]*leases.Record),
-			workload: workload.New(r.Setup.Mix, r.World.Stream("requests "+name))}
+		prober := &leaseProber{Session: a.AddSession(name, client.SessionIDs+600+i), records: make(map[int64]*leases.Record),
+			workload: workload.New(a.Setup.Mix, a.World.Stream("requests "+name))}
 		if i == 0 {
-			r.ActAs(&s.Connection, name, client.StaffUser)
+			a.ActAs(&prober.Connection, name, client.StaffUser)
 		} else {
-			r.ActAs(&s.Connection, name, client.Guests...)
+			a.ActAs(&prober.Connection, name, client.Guests...)
 		}
-		s.Calls.Who = s.Who
-		(&leaseCoOwner{leaseProber: s}).start()
+		prober.Calls.Who = prober.Who
+		(&leaseCoOwner{leaseProber: prober}).start()
 	}
 }
 

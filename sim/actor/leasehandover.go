@@ -18,14 +18,14 @@ type leaseHandover struct {
 	lease        int64
 }
 
-func addLeaseHandovers(r *Actors) {
-	if r.Setup.Node.LeaseCheckpointInterval > time.Minute {
+func addLeaseHandovers(a *Actors) {
+	if a.Setup.Node.LeaseCheckpointInterval > time.Minute {
 		return // the run ends before a checkpoint
 	}
-	newSession := func(i int) *client.Session { return r.AddSession(fmt.Sprintf("heir %d", i), client.SessionIDs+210+i) }
+	newSession := func(i int) *client.Session { return a.AddSession(fmt.Sprintf("heir %d", i), client.SessionIDs+210+i) }
 	for i := range 3 {
 		h := &leaseHandover{newSession(2 * i), newSession(2*i + 1), 78 + int64(i)}
-		r.World.After(h.next.Chance.Duration(0, time.Second), world.Client, func() { h.handOver(false) })
+		a.World.After(h.next.Chance.Duration(0, time.Second), world.Client, func() { h.handOver(false) })
 	}
 }
 

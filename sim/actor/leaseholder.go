@@ -16,18 +16,18 @@ const leaseGroup = "l"
 
 // addLeaseHolders adds clients that attach keys to leases, move keys between leases, renew for a
 // while, and then revoke or abandon the lease.
-func addLeaseHolders(r *Actors) {
-	for i := range r.Setup.Holders {
-		addLeaseHolder(r, i)
+func addLeaseHolders(a *Actors) {
+	for i := range a.Setup.Holders {
+		addLeaseHolder(a, i)
 	}
-	if prng.New(r.Setup.Seed, "namesakes").Permille(150) {
-		addLeaseIDContenders(r)
-		addLeaseHandovers(r)
+	if prng.New(a.Setup.Seed, "namesakes").Permille(150) {
+		addLeaseIDContenders(a)
+		addLeaseHandovers(a)
 	}
 }
 
-func addLeaseHolder(r *Actors, i int) {
-	h := &leaseHolder{Session: r.AddSession(fmt.Sprintf("holder %d", i), client.SessionIDs+i)}
+func addLeaseHolder(a *Actors, i int) {
+	h := &leaseHolder{Session: a.AddSession(fmt.Sprintf("holder %d", i), client.SessionIDs+i)}
 	h.start()
 }
 

@@ -11,11 +11,11 @@ import (
 // addLeaseIDContenders adds clients that all request the same lease id. The owner revokes it around
 // its expiry, and another is granted the id right afterwards. An action meant for the first lease,
 // such as its expiry, must not affect the second.
-func addLeaseIDContenders(r *Actors) {
+func addLeaseIDContenders(a *Actors) {
 	for i := range 3 {
-		n := &leaseIDContender{Session: r.AddSession(fmt.Sprintf("namesake %d", i), client.SessionIDs+200+i)}
-		n.Name = 77
-		n.start(time.Second)
+		contender := &leaseIDContender{Session: a.AddSession(fmt.Sprintf("namesake %d", i), client.SessionIDs+200+i)}
+		contender.Name = 77
+		contender.start(time.Second)
 	}
 }
 

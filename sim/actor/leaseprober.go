@@ -23,17 +23,17 @@ type leaseProber struct {
 }
 
 // maybeAddLeaseProber adds one to some runs.
-func maybeAddLeaseProber(r *Actors) {
-	if prng.New(r.Setup.Seed, "strangers").Permille(500) {
-		addLeaseProber(r, 0)
+func maybeAddLeaseProber(a *Actors) {
+	if prng.New(a.Setup.Seed, "strangers").Permille(500) {
+		addLeaseProber(a, 0)
 	}
 }
 
-func addLeaseProber(r *Actors, i int) {
+func addLeaseProber(a *Actors, i int) {
 	name := fmt.Sprintf("stranger %d", i)
-	s := &leaseProber{Session: r.AddSession(name, client.SessionIDs+300+i), records: make(map[int64]*leases.Record),
-		workload: workload.New(r.Setup.Mix, r.World.Stream("requests "+name))}
-	s.start()
+	prober := &leaseProber{Session: a.AddSession(name, client.SessionIDs+300+i), records: make(map[int64]*leases.Record),
+		workload: workload.New(a.Setup.Mix, a.World.Stream("requests "+name))}
+	prober.start()
 }
 
 func (p *leaseProber) start() {

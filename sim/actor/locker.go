@@ -13,15 +13,15 @@ import (
 )
 
 // addLockers adds clients that contend for one lock, write the guarded key, and unlock or vanish.
-func addLockers(r *Actors) {
-	for i := range r.Setup.Lockers {
-		addLocker(r, i)
+func addLockers(a *Actors) {
+	for i := range a.Setup.Lockers {
+		addLocker(a, i)
 	}
 }
 
-func addLocker(r *Actors, i int) {
-	l := &locker{actors: r, Session: r.AddSession(fmt.Sprintf("locker %d", i), client.SessionIDs+100+i)}
-	r.lockers = append(r.lockers, l)
+func addLocker(a *Actors, i int) {
+	l := &locker{actors: a, Session: a.AddSession(fmt.Sprintf("locker %d", i), client.SessionIDs+100+i)}
+	a.lockers = append(a.lockers, l)
 	l.start()
 }
 

@@ -43,14 +43,14 @@ const (
 	movedURLPrefix = "http://moved"
 )
 
-func newMembershipOperator(r *Actors) *membershipOperator {
-	s := &membershipOperator{Connection: client.Connection{Run: r.Clients, ID: StewardID, Chance: r.World.Stream("steward")}, actors: r,
-		urlRNG: r.World.Stream("old places")}
-	s.secondConn = client.Connection{Run: r.Clients, ID: StewardID + 2, Chance: r.World.Stream("another steward")}
-	s.Part, s.secondConn.Part = r.Part, r.Part
-	r.ActAs(&s.Connection, "steward", client.RootUser, client.RootUser, client.StaffUser)
-	r.ActAs(&s.secondConn, "another steward", client.RootUser, client.RootUser, client.StaffUser)
-	return s
+func newMembershipOperator(a *Actors) *membershipOperator {
+	mo := &membershipOperator{Connection: client.Connection{Run: a.Clients, ID: StewardID, Chance: a.World.Stream("steward")}, actors: a,
+		urlRNG: a.World.Stream("old places")}
+	mo.secondConn = client.Connection{Run: a.Clients, ID: StewardID + 2, Chance: a.World.Stream("another steward")}
+	mo.Part, mo.secondConn.Part = a.Part, a.Part
+	a.ActAs(&mo.Connection, "steward", client.RootUser, client.RootUser, client.StaffUser)
+	a.ActAs(&mo.secondConn, "another steward", client.RootUser, client.RootUser, client.StaffUser)
+	return mo
 }
 
 func (mo *membershipOperator) scheduleNext() { mo.scheduleWithin(2 * mo.Run.Setup.Turnover) }
@@ -168,66 +168,66 @@ func (mo *membershipOperator) drawPeerURLs() []string {
 // requestChange requests a membership change, if the cluster survives it. On success, the member
 // that memberID returns must have the role given by isVoter and isLearner, or be removed if both
 // are false. An id of 0 skips that check.
-func requestChange[Resp any](s *membershipOperator, r proto.Message, memberID func(Resp) uint64, isVoter, isLearner bool) {
-	run := s.Run
+func requestChange[Resp any](mo *membershipOperator, r proto.Message, memberID func(Resp) uint64, isVoter, isLearner bool) {
+	run := mo.Run
 	endChange, survivable := run.Damage.BeginChange(r)
 	if !survivable {
-		s.retrySoon()
+		mo.retrySoon()
 		return
 	}
-	run.Story.Say("the membership operator sends to %s: %T %v", s.At.Name, r, r)
-	s.Invoke(run.Setup.RequestTimeout()+time.Second, r, func(p client.Reply) {
-		resp, ok := p.Value.(Resp)
-		if err, _ := p.Value.(error); ok || p.Refused || p.Entry != 0 ||
+	run.Story.Say("the membership operator sends to %s: %T %v", mo.At.Name, r, r)
+	mo.Invoke(run.Setup.RequestTimeout()+time.Second, r, func(reply client.Reply) {
+		resp, ok := reply.Value.(Resp)
+		if err, _ := reply.Value.(error); ok || reply.Refused || reply.Entry != 0 ||
 			node.CertainlyNotApplied(err) {
 			endChange()
 		}
-		if index := p.Entry; ok {
+		if index := reply.Entry; ok {
 			run.Story.Say("the membership operator receives: %v, from entry %d", resp, index)
 			run.Counts.Changes++
 			if id := memberID(resp); id != 0 {
 				run.Violated(run.Checks.Changes.Acknowledged(id, index, isVoter, isLearner, run.Rosters.At(index)))
 			}
 		} else {
-			run.Story.Say("the membership change fails: %v", p.Value)
+			run.Story.Say("the membership change fails: %v", reply.Value)
 		}
-		if problem := s.checkRepeatedChange(r, p); problem != "" {
+		if problem := mo.checkRepeatedChange(r, reply); problem != "" {
 			run.Failf("a change of the members that is asked for again does nothing more", "%v returns %v: %s",
-				story.Text{Message: r}, client.OutcomeText(p), problem)
+				story.Text{Message: r}, client.OutcomeText(reply), problem)
 		}
 		switch {
-		case !s.followsPlan && s.actors.shouldRepeat():
-			s.Move()
-			s.send(r)
+		case !mo.followsPlan && mo.actors.shouldRepeat():
+			mo.Move()
+			mo.send(r)
 		case ok:
-			s.scheduleNext()
+			mo.scheduleNext()
 		default:
-			s.retrySoon()
+			mo.retrySoon()
 		}
 	})
 }
 
 // checkRepeatedChange describes a wrong reply to a change that was already made, or returns "".
-func (mo *membershipOperator) checkRepeatedChange(request proto.Message, p client.Reply) string {
-	before := mo.Run.Rosters.At(max(p.Entry, 1) - 1)
+func (mo *membershipOperator) checkRepeatedChange(request proto.Message, reply client.Reply) string {
+	before := mo.Run.Rosters.At(max(reply.Entry, 1) - 1)
 	switch r := request.(type) {
 	case *pb.MemberPromoteRequest:
-		if client.Is[*pb.MemberPromoteResponse](p.Value) && !slices.Contains(before.Learners, r.ID) {
+		if client.Is[*pb.MemberPromoteResponse](reply.Value) && !slices.Contains(before.Learners, r.ID) {
 			return "it was not a learner"
 		}
 	case *pb.MemberRemoveRequest:
-		if client.Is[*pb.MemberRemoveResponse](p.Value) && !before.Has(r.ID) {
+		if client.Is[*pb.MemberRemoveResponse](reply.Value) && !before.Has(r.ID) {
 			return "it was not a member"
 		}
 	case *pb.MemberAddRequest:
-		added, _ := p.Value.(*pb.MemberAddResponse)
+		added, _ := reply.Value.(*pb.MemberAddResponse)
 		if slices.ContainsFunc(added.GetMembers(), func(m *pb.Member) bool {
 			return m.ID != added.GetMember().GetID() && slices.Equal(m.PeerURLs, r.PeerURLs)
 		}) {
 			return "another member has these URLs"
 		}
 	case *pb.MemberUpdateRequest:
-		if client.Says(p.Value, rpctypes.ErrPeerURLExist.Error()) && strings.HasPrefix(r.PeerURLs[0], movedURLPrefix) {
+		if client.Says(reply.Value, rpctypes.ErrPeerURLExist.Error()) && strings.HasPrefix(r.PeerURLs[0], movedURLPrefix) {
 			return "no other member has these URLs"
 		}
 	}
@@ -254,8 +254,8 @@ func (mo *membershipOperator) moveLeader() {
 // requestTransfer calls MoveLeader, and checks that the target has led if the call succeeds.
 func (mo *membershipOperator) requestTransfer(c *client.Connection, to *cluster.Seat, done func()) {
 	requestedAt, starts := mo.Run.Now(), to.Starts
-	c.Invoke(5*time.Second, &pb.MoveLeaderRequest{TargetID: uint64(to.Peer.ID)}, func(p client.Reply) {
-		if _, ok := p.Value.(*pb.MoveLeaderResponse); ok && to.Starts == starts && !hasLedSince(to, requestedAt) {
+	c.Invoke(5*time.Second, &pb.MoveLeaderRequest{TargetID: uint64(to.Peer.ID)}, func(reply client.Reply) {
+		if _, ok := reply.Value.(*pb.MoveLeaderResponse); ok && to.Starts == starts && !hasLedSince(to, requestedAt) {
 			mo.Run.Failf("what an administrator is told is so", "the leadership transfer to %s succeeded, but it has not led since", to.Name)
 		}
 		done()
@@ -267,10 +267,10 @@ func hasLedSince(s *cluster.Seat, since int64) bool {
 	return s.Process == nil || s.Process.Role == node.Leader || *ledUntilOf(s.Process) >= since
 }
 
-func startMembershipChanges(r *Actors) {
-	if r.Setup.Turnover > 0 {
-		r.AllowChanges()
-		newMembershipOperator(r).scheduleNext()
+func startMembershipChanges(a *Actors) {
+	if a.Setup.Turnover > 0 {
+		a.AllowChanges()
+		newMembershipOperator(a).scheduleNext()
 	}
 }
 

@@ -25,12 +25,12 @@ type permissionProber struct {
 const probedGroup = "z"
 
 // addPermissionProber adds one to runs with users.
-func addPermissionProber(r *Actors) {
-	if r.Setup.Users {
-		s := &permissionProber{Client: r.Add(), innerRNG: r.World.Stream("snoop within")}
-		r.ActAs(&s.Connection, "snoop", client.Guests...)
-		s.Done = func(bool) { s.scheduleNext() }
-		s.scheduleNext()
+func addPermissionProber(a *Actors) {
+	if a.Setup.Users {
+		prober := &permissionProber{Client: a.Add(), innerRNG: a.World.Stream("snoop within")}
+		a.ActAs(&prober.Connection, "snoop", client.Guests...)
+		prober.Done = func(bool) { prober.scheduleNext() }
+		prober.scheduleNext()
 	}
 }
 

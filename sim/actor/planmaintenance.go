@@ -11,9 +11,9 @@ import (
 )
 
 // newRootConnection returns a connection that acts as root.
-func newRootConnection(r *Actors, name string, id int) *client.Connection {
-	c := &client.Connection{Run: r.Clients, ID: id, Chance: r.World.Stream(name), At: r.Seats[0], Part: r.Part}
-	r.ActAs(c, name, client.RootUser)
+func newRootConnection(a *Actors, name string, id int) *client.Connection {
+	c := &client.Connection{Run: a.Clients, ID: id, Chance: a.World.Stream(name), At: a.Seats[0], Part: a.Part}
+	a.ActAs(c, name, client.RootUser)
 	return c
 }
 

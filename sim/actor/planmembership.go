@@ -34,14 +34,14 @@ func (mo *membershipOperator) sendPlanned(e *plan.Event) {
 
 // plannedMember returns the member that an event refers to. An edited plan may add fewer members
 // than it counts; the last one is then used.
-func plannedMember(r *cluster.Cluster, e *plan.Event) *cluster.Seat {
+func plannedMember(c *cluster.Cluster, e *plan.Event) *cluster.Seat {
 	if n, err := strconv.ParseUint(e.Value(client.AddedChoice), 10, 16); err == nil {
-		return r.Seats[min(r.Setup.Members+int(n), len(r.Seats)-1)]
+		return c.Seats[min(c.Setup.Members+int(n), len(c.Seats)-1)]
 	}
-	s, err := r.SeatOf(cmp.Or(e.Value(client.MemberChoice), "m0"))
+	s, err := c.SeatOf(cmp.Or(e.Value(client.MemberChoice), "m0"))
 	if err != nil {
-		r.Failf(plan.Promise, "%v: %s: %v", e, client.MemberChoice, err)
-		return r.Seats[0]
+		c.Failf(plan.Promise, "%v: %s: %v", e, client.MemberChoice, err)
+		return c.Seats[0]
 	}
 	return s
 }

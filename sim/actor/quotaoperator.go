@@ -26,24 +26,24 @@ type quotaOperator struct {
 	actors *Actors
 }
 
-func addQuotaOperator(r *Actors) {
-	if r.Setup.Mix.Alarms {
-		o := &quotaOperator{Client: r.Add(), actors: r}
-		r.ActAs(&o.Connection, "operator", client.RootUser)
+func addQuotaOperator(a *Actors) {
+	if a.Setup.Mix.Alarms {
+		o := &quotaOperator{Client: a.Add(), actors: a}
+		a.ActAs(&o.Connection, "operator", client.RootUser)
 		o.scheduleAlarmCheck(5 * time.Second)
-		o.writer = addKubeWriter(r)
-		r.hasQuotaOperator = true
+		o.writer = addKubeWriter(a)
+		a.hasQuotaOperator = true
 	}
 }
 
 // CallOperator adds an operator to clear alarms, if the run has a quota and none yet.
-func CallOperator(r *Actors) {
-	if r.Setup.Limits.QuotaBytes == 0 || r.hasQuotaOperator {
+func CallOperator(a *Actors) {
+	if a.Setup.Limits.QuotaBytes == 0 || a.hasQuotaOperator {
 		return
 	}
-	r.hasQuotaOperator = true
-	o := &quotaOperator{Client: r.Add(), writer: &kubeWriter{}, actors: r}
-	r.ActAs(&o.Connection, "operator", client.RootUser)
+	a.hasQuotaOperator = true
+	o := &quotaOperator{Client: a.Add(), writer: &kubeWriter{}, actors: a}
+	a.ActAs(&o.Connection, "operator", client.RootUser)
 	o.scheduleAlarmCheck(time.Second)
 }
 
@@ -138,20 +138,20 @@ func (o *quotaOperator) runSteps(steps []workload.Request) {
 }
 
 // clearsAutomatically reports whether an alarm is cleared without an operator.
-func clearsAutomatically(r *cluster.Cluster, a *pb.AlarmMember) bool {
-	return r.Setup.Node.AlarmQuota > 0 && a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() != 0
+func clearsAutomatically(c *cluster.Cluster, a *pb.AlarmMember) bool {
+	return c.Setup.Node.AlarmQuota > 0 && a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() != 0
 }
 
 // ownerHasSpace reports whether the member that raised an alarm, if it runs, is below the quota. It
 // clears the alarm by its own size. That may exceed its peers': if it applied a compaction late, it
 // keeps the tombstones of keys that were created again meanwhile, until the next compaction.
-func ownerHasSpace(r *cluster.Cluster, a *pb.AlarmMember) bool {
-	for _, s := range r.Present() {
+func ownerHasSpace(c *cluster.Cluster, a *pb.AlarmMember) bool {
+	for _, s := range c.Present() {
 		if s.Process != nil && uint64(s.Peer.ID) == a.GetMemberID() {
 			v := s.Process.Member.AcquireView()
 			stored, _ := v.Sizes()
 			v.Release()
-			return node.Roomy(stored, r.Setup.Node.AlarmQuota)
+			return node.Roomy(stored, c.Setup.Node.AlarmQuota)
 		}
 	}
 	return true
@@ -159,19 +159,19 @@ func ownerHasSpace(r *cluster.Cluster, a *pb.AlarmMember) bool {
 
 // Relieved reports whether no automatically cleared NOSPACE alarm remains although there is free
 // space.
-func Relieved(r *cluster.Cluster) bool {
-	for _, s := range r.Present() {
+func Relieved(c *cluster.Cluster) bool {
+	for _, s := range c.Present() {
 		if s.Process == nil {
 			continue
 		}
 		v := s.Process.Member.AcquireView()
 		stored, _ := v.Sizes()
-		outlived := node.Roomy(stored, r.Setup.Node.AlarmQuota) &&
+		hasStaleAlarm := node.Roomy(stored, c.Setup.Node.AlarmQuota) &&
 			slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
-				return clearsAutomatically(r, a) && ownerHasSpace(r, a)
+				return clearsAutomatically(c, a) && ownerHasSpace(c, a)
 			})
 		v.Release()
-		if outlived {
+		if hasStaleAlarm {
 			return false
 		}
 	}

@@ -23,14 +23,14 @@ type readAfterWrite struct {
 	member *cluster.Seat // the member that they read from
 }
 
-func addReadAfterWrite(r *Actors) {
-	if !r.Setup.Echoes {
+func addReadAfterWrite(a *Actors) {
+	if !a.Setup.Echoes {
 		return
 	}
-	e := &readAfterWrite{actors: r, rng: r.World.Stream("echoes"), early: r.Add(), late: r.Add(), putOp: -1}
-	e.early.Done, e.late.Done = func(bool) {}, func(bool) {}
-	r.OnPut = e.onPut
-	r.OnAnswer = e.onAnswer
+	readers := &readAfterWrite{actors: a, rng: a.World.Stream("echoes"), early: a.Add(), late: a.Add(), putOp: -1}
+	readers.early.Done, readers.late.Done = func(bool) {}, func(bool) {}
+	a.OnPut = readers.onPut
+	a.OnAnswer = readers.onAnswer
 }
 
 // onPut is called when a client has sent a put.

@@ -29,21 +29,21 @@ type sharedLeaseClient struct {
 }
 
 // addSharedLeaseClients adds competitors for the lockers and candidates of some runs.
-func addSharedLeaseClients(r *Actors) {
-	s := prng.New(r.Setup.Seed, "sharers")
+func addSharedLeaseClients(a *Actors) {
+	s := prng.New(a.Setup.Seed, "sharers")
 	if enabled := s.Permille(600); !enabled {
 		return
 	}
-	if r.Setup.Lockers > 0 {
-		addSharedLeaseClient(r, 0, client.LockName)
+	if a.Setup.Lockers > 0 {
+		addSharedLeaseClient(a, 0, client.LockName)
 	}
-	if r.Setup.Candidates > 0 {
-		addSharedLeaseClient(r, 1, client.ElectionName)
+	if a.Setup.Candidates > 0 {
+		addSharedLeaseClient(a, 1, client.ElectionName)
 	}
 }
 
-func addSharedLeaseClient(r *Actors, i int, name []byte) {
-	s := &sharedLeaseClient{Session: r.AddSession(fmt.Sprintf("sharer %d", i), client.SessionIDs+400+i), name: name}
+func addSharedLeaseClient(a *Actors, i int, name []byte) {
+	s := &sharedLeaseClient{Session: a.AddSession(fmt.Sprintf("sharer %d", i), client.SessionIDs+400+i), name: name}
 	s.start()
 }
 

@@ -25,18 +25,18 @@ type slowCompactor struct {
 const slowCompactorBurst = 30
 
 // addSlowCompactor adds one to some runs, and to most with a tight quota.
-func addSlowCompactor(r *Actors) {
-	if s := prng.New(r.Setup.Seed, "laggard"); s.Permille(250) || r.Setup.Mix.Alarms &&
+func addSlowCompactor(a *Actors) {
+	if s := prng.New(a.Setup.Seed, "laggard"); s.Permille(250) || a.Setup.Mix.Alarms &&
 		s.Permille(700) {
-		l := &slowCompactor{Client: r.Add()}
-		r.ActAs(&l.Connection, "laggard", client.RootUser)
-		l.Done = func(ok bool) {
-			if !ok && l.Chance.Permille(300) {
-				l.Move()
+		compactor := &slowCompactor{Client: a.Add()}
+		a.ActAs(&compactor.Connection, "laggard", client.RootUser)
+		compactor.Done = func(ok bool) {
+			if !ok && compactor.Chance.Permille(300) {
+				compactor.Move()
 			}
-			l.scheduleNext()
+			compactor.scheduleNext()
 		}
-		l.scheduleNext()
+		compactor.scheduleNext()
 	}
 }
 

@@ -15,11 +15,11 @@ import (
 type tombstoneCompactor struct{ *client.Client }
 
 // addTombstoneCompactor adds one to some runs with watchers.
-func addTombstoneCompactor(r *Actors) {
-	if s := r.World.Stream("reaper"); r.Setup.Watchers == 0 || !s.Permille(120) {
+func addTombstoneCompactor(a *Actors) {
+	if s := a.World.Stream("reaper"); a.Setup.Watchers == 0 || !s.Permille(120) {
 		return
 	}
-	(&tombstoneCompactor{r.Add()}).scheduleNext()
+	(&tombstoneCompactor{a.Add()}).scheduleNext()
 }
 
 func (c *tombstoneCompactor) scheduleNext() {
@@ -32,9 +32,9 @@ func (c *tombstoneCompactor) scheduleNext() {
 		deletion := &pb.DeleteRangeRequest{Key: put.Message.(*pb.PutRequest).GetKey()}
 		c.try(put.Message, put.Group, func(proto.Message) {
 			c.try(deletion, put.Group, func(resp proto.Message) {
-				at := client.HeaderOf(resp).GetRevision()
-				c.try(&pb.CompactionRequest{Revision: at}, "", func(proto.Message) {
-					c.watchFrom(at)
+				revision := client.HeaderOf(resp).GetRevision()
+				c.try(&pb.CompactionRequest{Revision: revision}, "", func(proto.Message) {
+					c.watchFrom(revision)
 					c.scheduleNext()
 				})
 			})

@@ -15,9 +15,9 @@ type waiterRevoker struct {
 	actors *Actors
 }
 
-func addWaiterRevoker(r *Actors) {
-	if s := r.World.Stream("executioner"); r.Setup.Lockers > 1 && s.Permille(600) {
-		r.waiterRevoker = &waiterRevoker{r.AddSession("executioner's calls", client.SessionIDs+99), r}
+func addWaiterRevoker(a *Actors) {
+	if s := a.World.Stream("executioner"); a.Setup.Lockers > 1 && s.Permille(600) {
+		a.waiterRevoker = &waiterRevoker{a.AddSession("executioner's calls", client.SessionIDs+99), a}
 	}
 }
 

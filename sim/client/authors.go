@@ -27,10 +27,10 @@ func (cl *Clients) NoteAuthors(v *statemachine.View) {
 		for more := true; more; {
 			var versions []statemachine.Past
 			versions, more, _ = v.Past(q) // a keys-only query reads no disk
-			for _, p := range versions {
-				a := requests.Authored{Key: q.Key, Revision: p.GetModRevision(), Known: p.Author != nil}
+			for _, version := range versions {
+				a := requests.Authored{Key: q.Key, Revision: version.GetModRevision(), Known: version.Author != nil}
 				if a.Known {
-					a.User, a.Time = p.Author.User, simulatedTime(p.Author.UnixMs)
+					a.User, a.Time = version.Author.User, simulatedTime(version.Author.UnixMs)
 				}
 				cl.authored = append(cl.authored, a)
 				q.Before = a.Revision

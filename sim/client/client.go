@@ -119,17 +119,17 @@ func (c *Client) sendNext() {
 // maybeMoveToLearner occasionally points the client at a learner, which refuses most requests.
 func (c *Client) maybeMoveToLearner() {
 	if c.Run.MembersChange() && c.Run.learnerRNG.Permille(20) {
-		if at := slices.IndexFunc(c.Run.Seats, func(s *cluster.Seat) bool { return s.Learner }); at >= 0 {
-			c.At = c.Run.Seats[at]
+		if i := slices.IndexFunc(c.Run.Seats, func(s *cluster.Seat) bool { return s.Learner }); i >= 0 {
+			c.At = c.Run.Seats[i]
 		}
 	}
 }
 
 // Send sends a request to the client's member, and returns its index in the history.
 func (c *Client) Send(msg proto.Message, group string) int {
-	e := c.Ask(msg, group)
-	c.Travels(e, msg, group)
-	e.SetOut()
+	rpc := c.Ask(msg, group)
+	c.Travels(rpc, msg, group)
+	rpc.SetOut()
 	return c.Op
 }
 
@@ -146,13 +146,13 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 		r.sent++
 	}
 	r.Story.SayOf(story.OfClients, "op %d: client %d sends to %s: %v", op, c.ID, s.Name, story.Text{Message: unwrapRequest(msg)})
-	e := c.NewCall(r.Setup.Patience, func(e *Call) { c.startCall(e, op, msg, cred) }, func(p Reply) {
+	rpc := c.NewCall(r.Setup.Patience, func(rpc *Call) { c.startCall(rpc, op, msg, cred) }, func(reply Reply) {
 		switch {
-		case p.Got:
-			c.handleAnswer(op, p.Value.(Answer), p.incarnation)
-		case p.Refused:
+		case reply.Got:
+			c.handleAnswer(op, reply.Value.(Answer), reply.incarnation)
+		case reply.Refused:
 			c.handleAnswer(op, Answer{Err: ErrConnection, Certain: true, connRefused: true}, 0)
-		case p.Lost:
+		case reply.Lost:
 			r.Story.SayOf(story.OfClients, "op %d: client %d loses its connection", op, c.ID)
 			c.finishOp(op, false)
 		default:
@@ -160,41 +160,41 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 			c.finishOp(op, false)
 		}
 	})
-	e.runIfAbandoned = true
-	e.request = &rpcRequest{message: unwrapRequest(msg), path: methodPath(msg), credential: cred, requiresLeader: c.requiresLeader}
+	rpc.runIfAbandoned = true
+	rpc.request = &rpcRequest{message: unwrapRequest(msg), path: methodPath(msg), credential: cred, requiresLeader: c.requiresLeader}
 	if compaction, ok := msg.(*pb.CompactionRequest); ok {
 		// it waits for the removal of all versions, and for their readers
-		e.waitsForClients = compaction.GetPhysical()
+		rpc.waitsForClients = compaction.GetPhysical()
 	}
-	return e
+	return rpc
 }
 
 // startCall starts request op at the member. It runs in a turn.
-func (c *Client) startCall(e *Call, op int, msg proto.Message, cred credential) {
-	r, process := c.Run, e.To.Process
+func (c *Client) startCall(rpc *Call, op int, msg proto.Message, cred credential) {
+	r, process := c.Run, rpc.To.Process
 	cred.recordUse(r)
-	l := e.Open(methodPath(msg), r.transport.caller(call.Caller{Token: cred.Token, Address: c.Address, RequiresLeader: c.requiresLeader}))
-	g, start := &admissionChecker{Client: c, op: op, process: process}, r.status.captureStart(process)
+	l := rpc.Open(methodPath(msg), r.transport.caller(call.Caller{Token: cred.Token, Address: c.Address, RequiresLeader: c.requiresLeader}))
+	admission, start := &admissionChecker{Client: c, op: op, process: process}, r.status.captureStart(process)
 	start.term = currentTerm
 	// in older formats, a copy may reach any leader
 	checkAbandoned := process.Member.Status().Format >= format.Departures
 	var a Answer
-	l.onRequest = func() { g.observeRequest(msg) }
+	l.onRequest = func() { admission.observeRequest(msg) }
 	l.onResult = func(need call.Need, got call.Result) {
 		// The client cannot abandon an alarm that is raised in place of its request.
 		ownRequest := need.Request.GetAlarm() == nil || Is[*pb.AlarmRequest](msg)
-		g.observeError(got.Err)
+		admission.observeError(got.Err)
 		if got.Applied.Index != 0 && checkAbandoned && ownRequest {
-			r.Checks.NotAbandoned(op, got.Applied.Index, e.abandonedAt)
+			r.Checks.NotAbandoned(op, got.Applied.Index, rpc.abandonedAt)
 		}
 	}
 	l.onDecided = func(o *call.Outcome, err error) {
-		a = r.newAnswer(e.To, o, err, isReadOnly(msg))
-		g.check(a)
+		a = r.newAnswer(rpc.To, o, err, isReadOnly(msg))
+		admission.check(a)
 	}
 	l.onResponse = func(m proto.Message) {
 		a.Response = m
-		r.status.checkResponse(e.To, m, a.index, start)
+		r.status.checkResponse(rpc.To, m, a.index, start)
 	}
 	l.Finished = func(err error) {
 		a.Err = err
@@ -204,10 +204,10 @@ func (c *Client) startCall(e *Call, op int, msg proto.Message, cred credential) 
 		if errors.Is(err, serve.ErrStalled) {
 			a.index, a.Certain = 0, true // only reads are evicted
 		}
-		e.Answer(a)
+		rpc.Answer(a)
 	}
 	if stream, ok := msg.(workload.Streamed); ok {
-		c.readInChunks(e, stream, &a)
+		c.readInChunks(rpc, stream, &a)
 	}
 	l.Ask(unwrapRequest(msg))
 }

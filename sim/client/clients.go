@@ -110,19 +110,19 @@ type records struct {
 // New returns the clients of a cluster, which must not have members yet.
 func New(checks *check.Checks) *Clients {
 	c := checks.Cluster
-	r := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
+	cl := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
 		learnerRNG: c.World.Stream("strays"), secrets: fakeSecrets{c.World.Stream("keys for tokens")},
 		conflictAborts: map[string]int{}, Passwords: map[string]string{}, firstLogin: map[model.Caller]int64{},
 		tokenLastUse: map[string]*int64{}}
-	r.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
+	cl.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
 		c.Setup.Node.ElectionTicks)
-	r.transport = newHTTP2Transport(r)
-	r.status = &statusChecker{run: r, leaderByTerm: map[uint64]uint64{}}
-	r.Damage = damage.New(checks)
-	checks.OnPutOff = r.countConflictAbort
-	c.On.Starting.Add(r.transport.handleRestart)
+	cl.transport = newHTTP2Transport(cl)
+	cl.status = &statusChecker{run: cl, leaderByTerm: map[uint64]uint64{}}
+	cl.Damage = damage.New(checks)
+	checks.OnPutOff = cl.countConflictAbort
+	c.On.Starting.Add(cl.transport.handleRestart)
 	c.On.Started.Add(func(p *cluster.Process) {
-		stateOf(p).runtime, stateOf(p).leader.since = newCallRuntime(r, p), p.Seat.Host.Clock().Now()
+		stateOf(p).runtime, stateOf(p).leader.since = newCallRuntime(cl, p), p.Seat.Host.Clock().Now()
 	})
 	// Calls that the turn has woken may begin another one.
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool { return stateOf(p).runtime.runImmediate() })
@@ -133,17 +133,17 @@ func New(checks *check.Checks) *Clients {
 		}
 		stateOf(p).leader.update(s.Leader, at)
 		if s.Role == node.Leader {
-			r.status.leaderByTerm[s.Term] = uint64(p.Seat.Peer.ID)
+			cl.status.leaderByTerm[s.Term] = uint64(p.Seat.Peer.ID)
 		}
 	})
 	c.On.Installed.Add(func(p *cluster.Process, _ node.StateMark) {
-		for _, w := range r.Watchers {
+		for _, w := range cl.Watchers {
 			if w.Stream != nil && w.Stream.Res == p {
 				w.Stream.markUnsure()
 			}
 		}
 	})
-	return r
+	return cl
 }
 
 // processState is the client API state of one process.

@@ -146,14 +146,14 @@ func (c *Call) TimeLeft() time.Duration {
 }
 
 // NewCall prepares a call without sending it. The timeout starts now.
-func (c *Connection) NewCall(timeout time.Duration, begin func(*Call), done func(Reply)) *Call {
-	e := &Call{conn: c, To: c.At, start: begin, Over: done, startedAt: c.Run.Now(), startIncarnation: c.At.Host.Epoch()}
-	e.minHeader = c.Run.Checks.Headers.Ask(uint64(c.At.Peer.ID), uint64(e.startIncarnation))
-	e.There, e.Back = c.Delay(), c.Delay()
-	e.LostThere, e.lostBack = c.drawLoss(), c.drawLoss()
-	e.timeout = c.Run.Calm.extendTimeout(c.Run.Now(), max(timeout, c.MinPatience))
-	c.Run.World.After(e.timeout, world.Client, e.GiveUp)
-	return e
+func (c *Connection) NewCall(timeout time.Duration, start func(*Call), done func(Reply)) *Call {
+	rpc := &Call{conn: c, To: c.At, start: start, Over: done, startedAt: c.Run.Now(), startIncarnation: c.At.Host.Epoch()}
+	rpc.minHeader = c.Run.Checks.Headers.Ask(uint64(c.At.Peer.ID), uint64(rpc.startIncarnation))
+	rpc.There, rpc.Back = c.Delay(), c.Delay()
+	rpc.LostThere, rpc.lostBack = c.drawLoss(), c.drawLoss()
+	rpc.timeout = c.Run.Calm.extendTimeout(c.Run.Now(), max(timeout, c.MinPatience))
+	c.Run.World.After(rpc.timeout, world.Client, rpc.GiveUp)
+	return rpc
 }
 
 // SetOut sends the call to its member.
@@ -409,8 +409,8 @@ func IsOpen(s *cluster.Seat) bool {
 	}
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
-	_, member := v.Member(uint64(s.Peer.ID))
-	return member
+	_, isMember := v.Member(uint64(s.Peer.ID))
+	return isMember
 }
 
 // Serves reports whether the member accepts streams. Learners do not.

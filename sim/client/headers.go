@@ -14,20 +14,20 @@ import (
 )
 
 // observeReply records the outcome of any call, and checks its response header.
-func (cl *Clients) observeReply(e *Call, reply Reply) {
-	cl.Calm.recordReply(e, reply, cl.Now())
+func (cl *Clients) observeReply(call *Call, reply Reply) {
+	cl.Calm.recordReply(call, reply, cl.Now())
 	response, _ := reply.Value.(proto.Message)
 	err, _ := reply.Value.(error)
 	if a, ok := reply.Value.(Answer); ok {
 		response, err = a.Response, a.Err
 	}
-	e.conn.Who.Heard(err)
+	call.conn.Who.Heard(err)
 	if header := HeaderOf(response); header != nil {
-		member := uint64(e.To.Peer.ID)
-		v := cl.Checks.Headers.Answer(member, uint64(reply.incarnation), header, e.minHeader, replicas.Kind{SameRun: reply.incarnation == e.startIncarnation, Led: dependsOnLeader(response), NoRevision: isMembershipResponse(response)})
+		member := uint64(call.To.Peer.ID)
+		v := cl.Checks.Headers.Answer(member, uint64(reply.incarnation), header, call.minHeader, replicas.Kind{SameRun: reply.incarnation == call.startIncarnation, Led: dependsOnLeader(response), NoRevision: isMembershipResponse(response)})
 		if v != nil {
-			v.Story += fmt.Sprintf("\nIt is the response to a call made at %s: %v", linearizability.Clock(e.startedAt), story.Text{Message: response})
-			cl.Violated(v.About(linearizability.Subject{Leases: leaseIDsIn(response), From: uint64(e.startedAt)}))
+			v.Story += fmt.Sprintf("\nIt is the response to a call made at %s: %v", linearizability.Clock(call.startedAt), story.Text{Message: response})
+			cl.Violated(v.About(linearizability.Subject{Leases: leaseIDsIn(response), From: uint64(call.startedAt)}))
 		}
 	}
 }

@@ -63,16 +63,16 @@ type http2Transport struct {
 	delivering *http2Stream
 }
 
-func newHTTP2Transport(r *Clients) *http2Transport {
-	if r.Setup.Posts.Lines == 0 {
+func newHTTP2Transport(cl *Clients) *http2Transport {
+	if cl.Setup.Posts.Lines == 0 {
 		return nil
 	}
-	p := &http2Transport{run: r, serverConfig: r.Setup.Posts.Server}
-	p.serverConfig.MaxMessage = cmp.Or(p.serverConfig.MaxMessage, 8<<20)
-	p.serverConfig.Find = frontend.Find
+	t := &http2Transport{run: cl, serverConfig: cl.Setup.Posts.Server}
+	t.serverConfig.MaxMessage = cmp.Or(t.serverConfig.MaxMessage, 8<<20)
+	t.serverConfig.Find = frontend.Find
 	// the limit of a small call, as in production
-	p.serverConfig.InitialWindow = r.Setup.Limits.LargeAnswer / 2
-	return p
+	t.serverConfig.InitialWindow = cl.Setup.Limits.LargeAnswer / 2
+	return t
 }
 
 // trySend sends a call over HTTP/2, and reports whether that was possible.
@@ -86,10 +86,10 @@ func (t *http2Transport) trySend(call *Call) bool {
 	if call.request.path == KeepAlivePath {
 		t.sendRenewal(c)
 	} else {
-		b := t.openStream(call.conn, call.To, call.request)
-		c.stream = b
-		b.call = c
-		b.sendRequest(b.conn.encodePadded(call.request.message), c.Arrive)
+		stream := t.openStream(call.conn, call.To, call.request)
+		c.stream = stream
+		stream.call = c
+		stream.sendRequest(stream.conn.encodePadded(call.request.message), c.Arrive)
 	}
 	if c.LostThere {
 		c.stream.conn.breakSoon()
@@ -170,11 +170,11 @@ func (c *http2Call) handleGiveUp() {
 		c.renewals.abandonCall(c)
 		return
 	}
-	b, waited := c.stream, c.conn.Run.World.Now()-c.repliedAt
-	if !b.clientClosed && c.reply != nil && waited > b.conn.maxDeliveryTime() && c.To.Host.Calm() > waited {
-		b.fail("the member responded %v ago, but nothing has arrived", waited)
+	stream, waited := c.stream, c.conn.Run.World.Now()-c.repliedAt
+	if !stream.clientClosed && c.reply != nil && waited > stream.conn.maxDeliveryTime() && c.To.Host.Calm() > waited {
+		stream.fail("the member responded %v ago, but nothing has arrived", waited)
 	}
-	b.cancel()
+	stream.cancel()
 }
 
 // deadlinePassed reports whether the call may have timed out by the member's clock, which drifts.

@@ -52,11 +52,11 @@ type http2Conn struct {
 
 // connFor returns a client's connection to a member, and dials one if needed.
 func (t *http2Transport) connFor(c *Connection, to *cluster.Seat) *http2Conn {
-	w := t.findOrDial(c, to)
+	conn := t.findOrDial(c, to)
 	if t.run.Calm.On {
-		w.client.SetWindow(steadyWindow)
+		conn.client.SetWindow(steadyWindow)
 	}
-	return w
+	return conn
 }
 
 // steadyWindow is the clients' window in the steady state. With a tiny one, responses would miss
@@ -71,31 +71,31 @@ func (cl *Clients) WidenWindows() {
 	if cl.transport == nil {
 		return
 	}
-	for _, w := range cl.transport.conns {
-		w.client.SetWindow(steadyWindow)
-		w.flushClient()
+	for _, conn := range cl.transport.conns {
+		conn.client.SetWindow(steadyWindow)
+		conn.flushClient()
 	}
 }
 
 func (t *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn {
 	r := t.run
 	number := c.ID % r.Setup.Posts.Lines
-	for _, w := range slices.Clone(t.conns) {
-		if w.to != to || w.slot != number || w.client.Closes() {
+	for _, conn := range slices.Clone(t.conns) {
+		if conn.to != to || conn.slot != number || conn.client.Closes() {
 			continue
 		}
-		if r.Healed && w.process != nil && w.process != w.to.Process && w.onDrained == nil {
-			w.disconnect() // keepalive pings have detected the restart
+		if r.Healed && conn.process != nil && conn.process != conn.to.Process && conn.onDrained == nil {
+			conn.disconnect() // keepalive pings have detected the restart
 			continue
 		}
-		return w
+		return conn
 	}
 	config := r.Setup.Posts.Client
 	config.LeaveOpen = config.EndApart && t.dialed%2 == 1
-	w := &http2Conn{transport: t, slot: number, to: to, rng: r.World.Stream("wire " + strconv.Itoa(t.dialed)), client: rpcclient.New(config)}
+	conn := &http2Conn{transport: t, slot: number, to: to, rng: r.World.Stream("wire " + strconv.Itoa(t.dialed)), client: rpcclient.New(config)}
 	t.dialed++
-	t.conns = append(t.conns, w)
-	return w
+	t.conns = append(t.conns, conn)
+	return conn
 }
 
 // breakSoon breaks the connection after a short delay.
@@ -112,11 +112,11 @@ func (c *http2Conn) closeWith(reply Reply) {
 	}
 	c.clientClosed = true
 	c.transport.conns = slices.DeleteFunc(c.transport.conns, func(o *http2Conn) bool { return o == c })
-	for _, b := range slices.Clone(c.streams) {
-		if reply.Lost && b.call != nil {
+	for _, stream := range slices.Clone(c.streams) {
+		if reply.Lost && stream.call != nil {
 			c.transport.run.Counts.PostsLost++
 		}
-		b.closeClient(reply)
+		stream.closeClient(reply)
 	}
 	if onDrained := c.onDrained; onDrained != nil {
 		c.onDrained = nil
@@ -126,8 +126,8 @@ func (c *http2Conn) closeWith(reply Reply) {
 	}
 }
 
-func (c *http2Conn) dropStream(b *http2Stream) {
-	c.streams = slices.DeleteFunc(c.streams, func(o *http2Stream) bool { return o == b })
+func (c *http2Conn) dropStream(stream *http2Stream) {
+	c.streams = slices.DeleteFunc(c.streams, func(o *http2Stream) bool { return o == stream })
 }
 
 // transmit splits b into random pieces, and calls deliver with each one's delay. No piece arrives
@@ -307,15 +307,15 @@ func (c *http2Conn) Flush() {
 }
 
 func (c *http2Conn) deliverToClient(b []byte) {
-	answers, err := c.client.Receive(b)
+	responses, err := c.client.Receive(b)
 	if err != nil {
 		c.fail("the client found a protocol error: %v", err)
 		return
 	}
 	c.flushClient()
-	for _, a := range answers {
-		if at := slices.IndexFunc(c.streams, func(b *http2Stream) bool { return b.id == a.Stream }); at >= 0 {
-			c.streams[at].handleAnswer(a)
+	for _, a := range responses {
+		if i := slices.IndexFunc(c.streams, func(s *http2Stream) bool { return s.id == a.Stream }); i >= 0 {
+			c.streams[i].handleAnswer(a)
 		}
 	}
 }
@@ -346,10 +346,10 @@ func (t *http2Transport) drain(process *cluster.Process, done func()) {
 		}
 	}
 	if t != nil {
-		for _, w := range slices.Clone(t.conns) {
-			if w.process == process && !w.refused {
+		for _, conn := range slices.Clone(t.conns) {
+			if conn.process == process && !conn.refused {
 				remaining++
-				w.drain(onDrained)
+				conn.drain(onDrained)
 			}
 		}
 	}
@@ -361,9 +361,9 @@ func (t *http2Transport) handleRestart(seat *cluster.Seat) {
 	if t == nil {
 		return
 	}
-	for _, w := range slices.Clone(t.conns) {
-		if w.to == seat && w.onDrained != nil {
-			w.disconnect()
+	for _, conn := range slices.Clone(t.conns) {
+		if conn.to == seat && conn.onDrained != nil {
+			conn.disconnect()
 		}
 	}
 }
@@ -375,9 +375,9 @@ const drainTimeout = 3 * time.Second
 func (c *http2Conn) drain(onDrained func()) {
 	c.onDrained = onDrained
 	c.timerAt = 0
-	for _, b := range slices.Clone(c.streams) {
-		if !b.method.Unary {
-			b.finish(rpctypes.ErrGRPCStopped, func() {})
+	for _, stream := range slices.Clone(c.streams) {
+		if !stream.method.Unary {
+			stream.finish(rpctypes.ErrGRPCStopped, func() {})
 		}
 	}
 	c.server.Shutdown(c.to.Host.Clock().Now())
@@ -389,9 +389,9 @@ func (c *http2Conn) drain(onDrained func()) {
 // finishShutdown closes a connection after a graceful shutdown. No unary call may be left.
 func (c *http2Conn) finishShutdown() {
 	c.transport.run.Counts.Goodbyes++
-	for _, b := range c.streams {
-		if b.method.Unary {
-			b.fail("no response before the graceful shutdown")
+	for _, stream := range c.streams {
+		if stream.method.Unary {
+			stream.fail("no response before the graceful shutdown")
 		}
 	}
 	c.disconnect()
@@ -404,9 +404,9 @@ func (c *http2Conn) maxDeliveryTime() time.Duration {
 	if window == 0 {
 		window = 1 << 14
 	}
-	for _, b := range c.streams {
-		for _, p := range b.toClient {
-			bytes += len(p.bytes)
+	for _, stream := range c.streams {
+		for _, message := range stream.toClient {
+			bytes += len(message.bytes)
 		}
 	}
 	trips := (2 + len(c.streams)) * (10 + 8*bytes/window)
@@ -422,41 +422,41 @@ const (
 // RestConnections waits until no call is in flight. Then no connection may hold state of a call,
 // and both sides must agree exactly on the windows.
 func (cl *Clients) RestConnections() {
-	s := cl.transport
-	if s == nil {
+	t := cl.transport
+	if t == nil {
 		return
 	}
 	var problem string
 	quiescent := func() bool {
-		problem = s.describeLeftovers()
+		problem = t.describeLeftovers()
 		return problem == ""
 	}
-	if !s.run.Advance(s.run.World.Now()+quiesceTimeout, quiescent) && problem != "" {
-		s.run.Fail(&cluster.Failure{Promise: "when all is calm, nothing is left of a call on its connection", Story: problem})
+	if !t.run.Advance(t.run.World.Now()+quiesceTimeout, quiescent) && problem != "" {
+		t.run.Fail(&cluster.Failure{Promise: "when all is calm, nothing is left of a call on its connection", Story: problem})
 	}
 }
 
 // describeLeftovers describes a connection that is not quiescent, or returns "".
 func (t *http2Transport) describeLeftovers() string {
-	for _, w := range t.conns {
-		if w.process == nil || w.process != w.to.Process {
+	for _, conn := range t.conns {
+		if conn.process == nil || conn.process != conn.to.Process {
 			continue
 		}
-		open, calls, sendWindow := w.server.Open(), 0, w.client.Room()
-		for _, b := range w.streams {
-			if b.stream != nil && (!b.method.Unary || b.call.waitsForClients) {
+		open, calls, sendWindow := conn.server.Open(), 0, conn.client.Room()
+		for _, stream := range conn.streams {
+			if stream.stream != nil && (!stream.method.Unary || stream.call.waitsForClients) {
 				open-- // it may stay open
-			} else if b.method.Unary {
+			} else if stream.method.Unary {
 				calls++
 			}
 		}
-		if calls > 0 || open > 0 || w.writing || w.server.Pending() > 0 || sendWindow < max(w.transport.serverConfig.ConnWindow, initialConnWindow)/2 {
+		if calls > 0 || open > 0 || conn.writing || conn.server.Pending() > 0 || sendWindow < max(conn.transport.serverConfig.ConnWindow, initialConnWindow)/2 {
 			return fmt.Sprintf("a connection to %s: %d calls pending, %d streams open, %d bytes unwritten, client send window %d",
-				w.to.Name, calls, open, w.server.Pending(), sendWindow)
+				conn.to.Name, calls, open, conn.server.Pending(), sendWindow)
 		}
-		if in, held, out := w.server.Windows(); in != sendWindow || held != 0 || out != w.client.Left() {
+		if in, held, out := conn.server.Windows(); in != sendWindow || held != 0 || out != conn.client.Left() {
 			return fmt.Sprintf("a connection to %s: the server has receive window %d, %d bytes unconsumed and send window %d; the client expects %d, 0 and %d",
-				w.to.Name, in, held, out, sendWindow, w.client.Left())
+				conn.to.Name, in, held, out, sendWindow, conn.client.Left())
 		}
 	}
 	return ""

@@ -62,14 +62,14 @@ type trailer struct {
 const streamField = "simulated-stream"
 
 func (t *http2Transport) openStream(c *Connection, to *cluster.Seat, request *rpcRequest) *http2Stream {
-	b := &http2Stream{conn: t.connFor(c, to), name: strconv.Itoa(len(t.streams)), method: frontend.Lookup(request.path), request: request}
-	t.streams = append(t.streams, b)
-	if !b.method.Unary {
+	stream := &http2Stream{conn: t.connFor(c, to), name: strconv.Itoa(len(t.streams)), method: frontend.Lookup(request.path), request: request}
+	t.streams = append(t.streams, stream)
+	if !stream.method.Unary {
 		t.run.Counts.ByteStreams++
-		b.id = b.conn.client.OpenStream(request.path, b.headerFields())
+		stream.id = stream.conn.client.OpenStream(request.path, stream.headerFields())
 	}
-	b.conn.streams = append(b.conn.streams, b)
-	return b
+	stream.conn.streams = append(stream.conn.streams, stream)
+	return stream
 }
 
 func (h *http2Stream) fail(format string, args ...any) {
@@ -138,9 +138,9 @@ func (h *http2Stream) handleAnswer(a rpcclient.Answer) {
 				len(a.Message), len(h.toClient))
 			return
 		}
-		p := h.toClient[0]
+		message := h.toClient[0]
 		h.toClient = h.toClient[1:]
-		p.onArrival()
+		message.onArrival()
 		if a.More {
 			return
 		}
@@ -165,19 +165,19 @@ func (h *http2Stream) handleAnswer(a rpcclient.Answer) {
 }
 
 // accept binds the stream to its server side. It runs in a turn.
-func (h *http2Stream) accept(w *http2Conn, s *frontend.Stream) {
+func (h *http2Stream) accept(conn *http2Conn, s *frontend.Stream) {
 	token := frontend.Caller(s, "").Token
-	if h.conn != w || h.accepted || s.Method().Owner != h.method || token != h.request.credential.Token {
-		h.fail("unexpectedly arrived at %s, for %s, with token %q", w.to.Name, s.Method().Path, token)
+	if h.conn != conn || h.accepted || s.Method().Owner != h.method || token != h.request.credential.Token {
+		h.fail("unexpectedly arrived at %s, for %s, with token %q", conn.to.Name, s.Method().Path, token)
 		return
 	}
 	h.accepted = true
 	h.stream = s
 	s.Own(h)
-	switch p := h.call; {
-	case p != nil && w.onDrained != nil:
-		p.Refuse()
-	case p != nil && p.Over == nil && !p.runIfAbandoned, h.process != nil && h.process != w.process, w.onDrained != nil:
+	switch call := h.call; {
+	case call != nil && conn.onDrained != nil:
+		call.Refuse()
+	case call != nil && call.Over == nil && !call.runIfAbandoned, h.process != nil && h.process != conn.process, conn.onDrained != nil:
 		h.abandon()
 	default:
 		h.Run()
@@ -205,11 +205,11 @@ func (h *http2Stream) Run() {
 				len(message), len(h.toServer), err)
 			return
 		}
-		p := h.toServer[0]
+		queued := h.toServer[0]
 		h.toServer = h.toServer[1:]
-		h.lastRequest = p.bytes
+		h.lastRequest = queued.bytes
 		h.conn.transport.delivering = h
-		p.onArrival()
+		queued.onArrival()
 		h.conn.transport.delivering = nil
 	}
 	if h.blocked {
@@ -252,9 +252,9 @@ func (h *http2Stream) flush() {
 			return
 		}
 		if !h.blocked {
-			p := h.unsent[0]
-			h.unsent, h.toClient = h.unsent[1:], append(h.toClient, p)
-			_ = h.stream.Send(frontend.Whole(mem.BufferSlice{mem.SliceBuffer(p.bytes)}))
+			message := h.unsent[0]
+			h.unsent, h.toClient = h.unsent[1:], append(h.toClient, message)
+			_ = h.stream.Send(frontend.Whole(mem.BufferSlice{mem.SliceBuffer(message.bytes)}))
 		}
 		progress, _ = h.stream.Push() // neither fails for a small message in memory
 		h.blocked = progress != port.Sent

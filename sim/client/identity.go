@@ -72,18 +72,18 @@ func (i *identity) Show() credential {
 	if i == nil {
 		return credential{}
 	}
-	p := i.current
+	cred := i.current
 	if n := len(i.old); n > 0 && !i.run.Healed && i.rng.Permille(40) {
-		p = i.old[i.rng.Intn(n)]
+		cred = i.old[i.rng.Intn(n)]
 	}
-	if p.lastUse == nil {
-		return p
+	if cred.lastUse == nil {
+		return cred
 	}
 	r := i.run
-	if r.Now()-*p.lastUse > int64(r.Setup.TokenTTL+tokenCheckDelay) {
-		p.caller.Revision = 0
+	if r.Now()-*cred.lastUse > int64(r.Setup.TokenTTL+tokenCheckDelay) {
+		cred.caller.Revision = 0
 	}
-	return p
+	return cred
 }
 
 const (
@@ -94,9 +94,9 @@ const (
 )
 
 // recordUse records that a member sees the token. That extends its lifetime, unless it is signed.
-func (c credential) recordUse(r *Clients) {
-	if c.lastUse != nil && !r.Setup.SignedTokens {
-		*c.lastUse = r.Now()
+func (c credential) recordUse(cl *Clients) {
+	if c.lastUse != nil && !cl.Setup.SignedTokens {
+		*c.lastUse = cl.Now()
 	}
 }
 

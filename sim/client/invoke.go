@@ -14,47 +14,47 @@ import (
 // Invoke makes a call outside the operation history, such as a lease renewal or a lock or election
 // call. The reply's value is an error or the last message.
 func (c *Connection) Invoke(timeout time.Duration, r proto.Message, done func(Reply)) {
-	e := c.Prepare(timeout, r, done)
-	e.Planned(r)
-	e.SetOut()
+	rpc := c.Prepare(timeout, r, done)
+	rpc.Planned(r)
+	rpc.SetOut()
 }
 
 // Prepare is like Invoke, but does not send the call.
 func (c *Connection) Prepare(timeout time.Duration, r proto.Message, done func(Reply)) *Call {
-	e := c.NewCall(timeout, func(e *Call) {
-		process := e.To.Process
+	rpc := c.NewCall(timeout, func(rpc *Call) {
+		process := rpc.To.Process
 		auth, start := c.Enter(process, unwrapRequest(r)), c.Run.status.captureStart(process)
 		finish := func(resp proto.Message, err error) {
 			auth.Over(err)
-			c.Run.World.Note(world.Judged, uint64(e.To.Peer.ID), uint64(c.ID), Answer{Response: resp, Err: err}.Hash())
+			c.Run.World.Note(world.Judged, uint64(rpc.To.Peer.ID), uint64(c.ID), Answer{Response: resp, Err: err}.Hash())
 			if err != nil {
-				e.Answer(err)
+				rpc.Answer(err)
 				return
 			}
-			c.Run.status.checkResponse(e.To, resp, 0, start)
-			e.Answer(resp)
+			c.Run.status.checkResponse(rpc.To, resp, 0, start)
+			rpc.Answer(resp)
 		}
-		if e.wire != nil && e.wire.renewals != nil {
-			e.wire.renewals.handleRequest(process, auth.Who, r, finish)
+		if rpc.wire != nil && rpc.wire.renewals != nil {
+			rpc.wire.renewals.handleRequest(process, auth.Who, r, finish)
 			return
 		}
 		var last proto.Message
-		l := e.Open(methodPath(r), auth.Who)
+		l := rpc.Open(methodPath(r), auth.Who)
 		l.onDecided = func(o *call.Outcome, err error) {
-			e.appliedIndex = o.Applied.Index
+			rpc.appliedIndex = o.Applied.Index
 			auth.Over(err)
 		}
 		l.Sent = func(m proto.Message) {
 			last = m
-			e.sendMessage(m)
+			rpc.sendMessage(m)
 		}
 		l.Finished = func(err error) { finish(last, err) }
 		l.Ask(unwrapRequest(r))
 	}, done)
 	if c.Run.transport != nil {
-		e.request = &rpcRequest{message: unwrapRequest(r), path: methodPath(r), credential: c.Who.Show()}
+		rpc.request = &rpcRequest{message: unwrapRequest(r), path: methodPath(r), credential: c.Who.Show()}
 	}
-	return e
+	return rpc
 }
 
 // ServeHere makes a call from the member's own host. It runs in a turn.

@@ -120,9 +120,9 @@ func (cl *Clients) checkAccess(truth *linearizability.Truth) (v *linearizability
 const leaseSlack = 6 * check.TenureGap
 
 func (cl *Clients) leaseBounds() leases.Bounds {
-	c, n := cl.Checks, &cl.Setup.Node
-	return leases.Bounds{Drift: setup.DriftMost, Led: func(index uint64) int64 { return c.Led[index] }, Tenures: c.Tenures, Begun: c.Begun, LeastTTL: cl.Gate.Limits.MinLeaseTTL, Checkpoint: int64(n.LeaseCheckpointInterval),
-		Promotion: int64(n.TickInterval) * int64(n.ElectionTicks), Slack: leaseSlack, Now: cl.Now()}
+	c, config := cl.Checks, &cl.Setup.Node
+	return leases.Bounds{Drift: setup.DriftMost, Led: func(index uint64) int64 { return c.Led[index] }, Tenures: c.Tenures, Begun: c.Begun, LeastTTL: cl.Gate.Limits.MinLeaseTTL, Checkpoint: int64(config.LeaseCheckpointInterval),
+		Promotion: int64(config.TickInterval) * int64(config.ElectionTicks), Slack: leaseSlack, Now: cl.Now()}
 }
 
 // isServiceRequest reports whether a member may have proposed r for a lock or election call, or a
@@ -184,10 +184,10 @@ func isFloodPut(m proto.Message) bool {
 
 // isAutomaticRequest reports whether r may be an auto-compaction, or a member's own change of a
 // NOSPACE alarm. The oldest format versions do not record a request's origin.
-func isAutomaticRequest(c *setup.Setup, r *pb.InternalRaftRequest) bool {
-	compacts := c.Node.History != (node.History{}) && r.GetCompaction() != nil && !r.GetCompaction().GetPhysical()
-	clearsAlarm := c.Node.AlarmQuota > 0 && r.GetAlarm().GetAction() == pb.AlarmRequest_DEACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
-	raisesAlarm := c.Faults["memory limit"] > 0 && c.Node.AlarmQuota > 0 && r.GetAlarm().GetMemberID() != 0 &&
+func isAutomaticRequest(config *setup.Setup, r *pb.InternalRaftRequest) bool {
+	compacts := config.Node.History != (node.History{}) && r.GetCompaction() != nil && !r.GetCompaction().GetPhysical()
+	clearsAlarm := config.Node.AlarmQuota > 0 && r.GetAlarm().GetAction() == pb.AlarmRequest_DEACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
+	raisesAlarm := config.Faults["memory limit"] > 0 && config.Node.AlarmQuota > 0 && r.GetAlarm().GetMemberID() != 0 &&
 		r.GetAlarm().GetAction() == pb.AlarmRequest_ACTIVATE && r.GetAlarm().GetAlarm() == pb.AlarmType_NOSPACE
 	return (compacts || clearsAlarm || raisesAlarm) && model.CallerOf(r).User == ""
 }
@@ -197,9 +197,9 @@ func isAutomaticRequest(c *setup.Setup, r *pb.InternalRaftRequest) bool {
 const compactionSlack = 2 * leaseSlack
 
 func (cl *Clients) compactionBounds() space.History {
-	c, n := cl.Checks, &cl.Setup.Node
-	return space.History{Time: int64(n.History.Time), Interval: int64(cmp.Or(n.Limits.CompactionInterval, time.Hour)), Revisions: n.History.Revisions,
-		Check: int64(n.Limits.CompactionCheck), Drift: setup.DriftMost, Tenures: c.Tenures, Slack: compactionSlack}
+	c, config := cl.Checks, &cl.Setup.Node
+	return space.History{Time: int64(config.History.Time), Interval: int64(cmp.Or(config.Limits.CompactionInterval, time.Hour)), Revisions: config.History.Revisions,
+		Check: int64(config.Limits.CompactionCheck), Drift: setup.DriftMost, Tenures: c.Tenures, Slack: compactionSlack}
 }
 
 // maxConflictAborts is how often a request may be aborted on a conflict. Each abort marks its

@@ -223,12 +223,12 @@ func (l *Link) Ready(int64) bool { return true }
 
 // Send implements serve.Link.
 func (l *Link) Send(response any) error {
-	switch a := response.(type) {
+	switch resp := response.(type) {
 	case call.RangeAnswer:
-		l.checkReserved(a.Result.Size())
+		l.checkReserved(resp.Result.Size())
 	case *call.Chunk:
-		if a.Result != nil {
-			l.checkReserved(a.Result.Size())
+		if resp.Result != nil {
+			l.checkReserved(resp.Result.Size())
 		}
 	}
 	err := l.front.Send(response)

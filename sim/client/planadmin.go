@@ -44,19 +44,19 @@ func MemberIn(m proto.Message) *uint64 {
 
 // membershipEvent returns the plan event for a membership call.
 func (c *Call) membershipEvent(request proto.Message) *plan.Event {
-	r, n := c.conn.Run, c.planEvent(membershipOperatorName, proto.Clone(request))
-	id := MemberIn(n.Request)
+	r, event := c.conn.Run, c.planEvent(membershipOperatorName, proto.Clone(request))
+	id := MemberIn(event.Request)
 	if id == nil {
-		return n
+		return event
 	}
-	at := slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == *id })
+	seatIndex := slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == *id })
 	*id = 0
-	if at >= r.Setup.Members {
-		n.Choose(AddedChoice, strconv.Itoa(at-r.Setup.Members))
-	} else if at >= 0 {
-		n.Choose(MemberChoice, r.Seats[at].Name)
+	if seatIndex >= r.Setup.Members {
+		event.Choose(AddedChoice, strconv.Itoa(seatIndex-r.Setup.Members))
+	} else if seatIndex >= 0 {
+		event.Choose(MemberChoice, r.Seats[seatIndex].Name)
 	}
-	return n
+	return event
 }
 
 // A plan can also hold downgrades, defragmentations and backups:

@@ -193,11 +193,11 @@ func (p *planCalls) release(key []byte, revision int64) (lease int64, held bool)
 	answered := func(rec *locks.Record) bool {
 		return rec.Outcome == linearizability.Answered && bytes.Equal(rec.Key, key)
 	}
-	at := slices.IndexFunc(p.run.Locks, answered)
-	if at < 0 {
+	i := slices.IndexFunc(p.run.Locks, answered)
+	if i < 0 {
 		return 0, false
 	}
-	lease = p.run.Locks[at].Lease.ID
+	lease = p.run.Locks[i].Lease.ID
 	if slices.ContainsFunc(p.run.Locks, func(rec *locks.Record) bool {
 		return rec.Lease.ID == lease && rec.Over == leases.Forever
 	}) {
@@ -253,22 +253,22 @@ func (c *Call) Planned(request proto.Message) {
 	if r.Notes == nil || r.Quiet || request == nil || !isSessionRequest(request) {
 		return
 	}
-	at := slices.IndexFunc(r.Sessions, func(s *Session) bool { return s.Calls == c.conn })
-	if at < 0 || r.Sessions[at].Part == "" {
+	sessionIndex := slices.IndexFunc(r.Sessions, func(s *Session) bool { return s.Calls == c.conn })
+	if sessionIndex < 0 || r.Sessions[sessionIndex].Part == "" {
 		return
 	}
-	n := c.planEvent(strconv.Itoa(r.Sessions[at].Client.ID), request)
+	event := c.planEvent(strconv.Itoa(r.Sessions[sessionIndex].Client.ID), request)
 	if c.waitsForClients {
-		n.Choose(timeoutChoice, c.timeout.String())
+		event.Choose(timeoutChoice, c.timeout.String())
 	}
 	if q, is := request.(interface {
 		GetLeader() *v3electionpb.LeaderKey
 	}); is {
 		if former := r.electionsSince(q.GetLeader()); former > 0 {
-			n.Choose(formerChoice, strconv.Itoa(former))
+			event.Choose(formerChoice, strconv.Itoa(former))
 		}
 	}
-	r.Notes.InPlaceOf(r.Sessions[at].Part, n)
+	r.Notes.InPlaceOf(r.Sessions[sessionIndex].Part, event)
 }
 
 // applyPlan sets the call's latencies and losses from a plan event.
@@ -281,20 +281,20 @@ func (c *Call) applyPlan(event *plan.Event) {
 // planEvent returns the plan event that describes the call.
 func (c *Call) planEvent(name string, request proto.Message) *plan.Event {
 	r := c.conn.Run
-	n := &plan.Event{At: r.World.Now(), What: plan.ClientEvent, Request: request}
-	n.Choose("who", name)
-	n.Choose("at", c.To.Name)
+	event := &plan.Event{At: r.World.Now(), What: plan.ClientEvent, Request: request}
+	event.Choose("who", name)
+	event.Choose("at", c.To.Name)
 	for _, direction := range []struct {
 		name string
 		d    fmt.Stringer
 		lost bool
 	}{{"there", c.There, c.LostThere}, {"back", c.Back, c.lostBack}} {
 		if direction.lost {
-			n.Choose("lost-"+direction.name, plan.Yes)
+			event.Choose("lost-"+direction.name, plan.Yes)
 		}
 		if direction.d != r.Setup.Fair.DelayLeast {
-			n.Choose(direction.name, direction.d.String())
+			event.Choose(direction.name, direction.d.String())
 		}
 	}
-	return n
+	return event
 }

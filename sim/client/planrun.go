@@ -62,11 +62,11 @@ func (c *Client) sendNextPlanned() {
 }
 
 // Travels applies the plan to a client's call, or records the call in the plan.
-func (c *Client) Travels(e *Call, msg proto.Message, group string) {
+func (c *Client) Travels(call *Call, msg proto.Message, group string) {
 	r := c.Run
 	if c.followsPlan() {
 		if event := c.Told; event != nil {
-			e.applyPlan(event)
+			call.applyPlan(event)
 			if state, err := strconv.ParseUint(event.Value(plan.RestName), 16, 64); err == nil {
 				*c.Chance = *prng.At(state)
 			}
@@ -77,28 +77,28 @@ func (c *Client) Travels(e *Call, msg proto.Message, group string) {
 	if r.Notes == nil || !c.plannable && c.Part == "" {
 		return
 	}
-	n := e.planEvent(strconv.Itoa(c.ID), msg)
+	event := call.planEvent(strconv.Itoa(c.ID), msg)
 	if group != "" {
-		n.Choose("group", group)
+		event.Choose("group", group)
 	}
 	if _, put := msg.(*pb.PutRequest); put && c.firstAttempt && r.OnPut != nil {
-		n.Choose("echo", plan.Yes) // other clients may read the key back
+		event.Choose("echo", plan.Yes) // other clients may read the key back
 	}
 	if _, streamed := msg.(workload.Streamed); streamed {
 		// The RNG state decides each chunk's latency.
-		n.Choose(plan.RestName, strconv.FormatUint(c.Chance.State(), 16))
+		event.Choose(plan.RestName, strconv.FormatUint(c.Chance.State(), 16))
 	}
-	r.makeRevisionRelative(n)
+	r.makeRevisionRelative(event)
 	if c.plannable {
-		r.Notes.Note(n)
+		r.Notes.Note(event)
 		return
 	}
 	if q, is := msg.(*pb.LeaseGrantRequest); is && r.isSession(c) {
 		q = proto.CloneOf(q)
-		n.Request, r.grants[c.Op] = q, q
-		n.Choose(heldChoice, plan.Yes)
+		event.Request, r.grants[c.Op] = q, q
+		event.Choose(heldChoice, plan.Yes)
 	}
-	r.Notes.InPlaceOf(c.Part, n)
+	r.Notes.InPlaceOf(c.Part, event)
 }
 
 // isSession reports whether a client belongs to a session.
@@ -111,15 +111,15 @@ func (cl *Clients) isSession(c *Client) bool {
 const behindChoice = "behind"
 
 // makeRevisionRelative replaces an event's revision with behindChoice.
-func (cl *Clients) makeRevisionRelative(n *plan.Event) {
-	m := proto.Clone(n.Request)
+func (cl *Clients) makeRevisionRelative(event *plan.Event) {
+	m := proto.Clone(event.Request)
 	field := revisionField(m)
 	if field == nil || m.ProtoReflect().Get(field).Int() <= 0 {
 		return
 	}
-	n.Choose(behindChoice, strconv.FormatInt(cl.NewestTold()-m.ProtoReflect().Get(field).Int(), 10))
+	event.Choose(behindChoice, strconv.FormatInt(cl.NewestTold()-m.ProtoReflect().Get(field).Int(), 10))
 	m.ProtoReflect().Clear(field)
-	n.Request = As(n.Request, m)
+	event.Request = As(event.Request, m)
 }
 
 // resolveRequest returns an event's request, with an absolute revision.

@@ -126,40 +126,40 @@ func (s *watchStream) recordInPlan(r *pb.WatchRequest) {
 	if notes == nil || s.watcher.Run.Quiet {
 		return
 	}
-	at := slices.Index(s.watcher.Run.streams, s)
-	if at < 0 {
-		at = len(s.watcher.Run.streams)
+	streamIndex := slices.Index(s.watcher.Run.streams, s)
+	if streamIndex < 0 {
+		streamIndex = len(s.watcher.Run.streams)
 		s.watcher.Run.streams = append(s.watcher.Run.streams, s)
 	}
-	n := &plan.Event{At: s.watcher.Run.World.Now(), What: plan.ClientEvent}
-	n.Choose("who", "w"+strconv.Itoa(at))
-	n.Choose("at", s.To.Name)
-	n.Choose(plan.RestName, strconv.FormatUint(s.watcher.Chance.State(), 16))
+	event := &plan.Event{At: s.watcher.Run.World.Now(), What: plan.ClientEvent}
+	event.Choose("who", "w"+strconv.Itoa(streamIndex))
+	event.Choose("at", s.To.Name)
+	event.Choose(plan.RestName, strconv.FormatUint(s.watcher.Chance.State(), 16))
 	setName := func(rec *watches.Record) {
 		if i := slices.Index(s.Records, rec); i >= 0 {
-			n.Choose(watchChoice, strconv.Itoa(i))
+			event.Choose(watchChoice, strconv.Itoa(i))
 		}
 	}
 	switch {
 	case r.GetCreateRequest() != nil:
-		n.Request = proto.CloneOf(r.GetCreateRequest())
+		event.Request = proto.CloneOf(r.GetCreateRequest())
 		setName(s.Records[len(s.Records)-1])
 		// used on the stream's first line
-		n.Choose(openedChoice, strconv.FormatUint(s.initialRNG[0], 16))
-		n.Choose(packsChoice, strconv.FormatUint(s.initialRNG[1], 16))
+		event.Choose(openedChoice, strconv.FormatUint(s.initialRNG[0], 16))
+		event.Choose(packsChoice, strconv.FormatUint(s.initialRNG[1], 16))
 	case r.GetCancelRequest() != nil:
 		id := r.GetCancelRequest().GetWatchId()
-		n.Request = proto.CloneOf(r.GetCancelRequest())
+		event.Request = proto.CloneOf(r.GetCancelRequest())
 		if rec := s.byID[id]; rec != nil {
 			setName(rec)
 		} else {
 			setName(s.findByRequestedID(id))
 		}
 	default:
-		n.Request = &pb.WatchProgressRequest{}
+		event.Request = &pb.WatchProgressRequest{}
 	}
-	s.watcher.Run.makeRevisionRelative(n)
-	notes.InPlaceOf("watchers", n)
+	s.watcher.Run.makeRevisionRelative(event)
+	notes.InPlaceOf("watchers", event)
 }
 
 // findByRequestedID returns the watch that was requested with id, or nil.

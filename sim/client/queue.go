@@ -45,12 +45,12 @@ func (s *Session) AwaitLock(rec *locks.Record, timeout time.Duration, done func(
 	r := s.Run
 	s.logAcquire(rec)
 	q := &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}
-	s.waitInQueue(rec, timeout, q, func(p Reply) {
-		if resp, ok := p.Value.(*v3lockpb.LockResponse); ok {
+	s.waitInQueue(rec, timeout, q, func(reply Reply) {
+		if resp, ok := reply.Value.(*v3lockpb.LockResponse); ok {
 			r.Counts.Locked++
 			s.recordAcquired(rec, resp.GetKey())
 		} else {
-			s.recordFailure(rec, p, "mutex: session is expired")
+			s.recordFailure(rec, reply, "mutex: session is expired")
 		}
 		done()
 	})
@@ -62,10 +62,10 @@ func (s *Session) AwaitElection(rec *locks.Record, value []byte, timeout time.Du
 	campaign.Value = value
 	s.logAcquire(rec)
 	q := &v3electionpb.CampaignRequest{Name: rec.Name, Lease: rec.Lease.ID, Value: value}
-	s.waitInQueue(rec, timeout, q, func(p Reply) {
-		resp, ok := p.Value.(*v3electionpb.CampaignResponse)
+	s.waitInQueue(rec, timeout, q, func(reply Reply) {
+		resp, ok := reply.Value.(*v3electionpb.CampaignResponse)
 		if !ok {
-			s.recordFailure(rec, p, "election: not leader")
+			s.recordFailure(rec, reply, "election: not leader")
 			done(nil)
 			return
 		}
@@ -85,13 +85,13 @@ func (s *Session) logAcquire(rec *locks.Record) {
 // waitInQueue makes a call that waits for other clients. If it is cancelled, the member must delete
 // its queue key.
 func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.Message, done func(Reply)) {
-	e := s.Calls.Prepare(timeout, q, done)
-	e.waitsForClients = true
-	e.onCancel = func() {
-		s.logf(rec.Lease, "stops waiting for %s, requested at %s, and %s sees the cancellation", rec.Name, linearizability.Clock(rec.Call), e.To.Name)
+	call := s.Calls.Prepare(timeout, q, done)
+	call.waitsForClients = true
+	call.onCancel = func() {
+		s.logf(rec.Lease, "stops waiting for %s, requested at %s, and %s sees the cancellation", rec.Name, linearizability.Clock(rec.Call), call.To.Name)
 	}
-	e.Planned(q)
-	e.SetOut()
+	call.Planned(q)
+	call.SetOut()
 }
 
 func (s *Session) recordAcquired(rec *locks.Record, key []byte) {
@@ -113,9 +113,9 @@ func (s *Session) recordFailure(rec *locks.Record, reply Reply, goneText string)
 func (s *Session) Unlock(key []byte, done func(answered bool)) {
 	s.logf(s.Lease, "unlocks %s", key)
 	q := &v3lockpb.UnlockRequest{Key: key}
-	s.Calls.Invoke(2*time.Second, q, func(p Reply) {
-		if !s.retryIfOverloaded(p, func() { s.Unlock(key, done) }) {
-			done(Is[*v3lockpb.UnlockResponse](p.Value))
+	s.Calls.Invoke(2*time.Second, q, func(reply Reply) {
+		if !s.retryIfOverloaded(reply, func() { s.Unlock(key, done) }) {
+			done(Is[*v3lockpb.UnlockResponse](reply.Value))
 		}
 	})
 }
@@ -142,11 +142,11 @@ func (s *Session) Proclaim(key *v3electionpb.LeaderKey, value []byte, done func(
 	rec.Key, rec.Revision, rec.Value = key.GetKey(), key.GetRev(), value
 	s.logf(s.Lease, "proclaims %s with %s of revision %d", rec.Value, rec.Key, rec.Revision)
 	q := &v3electionpb.ProclaimRequest{Leader: key, Value: value}
-	s.Calls.Invoke(4*time.Second, q, func(p Reply) {
-		refused := Says(p.Value, "election: not leader")
-		s.logf(s.Lease, "receives the result of proclaiming %s: %v", rec.Value, OutcomeText(p))
+	s.Calls.Invoke(4*time.Second, q, func(reply Reply) {
+		refused := Says(reply.Value, "election: not leader")
+		s.logf(s.Lease, "receives the result of proclaiming %s: %v", rec.Value, OutcomeText(reply))
 		switch {
-		case Is[*v3electionpb.ProclaimResponse](p.Value):
+		case Is[*v3electionpb.ProclaimResponse](reply.Value):
 			rec.Outcome, rec.Return = linearizability.Answered, s.Run.Stamp()
 		case refused:
 			rec.Outcome, rec.Return = linearizability.Refused, s.Run.Stamp()
@@ -162,11 +162,11 @@ func (s *Session) Resign(key *v3electionpb.LeaderKey, done func(answered bool)) 
 	rec.Key, rec.Revision = key.GetKey(), key.GetRev()
 	s.logf(s.Lease, "resigns %s of revision %d", rec.Key, rec.Revision)
 	q := &v3electionpb.ResignRequest{Leader: key}
-	s.Calls.Invoke(4*time.Second, q, func(p Reply) {
-		if Is[*v3electionpb.ResignResponse](p.Value) {
+	s.Calls.Invoke(4*time.Second, q, func(reply Reply) {
+		if Is[*v3electionpb.ResignResponse](reply.Value) {
 			rec.Outcome, rec.Return = linearizability.Answered, s.Run.Stamp()
 		}
-		if s.retryIfOverloaded(p, func() { s.Resign(key, done) }) {
+		if s.retryIfOverloaded(reply, func() { s.Resign(key, done) }) {
 			return
 		}
 		done(rec.Outcome == linearizability.Answered)

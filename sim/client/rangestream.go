@@ -14,8 +14,8 @@ import (
 
 // readInChunks reads a KV.RangeStream chunk by chunk, while other clients write and compact. It
 // merges the chunks into a, which must equal a Range of the state at the stream's start.
-func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
-	run, l, merged := c.Run, e.Link, &pb.RangeResponse{}
+func (c *Client) readInChunks(rpc *Call, r workload.Streamed, a *Answer) {
+	run, l, merged := c.Run, rpc.Link, &pb.RangeResponse{}
 	// pinned is the request with the revision that is read. The history records it if the stream
 	// fails, as no header has then carried the revision.
 	var pinned *pb.RangeRequest
@@ -30,7 +30,7 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 		}
 	}
 	l.onResponse = func(m proto.Message) {
-		run.status.checkResponse(e.To, m.(*pb.RangeStreamResponse).GetRangeResponse(), 0, callStart{term: currentTerm})
+		run.status.checkResponse(rpc.To, m.(*pb.RangeStreamResponse).GetRangeResponse(), 0, callStart{term: currentTerm})
 	}
 	l.Sent = func(m proto.Message) {
 		chunk := m.(*pb.RangeStreamResponse).GetRangeResponse()
@@ -40,7 +40,7 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 		if merged.GetHeader() != nil || merged.GetCount() != 0 || merged.GetMore() {
 			run.Fail(&cluster.Failure{Promise: "chunks of one range", Story: "a chunk that is not the last has a header or a count"})
 		}
-		e.sendMessage(m)
+		rpc.sendMessage(m)
 		proto.Merge(merged, chunk)
 		if chunk.GetHeader() == nil {
 			run.Counts.Chunks++
@@ -50,12 +50,12 @@ func (c *Client) readInChunks(e *Call, r workload.Streamed, a *Answer) {
 	l.Finished = func(err error) {
 		a.Response = merged
 		if err != nil && pinned != nil {
-			*a = Answer{Certain: true, index: appliedIndex(e.To.Process.Member), request: pinned}
+			*a = Answer{Certain: true, index: appliedIndex(rpc.To.Process.Member), request: pinned}
 			// Permissions were checked at the stream's start, and may have changed since.
-			if on, revision := authState(e.To.Process); on {
+			if on, revision := authState(rpc.To.Process); on {
 				a.caller = &model.Caller{User: RootUser, Revision: revision}
 			}
-			if run.checkValueError(e.To, err) || isMemoryError(err) {
+			if run.checkValueError(rpc.To, err) || isMemoryError(err) {
 				a.index = 0 // independent of the state
 			}
 		}

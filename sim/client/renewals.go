@@ -19,23 +19,23 @@ type renewalStream struct {
 }
 
 // sendRenewal sends a renewal on the client's stream, and opens one if needed.
-func (t *http2Transport) sendRenewal(p *http2Call) {
-	at := slices.IndexFunc(t.renewals, func(r *renewalStream) bool {
-		return r.owner == p.conn && r.conn.to == p.To && !r.sendClosed && !r.clientClosed && !r.conn.client.Closes()
+func (t *http2Transport) sendRenewal(renewal *http2Call) {
+	i := slices.IndexFunc(t.renewals, func(r *renewalStream) bool {
+		return r.owner == renewal.conn && r.conn.to == renewal.To && !r.sendClosed && !r.clientClosed && !r.conn.client.Closes()
 	})
 	var r *renewalStream
-	if at >= 0 {
-		r = t.renewals[at]
+	if i >= 0 {
+		r = t.renewals[i]
 	} else {
-		r = &renewalStream{http2Stream: t.openStream(p.conn, p.To, &rpcRequest{path: p.request.path, credential: p.request.credential}), owner: p.conn}
+		r = &renewalStream{http2Stream: t.openStream(renewal.conn, renewal.To, &rpcRequest{path: renewal.request.path, credential: renewal.request.credential}), owner: renewal.conn}
 		r.onClosed = r.failPending
 		t.renewals = append(t.renewals, r)
 	}
-	p.stream = r.http2Stream
-	p.renewals = r
-	p.runIfAbandoned = true // a member executes every renewal that arrives
-	r.pending = append(r.pending, p)
-	r.sendRequest(encode(p.request.message), p.Arrive)
+	renewal.stream = r.http2Stream
+	renewal.renewals = r
+	renewal.runIfAbandoned = true // a member executes every renewal that arrives
+	r.pending = append(r.pending, renewal)
+	r.sendRequest(encode(renewal.request.message), renewal.Arrive)
 }
 
 // handleRequest passes a request to the stream's call, in a turn. The first one starts the call.
@@ -51,18 +51,18 @@ func (r *renewalStream) handleRequest(process *cluster.Process, caller call.Call
 }
 
 // respond sends the member's reply to a renewal, in a turn. An error ends the stream.
-func (r *renewalStream) respond(p *http2Call) {
-	if err := p.reply.err(); err != nil {
-		r.finish(err, func() { r.handleResponse(p) })
+func (r *renewalStream) respond(renewal *http2Call) {
+	if err := renewal.reply.err(); err != nil {
+		r.finish(err, func() { r.handleResponse(renewal) })
 	} else {
-		r.sendResponse(func() { r.handleResponse(p) })
+		r.sendResponse(func() { r.handleResponse(renewal) })
 	}
 }
 
 // handleResponse delivers a reply to the client, which may then half-close an idle stream.
-func (r *renewalStream) handleResponse(p *http2Call) {
-	r.pending = slices.DeleteFunc(r.pending, func(o *http2Call) bool { return o == p })
-	p.End(*p.reply)
+func (r *renewalStream) handleResponse(renewal *http2Call) {
+	r.pending = slices.DeleteFunc(r.pending, func(o *http2Call) bool { return o == renewal })
+	renewal.End(*renewal.reply)
 	if len(r.pending) == 0 && !r.clientClosed && r.conn.rng.Permille(100) {
 		r.sendClosed = true
 		r.closeSend()
@@ -80,8 +80,8 @@ func (r *renewalStream) failPending() {
 }
 
 // abandonCall drops a renewal that has timed out, and may cancel the whole stream.
-func (r *renewalStream) abandonCall(p *http2Call) {
-	r.pending = slices.DeleteFunc(r.pending, func(o *http2Call) bool { return o == p })
+func (r *renewalStream) abandonCall(renewal *http2Call) {
+	r.pending = slices.DeleteFunc(r.pending, func(o *http2Call) bool { return o == renewal })
 	if r.conn.rng.Permille(300) {
 		r.quit()
 	}

@@ -56,17 +56,17 @@ var (
 // largePinned is serve.Config.LargePinned. It is shorter than some clients' stalls.
 const largePinned = 2 * time.Second
 
-func newCallRuntime(r *Clients, process *cluster.Process) *callRuntime {
+func newCallRuntime(cl *Clients, process *cluster.Process) *callRuntime {
 	s := process.Seat
-	rt := &callRuntime{clients: r, Member: process.Member, process: process, links: make(map[*serve.Call]*Link),
+	rt := &callRuntime{clients: cl, Member: process.Member, process: process, links: make(map[*serve.Call]*Link),
 		rng: s.Cluster.World.Stream(fmt.Sprintf("carrier %s %d", s.Name, s.Starts))}
 	rt.initBudget()
 	rt.api = frontend.NewServer(serve.Config{
 		Budget: rt.budget.Budget,
-		Gate:   r.newGate(), Member: rt, Host: rt, Places: 1 + s.Cluster.Setup.Rough.MorePlaces,
+		Gate:   cl.newGate(), Member: rt, Host: rt, Places: 1 + s.Cluster.Setup.Rough.MorePlaces,
 		ElectionTimeout: s.Cluster.Setup.ElectionTimeout(), LargePinned: largePinned,
 		ProgressInterval: func() time.Duration { return rt.running.watches.progressInterval() },
-		WatchHandled:     func(w *watch.Stream, r *pb.WatchRequest) { rt.running.watches.onHandled(w, r) },
+		WatchHandled:     func(w *watch.Stream, cl *pb.WatchRequest) { rt.running.watches.onHandled(w, cl) },
 		WatchStepped: func(w *watch.Stream, out []watch.Response, more bool) {
 			rt.running.watches.onStepped(w, out, more)
 		},
@@ -211,8 +211,8 @@ func (rt *callRuntime) runImmediate() bool {
 
 func (rt *callRuntime) runIfScheduled(l *Link) {
 	if l.scheduled {
-		at := slices.Index(rt.runnable, l)
-		l.scheduled, rt.runnable = false, slices.Delete(rt.runnable, at, at+1)
+		i := slices.Index(rt.runnable, l)
+		l.scheduled, rt.runnable = false, slices.Delete(rt.runnable, i, i+1)
 		rt.run(l, l.front.Call.Run)
 	}
 }
@@ -269,8 +269,8 @@ func (rt *callRuntime) interleave(l *Link) {
 func (rt *callRuntime) Close() {
 	rt.closing = true
 	rt.EndTurn() // its last turn may still be open
-	for _, q := range rt.unanswered() {
-		rt.fail(q.link, PromiseAnswered, "%s has no result, and the member has stopped", q.name)
+	for _, wait := range rt.unanswered() {
+		rt.fail(wait.link, PromiseAnswered, "%s has no result, and the member has stopped", wait.name)
 	}
 	for _, l := range rt.activeCalls() {
 		l.wake()

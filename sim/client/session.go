@@ -124,16 +124,16 @@ func (s *Session) renew(generation int, rec *leases.Record) {
 
 // RenewOnce sends one renewal, and calls done with its outcome.
 func (s *Session) RenewOnce(rec *leases.Record, done func(act *leases.Answer)) {
-	at := len(rec.Renewals)
+	index := len(rec.Renewals)
 	requestedAt := s.Run.Now()
 	rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{
 		Asked: requestedAt, Until: requestedAt + int64(UnknownFor), Outcome: linearizability.Unknown}})
 	timeout := s.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
 	r := &pb.LeaseKeepAliveRequest{ID: rec.ID}
-	s.Calls.Invoke(timeout, r, func(p Reply) {
-		resp, _ := p.Value.(*pb.LeaseKeepAliveResponse)
-		act := &rec.Renewals[at]
-		s.Renewed(rec, act, p, resp)
+	s.Calls.Invoke(timeout, r, func(reply Reply) {
+		resp, _ := reply.Value.(*pb.LeaseKeepAliveResponse)
+		act := &rec.Renewals[index]
+		s.Renewed(rec, act, reply, resp)
 		done(act)
 	})
 }
@@ -177,15 +177,15 @@ func (s *Session) Look() {
 // LookAt calls LeaseTimeToLive for a lease, optionally with its keys.
 func (s *Session) LookAt(rec *leases.Record, keys bool) {
 	requestedAt, called := s.Run.Now(), s.Run.Stamp()
-	s.Calls.Invoke(4*time.Second, &pb.LeaseTimeToLiveRequest{ID: rec.ID, Keys: keys}, func(p Reply) {
-		resp, ok := p.Value.(*pb.LeaseTimeToLiveResponse)
+	s.Calls.Invoke(4*time.Second, &pb.LeaseTimeToLiveRequest{ID: rec.ID, Keys: keys}, func(reply Reply) {
+		resp, ok := reply.Value.(*pb.LeaseTimeToLiveResponse)
 		if !ok {
 			return
 		}
 		a := leases.Answer{Act: leases.Act{Asked: requestedAt, Until: s.Run.Now(), Outcome: linearizability.Answered}, TTL: resp.GetGrantedTTL(), Remaining: resp.GetTTL(),
 			WithKeys: keys, Call: called, Return: s.Run.Stamp(), Revision: resp.GetHeader().GetRevision()}
-		for _, rt := range resp.GetKeys() {
-			a.Keys = append(a.Keys, string(rt))
+		for _, key := range resp.GetKeys() {
+			a.Keys = append(a.Keys, string(key))
 		}
 		if resp.GetTTL() < 0 {
 			a.Outcome = linearizability.Refused
@@ -205,10 +205,10 @@ func (s *Session) Abandon() {
 func (s *Session) Revoke(done func()) {
 	s.Abandon()
 	rec := s.Lease
-	at := len(rec.Revokes)
+	index := len(rec.Revokes)
 	rec.Revokes = append(rec.Revokes, leases.Act{Asked: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown})
 	s.Ask("", &pb.LeaseRevokeRequest{ID: rec.ID}, func(op int, ok bool) {
-		act, o := &rec.Revokes[at], &s.Run.History[op]
+		act, o := &rec.Revokes[index], &s.Run.History[op]
 		switch {
 		case ok:
 			act.Until = s.Run.Now()
@@ -224,8 +224,8 @@ func (s *Session) Revoke(done func()) {
 }
 
 // drawLeaseTTL draws a TTL in seconds.
-func drawLeaseTTL(c *setup.Setup, s randSource) int64 {
-	if c.LongLeases {
+func drawLeaseTTL(config *setup.Setup, s randSource) int64 {
+	if config.LongLeases {
 		return s.Between(25, 40)
 	}
 	if s.Permille(250) {
@@ -252,8 +252,8 @@ func (cl *Clients) LeaseIDs() (ids []int64) {
 // List calls LeaseLeases, and records the response.
 func (s *Session) List() {
 	r, called := s.Run, s.Run.Stamp()
-	s.Calls.Invoke(4*time.Second, &pb.LeaseLeasesRequest{}, func(p Reply) {
-		resp, ok := p.Value.(*pb.LeaseLeasesResponse)
+	s.Calls.Invoke(4*time.Second, &pb.LeaseLeasesRequest{}, func(reply Reply) {
+		resp, ok := reply.Value.(*pb.LeaseLeasesResponse)
 		if !ok {
 			return
 		}

@@ -40,18 +40,18 @@ func (c *Calm) extendTimeout(now int64, d time.Duration) time.Duration {
 }
 
 // recordReply records a call's latency and outcome.
-func (c *Calm) recordReply(e *Call, reply Reply, now int64) {
-	if !c.On || e.startedAt < c.From || e.waitsForClients || e.Hasty {
+func (c *Calm) recordReply(call *Call, reply Reply, now int64) {
+	if !c.On || call.startedAt < c.From || call.waitsForClients || call.Hasty {
 		return
 	}
-	w := requests.Wait{What: fmt.Sprintf("a call of client %d at %s", e.conn.ID, e.To.Name), Asked: e.startedAt, Ended: now, Came: reply.Got || reply.Refused}
+	w := requests.Wait{What: fmt.Sprintf("a call of client %d at %s", call.conn.ID, call.To.Name), Asked: call.startedAt, Ended: now, Came: reply.Got || reply.Refused}
 	switch v := reply.Value.(type) {
 	case error:
 		w.Refuse = v
 	case Answer:
 		w.Refuse = v.Err
 	}
-	if verdict.StalledDisk.If(&e.conn.Run.Counts, reply.diskStalled && w.Refuse != nil) {
+	if verdict.StalledDisk.If(&call.conn.Run.Counts, reply.diskStalled && w.Refuse != nil) {
 		// even a healthy disk can be that slow; the member then refuses reads early, so that
 		// clients fail over
 		w.Refuse = nil

@@ -57,15 +57,15 @@ func waitBound(need call.Need) (name string, timeouts int) {
 func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
 	name, timeouts := waitBound(need)
 	verdict.UnboundedWait.If(&rt.clients.Counts, name != "" && timeouts == 0)
-	c := &rt.clients.Setup
-	q := &pendingWait{link: l, name: name, startedAt: rt.runTime,
-		timeout: time.Duration(timeouts) * max(c.RequestTimeout(), 2*c.ElectionTimeout())}
+	config := &rt.clients.Setup
+	wait := &pendingWait{link: l, name: name, startedAt: rt.runTime,
+		timeout: time.Duration(timeouts) * max(config.RequestTimeout(), 2*config.ElectionTimeout())}
 	l.pendingWaits++
 	if name != "" {
-		rt.waits = append(rt.waits, q)
+		rt.waits = append(rt.waits, wait)
 	}
 	return func() {
-		q.answered = true
+		wait.answered = true
 		l.pendingWaits--
 		if l.pendingWaits == 0 && l.waiting && !l.scheduled && !l.finished && rt.running == nil {
 			rt.fail(l, PromiseAnswered, "the member has delivered its result, but the call was not woken")
@@ -84,16 +84,16 @@ func (rt *callRuntime) checkPendingWaits() {
 	}
 	rt.nextCheck = rt.runTime + tick
 	rt.checkBudget()
-	for _, q := range rt.unanswered() {
+	for _, wait := range rt.unanswered() {
 		// The extra second allows for ticks and a slow clock.
-		if waited := rt.runTime - q.startedAt; q.timeout > 0 && waited > q.timeout+time.Second {
-			rt.fail(q.link, PromiseAnswered, "%s has no result after the member has run for %v",
-				q.name, waited.Round(time.Millisecond))
+		if waited := rt.runTime - wait.startedAt; wait.timeout > 0 && waited > wait.timeout+time.Second {
+			rt.fail(wait.link, PromiseAnswered, "%s has no result after the member has run for %v",
+				wait.name, waited.Round(time.Millisecond))
 		}
 	}
 }
 
 func (t *waitTracker) unanswered() []*pendingWait {
-	t.waits = slices.DeleteFunc(t.waits, func(q *pendingWait) bool { return q.answered })
+	t.waits = slices.DeleteFunc(t.waits, func(wait *pendingWait) bool { return wait.answered })
 	return t.waits
 }

@@ -111,17 +111,17 @@ func (c *Cluster) syncSeats(members []statemachine.MemberInfo) {
 	c.Members = members
 	for _, s := range c.Seats {
 		id := uint64(s.Peer.ID)
-		at := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == id })
+		i := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == id })
 		// The first entries add the initial members one by one.
 		wasMember := s.Joins != nil || len(members) >= c.Setup.Members || c.Rosters.RemovedBy(id) != 0
-		if at < 0 && !s.Removed && wasMember {
+		if i < 0 && !s.Removed && wasMember {
 			s.Removed = true
 			c.Counts.Removed++
 			c.Story.Say("%s is removed", s.Name)
 			s.scheduleDial()
 			notify(c.On.Removed, s)
 		}
-		s.Learner = at >= 0 && members[at].Learner
+		s.Learner = i >= 0 && members[i].Learner
 	}
 	for _, m := range members {
 		if !slices.ContainsFunc(c.Seats, func(s *Seat) bool { return uint64(s.Peer.ID) == m.ID }) {

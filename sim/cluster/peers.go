@@ -54,15 +54,15 @@ func (a *startAttempt) Inquire(url string) (cluster uint64, members []*pb.Member
 	return a.seat.Cluster.Setup.Node.ClusterID, v.PBMembers(), nil
 }
 
-func (a *startAttempt) AskToBeReplaced(url string, _ uint64, old port.MemberID, w boot.Wish) (string,
+func (a *startAttempt) AskToBeReplaced(url string, _ uint64, old port.MemberID, replacement boot.Wish) (string,
 	error) {
 	c, o := a.seat.Cluster, a.processAt(url)
 	if o == nil || c.World.Now() > a.deadline || a.seat.pendingStart != a {
 		return "", errNoResponse
 	}
-	a.seat.repairURLs = append(a.seat.repairURLs, w.URLs...) // any of its requests may take effect
+	a.seat.repairURLs = append(a.seat.repairURLs, replacement.URLs...) // any of its requests may take effect
 	a.checkNeedsRepair(old)
-	request := w.Replacement(old, c.Setup.Limits.StrictReconfig)
+	request := replacement.Replacement(old, c.Setup.Limits.StrictReconfig)
 	result, done := errNoResponse, false
 	finish := func(err error) {
 		if !done {

@@ -130,8 +130,8 @@ func (s *Seat) beginStart(mayCrash bool, flags boot.Flags, damage error) {
 	}
 	notify(c.On.Starting, s) // which may call StartSoon
 	s.StartPlanned, s.RefusalsAtStart = false, s.Refusals()
-	b := &startAttempt{seat: s, mayCrash: mayCrash, damage: damage, deadline: c.World.Now() + startTimeout}
-	b.Start = boot.Start{Flags: flags, Machine: s.Host.Tree(), Others: b, Logger: s.Logger(),
+	attempt := &startAttempt{seat: s, mayCrash: mayCrash, damage: damage, deadline: c.World.Now() + startTimeout}
+	attempt.Start = boot.Start{Flags: flags, Machine: s.Host.Tree(), Others: attempt, Logger: s.Logger(),
 		OpenDir:  func() (*datadir.Dir, error) { return s.OpenDir(false) },
 		CloseDir: func() error { return nil }}
 	crashAt := -1
@@ -144,21 +144,21 @@ func (s *Seat) beginStart(mayCrash bool, flags boot.Flags, damage error) {
 	var err error
 	alive := false
 	next, stop := iter.Pull(func(yield func(struct{}) bool) {
-		b.yield = yield
-		alive = s.Host.BurnFuse(crashAt, func() { identity, err = b.Begin(damage) })
+		attempt.yield = yield
+		alive = s.Host.BurnFuse(crashAt, func() { identity, err = attempt.Begin(damage) })
 	})
-	s.pendingStart = b
-	b.stop = stop
-	b.resume = func() {
-		if s.pendingStart != b {
+	s.pendingStart = attempt
+	attempt.stop = stop
+	attempt.resume = func() {
+		if s.pendingStart != attempt {
 			return
 		}
 		if _, waiting := next(); !waiting {
 			s.pendingStart = nil
-			b.handleIdentity(identity, alive, err)
+			attempt.handleIdentity(identity, alive, err)
 		}
 	}
-	b.resume()
+	attempt.resume()
 }
 
 // claimAddress reports whether a member may start. One address is one machine, so a removed member
@@ -186,12 +186,12 @@ func (s *Seat) claimAddress() bool {
 
 // abortStart stops a start that is waiting for peers, and reports whether there was one.
 func (s *Seat) abortStart() bool {
-	b := s.pendingStart
+	attempt := s.pendingStart
 	s.pendingStart = nil
-	if b != nil {
-		b.stop()
+	if attempt != nil {
+		attempt.stop()
 	}
-	return b != nil
+	return attempt != nil
 }
 
 // Close stops the coroutines of pending starts.

@@ -148,16 +148,16 @@ func (c *Client) OpenStream(path string, fields []hpack.HeaderField) uint32 {
 
 // Say sends a message on a streaming call. It does nothing if the call has ended.
 func (c *Client) Say(id uint32, message []byte) {
-	if at := c.find(id); at >= 0 {
-		c.streams[at].queueMessage(message)
+	if i := c.find(id); i >= 0 {
+		c.streams[i].queueMessage(message)
 		c.flushData()
 	}
 }
 
 // SaidAll half-closes a stream.
 func (c *Client) SaidAll(id uint32) {
-	if at := c.find(id); at >= 0 {
-		c.streams[at].sendOpen = false
+	if i := c.find(id); i >= 0 {
+		c.streams[i].sendOpen = false
 		c.flushData()
 	}
 }
@@ -189,8 +189,8 @@ func (c *Client) startStream(path string, fields []hpack.HeaderField) *stream {
 
 // GiveUp cancels a call with RST_STREAM.
 func (c *Client) GiveUp(id uint32) {
-	if at := c.find(id); at >= 0 {
-		c.streams = slices.Delete(c.streams, at, at+1)
+	if i := c.find(id); i >= 0 {
+		c.streams = slices.Delete(c.streams, i, i+1)
 		c.resets[id] = true
 		c.out = appendUint32Frame(c.out, frameRSTStream, id, codeCancel)
 	}
@@ -270,8 +270,8 @@ func (c *Client) handleFrame(h frameHeader, p []byte, answers []Answer) ([]Answe
 		return c.handleGoAway(p, answers)
 	case frameWindowUpdate:
 		n := int(binary.BigEndian.Uint32(p))
-		if at := c.find(h.stream); at >= 0 {
-			c.streams[at].sendWindow += n
+		if i := c.find(h.stream); i >= 0 {
+			c.streams[i].sendWindow += n
 		} else if h.stream == 0 {
 			c.sendWindow += n
 		}
@@ -321,18 +321,18 @@ func (c *Client) handleGoAway(p []byte, answers []Answer) ([]Answer, error) {
 }
 
 func (c *Client) handleReset(id, code uint32, answers []Answer) []Answer {
-	at := c.find(id)
-	if at < 0 {
+	i := c.find(id)
+	if i < 0 {
 		return answers // the call has finished or was cancelled
 	}
-	c.streams = slices.Delete(c.streams, at, at+1)
+	c.streams = slices.Delete(c.streams, i, i+1)
 	return append(answers, Answer{Stream: id, Refused: code == codeRefused, Reset: code != codeRefused})
 }
 
 // lookupStream returns the stream of a response frame, or nil if it was abandoned.
 func (c *Client) lookupStream(id uint32) (*stream, error) {
-	if at := c.find(id); at >= 0 {
-		return c.streams[at], nil
+	if i := c.find(id); i >= 0 {
+		return c.streams[i], nil
 	}
 	if !c.resets[id] {
 		return nil, fmt.Errorf("unexpected response on stream %d", id)

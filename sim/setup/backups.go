@@ -21,12 +21,12 @@ func (se *Setup) pickBackups() {
 	if s.Permille(800) {
 		se.Node.BackupKeep = s.Duration(time.Second, time.Minute)
 	}
-	b, l := &limitScaler{seed: se.Seed, scaleRate: 750}, &se.Node.Limits
-	scale(b, "ship interval", &l.ShipInterval, 300*time.Millisecond, 5*time.Second)
-	scale(b, "survey interval", &l.SurveyInterval, 2*time.Second, time.Minute)
-	scale(b, "base interval", &l.BaseInterval, 8*time.Second, 2*time.Minute)
+	scaler, l := &limitScaler{seed: se.Seed, scaleRate: 750}, &se.Node.Limits
+	scale(scaler, "ship interval", &l.ShipInterval, 300*time.Millisecond, 5*time.Second)
+	scale(scaler, "survey interval", &l.SurveyInterval, 2*time.Second, time.Minute)
+	scale(scaler, "base interval", &l.BaseInterval, 8*time.Second, 2*time.Minute)
 	l.BaseAfterBytes = []int64{0, 1, 16 << 10}[s.Intn(3)]
-	se.Scaled = append(se.Scaled, b.descriptions...)
+	se.Scaled = append(se.Scaled, scaler.descriptions...)
 }
 
 // ShipInterval returns the minimum time between log uploads, with the default applied.

@@ -26,20 +26,20 @@ type limitScaler struct {
 // pickMemberLimits draws the members' internal limits. Nearly half of the runs keep production's.
 func (se *Setup) pickMemberLimits() {
 	rng := prng.New(se.Seed, "bounds")
-	b := &limitScaler{seed: se.Seed, scaleRate: []int{0, 100, 400, 1000}[rng.Weighted([]int{9, 5, 4, 2})]}
-	if b.scaleRate == 0 {
+	scaler := &limitScaler{seed: se.Seed, scaleRate: []int{0, 100, 400, 1000}[rng.Weighted([]int{9, 5, 4, 2})]}
+	if scaler.scaleRate == 0 {
 		return
 	}
-	b.productionRate = 100
-	se.scaleQueues(b)
-	se.scaleSteps(b)
-	se.scaleFiles(b)
-	se.scaleWatches(b)
-	defer func() { se.Scaled = b.descriptions }()
+	scaler.productionRate = 100
+	se.scaleQueues(scaler)
+	se.scaleSteps(scaler)
+	se.scaleFiles(scaler)
+	se.scaleWatches(scaler)
+	defer func() { se.Scaled = scaler.descriptions }()
 	if se.Lag.Rounds == 0 {
 		// The lag scenario has its own limits, and a deadline for catching up.
-		se.scaleReplication(b)
-		se.useProductionLimits(b)
+		se.scaleReplication(scaler)
+		se.useProductionLimits(scaler)
 	}
 }
 
@@ -84,68 +84,68 @@ func (se *Setup) pickHistoryMemory() {
 }
 
 // scaleQueues draws the sizes of queues and batches.
-func (se *Setup) scaleQueues(b *limitScaler) {
+func (se *Setup) scaleQueues(scaler *limitScaler) {
 	n, l := &se.Node, &se.Node.Limits
-	scale(b, "pending requests", &n.MaxPendingRequests, 1, 20000)
-	scale(b, "pending bytes", &n.MaxPendingBytes, 1, 256<<20)
-	scale(b, "pending lease asks", &n.MaxPendingLeaseAsks, 1, 1<<20)
-	scale(b, "batch requests", &n.MaxBatchRequests, 1, 1024)
-	scale(b, "batch bytes", &n.MaxBatchBytes, 1, 1<<20)
-	scale(b, "batches under way", &l.BatchesUnderWay, 1, 512)
-	scale(b, "proposed bytes", &l.ProposedBytes, 1, 8<<20)
-	scale(b, "read rounds", &l.ReadRounds, 1, 8)
-	scale(b, "read retry", &l.ReadRetryTicks, 2, 5) // a response may take longer than one tick
-	scale(b, "lease messages", &l.LeaseMessages, 1, 64)
-	scale(b, "lease asks in a message", &l.LeaseAsksPerMessage, 1, 1024)
-	scale(b, "lease span", &l.LeaseSpan, 1, 256)
+	scale(scaler, "pending requests", &n.MaxPendingRequests, 1, 20000)
+	scale(scaler, "pending bytes", &n.MaxPendingBytes, 1, 256<<20)
+	scale(scaler, "pending lease asks", &n.MaxPendingLeaseAsks, 1, 1<<20)
+	scale(scaler, "batch requests", &n.MaxBatchRequests, 1, 1024)
+	scale(scaler, "batch bytes", &n.MaxBatchBytes, 1, 1<<20)
+	scale(scaler, "batches under way", &l.BatchesUnderWay, 1, 512)
+	scale(scaler, "proposed bytes", &l.ProposedBytes, 1, 8<<20)
+	scale(scaler, "read rounds", &l.ReadRounds, 1, 8)
+	scale(scaler, "read retry", &l.ReadRetryTicks, 2, 5) // a response may take longer than one tick
+	scale(scaler, "lease messages", &l.LeaseMessages, 1, 64)
+	scale(scaler, "lease asks in a message", &l.LeaseAsksPerMessage, 1, 1024)
+	scale(scaler, "lease span", &l.LeaseSpan, 1, 256)
 }
 
 // scaleSteps draws the step sizes of incremental work.
-func (se *Setup) scaleSteps(b *limitScaler) {
+func (se *Setup) scaleSteps(scaler *limitScaler) {
 	l := &se.Node.Limits
-	scale(b, "apply bytes", &l.ApplyBytes, 1, 16<<20)
-	scale(b, "expiries", &l.ExpiriesPerTick, 1, 512)
-	scale(b, "checkpoints in a tick", &l.CheckpointsPerTick, 1, 5000)
-	scale(b, "checkpoints in a request", &l.CheckpointsPerRequest, 1, 1000)
-	scale(b, "compaction", &l.CompactEvents, 1, 2000)
+	scale(scaler, "apply bytes", &l.ApplyBytes, 1, 16<<20)
+	scale(scaler, "expiries", &l.ExpiriesPerTick, 1, 512)
+	scale(scaler, "checkpoints in a tick", &l.CheckpointsPerTick, 1, 5000)
+	scale(scaler, "checkpoints in a request", &l.CheckpointsPerRequest, 1, 1000)
+	scale(scaler, "compaction", &l.CompactEvents, 1, 2000)
 	// a longer pause allows more interleavings
-	scale(b, "compaction pause", &l.CompactPause, time.Millisecond, 20*time.Millisecond)
-	scale(b, "removal", &l.RemovalTicks, 1, 10)
-	scale(b, "attach", &l.AttachEvents, 1, 4096)
+	scale(scaler, "compaction pause", &l.CompactPause, time.Millisecond, 20*time.Millisecond)
+	scale(scaler, "removal", &l.RemovalTicks, 1, 10)
+	scale(scaler, "attach", &l.AttachEvents, 1, 4096)
 }
 
 // scaleFiles draws the sizes and intervals of file I/O.
-func (se *Setup) scaleFiles(b *limitScaler) {
+func (se *Setup) scaleFiles(scaler *limitScaler) {
 	l := &se.Node.Limits
-	scale(b, "log read", &l.LogReadBytes, 1, 1<<20)
-	scale(b, "log scan", &l.LogScanBytes, 512, 64<<10)
+	scale(scaler, "log read", &l.LogReadBytes, 1, 1<<20)
+	scale(scaler, "log scan", &l.LogScanBytes, 512, 64<<10)
 	l.LogScanBytes -= l.LogScanBytes % 8
-	scale(b, "reach sync", &l.ReachSyncWithin, 10*time.Millisecond, time.Second)
-	scale(b, "settle", &l.SettleAfter, 20*time.Millisecond, 500*time.Millisecond)
-	scale(b, "mend", &l.MendBytes, 2<<10, 256<<10)
-	scale(b, "cold read", &l.ColdReadBytes, 1, 1<<10)
-	scale(b, "scrub", &l.ScrubBytes, 512, 256<<10)
-	scale(b, "scrub pause", &l.ScrubPause, time.Millisecond, 100*time.Millisecond)
-	scale(b, "snapshot fill", &l.SnapshotFillBytes, 1, 16<<10)
-	scale(b, "snapshot block", &l.SnapshotBlockBytes, 64, 256<<10)
-	scale(b, "snapshot sync", &l.SnapshotSyncBytes, 1<<10, 16<<20)
+	scale(scaler, "reach sync", &l.ReachSyncWithin, 10*time.Millisecond, time.Second)
+	scale(scaler, "settle", &l.SettleAfter, 20*time.Millisecond, 500*time.Millisecond)
+	scale(scaler, "mend", &l.MendBytes, 2<<10, 256<<10)
+	scale(scaler, "cold read", &l.ColdReadBytes, 1, 1<<10)
+	scale(scaler, "scrub", &l.ScrubBytes, 512, 256<<10)
+	scale(scaler, "scrub pause", &l.ScrubPause, time.Millisecond, 100*time.Millisecond)
+	scale(scaler, "snapshot fill", &l.SnapshotFillBytes, 1, 16<<10)
+	scale(scaler, "snapshot block", &l.SnapshotBlockBytes, 64, 256<<10)
+	scale(scaler, "snapshot sync", &l.SnapshotSyncBytes, 1<<10, 16<<20)
 }
 
 // scaleReplication draws the limits on how fast a follower catches up.
-func (se *Setup) scaleReplication(b *limitScaler) {
+func (se *Setup) scaleReplication(scaler *limitScaler) {
 	l := &se.Node.Limits
-	scale(b, "append bytes", &l.AppendBytes, 1, 1<<20)
-	scale(b, "appends under way", &l.AppendsUnderWay, 1, 512)
-	scale(b, "append bytes under way", &l.AppendsUnderWayBytes, 1, 32<<20)
+	scale(scaler, "append bytes", &l.AppendBytes, 1, 1<<20)
+	scale(scaler, "appends under way", &l.AppendsUnderWay, 1, 512)
+	scale(scaler, "append bytes under way", &l.AppendsUnderWayBytes, 1, 32<<20)
 	if inflight := l.AppendsUnderWayBytes; inflight > 0 {
 		l.AppendBytes = min(cmp.Or(l.AppendBytes, 1<<20), inflight)
 	}
-	scale(b, "run ahead", &l.RunAheadBytes, 1, 32<<10)
-	scale(b, "swamped", &l.SwampedBytes, 1, 4<<10)
-	scale(b, "read back", &l.ReadBackChunks, 1, 16)
-	scale(b, "read ahead", &l.ReadAheadChunks, 1, 64)
-	scale(b, "chunks under way", &l.ChunksUnderWay, 1, 16)
-	scale(b, "chunk retry", &l.ChunkRetryTicks, 2, 5)
+	scale(scaler, "run ahead", &l.RunAheadBytes, 1, 32<<10)
+	scale(scaler, "swamped", &l.SwampedBytes, 1, 4<<10)
+	scale(scaler, "read back", &l.ReadBackChunks, 1, 16)
+	scale(scaler, "read ahead", &l.ReadAheadChunks, 1, 64)
+	scale(scaler, "chunks under way", &l.ChunksUnderWay, 1, 16)
+	scale(scaler, "chunk retry", &l.ChunkRetryTicks, 2, 5)
 }
 
 // resetPipelineLimits restores production's limits on work in flight. With slow disks and no
@@ -173,25 +173,25 @@ func (se *Setup) resetPipelineLimits() {
 }
 
 // useProductionLimits may set the limits that pickNode keeps small to production's values.
-func (se *Setup) useProductionLimits(b *limitScaler) {
+func (se *Setup) useProductionLimits(scaler *limitScaler) {
 	n := &se.Node
-	useProduction(b, "tick", &n.TickInterval, 100*time.Millisecond)
-	useProduction(b, "election", &n.ElectionTicks, 10)
-	useProduction(b, "request timeout", &n.RequestTimeout, 0)
-	useProduction(b, "checkpoint interval", &n.LeaseCheckpointInterval, 5*time.Minute)
-	useProduction(b, "snapshot bytes", &n.SnapshotBytes, 0)
-	useProduction(b, "retained bytes", &n.RetainBytes, 0)
-	useProduction(b, "chunk", &n.ChunkBytes, 0)
+	useProduction(scaler, "tick", &n.TickInterval, 100*time.Millisecond)
+	useProduction(scaler, "election", &n.ElectionTicks, 10)
+	useProduction(scaler, "request timeout", &n.RequestTimeout, 0)
+	useProduction(scaler, "checkpoint interval", &n.LeaseCheckpointInterval, 5*time.Minute)
+	useProduction(scaler, "snapshot bytes", &n.SnapshotBytes, 0)
+	useProduction(scaler, "retained bytes", &n.RetainBytes, 0)
+	useProduction(scaler, "chunk", &n.ChunkBytes, 0)
 	// A start reads the whole last segment, which at 64 MiB would dominate the run. A run does not
 	// fill 1 MiB either.
-	useProduction(b, "segment", &n.SegmentBytes, 1<<20)
+	useProduction(scaler, "segment", &n.SegmentBytes, 1<<20)
 }
 
 // scale may draw a limit in [lo, hi]: often lo itself, and otherwise log-uniformly. In many runs it
 // leaves the limit at zero, which selects production's value.
-func scale[T int | time.Duration](b *limitScaler, name string, limit *T, lo, hi T) {
-	s := prng.New(b.seed, "bound "+name)
-	if !s.Permille(b.scaleRate) {
+func scale[T int | time.Duration](scaler *limitScaler, name string, limit *T, lo, hi T) {
+	s := prng.New(scaler.seed, "bound "+name)
+	if !s.Permille(scaler.scaleRate) {
 		return
 	}
 	*limit = lo
@@ -199,14 +199,14 @@ func scale[T int | time.Duration](b *limitScaler, name string, limit *T, lo, hi 
 		low := int64(lo) << s.Intn(bits.Len64(uint64(hi/lo)))
 		*limit = T(min(s.Between(low, 2*low-1), int64(hi)))
 	}
-	b.descriptions = append(b.descriptions, fmt.Sprintf("%s %v", name, *limit))
+	scaler.descriptions = append(scaler.descriptions, fmt.Sprintf("%s %v", name, *limit))
 }
 
 // useProduction gives a limit production's value in some runs.
-func useProduction[T int | int64 | time.Duration](b *limitScaler, name string, limit *T, production T) {
-	if prng.New(b.seed, "large "+name).Permille(b.productionRate) {
+func useProduction[T int | int64 | time.Duration](scaler *limitScaler, name string, limit *T, production T) {
+	if prng.New(scaler.seed, "large "+name).Permille(scaler.productionRate) {
 		*limit = production
-		b.descriptions = append(b.descriptions, name+" as in production")
+		scaler.descriptions = append(scaler.descriptions, name+" as in production")
 	}
 }
 
@@ -217,13 +217,13 @@ type WatchBounds struct {
 	Large   bool
 }
 
-func (se *Setup) scaleWatches(b *limitScaler) {
+func (se *Setup) scaleWatches(scaler *limitScaler) {
 	w := &se.Watches
-	w.Large = prng.New(b.seed, "large packs").Permille(b.productionRate)
-	scale(b, "watch seek", &w.Options.Seek.EventsMin, 1, 64)
-	scale(b, "watch versions", &w.Options.Seek.VersionsMax, 1, 4096)
-	scale(b, "watch walk", &w.Options.WalkPerLook, 1, 32)
-	scale(b, "shared events", &w.Options.SharedBytes, 1, 64<<10)
+	w.Large = prng.New(scaler.seed, "large packs").Permille(scaler.productionRate)
+	scale(scaler, "watch seek", &w.Options.Seek.EventsMin, 1, 64)
+	scale(scaler, "watch versions", &w.Options.Seek.VersionsMax, 1, 4096)
+	scale(scaler, "watch walk", &w.Options.WalkPerLook, 1, 32)
+	scale(scaler, "shared events", &w.Options.SharedBytes, 1, 64<<10)
 }
 
 // Draw draws the options of a watch stream.

@@ -56,26 +56,26 @@ type Rates map[string]time.Duration
 // pickRates draws the fault rates that have their own streams, for the kinds whose Always field
 // equals always.
 func (se *Setup) pickRates(faults []Rate, always bool) {
-	for _, k := range faults {
-		if k.Seeds == 0 || k.Early || k.Always != always {
+	for _, rate := range faults {
+		if rate.Seeds == 0 || rate.Early || rate.Always != always {
 			continue
 		}
-		name := k.Stream
+		name := rate.Stream
 		if name == "" {
-			name = k.Name
+			name = rate.Name
 		}
-		if s := prng.New(se.Seed, name); s.Permille(k.Seeds) {
-			se.Faults[k.Name] = s.Duration(k.Every.Least, k.Every.Most)
+		if s := prng.New(se.Seed, name); s.Permille(rate.Seeds) {
+			se.Faults[rate.Name] = s.Duration(rate.Every.Least, rate.Every.Most)
 		}
 	}
 }
 
 // pickEarlyRates draws the rates of the Early kinds from the main stream.
 func (se *Setup) pickEarlyRates(faults []Rate, s *prng.Source) {
-	for _, k := range faults {
-		if k.Early {
-			if d := s.Duration(k.Every.Least, k.Every.Most); s.Permille(k.Seeds) {
-				se.Faults[k.Name] = d
+	for _, rate := range faults {
+		if rate.Early {
+			if d := s.Duration(rate.Every.Least, rate.Every.Most); s.Permille(rate.Seeds) {
+				se.Faults[rate.Name] = d
 			}
 		}
 	}
@@ -83,10 +83,10 @@ func (se *Setup) pickEarlyRates(faults []Rate, s *prng.Source) {
 
 // optionalFaults returns the kinds of faults that swarm testing may disable.
 func (se *Setup) optionalFaults(faults []Rate) (all []feature) {
-	for _, k := range faults {
-		if !k.Always {
-			disable := func() { delete(se.Faults, k.Name) }
-			all = append(all, feature{name: k.Name, enabled: se.Faults[k.Name] > 0, disable: disable})
+	for _, rate := range faults {
+		if !rate.Always {
+			disable := func() { delete(se.Faults, rate.Name) }
+			all = append(all, feature{name: rate.Name, enabled: se.Faults[rate.Name] > 0, disable: disable})
 		}
 	}
 	return all

@@ -20,10 +20,10 @@ func (se *Setup) pickRequestLimits() {
 		// the workload's largest requests are then within the limits
 		se.Limits = call.DefaultLimits()
 	}
-	b := &limitScaler{seed: se.Seed, scaleRate: 500}
-	scale(b, "stream keys", &se.Limits.StreamKeys, 1, 10)
-	scale(b, "stream bytes", &se.Limits.StreamBytes, 1, 1536<<10)
-	scale(b, "snapshot bytes", &se.Limits.SnapshotBytes, 2<<10, 32<<10)
+	scaler := &limitScaler{seed: se.Seed, scaleRate: 500}
+	scale(scaler, "stream keys", &se.Limits.StreamKeys, 1, 10)
+	scale(scaler, "stream bytes", &se.Limits.StreamBytes, 1, 1536<<10)
+	scale(scaler, "snapshot bytes", &se.Limits.SnapshotBytes, 2<<10, 32<<10)
 	se.pickQuota()
 }
 

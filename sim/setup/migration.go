@@ -12,10 +12,10 @@ func (se *Setup) pickMigration() {
 	if !se.Moves {
 		return
 	}
-	b, l := &limitScaler{seed: se.Seed, scaleRate: 750}, &se.Node.Limits
-	scale(b, "follow interval", &l.FollowInterval, 100*time.Millisecond, time.Second)
-	scale(b, "follow bytes", &l.FollowBytes, 1, 2<<10)
-	scale(b, "follow compare", &se.Node.FollowCompare, time.Second, 20*time.Second)
-	scale(b, "follow backlog", &l.FollowBacklog, 20, 300)
-	se.Scaled = append(se.Scaled, b.descriptions...)
+	scaler, l := &limitScaler{seed: se.Seed, scaleRate: 750}, &se.Node.Limits
+	scale(scaler, "follow interval", &l.FollowInterval, 100*time.Millisecond, time.Second)
+	scale(scaler, "follow bytes", &l.FollowBytes, 1, 2<<10)
+	scale(scaler, "follow compare", &se.Node.FollowCompare, time.Second, 20*time.Second)
+	scale(scaler, "follow backlog", &l.FollowBacklog, 20, 300)
+	se.Scaled = append(se.Scaled, scaler.descriptions...)
 }

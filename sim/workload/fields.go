@@ -193,9 +193,9 @@ func (d distribution) lengths() []valueKind {
 }
 
 func (d distribution) kindsOf(measure func(protoreflect.Value) int64) (all []valueKind) {
-	for _, p := range d {
-		all = append(all, valueKind{p.name, func(g *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
-			lo, hi := p.bounds(g)
+	for _, b := range d {
+		all = append(all, valueKind{b.name, func(g *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
+			lo, hi := b.bounds(g)
 			got := measure(m.Get(f))
 			return lo <= got && got <= hi
 		}})
@@ -204,23 +204,23 @@ func (d distribution) kindsOf(measure func(protoreflect.Value) int64) (all []val
 }
 
 // keySpec returns the spec of a key field.
-func keySpec(f keyForms) (h fieldSpec) {
+func keySpec(f keyForms) (spec fieldSpec) {
 	for _, form := range f {
-		h.kinds = append(h.kinds, valueKind{form.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
+		spec.kinds = append(spec.kinds, valueKind{form.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
 			return form.matches(m.Get(f).Bytes(), nil)
 		}})
 	}
-	return h
+	return spec
 }
 
 // rangeSpec returns the spec of a range_end field, whose range starts at the message's key.
-func rangeSpec(f keyForms) (h fieldSpec) {
+func rangeSpec(f keyForms) (spec fieldSpec) {
 	for _, form := range f {
-		h.kinds = append(h.kinds, valueKind{form.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
+		spec.kinds = append(spec.kinds, valueKind{form.name, func(_ *Generator, m protoreflect.Message, f protoreflect.FieldDescriptor) bool {
 			return form.matches(m.Get(m.Descriptor().Fields().ByName("key")).Bytes(), m.Get(f).Bytes())
 		}})
 	}
-	return h
+	return spec
 }
 
 var boolKinds = []valueKind{

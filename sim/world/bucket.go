@@ -99,12 +99,12 @@ func (b *Bucket) update(name string, content []byte) error {
 
 // Set stores an object immediately, or removes it if content is nil.
 func (b *Bucket) Set(name string, content []byte) {
-	at, exists := slices.BinarySearch(b.names, name)
+	i, exists := slices.BinarySearch(b.names, name)
 	switch {
 	case exists && content == nil:
-		b.names = slices.Delete(b.names, at, at+1)
+		b.names = slices.Delete(b.names, i, i+1)
 	case !exists && content != nil:
-		b.names = slices.Insert(b.names, at, name)
+		b.names = slices.Insert(b.names, i, name)
 	}
 	b.objects[name] = content
 	if b.Changed != nil && exists == (content == nil) {

@@ -91,8 +91,8 @@ func (d *Disk) Defects() (all []Defect) {
 // Mend repairs the defects for which fn returns true.
 func (d *Disk) Mend(fn func(Defect) bool) {
 	for i := range d.names {
-		n := d.names[i].ino
-		n.defects = slices.DeleteFunc(n.defects, func(f defect) bool { return fn(Defect{d.names[i].name, f.off, f.size}) })
+		ino := d.names[i].ino
+		ino.defects = slices.DeleteFunc(ino.defects, func(f defect) bool { return fn(Defect{d.names[i].name, f.off, f.size}) })
 	}
 }
 
@@ -171,27 +171,27 @@ func (in *inode) clearDefects(p []byte, off int64) {
 // write puts p into the page cache. After a misdirected write, reads return the old data at off,
 // and p at the target sector.
 func (h *handle) write(p []byte, off int64) {
-	n, a := h.ino, h.disk.misdirect
-	if a == nil || len(p) == 0 || !strings.HasPrefix(h.name, a.prefix) {
-		n.write(p, off)
+	ino, misdirect := h.ino, h.disk.misdirect
+	if misdirect == nil || len(p) == 0 || !strings.HasPrefix(h.name, misdirect.prefix) {
+		ino.write(p, off)
 		return
 	}
 	h.disk.misdirect = nil
 	h.disk.host.w.Counts.Misdirected++
 	before := make([]byte, len(p))
 	for i := range before {
-		if at := off + int64(i); at < int64(len(n.data)) {
-			before[i] = n.visibleByte(at)
+		if pos := off + int64(i); pos < int64(len(ino.data)) {
+			before[i] = ino.visibleByte(pos)
 		}
 	}
-	n.write(p, off)
-	n.addCorruption(off, before)
-	sectors := (int64(len(n.data)) - int64(len(p))) / sectorBytes
-	if a.targetSector < 0 || sectors <= 0 {
+	ino.write(p, off)
+	ino.addCorruption(off, before)
+	sectors := (int64(len(ino.data)) - int64(len(p))) / sectorBytes
+	if misdirect.targetSector < 0 || sectors <= 0 {
 		return
 	}
 	// otherwise it is not misdirected
-	if targetSector := a.targetSector % sectors * sectorBytes; targetSector != off {
-		n.addCorruption(targetSector, slices.Clone(p))
+	if targetSector := misdirect.targetSector % sectors * sectorBytes; targetSector != off {
+		ino.addCorruption(targetSector, slices.Clone(p))
 	}
 }

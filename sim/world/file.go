@@ -218,9 +218,9 @@ func (in *inode) saveOld(from, to int64) int {
 	if bytes.Equal(before, emptySector[:len(before)]) {
 		return allZero
 	}
-	at := len(in.old)
+	offset := len(in.old)
 	in.old = append(append(in.old, before...), emptySector[len(before):to-from]...)
-	return at
+	return offset
 }
 
 // undoWrite reverts a write in data, which is the file's content or a copy.

@@ -50,27 +50,27 @@ func (in *inode) ensureOwned() {
 
 func (i *Image) copy(borrow bool) *Image {
 	copies := make(map[*inode]*inode) // never iterated
-	dup := func(n *inode) *inode {
-		if n == nil {
+	dup := func(ino *inode) *inode {
+		if ino == nil {
 			return nil
 		}
-		if copies[n] == nil {
-			c := *n
+		if copies[ino] == nil {
+			c := *ino
 			c.borrowed = true
 			if !borrow {
 				c.ensureOwned()
 			}
-			c.unwritten = slices.Clone(n.unwritten)
-			c.undo = append([]preimage(nil), n.undo...)
-			c.old = append([]byte(nil), n.old...)
-			c.sizes = append([]int64(nil), n.sizes...)
-			c.defects = append([]defect(nil), n.defects...)
+			c.unwritten = slices.Clone(ino.unwritten)
+			c.undo = append([]preimage(nil), ino.undo...)
+			c.old = append([]byte(nil), ino.old...)
+			c.sizes = append([]int64(nil), ino.sizes...)
+			c.defects = append([]defect(nil), ino.defects...)
 			for i := range c.defects {
 				c.defects[i].corrupt = bytes.Clone(c.defects[i].corrupt)
 			}
-			copies[n] = &c
+			copies[ino] = &c
 		}
-		return copies[n]
+		return copies[ino]
 	}
 	c := &Image{}
 	for _, e := range i.names {

@@ -268,7 +268,7 @@ func (d *Door) Send(to port.MemberID, class port.Class, payload []byte) {
 	if conn != nil {
 		e.conn = uint32(conn.number)
 	}
-	lost, repeated := n.rng.Permille(l.weather.Loss), n.rng.Permille(l.weather.Repeat)
+	lost, duplicated := n.rng.Permille(l.weather.Loss), n.rng.Permille(l.weather.Repeat)
 	if n.strays.permille > 0 {
 		n.maybeSendStray(e)
 	}
@@ -282,7 +282,7 @@ func (d *Door) Send(to port.MemberID, class port.Class, payload []byte) {
 		n.lastArrival = at
 		h.w.schedule(at, e)
 	}
-	if repeated {
+	if duplicated {
 		h.w.Counts.Repeated++
 		h.w.schedule(h.w.now+int64(n.rng.Duration(l.weather.DelayLeast, l.weather.DelayTail)), e)
 	}

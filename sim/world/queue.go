@@ -60,18 +60,18 @@ func (q *queue) push(at int64, e event) {
 		q.pool = append(q.pool, e)
 	}
 	q.seq++
-	p := heapItem{uint64(at), q.seq, slot}
-	q.heap = append(q.heap, p)
+	item := heapItem{uint64(at), q.seq, slot}
+	q.heap = append(q.heap, item)
 	i := len(q.heap) - 1
 	for i > 0 {
 		parent := (i - 1) / 4
-		if !p.before(&q.heap[parent]) {
+		if !item.before(&q.heap[parent]) {
 			break
 		}
 		q.heap[i] = q.heap[parent]
 		i = parent
 	}
-	q.heap[i] = p
+	q.heap[i] = item
 }
 
 // next returns the time of the first event.
@@ -86,10 +86,10 @@ func (q *queue) next() (at int64, ok bool) {
 func (q *queue) pop() event {
 	slot := q.heap[0].slot
 	last := len(q.heap) - 1
-	p := q.heap[last]
+	item := q.heap[last]
 	q.heap = q.heap[:last]
 	if last > 0 {
-		q.siftDown(p)
+		q.siftDown(item)
 	}
 	e := q.pool[slot]
 	q.pool[slot] = event{}
@@ -114,7 +114,7 @@ func (q *queue) delayTimers(h *Host, d int64) {
 }
 
 // siftDown replaces the root with p, and restores the heap order.
-func (q *queue) siftDown(p heapItem) {
+func (q *queue) siftDown(item heapItem) {
 	heap, i := q.heap, 0
 	for first := 1; first < len(heap); first = 4*i + 1 {
 		smallest := first
@@ -129,10 +129,10 @@ func (q *queue) siftDown(p heapItem) {
 				}
 			}
 		}
-		if !heap[smallest].before(&p) {
+		if !heap[smallest].before(&item) {
 			break
 		}
 		heap[i], i = heap[smallest], smallest
 	}
-	heap[i] = p
+	heap[i] = item
 }

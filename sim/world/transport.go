@@ -34,11 +34,11 @@ type remotePeer struct {
 }
 
 func (w *Ways) newTransport(h *Host) *transport {
-	s := &transport{ways: w, host: h, epoch: h.epoch}
-	s.self = links.Self{ID: port.MemberID(h.id), Cluster: w.clusterID}
-	s.peers = links.NewPeers(s.self)
-	s.lobby.Size = maxPendingHandshakes
-	return s
+	t := &transport{ways: w, host: h, epoch: h.epoch}
+	t.self = links.Self{ID: port.MemberID(h.id), Cluster: w.clusterID}
+	t.peers = links.NewPeers(t.self)
+	t.lobby.Size = maxPendingHandshakes
+	return t
 }
 
 func (t *transport) running() bool { return t.host.up && t.host.epoch == t.epoch }
@@ -352,11 +352,11 @@ func (t *transport) handleGreetingResponse(a *dialAttempt, g links.Greeting) {
 
 // Crowd opens count connections to the host, one per interval, that never send a handshake.
 func (h *Host) Crowd(count int, interval time.Duration) {
-	if s := h.transport; s != nil && count > 0 && s.running() {
+	if t := h.transport; t != nil && count > 0 && t.running() {
 		n := &links.Newcomer[*connection]{Host: "a stranger"}
-		if s.enterLobby(n) == 0 {
-			s.after(dialTimeout, func() { s.lobby.Leave(n) })
+		if t.enterLobby(n) == 0 {
+			t.after(dialTimeout, func() { t.lobby.Leave(n) })
 		}
-		s.after(interval, func() { h.Crowd(count-1, interval) })
+		t.after(interval, func() { h.Crowd(count-1, interval) })
 	}
 }

@@ -41,8 +41,8 @@ func (t *Tree) subtree(path string) []string {
 }
 
 func (t *Tree) isDir(path string) bool {
-	i := t.nodes[path]
-	return i.dir && (!i.implied || len(i.disk.names) > 0) || path == filepath.Dir(path)
+	node := t.nodes[path]
+	return node.dir && (!node.implied || len(node.disk.names) > 0) || path == filepath.Dir(path)
 }
 
 // diskOf returns the disk that holds a file, or nil.
@@ -84,8 +84,8 @@ func (t *Tree) List(dir string) (all []datadir.Entry, err error) {
 }
 
 func (t *Tree) Exists(path string) bool {
-	i, exists := t.nodes[path]
-	return exists && !i.dir || t.isDir(path) || t.diskOf(path) != nil
+	node, exists := t.nodes[path]
+	return exists && !node.dir || t.isDir(path) || t.diskOf(path) != nil
 }
 
 func (t *Tree) Size(path string) (int64, error) {
@@ -94,11 +94,11 @@ func (t *Tree) Size(path string) (int64, error) {
 }
 
 func (t *Tree) Read(path string) (string, error) {
-	i, exists := t.nodes[path]
-	if !exists || i.dir {
+	node, exists := t.nodes[path]
+	if !exists || node.dir {
 		return "", notExistError("read", path)
 	}
-	return i.text, nil
+	return node.text, nil
 }
 
 func (t *Tree) Write(path, text string) error {
@@ -193,13 +193,13 @@ func (t *Tree) Disk(dir string) port.Disk { return t.disk(dir) }
 func (t *Tree) Unreadable(err error) bool { return errors.Is(err, ErrUnreadable) }
 
 func (t *Tree) disk(dir string) *Disk {
-	i, exists := t.nodes[dir]
-	if i.disk == nil {
+	node, exists := t.nodes[dir]
+	if node.disk == nil {
 		name := fmt.Sprintf("%s (%d)", filepath.ToSlash(dir), len(t.host.disks))
-		i = treeNode{dir: true, implied: !exists, disk: t.host.Disk(name)}
-		t.nodes[dir] = i
+		node = treeNode{dir: true, implied: !exists, disk: t.host.Disk(name)}
+		t.nodes[dir] = node
 	}
-	return i.disk
+	return node.disk
 }
 
 // Mount moves a directory's files to the disk on, and that disk's files to the directory's former
@@ -212,14 +212,14 @@ func (t *Tree) Mount(dir string, on *Disk) (undo func()) {
 			other.pending}
 		on.setImage(b)
 		other.setImage(a)
-		for path, i := range t.nodes { // in any order
-			switch i.disk {
+		for path, node := range t.nodes { // in any order
+			switch node.disk {
 			case on:
-				i.disk = other
+				node.disk = other
 			case other:
-				i.disk = on
+				node.disk = on
 			}
-			t.nodes[path] = i
+			t.nodes[path] = node
 		}
 	}
 	swap()
@@ -230,13 +230,13 @@ func (t *Tree) Mount(dir string, on *Disk) (undo func()) {
 func (t *Tree) Copy(from *Tree, dir, to string) {
 	_ = t.MakeDir(filepath.Dir(to)) // on failure, the copy is unreachable
 	for _, p := range from.subtree(dir) {
-		i, at := from.nodes[p], to+strings.TrimPrefix(p, dir)
-		if i.disk != nil {
-			image := i.disk.Image()
-			i.disk = t.disk(at)
-			i.disk.Restore(image)
+		node, target := from.nodes[p], to+strings.TrimPrefix(p, dir)
+		if node.disk != nil {
+			image := node.disk.Image()
+			node.disk = t.disk(target)
+			node.disk.Restore(image)
 		}
-		t.nodes[at] = i
+		t.nodes[target] = node
 	}
 }
 

@@ -145,12 +145,12 @@ func (w *Ways) connect(from, to *transport) *connection {
 // closeEnd closes one end of a connection. Data that it has sent still arrives. With keepReading,
 // it reads until the other end closes too.
 func (w *Ways) closeEnd(c *connection, i int, keepReading bool) {
-	s, o := &c.ends[i], &c.ends[1-i]
-	s.writeClosed = true
+	local, remote := &c.ends[i], &c.ends[1-i]
+	local.writeClosed = true
 	if !keepReading {
-		s.readClosed = true
+		local.readClosed = true
 	}
-	w.net.w.After(w.drawCloseLatency(s.transport.host, o.transport.host), Connecting, func() { w.handleRemoteClose(c, 1-i) })
+	w.net.w.After(w.drawCloseLatency(local.transport.host, remote.transport.host), Connecting, func() { w.handleRemoteClose(c, 1-i) })
 }
 
 // handleRemoteClose terminates end i after the other end has closed. Across a partition, the
@@ -163,19 +163,19 @@ func (w *Ways) handleRemoteClose(c *connection, i int) {
 
 // terminate closes end i in both directions. The other end notices later.
 func (w *Ways) terminate(c *connection, i int) {
-	s := &c.ends[i]
-	if s.readClosed {
+	end := &c.ends[i]
+	if end.readClosed {
 		return
 	}
-	s.writeClosed = true
-	s.readClosed = true
+	end.writeClosed = true
+	end.readClosed = true
 	switch {
-	case s.peer != nil:
-		s.transport.after(0, func() { s.transport.handleConnClosed(s.peer, c) })
+	case end.peer != nil:
+		end.transport.after(0, func() { end.transport.handleConnClosed(end.peer, c) })
 	case i == 0:
-		s.transport.after(0, func() { s.transport.handleDialFailure(c.attempt, links.Cut) })
+		end.transport.after(0, func() { end.transport.handleDialFailure(c.attempt, links.Cut) })
 	}
-	delay := w.drawCloseLatency(s.transport.host, c.ends[1-i].transport.host)
+	delay := w.drawCloseLatency(end.transport.host, c.ends[1-i].transport.host)
 	w.net.w.After(delay, Connecting, func() { w.handleRemoteClose(c, 1-i) })
 }
 

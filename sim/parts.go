@@ -13,8 +13,9 @@ import (
 	"github.com/detcd/detcd/sim/shadow"
 )
 
-// Part is an optional element of a run, besides its members, mix clients and faults. A plan names
-// its parts. Most parts draw whether they take place.
+// Part is an optional element of a run: a kind of actor, a scenario or a check. Members, the
+// Setup.Clients clients and random faults are not parts. Most parts draw whether they take place.
+// Stored plans refer to parts by Name, so the names must not change.
 type Part struct {
 	Name string
 	Kind PartKind

@@ -33,9 +33,10 @@ func (t *Totals) NeverStruck() (never []string) {
 
 // Totals sums the results of many runs.
 type Totals struct {
-	Runs, Failed                                                         uint64
-	WithCrashes, WithPartitions, WithTornWrites, WithInstalled, WithFull uint64 // runs that had any
-	// runs with membership changes
+	Runs, Failed uint64
+	// These count the runs with crashes, partitions, torn writes, installed snapshots, full disks.
+	WithCrashes, WithPartitions, WithTornWrites, WithInstalled, WithFull uint64
+	// WithChanges counts the runs with membership changes.
 	WithChanges      uint64
 	Events, Ops      uint64
 	SimulatedSeconds uint64

@@ -197,7 +197,7 @@ func (r *run) runPhases() {
 	r.runParts(migrations)
 }
 
-// busyRate is the rate of acknowledged writes during faults from which a run counts as busy.
+// busyRate is the minimum number of acknowledged writes per second in a busy run's fault phase.
 const busyRate = 50
 
 // injectFaults runs the fault phase, which ends with the workload.

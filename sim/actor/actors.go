@@ -20,7 +20,7 @@ type Actors struct {
 	hasQuotaOperator bool
 	// repeatRNG draws when operators repeat a request; nil: never.
 	repeatRNG *prng.Source
-	// OperatorOnCall lets the operator clear alarms while the other clients are quiet.
+	// OperatorOnCall lets the quota operator clear alarms while the other clients are quiet.
 	OperatorOnCall bool
 }
 
@@ -30,7 +30,8 @@ func New(c *client.Clients) *Actors {
 	return &Actors{Clients: c}
 }
 
-// Kind is a kind of actor, which a plan enables by name. Most Add functions draw whether to add it.
+// Kind is a kind of actor. Each is an optional part of a run (sim.Part), which a plan enables by
+// Name. Most Add functions draw whether to add the actor.
 type Kind struct {
 	Name string
 	Add  func(*Actors)
@@ -38,11 +39,14 @@ type Kind struct {
 	Silent bool
 }
 
-// Names of the parts with state that their requests do not capture. CalmClients are added by
-// JoinCalm.
+// Plan names that other packages need. ExecutionerPart is waiterRevoker, TurnoverPart is
+// membershipOperator, and CalmClients are the clients of JoinCalm. The shrinker treats them
+// specially, as they have state that their requests do not capture.
 const ExecutionerPart, TurnoverPart, CalmClients = "executioner", "turnover", "clients in calm"
 
-// Kinds lists the clients besides those of the mix. Append new ones at the end.
+// Kinds lists the actors. They run beside the Setup.Clients clients, which send random requests
+// from a workload.Mix. Stored plans contain the names, which therefore must not change. Append new
+// kinds at the end, as the order decides client ids and random streams.
 var Kinds = []Kind{
 	{Name: "watchers", Add: (*Actors).AddWatchers},
 	{Name: "holders", Add: addLeaseHolders},
@@ -102,7 +106,9 @@ func FollowPlan(a *Actors) {
 	})
 }
 
-// JoinCalm adds clients of each kind for the steady-state phase.
+// JoinCalm repeats the fault phase's main activities in the steady-state phase, where their
+// responses have deadlines. It reactivates the watchers, and adds clients for keys, leases, locks
+// and elections.
 func JoinCalm(a *Actors) {
 	if !a.Plan.Has(CalmClients) {
 		return

@@ -23,7 +23,7 @@ type bulkRenewer struct {
 	held   []*leases.Record
 }
 
-// maybeAddBulkRenewer adds one to some runs. JoinCalm calls it again.
+// maybeAddBulkRenewer adds one to some runs. JoinCalm adds a second to the same runs.
 func maybeAddBulkRenewer(a *Actors) {
 	if a.Plan.Has("crowd") && prng.New(a.Setup.Seed, "crowds").Permille(250) {
 		addBulkRenewer(a)

@@ -70,7 +70,7 @@ func (d *downgrader) send(r *pb.DowngradeRequest, done func()) {
 // checkReply checks a reply, and updates the expected state.
 func (d *downgrader) checkReply(r *pb.DowngradeRequest, reply client.Reply) {
 	err, failed := reply.Value.(error)
-	// it has not yet applied its promotion
+	// A voter that has not yet applied its own promotion refuses the request as a learner.
 	if reply.Refused || failed && errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) {
 		return
 	}

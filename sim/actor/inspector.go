@@ -14,7 +14,8 @@ import (
 )
 
 // inspector ("inquirers" in plans) makes detcd's own calls: du, find, blame, top and report. It
-// sometimes writes keys with features that the mix lacks: nesting, capitals and non-ASCII letters.
+// sometimes writes keys with features that other clients' keys lack: nesting, capitals and
+// non-ASCII letters.
 type inspector struct{ *client.Client }
 
 var inspectedKeys = []string{"z/pods", "z/pods/web-1", "z/pods/Web-2", "z/pods/db/É", "z/01/é-1"}

@@ -29,7 +29,8 @@ type kubeWriter struct {
 	nextCompaction int64 // the revision to compact to next
 }
 
-// kubeWriterBurst is the number of requests in a burst. They store more than the reserve.
+// kubeWriterBurst is the number of requests in a burst. They store more than the reserve, which is
+// the write budget of a NOSPACE alarm.
 const kubeWriterBurst = 25
 
 // addKubeWriter adds one, for runs with a tight quota.

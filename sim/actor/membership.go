@@ -36,6 +36,7 @@ type membershipOperator struct {
 }
 
 const (
+	// StewardID is the membership operator's client id.
 	StewardID = 9000
 	// maxMembers limits the cluster's growth.
 	maxMembers = 6
@@ -109,7 +110,7 @@ func (mo *membershipOperator) act() {
 	}
 	if mo.Chance.Permille(50) {
 		member = members[0]
-		// possibly a removed member
+		// The id may be that of a removed member.
 		member.ID = uint64(mo.Run.Seats[mo.Chance.Intn(len(mo.Run.Seats))].Peer.ID)
 	}
 	grow := 4
@@ -242,7 +243,7 @@ func (mo *membershipOperator) moveLeader() {
 	}
 	voters := mo.Run.Voters()
 	if len(voters) == 0 || mo.secondConn.Chance.Permille(200) {
-		// possibly ineligible
+		// The target may be ineligible, such as a learner or a removed member.
 		mo.requestTransfer(&mo.Connection, mo.Run.Seats[mo.Chance.Intn(len(mo.Run.Seats))], mo.scheduleNext)
 		return
 	}

@@ -157,8 +157,8 @@ func ownerHasSpace(c *cluster.Cluster, a *pb.AlarmMember) bool {
 	return true
 }
 
-// Relieved reports whether no automatically cleared NOSPACE alarm remains although there is free
-// space.
+// Relieved reports whether the members have cleared every NOSPACE alarm that they should. It is
+// false while an alarm that needs no operator is active although there is free space.
 func Relieved(c *cluster.Cluster) bool {
 	for _, s := range c.Present() {
 		if s.Process == nil {

@@ -47,7 +47,7 @@ type Client struct {
 	Seen         int64 // the newest revision in a response
 	lastRequest  workload.Request
 	Done         func(ok bool) // called after each request; nil: the client continues by itself
-	Audits       uint64        // requests made through Done
+	Audits       uint64        // counts a scenario's puts, to make their values unique
 	// requiresLeader makes a member without a leader refuse the client's requests.
 	requiresLeader bool
 	firstAttempt   bool          // the request being sent is not a retry
@@ -163,7 +163,7 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 	rpc.runIfAbandoned = true
 	rpc.request = &rpcRequest{message: unwrapRequest(msg), path: methodPath(msg), credential: cred, requiresLeader: c.requiresLeader}
 	if compaction, ok := msg.(*pb.CompactionRequest); ok {
-		// it waits for the removal of all versions, and for their readers
+		// A physical compaction waits for the removal of all versions, and for their readers.
 		rpc.waitsForClients = compaction.GetPhysical()
 	}
 	return rpc
@@ -176,7 +176,7 @@ func (c *Client) startCall(rpc *Call, op int, msg proto.Message, cred credential
 	l := rpc.Open(methodPath(msg), r.transport.caller(call.Caller{Token: cred.Token, Address: c.Address, RequiresLeader: c.requiresLeader}))
 	admission, start := &admissionChecker{Client: c, op: op, process: process}, r.status.captureStart(process)
 	start.term = currentTerm
-	// in older formats, a copy may reach any leader
+	// Before data format Departures, a copy of a batch may reach any leader, even a later one.
 	checkAbandoned := process.Member.Status().Format >= format.Departures
 	var a Answer
 	l.onRequest = func() { admission.observeRequest(msg) }
@@ -329,7 +329,7 @@ type Answer struct {
 	authRevision uint64
 	// request, if not nil, replaces the request in the history.
 	request proto.Message
-	// by, if not nil, replaces the caller in the history.
+	// caller, if not nil, replaces the caller in the history.
 	caller *model.Caller
 }
 

@@ -55,14 +55,15 @@ type Clients struct {
 	// revisions around it.
 	Compacted int64
 
-	// Plan, if not nil, replaces the seed's choices. Part names the part of the run being added.
+	// Plan, if not nil, replaces the seed's choices. Notes, if not nil, records them. Part names
+	// the sim.Part that is adding clients now, or is empty.
 	Plan  *plan.Plan
 	Notes *plan.Notes
 	Part  string
 	planState
 
-	// OnPut and OnAnswer, unless nil, are called for each new put of the mix and each successful
-	// request.
+	// OnPut, unless nil, is called for each put that a client draws from Setup.Mix, except retries.
+	// OnAnswer is called likewise for each successful request of any Client.
 	OnPut    func(c *Client, op int, put *pb.PutRequest)
 	OnAnswer func(op int)
 	// Unsettled functions describe a client's pending work, or return "".
@@ -168,7 +169,7 @@ func (cl *Clients) CloseDoor(p *cluster.Process, done func()) {
 // Holds describes a resource that a member has leaked, or returns "".
 func Holds(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks() }
 
-// AddMix adds the clients that make the requests of the mix.
+// AddMix adds the Setup.Clients clients, which send random requests drawn from Setup.Mix.
 func (cl *Clients) AddMix() {
 	for range cl.Setup.Clients {
 		c := cl.Add()
@@ -215,7 +216,7 @@ const (
 	AgreeWithin = 30 * time.Second
 )
 
-// AuditKey is the key that audits write.
+// AuditKey is the key that recovery checks write, to verify that a member serves.
 const AuditKey = "a/audit"
 
 // Waiting returns the operations in flight.

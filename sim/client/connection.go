@@ -18,12 +18,12 @@ import (
 // which end with their reply, and streams, which stay open.
 type Connection struct {
 	Run    *Clients
-	ID     int // the client's number
-	Chance *prng.Source
+	ID     int           // the client's number
+	Chance *prng.Source  // its random number generator
 	At     *cluster.Seat // the current endpoint
-	Who    *identity
-	Part   string      // the part of the run that added it, if any
-	Told   *plan.Event // the plan's event for the next call, or nil
+	Who    *identity     // the user that it authenticates as; nil: none
+	Part   string        // the sim.Part that added it, if any
+	Told   *plan.Event   // the plan's event for the next call, or nil
 	// Address is the client's address as members see it. Quits is the permille of its calls that it
 	// cancels at a random step, with Setup.Rough.
 	Address string
@@ -116,6 +116,7 @@ type Call struct {
 	startIncarnation uint32        // of the member, at that time
 	minHeader        replicas.Told // lower bounds for the response header
 
+	// There and Back delay the request and the reply. LostThere and lostBack drop them.
 	There, Back         time.Duration
 	LostThere, lostBack bool
 
@@ -273,11 +274,11 @@ func (c *Call) End(reply Reply) {
 type Stream struct {
 	conn           *Connection
 	To             *cluster.Seat
-	Res            *cluster.Process
-	lastRequestAt  time.Duration // arrival time at the member
-	lastResponseAt time.Duration // arrival time at the client
-	inFlight       int           // requests and responses
-	wire           *http2Stream  // nil without HTTP/2
+	Res            *cluster.Process // the process that serves the stream
+	lastRequestAt  time.Duration    // arrival time at the member
+	lastResponseAt time.Duration    // arrival time at the client
+	inFlight       int              // requests and responses
+	wire           *http2Stream     // nil without HTTP/2
 	// Open creates the server side when the first request arrives. link is nil until then.
 	Open func() *Link
 	link *Link
@@ -299,7 +300,7 @@ func (s *Stream) AsBytes(path string, cred credential) {
 // processAlive reports whether the stream's process still runs.
 func (s *Stream) processAlive() bool { return s.To.Process == s.Res }
 
-// Stands reports whether the stream is still open and its process runs.
+// Stands reports whether the stream's process runs, and the client has not seen the stream end.
 func (s *Stream) Stands() bool {
 	return s.processAlive() && !s.closedByServer && (s.wire == nil || !s.wire.clientClosed)
 }

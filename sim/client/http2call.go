@@ -70,7 +70,7 @@ func newHTTP2Transport(cl *Clients) *http2Transport {
 	t := &http2Transport{run: cl, serverConfig: cl.Setup.Posts.Server}
 	t.serverConfig.MaxMessage = cmp.Or(t.serverConfig.MaxMessage, 8<<20)
 	t.serverConfig.Find = frontend.Find
-	// the limit of a small call, as in production
+	// As in production, the initial window is the size limit of a small call.
 	t.serverConfig.InitialWindow = cl.Setup.Limits.LargeAnswer / 2
 	return t
 }

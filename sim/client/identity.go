@@ -187,7 +187,8 @@ func (i *identity) login() {
 			if _, seen := r.firstLogin[i.current.caller]; !seen {
 				r.firstLogin[i.current.caller] = int64(o.Call)
 			}
-		case !errors.Is(o.Err, rpctypes.ErrGRPCAuthNotEnabled) && status.Code(o.Err) != codes.Unknown: // the user has no password
+		case !errors.Is(o.Err, rpctypes.ErrGRPCAuthNotEnabled) && status.Code(o.Err) != codes.Unknown:
+			// Unknown: the user has no password
 			i.scheduleLogin(time.Second)
 			return
 		}
@@ -243,7 +244,7 @@ func (cl *Clients) newGate() *call.Gate {
 
 // callAuth is the caller and the access record of a call outside the operation history.
 type callAuth struct {
-	Who call.Caller
+	Who call.Caller // the caller, as the member sees it
 	// Over records the call's outcome. Only its first use counts.
 	Over func(err error)
 	Call *access.Call // nil in a run without users

@@ -56,7 +56,7 @@ func (l *load) burst() {
 	if l.failures > 0 { // back off, so that an outage does not fill the history
 		size, pause = 1, 100*time.Millisecond
 	}
-	due := r.World.Now() + r.Setup.Trouble/3 // it keeps a lead, as the run may end in an outage
+	due := r.World.Now() + r.Setup.Trouble/3 // stay ahead of Rate: the run may end in an outage
 	if int64(r.Counts.FaultWrites) > int64(s.Rate)*due.Milliseconds()/1000 {
 		size, pause = 0, max(pause, 20*time.Millisecond)
 	}
@@ -93,7 +93,7 @@ func (l *load) nextRequest(group int) (request proto.Message, creates int) {
 	put := func(n int) *pb.PutRequest {
 		value := fmt.Appendf(nil, "%d.%d ", len(l.run.History), n)
 		padding := l.rng.Intn(s.Load.ValueBytes+1) >> l.rng.Intn(8)
-		// The keys sort before those of the mix, whose open-ended deletes must not reach them.
+		// The keys sort before those of Setup.Mix, whose open-ended deletes must not reach them.
 		return &pb.PutRequest{Key: fmt.Appendf(nil, "L%d/%d", group, n),
 			Value: append(value, make([]byte, padding)...)}
 	}

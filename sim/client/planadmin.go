@@ -11,14 +11,15 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// A plan can hold membership changes and leadership transfers:
+// A plan can hold membership changes and leadership transfers. Stored plans call their sender
+// "steward", so that word must not change:
 //
 //	4s client who=steward at=m1 MemberAddRequest peerURLs:"http://new:2380" isLearner:true
 //	6s client who=steward at=m1 added=0 MemberPromoteRequest
 //	8s client who=steward at=m0 member=m2 MemberRemoveRequest
 //
-// Member ids depend on earlier events. So a line identifies an initial member by name, and a later
-// one by the number added before it.
+// Member ids depend on earlier events. So a line identifies an initial member by name
+// (MemberChoice), and a later one by the number added before it (AddedChoice).
 
 const membershipOperatorName, MemberChoice, AddedChoice = "steward", "member", "added"
 

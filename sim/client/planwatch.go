@@ -144,7 +144,7 @@ func (s *watchStream) recordInPlan(r *pb.WatchRequest) {
 	case r.GetCreateRequest() != nil:
 		event.Request = proto.CloneOf(r.GetCreateRequest())
 		setName(s.Records[len(s.Records)-1])
-		// used on the stream's first line
+		// A replay uses these two choices only on the stream's first line.
 		event.Choose(openedChoice, strconv.FormatUint(s.initialRNG[0], 16))
 		event.Choose(packsChoice, strconv.FormatUint(s.initialRNG[1], 16))
 	case r.GetCancelRequest() != nil:

@@ -19,7 +19,7 @@ import (
 // Session is a client with a lease, which it keeps alive until it abandons or revokes it.
 type Session struct {
 	*Client
-	Calls *Connection
+	Calls *Connection // for calls outside the operation history
 	Lease *leases.Record
 	// Keeping is set while renewals continue.
 	Keeping bool

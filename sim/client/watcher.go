@@ -93,7 +93,7 @@ func (w *Watcher) connect() {
 	}
 }
 
-// monitor polls the stream, and disconnects once it is broken or its member deserted.
+// monitor polls the stream, and disconnects once it is broken or clients avoid its member.
 func (w *Watcher) monitor(s *watchStream) {
 	s.Look(func() {
 		switch {
@@ -304,7 +304,7 @@ func (w *Watcher) handleInvalidToken(s *watchStream, resp *pb.WatchResponse) {
 func (w *Watcher) maybeResumeElsewhere(s *watchStream, rec *watches.Record, reason string) {
 	damaged := s.To.ValuesDamaged && strings.Contains(reason, "can't be read")
 	memberBehind := reason == watches.Behind && s.credential.Token != ""
-	// see watchStream.onStepped
+	// watchStream.onStepped checks that a cancellation for lack of memory is justified.
 	if !damaged && !memberBehind && !strings.Contains(reason, noMemoryReason) {
 		return
 	}

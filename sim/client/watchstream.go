@@ -30,7 +30,7 @@ type watchStream struct {
 	Records []*watches.Record
 	pending []*watches.Record // requested and not yet created, in order
 	byID    map[int64]*watches.Record
-	Ended   map[*watches.Record]bool // never iterated
+	Ended   map[*watches.Record]bool // the watches that the member has cancelled; never iterated
 	record  *watches.Stream
 	server  serverWatches
 
@@ -168,7 +168,8 @@ func (s *watchStream) sendResponse(m proto.Message) {
 	})
 }
 
-// onFinished checks that the member has a valid reason to end the stream, and notifies the client.
+// onFinished notifies the client that the stream has ended. Unless the client has gone, it checks
+// that the member has a valid reason.
 func (s *watchStream) onFinished(err error) {
 	run, st := s.watcher.Run, s.Res.Member.Status()
 	noMemory := errors.Is(err, call.ErrStreamMemory) && run.Setup.Limits.LargeAnswer > 0

@@ -1,6 +1,7 @@
-// Package cluster runs the members of a simulation. It starts them as production does, crashes
-// them, and tracks the membership. It knows neither faults nor clients. Its main invariant is that
-// no member exits without an Excuse. Other packages observe it through Hooks.
+// Package cluster runs the members of a simulation. A Seat is one member across its restarts. The
+// package starts members as production does, crashes them, and tracks the membership. It knows
+// neither faults nor clients. Its main invariant is that no member exits without an Excuse. Other
+// packages observe it through Hooks.
 //
 // Concurrency: everything runs on one goroutine.
 package cluster

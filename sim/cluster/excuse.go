@@ -59,7 +59,8 @@ var memberMismatchPattern = regexp.MustCompile(`error validating peerURLs|names 
 var initialClusterAdvicePattern = regexp.MustCompile(`Start with --initial-cluster=(\S+)`)
 
 // mistakenForPredecessor reports whether a new member is refused as the removed one whose address
-// it has. With --repair-from-peers it believes a lagging peer, until one is current.
+// it has. With --repair-from-peers, a lagging peer can cause that, until an up-to-date peer
+// responds.
 func (s *Seat) mistakenForPredecessor(err error) bool {
 	if s.Starts > 0 || !errors.Is(err, node.ErrBootstrapped) {
 		return false
@@ -80,7 +81,7 @@ var peersUnavailable = Excuse{
 			s.advisedInitialCluster = match[1]
 		}
 		if ok && s.Cluster.Healed && strings.Contains(err.Error(), "List the other members") {
-			s.Flags.JoinExisting = true // see Seat.flags
+			s.Flags.JoinExisting = true // see Seat.startFlags
 		}
 		if ok && s.Removed {
 			s.Gone = true

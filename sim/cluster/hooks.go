@@ -45,9 +45,9 @@ type Hooks struct {
 	TurnEnding hook[func(*Process)]
 	TurnEnded  hook[func(*Process) (again bool)]
 
-	// The remaining hooks forward node.Observer. Entries and states are not reported once
-	// Seat.WrongFrom is set. RoleChanged finds the previous role in the process, and Elected runs
-	// before it.
+	// The remaining hooks forward node.Observer. PutOff reports requests aborted on a conflict.
+	// Entries and states are not reported once Seat.WrongFrom is set. During RoleChanged,
+	// Process.Role is still the previous role. Elected runs before RoleChanged.
 	Writing            hook[func(p *Process, first, last uint64, durable bool)]
 	Committed          hook[func(*Process, node.LogEntry)]
 	Applied, Installed hook[func(*Process, node.StateMark)]

@@ -63,7 +63,7 @@ func (c *Cluster) MembersChange() bool { return c.changeRNG != nil }
 // Change is a membership change, as one member applies it.
 type Change struct {
 	node.Configuration
-	// Before is the newest roster known so far, and Now the result of this change.
+	// Before is the newest membership known so far, and Now the result of this change.
 	Before, Now replicas.Roster
 	// Newest is set if no member has applied this change, or a later one, before.
 	Newest bool

@@ -102,7 +102,7 @@ func (o observer) Installed(s node.StateMark) {
 }
 
 func (o observer) recordApplied(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
-	// the member may have crashed just as it installed a snapshot
+	// A gap means that the member installed a snapshot, and crashed before it reported that.
 	if s.Index > o.Seat.maxApplied+1 {
 		o.Seat.Installed = max(o.Seat.Installed, s.Index-1)
 	}

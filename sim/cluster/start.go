@@ -252,7 +252,7 @@ func (s *Seat) handOverTo(id port.MemberID) {
 	successor.Host.Wipe()
 	successor.Flags.DataDir = s.Flags.DataDir
 	successor.Flags.WALDir = s.Flags.WALDir
-	// the operator has left the flag in place
+	// Sometimes the operator leaves --repair-from-peers set.
 	successor.Flags.RepairFromPeers = successor.crashRNG.Permille(300)
 	for _, dir := range []string{s.Flags.DataDir, s.Flags.WALDir} {
 		if dir != "" {
@@ -266,9 +266,8 @@ func (s *Seat) handOverTo(id port.MemberID) {
 func (a *startAttempt) open(identity boot.Identity) {
 	s, c := a.seat, a.seat.Cluster
 	s.Host.Begin()
-	// a start may have been planned while this one waited
 	s.Starts = s.Starts + 1
-	s.StartPlanned = false
+	s.StartPlanned = false // another start may have been planned while this one waited
 	undoLog := s.Host.Tree().Mount(a.Dir.LogPath(), s.Host.Disk(DiskNames[0]))
 	undoSnapshots := s.Host.Tree().Mount(a.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
 	p, config := &Process{Seat: s, start: &a.Start}, s.Config()

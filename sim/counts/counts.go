@@ -18,7 +18,7 @@ type Counts struct {
 	// Struck counts the injections of each kind of fault.
 	Struck                     Tally
 	Answered, Refused, Unknown uint64 // requests by outcome
-	Partitions, Stops, Failed  uint64
+	Partitions, Stops, Failed  uint64 // partitions; graceful stops; exits for injected disk errors
 	Damaged                    uint64 // starts refused because of injected damage
 	AtRest                     uint64 // those of Damaged after a power loss at rest
 	Stood                      uint64 // starts despite injected damage that lost no data

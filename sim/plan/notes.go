@@ -1,6 +1,6 @@
 package plan
 
-// Notes records a run's choices, for a plan.
+// Notes records a run's choices, for a plan. A nil *Notes means that the run is not recorded.
 type Notes struct {
 	events       []*Event
 	partRequests map[string][]Event
@@ -13,7 +13,8 @@ func (n *Notes) Note(e *Event) {
 	}
 }
 
-// InPlaceOf records a request that a part sends by itself.
+// InPlaceOf records a request that a part (sim.Part) sends by itself. The shrinker can replace the
+// part with these requests: see Plan.Spare.
 func (n *Notes) InPlaceOf(part string, e *Event) {
 	if n.partRequests == nil {
 		n.partRequests = map[string][]Event{}

@@ -33,9 +33,9 @@ const Promise = "a plan can be followed"
 //	2s client who=0 at=m1 group=a PutRequest key:"a/01" value:"1"
 //	2.004s crash who=m1 power
 //
-// A `set` line assigns a field of Setup, and a `with` line enables a part of the run. All other
-// lines are timed events: a fault with its named choices, or a client's request to any service.
-// Watches use named streams:
+// A `set` line assigns a field of Setup. A `with` line enables a part of the run (sim.Part): a kind
+// of actor, a scenario or a check. All other lines are timed events: a fault with its named
+// choices, or a client's request to any service. Watches use named streams:
 //
 //	3s client who=w0 at=m1 watch=0 WatchCreateRequest key:"a/01"
 //	4s client who=w0 watch=0 WatchCancelRequest

@@ -24,5 +24,5 @@ func (p *Plan) Setup() (setup.Setup, error) {
 	return c, err
 }
 
-// Has reports whether a run has a part. A nil plan has all.
+// Has reports whether the plan enables the named sim.Part. A nil plan enables all.
 func (p *Plan) Has(part string) bool { return p == nil || slices.Contains(p.With, part) }

@@ -37,7 +37,8 @@ type Client struct {
 	decoder      *hpack.Decoder
 	lastStreamID uint32
 	streams      []*stream
-	// resets are the abandoned streams, whose responses may still be in flight.
+	// resets are the streams that the client has abandoned, or that ended before their request did.
+	// Frames for them may still be in flight.
 	resets   map[uint32]bool
 	draining bool // the server has sent GOAWAY
 

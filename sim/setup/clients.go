@@ -47,12 +47,12 @@ func (se *Setup) pickHTTP2() {
 	}
 	se.Posts = PostSetup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
 		Client: rpcclient.Config{Window: []int{0, 20_000, 2000, 300}[s.Intn(4)], Frame: []int{0, 3000, 200}[s.Intn(3)], EndApart: s.Permille(300)}}
-	// restarts exercise graceful connection shutdown
+	// Restarts exercise graceful connection shutdown.
 	if rng := s.Branch("goodbyes"); rng.Permille(400) {
 		se.Faults["restart"] = rng.Duration(4*time.Second, 20*time.Second)
 	}
 	h := &se.Posts.Server.Config
-	// 1 selects the minimum
+	// A window of 1 selects the minimum.
 	h.StreamWindow, h.ConnWindow = []int{0, 1}[s.Intn(2)], []int{0, 1, 1, 1}[s.Intn(4)]
 	h.MaxOutput = []int{0, 20_000, 300}[s.Intn(3)]
 	if s.Permille(300) {

@@ -17,7 +17,7 @@ func (se *Setup) pickRequestLimits() {
 		se.Mix.Keys = 12 + s.Intn(20)
 	}
 	if prng.New(se.Seed, "large limits").Permille(150) {
-		// the workload's largest requests are then within the limits
+		// With production's limits, even the workload's largest requests are accepted.
 		se.Limits = call.DefaultLimits()
 	}
 	scaler := &limitScaler{seed: se.Seed, scaleRate: 500}

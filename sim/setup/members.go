@@ -16,11 +16,9 @@ func (se *Setup) pickExitDetection() {
 	}
 }
 
-// Some runs end with memory corruption in a minority: a written value changes after all checksums
-// are verified, so the disks show no damage. The members must detect that in time, name exactly the
-// corrupt members, and continue without them.
-
-// pickHashChecks enables state hash comparisons in some runs only, as their messages perturb a run.
+// pickHashChecks enables state hash comparisons in some runs only, as their messages shift all
+// other events. Only these runs can end with memory corruption, which no checksum on disk detects
+// (see scenario.TwistsOrLoses).
 func (se *Setup) pickHashChecks() {
 	se.Node.CompareInterval = time.Hour
 	if s := prng.New(se.Seed, "comparison"); s.Permille(400) {
@@ -48,11 +46,9 @@ func (se *Setup) pickAutoCompaction() {
 	}
 }
 
-// In some runs the members retain old log. At the end, earlier states are rebuilt from each
-// member's disks, by index, revision and time, and must match the real ones.
-
-// pickRetainLog draws how much log is retained. Retention by age disables the faults that destroy
-// data, so the retained log must be complete.
+// pickRetainLog makes the members retain old WAL in some runs. scenario.PastLeads rebuilds earlier
+// states from it. Retention by age disables the faults that destroy data, so the retained WAL must
+// be complete.
 func (se *Setup) pickRetainLog() {
 	s := prng.New(se.Seed, "past 988")
 	if !s.Permille(120) {
@@ -72,8 +68,8 @@ func (se *Setup) pickRetainLog() {
 	}
 }
 
-// pickPublishing makes members publish their client URLs in half of the runs, as servers do. With
-// Asked, members must leave no such trace.
+// pickPublishing makes members publish their client URLs in half of the runs, as servers do. It is
+// off with Asked, as the unused members must leave no trace in the state.
 func (se *Setup) pickPublishing() {
 	se.Publishing = prng.New(se.Seed, "publishing").Permille(500) && se.Asked == 0
 }

@@ -33,8 +33,8 @@ type Setup struct {
 	Patience time.Duration // a client's request timeout
 	Think    time.Duration // mean time between a response and a client's next request
 	OpsMost  int           // total successful requests after which the faults end
-	Mix      workload.Mix
-	Limits   call.Limits // of requests, at every member
+	Mix      workload.Mix  // distribution of the clients' requests
+	Limits   call.Limits   // of requests, at every member
 	// Watchers, Holders (of leases), Lockers and Candidates (of an election) count additional
 	// clients.
 	Watchers, Holders, Lockers, Candidates int
@@ -48,7 +48,7 @@ type Setup struct {
 
 	// Trouble is the maximum length of the fault phase.
 	Trouble time.Duration
-	Fair    world.Weather
+	Fair    world.Weather // network conditions without faults
 	Faults  Rates
 	// FaultSpeedup, if not 0, divides the drawn durations of faults and of downtimes.
 	FaultSpeedup int

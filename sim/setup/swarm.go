@@ -43,7 +43,7 @@ func (se *Setup) clientKinds() []feature {
 	}
 }
 
-// requestKinds returns the optional requests of the mix. Every run has streamed ranges and member
+// requestKinds returns the optional requests of Setup.Mix. Every run has streamed ranges and member
 // queries.
 func (se *Setup) requestKinds() []feature {
 	m := &se.Mix

@@ -28,7 +28,7 @@ func (d distribution) draw(g *Generator) int64 {
 	return g.rng.Between(d[g.rng.Weighted(weights)].bounds(g))
 }
 
-// withWeight returns a copy of n with a new weight for the named bucket.
+// withWeight returns a copy of d with a new weight for the named bucket.
 func (d distribution) withWeight(name string, weight int) distribution {
 	clone := append(distribution(nil), d...)
 	for i := range clone {

@@ -22,7 +22,8 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Mix describes the requests of a run. The weights are relative.
+// Mix is the distribution of a run's requests. The first fields are relative weights. Past is a
+// range at an old revision, Stale a serializable one, and Stream a streamed one.
 type Mix struct {
 	Put, Get, Range, Delete, DeleteRange, Txn, Past, Stale, Compact, Grant, Revoke, Stream, Maintain int
 
@@ -107,7 +108,8 @@ func (g *Generator) Next(known Known) Request {
 		r.Message = g.get(group)
 	case 2:
 		req := g.rangeRequest(group, revisions)
-		// the most common range; its responses also split a history into independent parts
+		// Listing a prefix is the most common range. Its responses also split a history into parts
+		// that can be checked independently.
 		if g.plainRNG.Permille(400) {
 			req = new(pb.RangeRequest)
 			req.Key, req.RangeEnd = g.wholeGroup(group)
@@ -277,7 +279,7 @@ func (g *Generator) ops(group, depth int, readOnly bool) []*pb.RequestOp {
 		case 0:
 			p := g.put(group)
 			if slices.ContainsFunc(putKeys, func(k []byte) bool { return bytes.Equal(k, p.Key) }) && !s.Permille(200) {
-				// a duplicate put is refused
+				// A duplicate put fails the transaction, so usually read instead.
 				op.Request = &pb.RequestOp_RequestRange{RequestRange: g.get(group)}
 				continue
 			}

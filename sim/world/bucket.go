@@ -18,7 +18,8 @@ import (
 type Bucket struct {
 	// Trouble holds the active faults.
 	Trouble BucketTrouble
-	// Changed, if not nil, is called when an object is created or removed.
+	// Changed, if not nil, is called when an object of stored bytes is created, or one is removed
+	// (gone). Overwrites are not reported.
 	Changed func(name string, stored int64, gone bool)
 
 	w       *World
@@ -161,7 +162,7 @@ type bucketLane struct {
 func (l *bucketLane) processExited() bool { return !l.host.Up() || l.host.Epoch() != l.epoch }
 
 func (l *bucketLane) Run(work, done func()) {
-	// A lane occasionally waits up to eleven times as long.
+	// A latency spike multiplies the wait by up to 11, and must still fit in BucketTakes.
 	l.lane.SetWait(l.bucket.rng.Duration(time.Millisecond, BucketTakes/11) +
 		l.bucket.rng.Duration(0, l.bucket.Trouble.Slow))
 	l.jobs++

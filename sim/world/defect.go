@@ -190,7 +190,7 @@ func (h *handle) write(p []byte, off int64) {
 	if misdirect.targetSector < 0 || sectors <= 0 {
 		return
 	}
-	// otherwise it is not misdirected
+	// A write that lands at its own offset corrupts nothing else.
 	if targetSector := misdirect.targetSector % sectors * sectorBytes; targetSector != off {
 		ino.addCorruption(targetSector, slices.Clone(p))
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // TellOfEnds makes hosts notice when a peer's process exits: its connections close, and its machine
-// refuses new ones. A machine without power does not respond. Without TellOfEnds no machine does,
+// refuses new ones. A machine without power stays silent. Without TellOfEnds, every exit is silent,
 // as if the address vanished with the process.
 func (n *Net) TellOfEnds() { n.exitRNG = n.w.Stream("ends of processes") }
 

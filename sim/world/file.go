@@ -209,7 +209,7 @@ func (in *inode) write(p []byte, off int64) {
 	}
 }
 
-// saveOld copies part of a sector to n.old, and returns its offset there, or allZero.
+// saveOld copies part of a sector to in.old, and returns its offset there, or allZero.
 func (in *inode) saveOld(from, to int64) int {
 	if from >= int64(len(in.data)) {
 		return allZero

@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// Weather describes a link's loss, duplication, reordering and latency. Probabilities are in
-// permille.
+// Weather describes a link's conditions. Loss, Repeat (duplication), Reorder and Tail (tail
+// latency) are probabilities in permille. DelayLeast and DelayMost bound the normal latency.
 type Weather struct {
 	Loss, Repeat, Reorder, Tail int
 	DelayLeast, DelayMost       time.Duration

@@ -33,7 +33,7 @@ type heapItem struct {
 
 func (i *heapItem) before(o *heapItem) bool { return i.beforeBit(o) == 1 }
 
-// beforeBit returns 1 if p is before o, else 0. It avoids an unpredictable branch.
+// beforeBit returns 1 if i is before o, else 0. It avoids an unpredictable branch.
 func (i *heapItem) beforeBit(o *heapItem) int {
 	_, borrow := bits.Sub64(i.seq, o.seq, 0)
 	_, borrow = bits.Sub64(i.at, o.at, borrow)
@@ -113,7 +113,7 @@ func (q *queue) delayTimers(h *Host, d int64) {
 	})
 }
 
-// siftDown replaces the root with p, and restores the heap order.
+// siftDown replaces the root with item, and restores the heap order.
 func (q *queue) siftDown(item heapItem) {
 	heap, i := q.heap, 0
 	for first := 1; first < len(heap); first = 4*i + 1 {

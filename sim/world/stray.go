@@ -41,7 +41,7 @@ func (n *Net) maybeSendStray(e event) {
 	}
 	wait, misroute, other := s.rng.Duration(0, s.maxDelay), s.rng.Permille(500), n.w.hosts[s.rng.Intn(len(n.w.hosts))]
 	if s.rng.Permille(500) {
-		// soon enough to be mistaken for an awaited response
+		// Arrive soon enough to be mistaken for an awaited response.
 		wait = s.rng.Duration(0, shortStrayDelay)
 	}
 	if misroute && other.id != e.from && s.mayMisroute(e.payload) {

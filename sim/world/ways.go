@@ -53,8 +53,7 @@ const (
 	pingInterval   = 500 * time.Millisecond
 	backoffMin     = 10 * time.Millisecond
 	backoffMax     = links.RedialPeriod
-	// maxPendingHandshakes is far below production's, so that a few silent connections fill the
-	// lobby.
+	// maxPendingHandshakes is far below production's, so that a few silent connections reach it.
 	maxPendingHandshakes = 4
 )
 

@@ -33,9 +33,10 @@ func (t *Totals) NeverStruck() (never []string) {
 
 // Totals sums the results of many runs.
 type Totals struct {
-	Runs, Failed                                                         uint64
-	WithCrashes, WithPartitions, WithTornWrites, WithInstalled, WithFull uint64 // runs that had any
-	// runs with membership changes
+	Runs, Failed uint64
+	// These count the runs with crashes, partitions, torn writes, installed snapshots, full disks.
+	WithCrashes, WithPartitions, WithTornWrites, WithInstalled, WithFull uint64
+	// WithChanges counts the runs with membership changes.
 	WithChanges      uint64
 	Events, Ops      uint64
 	SimulatedSeconds uint64
@@ -100,7 +101,7 @@ func (t *Totals) MissedFloors() []string { return verdict.Missed(&t.Counts, t.Ru
 // FirstDifference compares two traces, ignoring comments. It returns the number of the first
 // differing line, or 0 if they are equal, and both lines. An empty line means that its trace has
 // ended.
-func FirstDifference(a, b io.Reader) (at int, lineA, lineB string, err error) {
+func FirstDifference(a, b io.Reader) (line int, lineA, lineB string, err error) {
 	sa, sb := bufio.NewScanner(a), bufio.NewScanner(b)
 	next := func(s *bufio.Scanner) (string, bool) {
 		for s.Scan() {

@@ -20,7 +20,7 @@ type Actors struct {
 	hasQuotaOperator bool
 	// repeatRNG draws when operators repeat a request; nil: never.
 	repeatRNG *prng.Source
-	// OperatorOnCall lets the operator clear alarms while the other clients are quiet.
+	// OperatorOnCall lets the quota operator clear alarms while the other clients are quiet.
 	OperatorOnCall bool
 }
 
@@ -30,7 +30,8 @@ func New(c *client.Clients) *Actors {
 	return &Actors{Clients: c}
 }
 
-// Kind is a kind of actor, which a plan enables by name. Most Add functions draw whether to add it.
+// Kind is a kind of actor. Each is an optional part of a run (sim.Part), which a plan enables by
+// Name. Most Add functions draw whether to add the actor.
 type Kind struct {
 	Name string
 	Add  func(*Actors)
@@ -38,11 +39,14 @@ type Kind struct {
 	Silent bool
 }
 
-// Names of the parts with state that their requests do not capture. CalmClients are added by
-// JoinCalm.
+// Plan names that other packages need. ExecutionerPart is waiterRevoker, TurnoverPart is
+// membershipOperator, and CalmClients are the clients of JoinCalm. The shrinker treats them
+// specially, as they have state that their requests do not capture.
 const ExecutionerPart, TurnoverPart, CalmClients = "executioner", "turnover", "clients in calm"
 
-// Kinds lists the clients besides those of the mix. Append new ones at the end.
+// Kinds lists the actors. They run beside the Setup.Clients clients, which send random requests
+// from a workload.Mix. Stored plans contain the names, which therefore must not change. Append new
+// kinds at the end, as the order decides client ids and random streams.
 var Kinds = []Kind{
 	{Name: "watchers", Add: (*Actors).AddWatchers},
 	{Name: "holders", Add: addLeaseHolders},
@@ -74,9 +78,9 @@ var Kinds = []Kind{
 }
 
 // allowRepeats makes operators send repeated, redundant requests in half of the runs.
-func allowRepeats(r *Actors) {
-	if prng.New(r.Setup.Seed, "operators repeat").Permille(500) {
-		r.repeatRNG = r.World.Stream("repeats")
+func allowRepeats(a *Actors) {
+	if prng.New(a.Setup.Seed, "operators repeat").Permille(500) {
+		a.repeatRNG = a.World.Stream("repeats")
 	}
 }
 
@@ -86,41 +90,43 @@ func (a *Actors) shouldRepeat() bool {
 }
 
 // FollowPlan schedules all requests of the plan, if there is one.
-func FollowPlan(r *Actors) {
-	maintenance := &planMaintenance{actors: r}
+func FollowPlan(a *Actors) {
+	maintenance := &planMaintenance{actors: a}
 	var membership *membershipOperator
-	r.Follow(func(e *plan.Event) func() {
+	a.Follow(func(e *plan.Event) func() {
 		if client.IsUpkeep(e.Request) {
 			return func() { maintenance.send(e) }
 		}
 		if membership == nil {
-			r.AllowChanges()
-			membership = newMembershipOperator(r)
+			a.AllowChanges()
+			membership = newMembershipOperator(a)
 			membership.followsPlan = true
 		}
 		return func() { membership.sendPlanned(e) }
 	})
 }
 
-// JoinCalm adds clients of each kind for the steady-state phase.
-func JoinCalm(r *Actors) {
-	if !r.Plan.Has(CalmClients) {
+// JoinCalm repeats the fault phase's main activities in the steady-state phase, where their
+// responses have deadlines. It reactivates the watchers, and adds clients for keys, leases, locks
+// and elections.
+func JoinCalm(a *Actors) {
+	if !a.Plan.Has(CalmClients) {
 		return
 	}
-	r.Part = CalmClients
+	a.Part = CalmClients
 	for range 2 {
-		r.Add().Think()
+		a.Add().Think()
 	}
-	for _, w := range r.Watchers {
+	for _, w := range a.Watchers {
 		w.ActSoon()
 	}
-	addLeaseProber(r, 1)
-	addLeaseHolder(r, 10)
-	maybeAddBulkRenewer(r)
+	addLeaseProber(a, 1)
+	addLeaseHolder(a, 10)
+	maybeAddBulkRenewer(a)
 	for i := range 2 {
-		addLocker(r, 10+i)
-		addCandidate(r, 10+i)
+		addLocker(a, 10+i)
+		addCandidate(a, 10+i)
 	}
-	addSharedLeaseClient(r, 2, client.LockName)
-	addSharedLeaseClient(r, 3, client.ElectionName)
+	addSharedLeaseClient(a, 2, client.LockName)
+	addSharedLeaseClient(a, 3, client.ElectionName)
 }

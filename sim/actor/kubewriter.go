@@ -29,12 +29,13 @@ type kubeWriter struct {
 	nextCompaction int64 // the revision to compact to next
 }
 
-// kubeWriterBurst is the number of requests in a burst. They store more than the reserve.
+// kubeWriterBurst is the number of requests in a burst. They store more than the reserve, which is
+// the write budget of a NOSPACE alarm.
 const kubeWriterBurst = 25
 
 // addKubeWriter adds one, for runs with a tight quota.
-func addKubeWriter(r *Actors) *kubeWriter {
-	k := &kubeWriter{Client: r.Add(), group: "z", key: []byte("z/node")}
+func addKubeWriter(a *Actors) *kubeWriter {
+	k := &kubeWriter{Client: a.Add(), group: "z", key: []byte("z/node")}
 	k.scheduleNext()
 	return k
 }

@@ -55,14 +55,15 @@ type Clients struct {
 	// revisions around it.
 	Compacted int64
 
-	// Plan, if not nil, replaces the seed's choices. Part names the part of the run being added.
+	// Plan, if not nil, replaces the seed's choices. Notes, if not nil, records them. Part names
+	// the sim.Part that is adding clients now, or is empty.
 	Plan  *plan.Plan
 	Notes *plan.Notes
 	Part  string
 	planState
 
-	// OnPut and OnAnswer, unless nil, are called for each new put of the mix and each successful
-	// request.
+	// OnPut, unless nil, is called for each put that a client draws from Setup.Mix, except retries.
+	// OnAnswer is called likewise for each successful request of any Client.
 	OnPut    func(c *Client, op int, put *pb.PutRequest)
 	OnAnswer func(op int)
 	// Unsettled functions describe a client's pending work, or return "".
@@ -110,19 +111,19 @@ type records struct {
 // New returns the clients of a cluster, which must not have members yet.
 func New(checks *check.Checks) *Clients {
 	c := checks.Cluster
-	r := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
+	cl := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
 		learnerRNG: c.World.Stream("strays"), secrets: fakeSecrets{c.World.Stream("keys for tokens")},
 		conflictAborts: map[string]int{}, Passwords: map[string]string{}, firstLogin: map[model.Caller]int64{},
 		tokenLastUse: map[string]*int64{}}
-	r.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
+	cl.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
 		c.Setup.Node.ElectionTicks)
-	r.transport = newHTTP2Transport(r)
-	r.status = &statusChecker{run: r, leaderByTerm: map[uint64]uint64{}}
-	r.Damage = damage.New(checks)
-	checks.OnPutOff = r.countConflictAbort
-	c.On.Starting.Add(r.transport.handleRestart)
+	cl.transport = newHTTP2Transport(cl)
+	cl.status = &statusChecker{run: cl, leaderByTerm: map[uint64]uint64{}}
+	cl.Damage = damage.New(checks)
+	checks.OnPutOff = cl.countConflictAbort
+	c.On.Starting.Add(cl.transport.handleRestart)
 	c.On.Started.Add(func(p *cluster.Process) {
-		stateOf(p).runtime, stateOf(p).leader.since = newCallRuntime(r, p), p.Seat.Host.Clock().Now()
+		stateOf(p).runtime, stateOf(p).leader.since = newCallRuntime(cl, p), p.Seat.Host.Clock().Now()
 	})
 	// Calls that the turn has woken may begin another one.
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool { return stateOf(p).runtime.runImmediate() })
@@ -133,17 +134,17 @@ func New(checks *check.Checks) *Clients {
 		}
 		stateOf(p).leader.update(s.Leader, at)
 		if s.Role == node.Leader {
-			r.status.leaderByTerm[s.Term] = uint64(p.Seat.Peer.ID)
+			cl.status.leaderByTerm[s.Term] = uint64(p.Seat.Peer.ID)
 		}
 	})
 	c.On.Installed.Add(func(p *cluster.Process, _ node.StateMark) {
-		for _, w := range r.Watchers {
+		for _, w := range cl.Watchers {
 			if w.Stream != nil && w.Stream.Res == p {
 				w.Stream.markUnsure()
 			}
 		}
 	})
-	return r
+	return cl
 }
 
 // processState is the client API state of one process.
@@ -168,7 +169,7 @@ func (cl *Clients) CloseDoor(p *cluster.Process, done func()) {
 // Holds describes a resource that a member has leaked, or returns "".
 func Holds(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks() }
 
-// AddMix adds the clients that make the requests of the mix.
+// AddMix adds the Setup.Clients clients, which send random requests drawn from Setup.Mix.
 func (cl *Clients) AddMix() {
 	for range cl.Setup.Clients {
 		c := cl.Add()
@@ -215,7 +216,7 @@ const (
 	AgreeWithin = 30 * time.Second
 )
 
-// AuditKey is the key that audits write.
+// AuditKey is the key that recovery checks write, to verify that a member serves.
 const AuditKey = "a/audit"
 
 // Waiting returns the operations in flight.

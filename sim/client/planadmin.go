@@ -11,14 +11,15 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 )
 
-// A plan can hold membership changes and leadership transfers:
+// A plan can hold membership changes and leadership transfers. Stored plans call their sender
+// "steward", so that word must not change:
 //
 //	4s client who=steward at=m1 MemberAddRequest peerURLs:"http://new:2380" isLearner:true
 //	6s client who=steward at=m1 added=0 MemberPromoteRequest
 //	8s client who=steward at=m0 member=m2 MemberRemoveRequest
 //
-// Member ids depend on earlier events. So a line identifies an initial member by name, and a later
-// one by the number added before it.
+// Member ids depend on earlier events. So a line identifies an initial member by name
+// (MemberChoice), and a later one by the number added before it (AddedChoice).
 
 const membershipOperatorName, MemberChoice, AddedChoice = "steward", "member", "added"
 
@@ -44,19 +45,19 @@ func MemberIn(m proto.Message) *uint64 {
 
 // membershipEvent returns the plan event for a membership call.
 func (c *Call) membershipEvent(request proto.Message) *plan.Event {
-	r, n := c.conn.Run, c.planEvent(membershipOperatorName, proto.Clone(request))
-	id := MemberIn(n.Request)
+	r, event := c.conn.Run, c.planEvent(membershipOperatorName, proto.Clone(request))
+	id := MemberIn(event.Request)
 	if id == nil {
-		return n
+		return event
 	}
-	at := slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == *id })
+	seatIndex := slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == *id })
 	*id = 0
-	if at >= r.Setup.Members {
-		n.Choose(AddedChoice, strconv.Itoa(at-r.Setup.Members))
-	} else if at >= 0 {
-		n.Choose(MemberChoice, r.Seats[at].Name)
+	if seatIndex >= r.Setup.Members {
+		event.Choose(AddedChoice, strconv.Itoa(seatIndex-r.Setup.Members))
+	} else if seatIndex >= 0 {
+		event.Choose(MemberChoice, r.Seats[seatIndex].Name)
 	}
-	return n
+	return event
 }
 
 // A plan can also hold downgrades, defragmentations and backups:

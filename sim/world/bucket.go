@@ -18,7 +18,8 @@ import (
 type Bucket struct {
 	// Trouble holds the active faults.
 	Trouble BucketTrouble
-	// Changed, if not nil, is called when an object is created or removed.
+	// Changed, if not nil, is called when an object of stored bytes is created, or one is removed
+	// (gone). Overwrites are not reported.
 	Changed func(name string, stored int64, gone bool)
 
 	w       *World
@@ -99,12 +100,12 @@ func (b *Bucket) update(name string, content []byte) error {
 
 // Set stores an object immediately, or removes it if content is nil.
 func (b *Bucket) Set(name string, content []byte) {
-	at, exists := slices.BinarySearch(b.names, name)
+	i, exists := slices.BinarySearch(b.names, name)
 	switch {
 	case exists && content == nil:
-		b.names = slices.Delete(b.names, at, at+1)
+		b.names = slices.Delete(b.names, i, i+1)
 	case !exists && content != nil:
-		b.names = slices.Insert(b.names, at, name)
+		b.names = slices.Insert(b.names, i, name)
 	}
 	b.objects[name] = content
 	if b.Changed != nil && exists == (content == nil) {
@@ -161,7 +162,7 @@ type bucketLane struct {
 func (l *bucketLane) processExited() bool { return !l.host.Up() || l.host.Epoch() != l.epoch }
 
 func (l *bucketLane) Run(work, done func()) {
-	// A lane occasionally waits up to eleven times as long.
+	// A latency spike multiplies the wait by up to 11, and must still fit in BucketTakes.
 	l.lane.SetWait(l.bucket.rng.Duration(time.Millisecond, BucketTakes/11) +
 		l.bucket.rng.Duration(0, l.bucket.Trouble.Slow))
 	l.jobs++

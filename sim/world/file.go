@@ -209,7 +209,7 @@ func (in *inode) write(p []byte, off int64) {
 	}
 }
 
-// saveOld copies part of a sector to n.old, and returns its offset there, or allZero.
+// saveOld copies part of a sector to in.old, and returns its offset there, or allZero.
 func (in *inode) saveOld(from, to int64) int {
 	if from >= int64(len(in.data)) {
 		return allZero
@@ -218,9 +218,9 @@ func (in *inode) saveOld(from, to int64) int {
 	if bytes.Equal(before, emptySector[:len(before)]) {
 		return allZero
 	}
-	at := len(in.old)
+	offset := len(in.old)
 	in.old = append(append(in.old, before...), emptySector[len(before):to-from]...)
-	return at
+	return offset
 }
 
 // undoWrite reverts a write in data, which is the file's content or a copy.

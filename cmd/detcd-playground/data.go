@@ -25,11 +25,11 @@ func writeData(root, dir string) error {
 	}
 	files := map[string]any{"scenes": play.Scenes(), "code": code}
 	for _, s := range recordedScenes() {
-		r, err := readRecording(root, s)
+		rec, err := readRecording(root, s)
 		if err != nil {
 			return err
 		}
-		files["recorded-"+s.Name] = r
+		files["recorded-"+s.Name] = rec
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err

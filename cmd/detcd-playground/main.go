@@ -47,7 +47,7 @@ func replay(args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("detcd-playground replay", flag.ContinueOnError)
 	asJSON := flags.Bool("json", false, "print all events as JSON")
 	toEnd := flags.Bool("to-end", false, "run to the end of the scene, ignoring the time in the URL")
-	at := flags.Uint64("at", 0, "`step` to break at, under detcd-sim debug")
+	stopAt := flags.Uint64("at", 0, "`step` to break at, under detcd-sim debug")
 	if flags.Parse(args) != nil || flags.NArg() != 1 {
 		return errUsage
 	}
@@ -58,7 +58,7 @@ func replay(args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	reel, err := play.Film(address, *at)
+	reel, err := play.Film(address, *stopAt)
 	if err != nil {
 		return err
 	}

@@ -26,25 +26,25 @@ func runMany(f flags, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	m := &coordinator{flags: f, executable: self, out: out, next: f.from}
-	m.progress = startProgress(f)
+	c := &coordinator{flags: f, executable: self, out: out, next: f.from}
+	c.progress = startProgress(f)
 	start := time.Now()
 	var wg sync.WaitGroup
 	for range max(1, f.procs) {
-		wg.Go(m.work)
+		wg.Go(c.work)
 	}
 	wg.Wait()
-	m.sum.Seconds = time.Since(start).Seconds()
-	m.progress.clear()
-	missed := m.missedMarks()
+	c.sum.Seconds = time.Since(start).Seconds()
+	c.progress.clear()
+	missed := c.missedMarks()
 	for _, mark := range missed {
 		fmt.Fprintf(os.Stderr, "no seed reached this coverage mark (%s): %s\n",
 			mark.Where, mark.Name)
 	}
-	if err := errors.Join(m.writeSummary(), m.writeRareMarks()); err != nil {
+	if err := errors.Join(c.writeSummary(), c.writeRareMarks()); err != nil {
 		return err
 	}
-	if len(m.failed) > 0 || len(missed) > 0 || len(m.missedFloors()) > 0 {
+	if len(c.failed) > 0 || len(missed) > 0 || len(c.missedFloors()) > 0 {
 		return errFailed
 	}
 	return nil

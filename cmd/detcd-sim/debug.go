@@ -17,7 +17,7 @@ const delvePackage = "github.com/go-delve/delve/cmd/dlv@v1.27.2"
 // repository's root.
 func debugCommand(args []string) error {
 	set := flag.NewFlagSet("detcd-sim debug", flag.ContinueOnError)
-	at := set.Uint64("at", 0, "the `event` to stop at, as numbered by -story and -trace")
+	stopAt := set.Uint64("at", 0, "the `event` to stop at, as numbered by -story and -trace")
 	seed := set.Uint64("seed", 1, "debug the run of this `seed`")
 	plan := set.String("plan", "", "debug the plan in this `file`")
 	address := set.String("address", "", "debug the run at this `address` of the playground")
@@ -26,7 +26,7 @@ func debugCommand(args []string) error {
 	if err := parseFlags(set, args); err != nil {
 		return err
 	}
-	if *at == 0 {
+	if *stopAt == 0 {
 		return errors.New("debug needs -at=N, the event to stop at; -story=FILE lists the numbers")
 	}
 	dir, err := os.MkdirTemp("", "detcd-debug-")
@@ -36,7 +36,7 @@ func debugCommand(args []string) error {
 	defer os.RemoveAll(dir)
 	program, script := filepath.Join(dir, "detcd-sim"), filepath.Join(dir, "stop")
 	main := "./cmd/detcd-sim"
-	run := []string{fmt.Sprintf("-at=%d", *at), fmt.Sprintf("-mixed=%v", *mixed), "-without=" + *without}
+	run := []string{fmt.Sprintf("-at=%d", *stopAt), fmt.Sprintf("-mixed=%v", *mixed), "-without=" + *without}
 	switch {
 	case *address != "":
 		main, run = "./cmd/detcd-playground", []string{"replay", run[0], *address}
@@ -55,7 +55,7 @@ func debugCommand(args []string) error {
 	if err := os.WriteFile(script, []byte(commands), 0o600); err != nil {
 		return err
 	}
-	fmt.Printf("Stopping at event %d. Type `step` to enter the member that handles it.\n", *at)
+	fmt.Printf("Stopping at event %d. Type `step` to enter the member that handles it.\n", *stopAt)
 	run = append([]string{"exec", "--init=" + script, program, "--"}, run...)
 	if dlv, err := exec.LookPath("dlv"); err == nil {
 		return runAttached(dlv, run...)

@@ -193,15 +193,15 @@ func diff(args []string, out io.Writer) error {
 		return err
 	}
 	defer b.Close()
-	at, lineA, lineB, err := sim.FirstDifference(a, b)
+	event, lineA, lineB, err := sim.FirstDifference(a, b)
 	switch {
 	case err != nil:
 		return err
-	case at == 0:
+	case event == 0:
 		fmt.Fprintln(out, "the traces are equal")
 		return nil
 	}
-	fmt.Fprintf(out, "the traces first differ at event %d\n%s\n%s\n", at, orEnd(lineA), orEnd(lineB))
+	fmt.Fprintf(out, "the traces first differ at event %d\n%s\n%s\n", event, orEnd(lineA), orEnd(lineB))
 	return errFailed
 }
 

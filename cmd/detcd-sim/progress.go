@@ -41,8 +41,8 @@ func (p *progress) print(failed int) {
 	p.printed = time.Now()
 	line := fmt.Sprintf("%d/%d seeds, %d failed", p.done, p.total, failed)
 	if p.done > 0 && p.done < p.total {
-		left := float64(time.Since(p.start)) / float64(p.done) * float64(p.total-p.done)
-		line += fmt.Sprintf(", about %v left", time.Duration(left).Round(time.Second))
+		remaining := float64(time.Since(p.start)) / float64(p.done) * float64(p.total-p.done)
+		line += fmt.Sprintf(", about %v left", time.Duration(remaining).Round(time.Second))
 	}
 	if !p.terminal {
 		line += "\n"

@@ -67,17 +67,17 @@ func shrinkCommand(args []string, out io.Writer) error {
 // minimize returns a minimized plan that fails like the run of o, and the number of runs used.
 func minimize(o sim.Options, procs int, timeout time.Duration) (*plan.Plan, int, error) {
 	deadline := time.Now().Add(timeout)
-	s := &workerPool{}
+	pool := &workerPool{}
 	for range max(1, procs) {
 		flags := []string{"-plans", fmt.Sprintf("-mixed=%v", o.Mixed), "-without=" + o.Without}
-		s.workers = append(s.workers, &worker{flags: flags})
+		pool.workers = append(pool.workers, &worker{flags: flags})
 	}
-	defer s.stop()
+	defer pool.stop()
 	plan, err := shrink.Small(o, func(kind string) shrink.Trial {
-		s.failureKind = kind
-		return s.try
-	}, func() bool { return s.err != nil || time.Now().After(deadline) })
-	return plan, s.runs, errors.Join(s.err, err)
+		pool.failureKind = kind
+		return pool.try
+	}, func() bool { return pool.err != nil || time.Now().After(deadline) })
+	return plan, pool.runs, errors.Join(pool.err, err)
 }
 
 func savePlan(plan *plan.Plan, path string) error {

@@ -13,9 +13,9 @@ import (
 
 // line is a step of a schedule, or a note.
 type line struct {
-	g    *goroutine // nil if time passed
-	at   callStack  // where g resumed
-	text string
+	g     *goroutine // nil if time passed
+	stack callStack  // where g resumed
+	text  string
 }
 
 // callStack is the innermost frames of a goroutine.
@@ -90,7 +90,7 @@ func (s *Schedule) writeSteps(w io.Writer, i int) int {
 	g, previous := s.lines[i].g, ""
 	var b strings.Builder
 	for ; i < len(s.lines) && s.lines[i].g == g && s.lines[i].text == ""; i++ {
-		function, position := s.lines[i].at.location()
+		function, position := s.lines[i].stack.location()
 		if function == "" {
 			continue
 		}

@@ -46,7 +46,7 @@ type goroutine struct {
 	resume chan struct{}
 	// ready, if not nil, reports whether its next operation can proceed.
 	ready func() bool
-	at    callStack
+	stack callStack
 	// priority and streak belong to the chooser.
 	priority, streak int
 }
@@ -227,7 +227,7 @@ func (s *Schedule) park(ready func() bool) (explored bool) {
 	}
 	g := s.current("")
 	g.ready = ready
-	g.at.capture()
+	g.stack.capture()
 	s.parked = append(s.parked, g)
 	s.mu.Unlock()
 	s.wake()
@@ -277,8 +277,8 @@ func (s *Schedule) sleep() bool {
 	s.idleWaiters = nil
 	stuck := len(idleWaiters) == 0 && s.noTimers && s.exploring
 	s.mu.Unlock()
-	for _, r := range idleWaiters {
-		close(r)
+	for _, w := range idleWaiters {
+		close(w)
 	}
 	switch {
 	case len(idleWaiters) > 0:
@@ -320,6 +320,6 @@ func (s *Schedule) runnable() (runnable []*goroutine, finished bool) {
 func (s *Schedule) recordStep(g *goroutine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.parked = slices.DeleteFunc(s.parked, func(r *goroutine) bool { return r == g })
-	s.lines = append(s.lines, line{g: g, at: g.at})
+	s.parked = slices.DeleteFunc(s.parked, func(other *goroutine) bool { return other == g })
+	s.lines = append(s.lines, line{g: g, stack: g.stack})
 }

@@ -58,13 +58,13 @@ func (c *Checks) catalog(history string) *archive.Catalog {
 // startsBeforeRetention reports whether everything before a span is past retention, by any member's
 // clock. Any of its full backups proves that: the first may be dated far ahead.
 func (c *Checks) startsBeforeRetention(s archive.Span) bool {
-	keep := c.Setup.Node.BackupKeep
-	limit := c.LatestDate().Add(time.Millisecond - keep)
+	retention := c.Setup.Node.BackupKeep
+	limit := c.LatestDate().Add(time.Millisecond - retention)
 	bases := s.Bases[:1]
 	if c.WrongClocks {
 		bases = s.Bases
 	}
-	return keep > 0 && slices.ContainsFunc(bases, func(o archive.Object) bool {
+	return retention > 0 && slices.ContainsFunc(bases, func(o archive.Object) bool {
 		return o.Time().Before(limit)
 	})
 }
@@ -78,7 +78,7 @@ func (c *Checks) checkShipNote(n *statemachine.ShipNote) {
 	}
 }
 
-func (c *Checks) handleBucketChange(name string, stored int64, removed bool) {
+func (c *Checks) handleBucketChange(name string, storedBytes int64, removed bool) {
 	o, ok := archive.Parse(name)
 	if !ok {
 		c.Failf("each moment that is offered restores", "the object %s has an unknown name", name)
@@ -86,7 +86,7 @@ func (c *Checks) handleBucketChange(name string, stored int64, removed bool) {
 	}
 	catalog := c.catalog(o.History)
 	if !removed {
-		o.Stored = stored
+		o.Stored = storedBytes
 		catalog.Add(o)
 		c.Counts.Shipped++
 		return
@@ -110,9 +110,9 @@ func (c *Checks) handleBucketChange(name string, stored int64, removed bool) {
 // checkedBucket checks one process's writes to the bucket.
 type checkedBucket struct {
 	port.Bucket
-	checks  *Checks
-	seat    *cluster.Seat
-	cluster uint64
+	checks        *Checks
+	seat          *cluster.Seat
+	clusterNumber uint64
 }
 
 func (b checkedBucket) Put(name string, write func(io.Writer) error) (int64, error) {
@@ -132,10 +132,10 @@ func (b checkedBucket) checkOwner(name string) {
 		exists := false // if so, it belongs to the preceding run
 		_ = b.Bucket.List(o.History+"/", "", func(string, int64) bool { exists = true; return false })
 		if !exists {
-			owners[o.History] = b.cluster
+			owners[o.History] = b.clusterNumber
 		}
 	}
-	if owner, known := owners[o.History]; !known || owner != b.cluster {
+	if owner, known := owners[o.History]; !known || owner != b.clusterNumber {
 		b.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s", b.seat, name)
 	}
 }

@@ -66,9 +66,9 @@ func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
 	if to <= c.Older || !c.serving {
 		return
 	}
-	for _, a := range c.downAtElection {
-		if a.term == term && !a.seat.Removed && !a.seat.Host.Up() && a.seat.Host.Epoch() == a.epoch {
-			c.Failf("the format version is raised when all members are there", "the leader of term %d has upgraded the format, although %s has been down since before that term", term, a.seat.Name)
+	for _, down := range c.downAtElection {
+		if down.term == term && !down.seat.Removed && !down.seat.Host.Up() && down.seat.Host.Epoch() == down.epoch {
+			c.Failf("the format version is raised when all members are there", "the leader of term %d has upgraded the format, although %s has been down since before that term", term, down.seat.Name)
 		}
 	}
 }
@@ -84,4 +84,4 @@ func (c *Checks) checkServingFormat(index uint64) {
 }
 
 // Serving reports whether the cluster has finished its bootstrap.
-func (ps *Checks) Serving() bool { return ps.serving }
+func (c *Checks) Serving() bool { return c.serving }

@@ -51,11 +51,11 @@ type ledger struct {
 	// Log is all committed requests in order, each batch once, as the first member applies them.
 	Log []linearizability.Applied
 	// Next is the first entry that no member has applied yet, and Last the term of the one before.
-	Next, Last   uint64
-	format       format.Version // the cluster's, before that entry
-	upgradeIndex uint64         // the entry that last upgraded it
-	serving      bool           // the cluster version is set
-	applied      map[statemachine.Origin]bool
+	Next, Last     uint64
+	format         format.Version // the cluster's, before that entry
+	upgradeIndex   uint64         // the entry that last upgraded it
+	serving        bool           // the cluster version is set
+	appliedOrigins map[statemachine.Origin]bool
 	// Newest is each proposer's newest incarnation in the log.
 	Newest map[uint64]uint64
 	// First is when each entry was first applied, from index 1 on. Signed is whether its format
@@ -77,19 +77,19 @@ type ledger struct {
 }
 
 func newLedger(cluster uint64) ledger {
-	return ledger{Headers: replicas.Headers{Cluster: cluster}, steps: newSteps(), Next: 1,
-		format: format.Oldest, applied: map[statemachine.Origin]bool{}, Newest: map[uint64]uint64{},
+	return ledger{Headers: replicas.Headers{Cluster: cluster}, steps: newStepState(), Next: 1,
+		format: format.Oldest, appliedOrigins: map[statemachine.Origin]bool{}, Newest: map[uint64]uint64{},
 		ClockError: map[uint64]time.Duration{},
 		UnixMs:     map[uint64]int64{}, Led: map[uint64]int64{}, sendQueue: sendQueue{writtenAt: map[uint64]int64{}}}
 }
 
 // BeginAnew resets the checks for a new cluster, whose initial state contains the given requests.
-func (c *Checks) BeginAnew(first *statemachine.View, held []linearizability.Applied) {
-	index, _ := first.Applied()
+func (c *Checks) BeginAnew(initial *statemachine.View, requests []linearizability.Applied) {
+	index, _ := initial.Applied()
 	c.ledger = newLedger(c.Setup.Node.ClusterID)
 	c.Rosters = replicas.Members{}
-	c.Log, c.Next, c.format = held, index+1, first.Format()
-	c.serving = first.ClusterVersion() != ""
+	c.Log, c.Next, c.format = requests, index+1, initial.Format()
+	c.serving = initial.ClusterVersion() != ""
 	c.First = make([]linearizability.Moment, index)
 	c.Signed = make([]bool, index)
 	c.sendQueue.sizes = make([]int, index)
@@ -147,13 +147,13 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 	if now := c.Rosters.Now(); !now.Has(b.Proposer) {
 		return // a removed member's batch has no effect
 	}
-	if c.applied[origin] || b.Incarnation < c.Newest[b.Proposer] {
+	if c.appliedOrigins[origin] || b.Incarnation < c.Newest[b.Proposer] {
 		// This naively reimplements the state machine's deduplication. A batch counts once, and not
 		// after one from a later incarnation of its proposer.
 		c.Counts.Duplicates++
 		return
 	}
-	c.applied[origin], c.Newest[b.Proposer] = true, b.Incarnation
+	c.appliedOrigins[origin], c.Newest[b.Proposer] = true, b.Incarnation
 	c.checkShipNote(b.Note)
 	if b.Raise > c.format {
 		c.format = b.Raise
@@ -194,7 +194,7 @@ func (c *Checks) handleRaftEntry(e node.LogEntry) {
 		c.removed.Proposed(e.Index, b.Proposer, c.Rosters.RemovedBy(b.Proposer))
 		// An undetected old copy may use the number again, for a batch that then has no effect.
 		if b.Origin != (statemachine.Origin{}) {
-			c.applied[b.Origin] = true
+			c.appliedOrigins[b.Origin] = true
 		}
 		if b.Change != nil && b.Change.Kind == statemachine.Replace {
 			c.Changes.Removes(b.Change.Member.Replaces, e.Index)

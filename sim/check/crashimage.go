@@ -42,7 +42,7 @@ func (ps *processState) maybeCheckCrashImage() {
 	if walSyncs+snapSyncs == ps.syncs || c.ByHand {
 		return
 	}
-	started := ps.syncs == 0
+	firstTurn := ps.syncs == 0
 	ps.syncs = walSyncs + snapSyncs
 	p := ps.Member.Progress()
 	step := changeStep{open: p.OpenChanges, departing: p.Departing}
@@ -57,7 +57,7 @@ func (ps *processState) maybeCheckCrashImage() {
 	}
 	stepChanged := step != ps.step
 	ps.step = step
-	due := c.imageRNG.Intn(imageInterval) == 0 || stepChanged || started && s.RefusalsAtStart > 0
+	due := c.imageRNG.Intn(imageInterval) == 0 || stepChanged || firstTurn && s.RefusalsAtStart > 0
 	// The cost of a boot grows with the data, so large members are sampled less often.
 	if !due || c.imageRNG.Between(0, Stored(ps.Process)) > 16<<10 {
 		return
@@ -158,7 +158,7 @@ func (w *sideWorld) checkBoot(ps *processState) {
 	ps.checkSyncedClaim(c.Member)
 	w.checks.Counts.WhatIfs++
 	w.checks.Violated(ps.promised.Check(uint64(ps.Seat.Peer.ID), storedState(c.Member)))
-	open := c.Progress().OpenChanges
+	openChanges := c.Progress().OpenChanges
 	c.EndTurn() // applies the log
 	if c.exitErr != nil {
 		c.fail("recoverability", "it would start, and then exit: %v", c.exitErr)
@@ -168,7 +168,7 @@ func (w *sideWorld) checkBoot(ps *processState) {
 	}
 	last := c.Progress().Last
 	*electionStateOf(ps.Seat) = electionState{wal.LogEnd{Index: last, Term: c.TermOf(last)}, c.CommitIndex(), c.voters()}
-	if open > 0 && (len(electionStateOf(ps.Seat).voters) == 2 || w.checks.imageRNG.Permille(100)) {
+	if openChanges > 0 && (len(electionStateOf(ps.Seat).voters) == 2 || w.checks.imageRNG.Permille(100)) {
 		w.checks.withSideWorld(func(w *sideWorld) { w.checkForcedStart(ps.Seat) })
 	}
 }
@@ -227,13 +227,13 @@ func (c *Checks) checkElections() {
 // electable reports whether one of the seats would win a quorum of its own configuration.
 func electable(seats []*cluster.Seat) bool {
 	return slices.ContainsFunc(seats, func(s *cluster.Seat) bool {
-		b, votes := electionStateOf(s), 0
+		candidate, votes := electionStateOf(s), 0
 		for _, o := range seats {
-			if slices.Contains(b.voters, uint64(o.Peer.ID)) && !electionStateOf(o).end.Later(b.end) {
+			if slices.Contains(candidate.voters, uint64(o.Peer.ID)) && !electionStateOf(o).end.Later(candidate.end) {
 				votes++
 			}
 		}
-		return slices.Contains(b.voters, uint64(s.Peer.ID)) && votes > len(b.voters)/2
+		return slices.Contains(candidate.voters, uint64(s.Peer.ID)) && votes > len(candidate.voters)/2
 	})
 }
 

@@ -124,7 +124,7 @@ func (ps *processState) deferGarbageCheck(ticks int) {
 // detectCollectorDelays defers the check if anything keeps the member from collecting.
 func (ps *processState) detectCollectorDelays() {
 	s, c, g := ps.Seat, ps.checks, &ps.garbage
-	slow := c.World.Now() - c.Setup.Ticks(slowTicks)
+	slowBefore := c.World.Now() - c.Setup.Ticks(slowTicks)
 	status := ps.Member.Status()
 	switch ioErrors := s.Refusals(); {
 	case LacksValues(s) || s.MayBeDamaged:
@@ -132,7 +132,7 @@ func (ps *processState) detectCollectorDelays() {
 	case ioErrors != max(g.ioErrors, s.RefusalsAtStart):
 		g.ioErrors = ioErrors
 		ps.deferGarbageCheck(noSpaceTicks)
-	case g.checkedAt < slow, len(g.pendingSince) > 0 && g.pendingSince[0] < slow,
+	case g.checkedAt < slowBefore, len(g.pendingSince) > 0 && g.pendingSince[0] < slowBefore,
 		status.Installing, status.SnapshotOverdue, ps.roots.slowView != nil, s.Stopping, s.Removed, ps.Failed,
 		ps.lacksSpaceToCollect(), ps.isRestoredCandidate():
 		ps.deferGarbageCheck(0)
@@ -216,8 +216,8 @@ func (ps *processState) checkGarbage() {
 	}
 }
 
-func spaceBound(c *cluster.Cluster, needed, stored int64) int64 {
-	return 2*needed + stored + 2*int64(cmp.Or(c.Setup.Node.Limits.ValueFileBytes, values.DefaultFileBytes))
+func spaceBound(c *cluster.Cluster, referenced, stored int64) int64 {
+	return 2*referenced + stored + 2*int64(cmp.Or(c.Setup.Node.Limits.ValueFileBytes, values.DefaultFileBytes))
 }
 
 // ValueFiles returns the value files on a seat's disk, oldest first.
@@ -292,8 +292,8 @@ func (c *Checks) TakesTooMuch(s *cluster.Seat) string {
 	ps := c.stateOf(s.Process)
 	bytes, retained := ps.bytesBefore(math.MaxUint32)
 	stored := Stored(ps.Process)
-	if needed := min(ps.referencedBytes(), stored); bytes > spaceBound(s.Cluster, needed, stored) {
-		return fmt.Sprintf("the files of %s take %d bytes. %d are referenced, and %d stored", s.Name, bytes, needed, stored)
+	if referenced := min(ps.referencedBytes(), stored); bytes > spaceBound(s.Cluster, referenced, stored) {
+		return fmt.Sprintf("the files of %s take %d bytes. %d are referenced, and %d stored", s.Name, bytes, referenced, stored)
 	}
 	if limit := s.Cluster.Setup.Node.RetainLog.Bytes; limit > 0 && retained > limit {
 		return fmt.Sprintf("the retained snapshots of %s keep %d bytes of files, and the limit is %d", s.Name, retained, limit)

@@ -69,12 +69,12 @@ func (d checkedDisk) Rename(from, to string) error {
 		return err
 	}
 	ps.roots.snapshotFiles = nil // it may have replaced another snapshot
-	now, _ := ps.Seat.Host.Disk("snap").Peek()
-	for _, snap := range listSnapshots(now) {
+	current, _ := ps.Seat.Host.Disk("snap").Peek()
+	for _, snap := range listSnapshots(current) {
 		if snap.Name != to {
 			continue
 		}
-		files, _ := snapshot.Files(now, snap.Index, snap.Term, format.Newest) // see referencedFiles
+		files, _ := snapshot.Files(current, snap.Index, snap.Term, format.Newest) // see referencedFiles
 		if i := slices.IndexFunc(files, func(n uint32) bool { return ps.roots.removed[n] }); i >= 0 {
 			ps.checks.Failf(invariantRoots, "%s has removed %s, but %s references it", ps.Seat.Name, values.Name(files[i]), to)
 		}
@@ -105,9 +105,9 @@ func (ps *processState) findRoot(number uint32) string {
 	if slow := ps.roots.slowView; slow != nil && len(slow.Pieces(number)) > 0 {
 		return "a view in use"
 	}
-	now, durable := ps.Seat.Host.Disk("snap").Peek()
-	for _, snap := range listSnapshots(now) {
-		if slices.Contains(ps.referencedFiles(now, snap), number) {
+	current, durable := ps.Seat.Host.Disk("snap").Peek()
+	for _, snap := range listSnapshots(current) {
+		if slices.Contains(ps.referencedFiles(current, snap), number) {
 			return snap.Name
 		}
 	}

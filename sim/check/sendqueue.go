@@ -32,17 +32,17 @@ func (q *sendQueue) waitTime(l *node.Limits, e node.LogEntry, appliedAt map[uint
 		return 0
 	}
 	// before and bytes cover the messages ahead of this entry's
-	before, inMessage, bytes := 0, len(e.Data), 0
+	messagesAhead, inMessage, bytesAhead := 0, len(e.Data), 0
 	for i := e.Index - 1; i > 0 && appliedAt[i] > written; i-- {
 		size := q.sizes[i-1]
 		inMessage += size
 		if inMessage > perMessage {
-			before, inMessage = before+1, size
+			messagesAhead, inMessage = messagesAhead+1, size
 		}
-		if before > 0 {
-			bytes += size
+		if messagesAhead > 0 {
+			bytesAhead += size
 		}
-		if before >= maxMessages || bytes >= maxBytes {
+		if messagesAhead >= maxMessages || bytesAhead >= maxBytes {
 			return appliedAt[i] - written
 		}
 	}

@@ -35,7 +35,7 @@ type stepState struct {
 	onQuorum uint64
 }
 
-func newSteps() stepState {
+func newStepState() stepState {
 	return stepState{electedAt: map[uint64]int64{}, sentAt: map[uint64]int64{},
 		proposedAt: map[uint64]int64{}, departing: map[uint64]bool{},
 		durableEnds: map[uint64]wal.LogEnd{}}
@@ -118,12 +118,12 @@ func (c *Checks) recordNewEntry(e node.LogEntry, hash uint64) {
 }
 
 // NotAbandoned checks that an applied request was not proposed after its client gave up at goneAt.
-func (c *Checks) NotAbandoned(op int, index uint64, goneAt int64) {
-	if at := c.steps.proposedAt[index]; goneAt != 0 && at > goneAt {
+func (c *Checks) NotAbandoned(op int, index uint64, abandonedAt int64) {
+	if proposedAt := c.steps.proposedAt[index]; abandonedAt != 0 && proposedAt > abandonedAt {
 		c.Fail(&cluster.Failure{Promise: "what its client has given up is not proposed again",
 			Subject: linearizability.Subject{Ops: []int{op}, Entries: []uint64{index}},
 			Story: fmt.Sprintf("op %d was abandoned at %s. It was applied by entry %d, whose leader was elected, or was sent it, at %s",
-				op, linearizability.Clock(goneAt), index, linearizability.Clock(at))})
+				op, linearizability.Clock(abandonedAt), index, linearizability.Clock(proposedAt))})
 	}
 }
 

@@ -21,9 +21,9 @@ type applyRecord struct {
 }
 
 // formatApplies lists the members that had applied e by asOf, each with the time of its last apply.
-func formatApplies(e *appliedEntry, r *Narrator, asOf time.Duration) string {
+func formatApplies(e *appliedEntry, na *Narrator, asOf time.Duration) string {
 	var texts []string
-	for _, s := range r.Seats {
+	for _, s := range na.Seats {
 		last, count := time.Duration(-1), 0
 		for _, a := range e.applies {
 			if a.seat == s && a.at <= asOf {

@@ -27,17 +27,17 @@ type Narrator struct {
 
 // New returns a Narrator that is registered with the run's hooks.
 func New(c *client.Clients) *Narrator {
-	r := &Narrator{Clients: c, entries: map[uint64][]*appliedEntry{}}
-	c.On.Stepped.Add(r.observeMembers)
-	r.links.states = map[[2]*cluster.Seat]linkState{}
-	c.On.Stepped.Add(r.observeLinks)
-	c.On.Committed.Add(r.recordApply)
+	na := &Narrator{Clients: c, entries: map[uint64][]*appliedEntry{}}
+	c.On.Stepped.Add(na.observeMembers)
+	na.links.states = map[[2]*cluster.Seat]linkState{}
+	c.On.Stepped.Add(na.observeLinks)
+	c.On.Committed.Add(na.recordApply)
 	c.On.Receiving.Add(func(p *cluster.Process, from port.MemberID, payload []byte) []byte {
-		r.recordReceipt(p.Seat, from)
+		na.recordReceipt(p.Seat, from)
 		logMessage(p.Seat, from, payload)
 		return payload
 	})
-	return r
+	return na
 }
 
 // Account returns the failure report, or "" if the run has not failed.

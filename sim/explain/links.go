@@ -78,9 +78,9 @@ func (na *Narrator) writeLinks(b *strings.Builder) {
 func (na *Narrator) lastReceived(sender, receiver *cluster.Seat, asOf time.Duration) (at time.Duration,
 	found bool) {
 	if i := receiver.Host.Index(); i < len(na.received) {
-		for _, h := range slices.Backward(na.received[i]) {
-			if h.from == sender.Host.Index() && h.at <= asOf {
-				return h.at, true
+		for _, r := range slices.Backward(na.received[i]) {
+			if r.from == sender.Host.Index() && r.at <= asOf {
+				return r.at, true
 			}
 		}
 	}

@@ -27,8 +27,8 @@ type evidenceIndex uint64
 
 // evidenceState is the per-process state of these checks.
 type evidenceState struct {
-	// lastRunTo is the receiver of its last message, if that was evidence.
-	lastRunTo port.MemberID
+	// evidenceSentTo is the receiver of its last message, if that was evidence.
+	evidenceSentTo port.MemberID
 	// incarnation is set if it runs on an old copy. With hadLeader, it may have made requests.
 	incarnation uint64
 	hadLeader   bool
@@ -52,8 +52,8 @@ func addEvidenceChecks(in *Injector) {
 		}
 	})
 	in.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
-		w := cluster.Local[evidenceState](p)
-		w.hadLeader = w.hadLeader || s.Leader != 0
+		state := cluster.Local[evidenceState](p)
+		state.hadLeader = state.hadLeader || s.Leader != 0
 	})
 	in.On.Sending.Add(func(m cluster.Message) bool {
 		checkSendsEvidence(in, m)
@@ -84,11 +84,11 @@ func (s *evidenceState) handleLastRun(payload []byte) {
 }
 
 func checkSendsEvidence(in *Injector, m cluster.Message) {
-	w := cluster.Local[evidenceState](m.From)
-	preceded := w.lastRunTo == m.To
-	w.lastRunTo = 0
+	state := cluster.Local[evidenceState](m.From)
+	preceded := state.evidenceSentTo == m.To
+	state.evidenceSentTo = 0
 	if node.MessageKind(m.Payload) == "last-run" {
-		w.lastRunTo = m.To
+		state.evidenceSentTo = m.To
 	}
 	election := check.RaftOf(m.Payload, raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgVote,
 		raftpb.MsgVoteResp)
@@ -100,7 +100,7 @@ func checkSendsEvidence(in *Injector, m cluster.Message) {
 		if s.Peer.ID != m.To || s.Behind == 0 || s.Removed { // a removal drops its session
 			continue
 		}
-		if at := uint64(*cluster.Local[evidenceIndex](s)); at != 0 && in.checks.Reached(m.From) >= at {
+		if index := uint64(*cluster.Local[evidenceIndex](s)); index != 0 && in.checks.Reached(m.From) >= index {
 			in.Failf(invariantExposed, "%s has applied a request of %s, and sends it a %v without "+
 				"that evidence", m.From.Seat.Name, s.Name, election.GetType())
 		}

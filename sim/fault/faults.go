@@ -86,40 +86,40 @@ func (in *Injector) Begin() {
 		if mean == 0 || max(len(in.Seats), in.Setup.GrowTo) < k.minMembers {
 			continue
 		}
-		f := &activeKind{kind: k, actions: k.new(in), meanInterval: mean, kindRNG: in.World.Stream("fault " + k.name)}
-		if f.inject == nil {
+		active := &activeKind{kind: k, actions: k.new(in), meanInterval: mean, kindRNG: in.World.Stream("fault " + k.name)}
+		if active.inject == nil {
 			continue
 		}
 		if in.clients.Plan == nil {
-			in.scheduleNext(f)
+			in.scheduleNext(active)
 		} else {
-			in.schedulePlanned(f)
+			in.schedulePlanned(active)
 		}
-		if f.alwaysInPlan && in.clients.Notes != nil {
+		if active.alwaysInPlan && in.clients.Notes != nil {
 			// A plan has only the kinds that it names. This time is never reached.
-			in.clients.Notes.Note(&plan.Event{At: time.Hour, What: f.name})
+			in.clients.Notes.Note(&plan.Event{At: time.Hour, What: active.name})
 		}
-		if f.begin != nil {
-			f.begin(f)
+		if active.begin != nil {
+			active.begin(active)
 		}
 	}
 }
 
-func (in *Injector) scheduleNext(f *activeKind) {
-	lo, hi := f.meanInterval/10, 2*f.meanInterval
-	if f.periodic {
-		lo, hi = f.meanInterval*3/4, f.meanInterval*5/4
+func (in *Injector) scheduleNext(k *activeKind) {
+	lo, hi := k.meanInterval/10, 2*k.meanInterval
+	if k.periodic {
+		lo, hi = k.meanInterval*3/4, k.meanInterval*5/4
 	}
 	var fire func()
 	fire = func() {
 		if in.inLongOutage() {
-			in.Effects.After(f.meanInterval, fire) // without a draw, which a plan could not repeat
+			in.Effects.After(k.meanInterval, fire) // without a draw, which a plan could not repeat
 			return
 		}
-		in.injectOnce(f, nil)
-		in.scheduleNext(f)
+		in.injectOnce(k, nil)
+		in.scheduleNext(k)
 	}
-	in.Effects.After(f.kindRNG.Duration(lo, hi), fire)
+	in.Effects.After(k.kindRNG.Duration(lo, hi), fire)
 }
 
 // inLongOutage reports whether nothing has been committed for several seconds. New faults then wait
@@ -145,16 +145,16 @@ func (i *injection) duration() time.Duration {
 }
 
 // injectOnce injects a fault. Its parameters come from planned or, if that is nil, from its stream.
-func (in *Injector) injectOnce(f *activeKind, planned *plan.Event) {
-	s := &injection{f, choices{injector: in, rng: f.kindRNG, plan: planned, initialState: f.kindRNG.State()}}
+func (in *Injector) injectOnce(k *activeKind, planned *plan.Event) {
+	inj := &injection{k, choices{injector: in, rng: k.kindRNG, plan: planned, initialState: k.kindRNG.State()}}
 	if in.clients.Notes != nil {
-		s.record = &plan.Event{At: in.World.Now(), What: f.name}
+		inj.record = &plan.Event{At: in.World.Now(), What: k.name}
 	}
-	if !f.inject(s) {
+	if !k.inject(inj) {
 		return
 	}
-	in.Counts.Struck.Add(f.name, 1)
-	in.clients.Notes.Note(s.record)
+	in.Counts.Struck.Add(k.name, 1)
+	in.clients.Notes.Note(inj.record)
 }
 
 // Freeze stops injecting faults. The active ones become permanent.
@@ -195,24 +195,24 @@ func pickRunningMember(in *Injector, rng *prng.Source) *cluster.Seat {
 }
 
 // schedulePlanned schedules the plan's injections of a kind.
-func (in *Injector) schedulePlanned(f *activeKind) {
+func (in *Injector) schedulePlanned(k *activeKind) {
 	for i := range in.clients.Plan.Events {
 		e := &in.clients.Plan.Events[i]
-		if e.What != f.name {
+		if e.What != k.name {
 			continue
 		}
 		in.Effects.After(e.At-in.World.Now(), func() {
 			// An injection's late draws may follow the start of the next one, and must continue
 			// from that one's state. So all injections of a kind share one source.
 			if state, err := strconv.ParseUint(e.Value(plan.RestName), 16, 64); err == nil {
-				*f.kindRNG = *prng.At(state)
+				*k.kindRNG = *prng.At(state)
 			} else if in.Setup.Chance != 0 {
-				*f.kindRNG = *prng.New(in.Setup.Seed, f.name+e.At.String())
+				*k.kindRNG = *prng.New(in.Setup.Seed, k.name+e.At.String())
 			}
-			in.injectOnce(f, e)
+			in.injectOnce(k, e)
 			// Without a plan, the time of the next injection is drawn here, before this one's late
 			// draws.
-			f.kindRNG.Uint64()
+			k.kindRNG.Uint64()
 		})
 	}
 }

@@ -120,22 +120,22 @@ func applyHarm(s *cluster.Seat, h *Harm) bool {
 // DamageLog damages a random record of a WAL, and reports whether it did.
 func (h *Harm) DamageLog(log *world.Disk) bool {
 	records := walRecords(log)
-	last := slices.DeleteFunc(slices.Clone(records), func(record wal.Record) bool {
+	lastBatch := slices.DeleteFunc(slices.Clone(records), func(record wal.Record) bool {
 		return h.Owed == nil || record.Batch != h.Owed.batch || record.Kind == "header"
 	})
 	if len(records) == 0 {
 		return false
 	}
-	if h.Kind == FlipLast && len(last) > 0 || h.Chance.Permille(300) && len(last) > 0 {
-		records = last
+	if h.Kind == FlipLast && len(lastBatch) > 0 || h.Chance.Permille(300) && len(lastBatch) > 0 {
+		records = lastBatch
 	}
 	record := records[h.Chance.Intn(len(records))]
-	at := record.Offset + h.Chance.Between(0, record.Bytes-1)
+	offset := record.Offset + h.Chance.Between(0, record.Bytes-1)
 	switch h.Kind {
 	case CutShort:
-		return log.Truncate(record.File, at)
+		return log.Truncate(record.File, offset)
 	case Zeroed:
-		return log.Overwrite(record.File, at, make([]byte, 1<<20))
+		return log.Overwrite(record.File, offset, make([]byte, 1<<20))
 	case Garbled:
 		garbage := make([]byte, h.Chance.Between(1, 4<<10))
 		if h.Chance.Permille(500) {
@@ -144,9 +144,9 @@ func (h *Harm) DamageLog(log *world.Disk) bool {
 		for i := range garbage {
 			garbage[i] = byte(h.Chance.Intn(256))
 		}
-		return log.Overwrite(record.File, at, garbage)
+		return log.Overwrite(record.File, offset, garbage)
 	}
-	return log.Corrupt(record.File, at, 1<<h.Chance.Intn(8))
+	return log.Corrupt(record.File, offset, 1<<h.Chance.Intn(8))
 }
 
 // DamageFatally damages the disks of a stopped member so that it cannot start. If the first damage
@@ -157,8 +157,8 @@ func DamageFatally(s *cluster.Seat, rng *prng.Source) (undo func(), damaged bool
 	restore := s.Host.Save()
 	applyHarm(s, h)
 	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
-	if held, err := offline.Read(s.Config(), disks, false); err == nil {
-		held.Close()
+	if data, err := offline.Read(s.Config(), disks, false); err == nil {
+		data.Close()
 		s.Host.Disk("wal").Clear()
 	}
 	s.Cluster.Story.Highlight("%s is stopped, and %s", s.Name, harmTexts[h.Kind])

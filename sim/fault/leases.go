@@ -23,26 +23,26 @@ func newLeaderChurn(in *Injector) actions {
 	if hasOnlyLeaderChanges(in) {
 		return actions{}
 	}
-	u := &leaderChurn{in, in.clients.AddSession("upheaval", client.SessionIDs+500)}
-	return actions{inject: u.inject}
+	c := &leaderChurn{in, in.clients.AddSession("upheaval", client.SessionIDs+500)}
+	return actions{inject: c.inject}
 }
 
 // inject causes leader changes in quick succession. Meanwhile clients renew, revoke and regrant
 // leases, and compact. So such requests arrive just before, during and just after an election.
 func (c *leaderChurn) inject(f *injection) bool {
-	election, at := c.Setup.ElectionTimeout(), time.Duration(0)
+	electionTimeout, delay := c.Setup.ElectionTimeout(), time.Duration(0)
 	for range 1 + f.intn("more", 3) {
-		c.Effects.After(at, func() { c.disableLeader(f, election) })
+		c.Effects.After(delay, func() { c.disableLeader(f, electionTimeout) })
 		for range 5 {
-			c.Effects.After(at+f.unnamedRNG().Duration(0, 3*election), func() { c.sendLeaseRequests(f) })
+			c.Effects.After(delay+f.unnamedRNG().Duration(0, 3*electionTimeout), func() { c.sendLeaseRequests(f) })
 		}
-		at += f.unnamedRNG().Duration(election, 4*election)
+		delay += f.unnamedRNG().Duration(electionTimeout, 4*electionTimeout)
 	}
 	return true
 }
 
 // disableLeader restarts the leader, or pauses it long enough for an election.
-func (c *leaderChurn) disableLeader(f *injection, election time.Duration) {
+func (c *leaderChurn) disableLeader(f *injection, electionTimeout time.Duration) {
 	l := c.Leader()
 	if l == nil || l.Host.Paused() {
 		return
@@ -52,25 +52,25 @@ func (c *leaderChurn) disableLeader(f *injection, election time.Duration) {
 		l.Restart(f.unnamedRNG().Permille(300))
 		return
 	}
-	c.Effects.Pause(l.Host).For(f.unnamedRNG().Duration(election, 3*election))
+	c.Effects.Pause(l.Host).For(f.unnamedRNG().Duration(electionTimeout, 3*electionTimeout))
 }
 
 // sendLeaseRequests sends a burst of lease requests from many clients.
 func (c *leaderChurn) sendLeaseRequests(f *injection) {
-	own := c.session
+	session := c.session
 	for _, s := range c.clients.Sessions {
 		if s.Keeping && f.unnamedRNG().Permille(700) {
 			s.RenewOnce(s.Lease, func(*leases.Answer) {})
 		}
 	}
 	switch {
-	case own.Client.Op >= 0 || c.clients.HistoryFull():
+	case session.Client.Op >= 0 || c.clients.HistoryFull():
 	case f.unnamedRNG().Permille(200):
-		own.Ask("", &pb.CompactionRequest{Revision: max(1, own.Seen-f.unnamedRNG().Between(0, 5))}, func(int, bool) {})
-	case own.Keeping && f.unnamedRNG().Permille(600):
-		own.Revoke(func() {})
+		session.Ask("", &pb.CompactionRequest{Revision: max(1, session.Seen-f.unnamedRNG().Between(0, 5))}, func(int, bool) {})
+	case session.Keeping && f.unnamedRNG().Permille(600):
+		session.Revoke(func() {})
 	default:
-		own.Grant(&pb.LeaseGrantRequest{ID: 78, TTL: f.unnamedRNG().Between(1, 10)}, func(bool) {})
+		session.Grant(&pb.LeaseGrantRequest{ID: 78, TTL: f.unnamedRNG().Between(1, 10)}, func(bool) {})
 	}
 }
 
@@ -85,8 +85,8 @@ func newSecondFailures(in *Injector) actions {
 	if hasOnlyLeaderChanges(in) {
 		return actions{}
 	}
-	s := &secondFailure{in, in.clients.AddSession("second failures", client.SessionIDs+700)}
-	return actions{inject: s.inject, begin: func(*activeKind) { s.grantLongLease() }}
+	sf := &secondFailure{in, in.clients.AddSession("second failures", client.SessionIDs+700)}
+	return actions{inject: sf.inject, begin: func(*activeKind) { sf.grantLongLease() }}
 }
 
 // inject crashes the leader, and then its successor soon after the election. In between, a lease is

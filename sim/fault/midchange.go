@@ -70,22 +70,22 @@ func (m *midChangeCrash) shouldDrop(sent cluster.Message) bool {
 	if msg == nil || m.leader == nil && !m.maybeBegin(from, msg) {
 		return false
 	}
-	beyond := msg.GetIndex()+uint64(len(msg.GetEntries())) > m.index
-	return m.filters[to].dropLaterEntries && beyond || m.filters[to].dropCommit && msg.GetCommit() >= m.index
+	hasLaterEntries := msg.GetIndex()+uint64(len(msg.GetEntries())) > m.index
+	return m.filters[to].dropLaterEntries && hasLaterEntries || m.filters[to].dropCommit && msg.GetCommit() >= m.index
 }
 
 // maybeBegin reports whether a message has an uncommitted membership change. If so, it draws the
 // filters, and schedules the crash.
 func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) bool {
-	at := slices.IndexFunc(msg.GetEntries(), func(e *raftpb.Entry) bool {
+	i := slices.IndexFunc(msg.GetEntries(), func(e *raftpb.Entry) bool {
 		return e.GetType() == raftpb.EntryConfChange && e.GetIndex() > msg.GetCommit()
 	})
 	var change raftpb.ConfChange
-	if at < 0 || proto.Unmarshal(msg.GetEntries()[at].GetData(), &change) != nil {
+	if i < 0 || proto.Unmarshal(msg.GetEntries()[i].GetData(), &change) != nil {
 		return false
 	}
 	in, leader := m.injector, from.Process
-	m.leader, m.index, m.filters = leader, msg.GetEntries()[at].GetIndex(), map[port.MemberID]dropFilter{}
+	m.leader, m.index, m.filters = leader, msg.GetEntries()[i].GetIndex(), map[port.MemberID]dropFilter{}
 	draw := func() dropFilter { return dropFilter{m.rng.Permille(500), m.rng.Permille(500)} }
 	subject := draw() // for the changed member; most others get the opposite
 	for _, s := range in.Seats {

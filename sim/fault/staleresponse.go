@@ -56,8 +56,8 @@ var sequenceFields = map[string]struct {
 // empty for other messages.
 func parseSequence(payload []byte) (kind, sequence string, isRequest bool) {
 	kind = node.MessageKind(payload)
-	if n, ok := sequenceFields[kind]; ok {
-		return n.requestKind, string(payload[n.from:n.to]), kind == n.requestKind
+	if field, ok := sequenceFields[kind]; ok {
+		return field.requestKind, string(payload[field.from:field.to]), kind == field.requestKind
 	}
 	m := check.RaftOf(payload, raftpb.MsgReadIndex, raftpb.MsgReadIndexResp)
 	if m == nil {
@@ -68,9 +68,9 @@ func parseSequence(payload []byte) (kind, sequence string, isRequest bool) {
 }
 
 func newStaleResponses(in *Injector) actions {
-	e := &staleResponses{in, map[requestKey]savedResponse{}, in.clients.AddSession("echoes", client.SessionIDs+800)}
-	in.On.Sent.Add(e.handleSent)
-	return actions{inject: e.restartTwice}
+	r := &staleResponses{in, map[requestKey]savedResponse{}, in.clients.AddSession("echoes", client.SessionIDs+800)}
+	in.On.Sent.Add(r.handleSent)
+	return actions{inject: r.restartTwice}
 }
 
 // handleSent saves a response, or replays a saved one for a matching request.
@@ -103,22 +103,22 @@ func (r *staleResponses) handleSent(m cluster.Message) {
 // restartTwice restarts a member twice in quick succession, usually under the same leader. Both
 // processes get the same requests as soon as they know the leader.
 func (r *staleResponses) restartTwice(f *injection) bool {
-	s, down := f.anyMember("who"), f.duration()
+	s, downtime := f.anyMember("who"), f.duration()
 	if !isHealthy(s) || s == r.Leader() || mayRepeatIncarnation(r.Injector) {
 		return false
 	}
-	r.restart(s, 0, func() { r.restart(s, down, func() {}) })
+	r.restart(s, 0, func() { r.restart(s, downtime, func() {}) })
 	return true
 }
 
-func (r *staleResponses) restart(s *cluster.Seat, down time.Duration, done func()) {
+func (r *staleResponses) restart(s *cluster.Seat, downtime time.Duration, done func()) {
 	if r.Healed || !isHealthy(s) {
 		return
 	}
 	r.Story.Highlight("%s is killed, to test stale responses after its restart", s.Name)
 	s.Crash(false)
-	s.StartAfter(down)
-	r.sendRequestsWhenReady(s, r.World.Now()+down+2*r.Setup.ElectionTimeout(), done)
+	s.StartAfter(downtime)
+	r.sendRequestsWhenReady(s, r.World.Now()+downtime+2*r.Setup.ElectionTimeout(), done)
 }
 
 // sendRequestsWhenReady sends a read and a lease query to a member once it has a leader.

@@ -35,11 +35,11 @@ const (
 func (r *chunkReplayer) handleSent(m cluster.Message) {
 	to, payload := m.To, m.Payload
 	c := chunk{from: m.From.Seat, to: to, stream: binary.LittleEndian.Uint64(payload[1:]), sequence: binary.LittleEndian.Uint32(payload[9:]), payload: payload}
-	at := slices.IndexFunc(r.recent, func(o chunk) bool {
+	i := slices.IndexFunc(r.recent, func(o chunk) bool {
 		return o.from == c.from && o.to == to && o.stream != c.stream && o.sequence == c.sequence+1
 	})
-	if at >= 0 && r.rng.Permille(replayPermille) {
-		m.Payload = r.recent[at].payload
+	if i >= 0 && r.rng.Permille(replayPermille) {
+		m.Payload = r.recent[i].payload
 		m.Send()
 	}
 	if len(r.recent) == maxRecentChunks {

@@ -13,9 +13,9 @@ import (
 
 // newWipes also schedules a wipe in the first seconds of some runs.
 func newWipes(in *Injector) actions {
-	return actions{inject: func(f *injection) bool { return injectWipe(in, f) }, begin: func(f *activeKind) {
-		if in.clients.Plan == nil && f.kindRNG.Permille(600) {
-			in.Effects.After(f.kindRNG.Duration(sec, 8*sec), func() { in.injectOnce(f, nil) })
+	return actions{inject: func(f *injection) bool { return injectWipe(in, f) }, begin: func(k *activeKind) {
+		if in.clients.Plan == nil && k.kindRNG.Permille(600) {
+			in.Effects.After(k.kindRNG.Duration(sec, 8*sec), func() { in.injectOnce(k, nil) })
 		}
 	}}
 }
@@ -55,8 +55,8 @@ func injectWipe(in *Injector, f *injection) bool {
 // in the log. It returns n if there is none.
 func firstWithoutRequests(in *Injector, seats []*cluster.Seat, n int) int {
 	for i := range seats {
-		if at := (n + i) % len(seats); in.checks.Newest[uint64(seats[at].Peer.ID)] == 0 {
-			return at
+		if j := (n + i) % len(seats); in.checks.Newest[uint64(seats[j].Peer.ID)] == 0 {
+			return j
 		}
 	}
 	return n

@@ -182,12 +182,12 @@ func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 	case !known || hash != machine.StateHash():
 		reason = "the cluster's state was different"
 	case !at.Time.IsZero() && !r.WrongClocks: // otherwise any past state is acceptable
-		timed := index
+		datedIndex := index
 		// an undated entry counts with the previous write
-		for timed > 0 && r.Checks.UnixMs[timed] == 0 {
-			timed--
+		for datedIndex > 0 && r.Checks.UnixMs[datedIndex] == 0 {
+			datedIndex--
 		}
-		reason = cmp.Or(entryTooLate(r, timed, at.Time),
+		reason = cmp.Or(entryTooLate(r, datedIndex, at.Time),
 			entryTooEarly(r, index, lastUploadedAt(from.Catalog, at.Time), at.Time))
 	}
 	if reason != "" {

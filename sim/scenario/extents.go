@@ -41,7 +41,7 @@ type extentLoss struct {
 
 // LosesStretches corrupts extents of value files, on any number of members.
 func LosesStretches(r *Run) {
-	c := &extentLoss{run: r, rng: r.World.Stream("stretches"), damaged: map[*cluster.Seat][]statemachine.Stored{}}
+	l := &extentLoss{run: r, rng: r.World.Stream("stretches"), damaged: map[*cluster.Seat][]statemachine.Stored{}}
 	if !r.begin(slices.ContainsFunc(r.Present(), hasValueFiles)) || !awaitStableLeader(r) {
 		return
 	}
@@ -54,13 +54,13 @@ func LosesStretches(r *Run) {
 	}
 	present := r.Present()
 	r.Story.Highlight("value files are corrupted, truncated or deleted")
-	c.inject(present)
-	r.sleep(c.repairTime(present))
+	l.inject(present)
+	r.sleep(l.repairTime(present))
 	for more := true; more; { // thousands of values take longer, but must not stall
 		files := r.Counts.Scrubbed
 		more = r.Advance(r.World.Now()+valueRepairTimeout, func() bool { return r.Counts.Scrubbed > files })
 	}
-	c.verify(present)
+	l.verify(present)
 	r.destroyed = true
 	r.awaitConvergence()
 }
@@ -173,8 +173,8 @@ func (l *extentLoss) checkValueError(s *cluster.Seat, description string, err er
 		return
 	}
 	for _, o := range l.run.Present() {
-		_, hit := slices.BinarySearchFunc(l.damaged[o], valueErr.Revision, func(version statemachine.Stored, at statemachine.Revision) int {
-			return version.Compare(at)
+		_, hit := slices.BinarySearchFunc(l.damaged[o], valueErr.Revision, func(version statemachine.Stored, revision statemachine.Revision) int {
+			return version.Compare(revision)
 		})
 		if !hit && o != l.lostFiles && !hasCompacted(o, valueErr) {
 			l.run.Failf(invariantValueLoss, "at %s, %s: %v. %s has that value", s.Name, description, err, o.Name)

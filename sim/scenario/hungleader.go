@@ -55,8 +55,8 @@ func hangWAL(r *Run, p *cluster.Process) effect.Handle {
 // afterwards, so each renewal must get a response. Among random faults, a forgotten one would time
 // out unnoticed.
 func Unproved(r *Run) {
-	election, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
-	if !r.begin(len(r.Voters()) >= 3 && r.Setup.RequestTimeout() >= 2*election) {
+	electionTimeout, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
+	if !r.begin(len(r.Voters()) >= 3 && r.Setup.RequestTimeout() >= 2*electionTimeout) {
 		return
 	}
 	for _, s := range r.Voters() {
@@ -73,7 +73,7 @@ func Unproved(r *Run) {
 	})
 	r.Story.Highlight("leader %s's WAL hangs during lease renewals", l.Name)
 	hang := hangWAL(r, l.Process)
-	r.sleep(election + 3*tick)
+	r.sleep(electionTimeout + 3*tick)
 	pending := 0
 	for _, s := range r.Voters() {
 		p := s.Process
@@ -90,7 +90,7 @@ func Unproved(r *Run) {
 	r.sleep(tick)
 	r.Story.Say("the WAL of %s resumes", l.Name)
 	hang.Release()
-	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+election,
+	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+electionTimeout,
 		func() bool { return pending == 0 }) {
 		r.Failf(client.PromiseAnswered, "%d renewals have no response after %s failed to confirm its leadership",
 			pending, l.Name)

@@ -76,7 +76,7 @@ const (
 func (b *splitBrain) awaitReports(damaged bool) {
 	var silent *cluster.Seat
 	reported := func() bool {
-		silent = b.firstUnreported(damaged)
+		silent = b.firstMissingReport(damaged)
 		return silent == nil
 	}
 	for until := b.World.Now() + client.ServeWithin; b.Failure == nil && !reported(); {
@@ -87,9 +87,9 @@ func (b *splitBrain) awaitReports(damaged bool) {
 	}
 }
 
-// firstUnreported returns a member whose report is missing, or nil. The second history's leader
+// firstMissingReport returns a member whose report is missing, or nil. The second history's leader
 // receives the survivors' campaigns, and sends heartbeats to those that are initial members.
-func (b *splitBrain) firstUnreported(damaged bool) *cluster.Seat {
+func (b *splitBrain) firstMissingReport(damaged bool) *cluster.Seat {
 	leader := b.rival.Leader()
 	if leader == nil {
 		return b.rival.Seats[0]

@@ -198,10 +198,10 @@ func Replaced(r *Run) {
 	r.await("the wiped member's refusal", func() bool { return r.Counts.Barred > refusals })
 	old.Crash(false)
 	old.Absent = true
-	at := slices.IndexFunc(r.Members, func(m statemachine.MemberInfo) bool {
+	i := slices.IndexFunc(r.Members, func(m statemachine.MemberInfo) bool {
 		return m.ID == uint64(old.Peer.ID)
 	})
-	member := statemachine.MemberInfo{PeerURLs: r.Members[at].PeerURLs}
+	member := statemachine.MemberInfo{PeerURLs: r.Members[i].PeerURLs}
 	seats := len(r.Seats)
 	removeMember(r, old)
 	changeUntil(r, statemachine.AddVoter, member, func() bool { return len(r.Seats) > seats })
@@ -210,9 +210,9 @@ func Replaced(r *Run) {
 	}
 	added := r.Seats[seats]
 	added.Absent = true // it must not start on its own host
-	addedBy := r.Checks.Next - 1
+	addedIndex := r.Checks.Next - 1
 	lags := func(s *cluster.Seat) bool {
-		return s.Process == nil || r.Checks.Reached(s.Process) < addedBy
+		return s.Process == nil || r.Checks.Reached(s.Process) < addedIndex
 	}
 	r.await("the addition", func() bool { return !slices.ContainsFunc(r.Present(), lags) })
 	r.sleep(r.Setup.Ticks(1)) // until they have published it

@@ -87,12 +87,12 @@ func corruptReceived(p *cluster.Process, _ port.MemberID, payload []byte) []byte
 	if p.Seat.WrongFrom == 0 {
 		return payload
 	}
-	at := bytes.Index(payload, []byte("audit "))
-	if at < 0 || node.MessageKind(payload) != "raft" {
+	i := bytes.Index(payload, []byte("audit "))
+	if i < 0 || node.MessageKind(payload) != "raft" {
 		return payload
 	}
 	payload = bytes.Clone(payload) // other receivers may share the bytes
-	payload[at] ^= 1
+	payload[i] ^= 1
 	return payload
 }
 
@@ -108,9 +108,9 @@ func TwistsOrLoses(r *Run) {
 var corruptMemoryExcuse = cluster.Excuse{
 	Why: verdict.CorruptMemory.Name,
 	Applies: func(s *cluster.Seat, err error, starting bool) bool {
-		named := !starting && errors.Is(err, node.ErrDiffers) && s.WrongFrom > 0
-		s.Absent = s.Absent || named
-		return named
+		detected := !starting && errors.Is(err, node.ErrDiffers) && s.WrongFrom > 0
+		s.Absent = s.Absent || detected
+		return detected
 	},
 	Exited: func(*cluster.Seat) {},
 }

@@ -43,13 +43,13 @@ func BeginsAnew(r *Run) {
 		return
 	}
 	s := shuffled(r.Present(), rng)[0]
-	a := &offlineRestore{config: r.Setup.Node, bump: int64(rng.Below(2))}
-	a.config.ID = s.Peer.ID
-	a.disks = node.Ports{
+	restore := &offlineRestore{config: r.Setup.Node, bump: int64(rng.Below(2))}
+	restore.config.ID = s.Peer.ID
+	restore.disks = node.Ports{
 		WALDisk: s.Host.Disk("wal").Durable(), SnapshotDisk: s.Host.Disk("snap").Durable(),
 		Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) },
 	}
-	data, err := offline.Read(a.config, a.disks, false)
+	data, err := offline.Read(restore.config, restore.disks, false)
 	if err != nil {
 		r.Failf("recoverability", "the disks of %s cannot be read: %v", s.Name, err)
 		return
@@ -59,14 +59,14 @@ func BeginsAnew(r *Run) {
 	if r.skipIf(!isMember || data.Whole(false) != nil, verdict.NotReached) {
 		return
 	}
-	a.original = data.State
-	if err = a.checkRestore(rng); err == nil {
-		err = a.checkRecover(rng)
+	restore.original = data.State
+	if err = restore.checkRestore(rng); err == nil {
+		err = restore.checkRecover(rng)
 	}
 	if err != nil {
 		r.Fail(&cluster.Failure{
 			Promise: "a new cluster has all but what it names as lost, with its values in files",
-			Story:   fmt.Sprintf("from %s, with a revision bump of %d: %v", s.Name, a.bump, err),
+			Story:   fmt.Sprintf("from %s, with a revision bump of %d: %v", s.Name, restore.bump, err),
 		})
 	}
 }
@@ -91,13 +91,13 @@ func (r *offlineRestore) checkRestore(rng *prng.Source) error {
 	if err != nil {
 		return fmt.Errorf("a restore: %w", err)
 	}
-	at := rng.Intn(len(file))
-	file[at] ^= 1
+	offset := rng.Intn(len(file))
+	file[offset] ^= 1
 	if rng.Permille(500) {
-		saved.Size = int64(at)
+		saved.Size = int64(offset)
 	}
 	if saved.Verify() == nil {
-		return fmt.Errorf("a backup verifies although it is damaged at byte %d", at)
+		return fmt.Errorf("a backup verifies although it is damaged at byte %d", offset)
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ func (r *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 			return v.Present && bytes.Equal(v.Key, kv.GetKey()) && v.Revision.Main == kv.GetModRevision()
 		})
 	})
-	if !slices.EqualFunc(got, want, func(r, b *mvccpb.KeyValue) bool { return proto.Equal(r, b) }) {
+	if !slices.EqualFunc(got, want, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
 		return fmt.Errorf("it has %v, and should have %v", got, want)
 	}
 	if r.bump == 0 && !dropped.Any() {

@@ -43,7 +43,7 @@ func restartWithOneWayDials(r *Run) {
 	unreachable := all[:w.Chance.Intn((len(all)+1)/2)]
 	w.OpenAll()
 	type link struct{ from, to *cluster.Seat }
-	var later []link
+	var openLater []link
 	for i, a := range all {
 		for j, b := range all[:i] {
 			from, to := a, b
@@ -53,7 +53,7 @@ func restartWithOneWayDials(r *Run) {
 			w.Turn(from, to, fault.Shut[w.Chance.Intn(len(fault.Shut))])
 			if j < len(unreachable) {
 				w.Turn(to, from, fault.Shut[w.Chance.Intn(len(fault.Shut))])
-				later = append(later, link{to, from})
+				openLater = append(openLater, link{to, from})
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func restartWithOneWayDials(r *Run) {
 			len(unreachable), electionDeadline, r.Clients.Positions())
 		return
 	}
-	for _, l := range later {
+	for _, l := range openLater {
 		w.Turn(l.from, l.to, world.Open)
 	}
 	Recover(r, "while each pair of members can dial in only one direction")

@@ -95,7 +95,7 @@ func entryTooLate(r *Run, index uint64, t time.Time) string {
 func entryTooEarly(r *Run, index, last uint64, t time.Time) string {
 	for i := index + 1; i <= last && appliedAt(r, i).Before(t); i++ {
 		// also without a timestamp
-		if ms, requests := r.Checks.UnixMs[i]; requests && ms < t.UnixMilli() {
+		if ms, hasRequests := r.Checks.UnixMs[i]; hasRequests && ms < t.UnixMilli() {
 			return fmt.Sprintf("entry %d was applied before", i)
 		}
 	}
@@ -104,9 +104,9 @@ func entryTooEarly(r *Run, index, last uint64, t time.Time) string {
 
 // retentionReason explains why a member must be able to restore a point, or returns "".
 func retentionReason(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) string {
-	keep := r.Setup.Node.RetainLog.For
+	retention := r.Setup.Node.RetainLog.For
 	gap := at.Index <= s.Installed || s.FoundDamage || s.Host.Disk("snap").WasFilled()
-	if keep == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts, gap, verdict.RetentionGap) {
+	if retention == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts, gap, verdict.RetentionGap) {
 		return "" // no guarantee, or retention has a gap
 	}
 	snapshots, err := snapshot.List(d)
@@ -114,8 +114,8 @@ func retentionReason(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) st
 		return "it has no snapshot yet, so its WAL is complete"
 	}
 	applied := time.Duration(r.Checks.First[at.Index-1].Time)
-	if age := r.World.Now() - applied; age+s.ClockSpread() < keep {
-		return fmt.Sprintf("that entry was applied %v ago, and the retention is %v", age, keep)
+	if age := r.World.Now() - applied; age+s.ClockSpread() < retention {
+		return fmt.Sprintf("that entry was applied %v ago, and the retention is %v", age, retention)
 	}
 	return ""
 }

@@ -126,9 +126,9 @@ func startWriters(r *Run, rng *prng.Source) *writerGroup {
 }
 
 // add starts a writer at the given member. It moves to another after a failure.
-func (w *writerGroup) add(at *cluster.Seat) {
+func (w *writerGroup) add(member *cluster.Seat) {
 	c := w.run.Clients.Add()
-	c.At = at
+	c.At = member
 	w.active++
 	c.Done = func(ok bool) {
 		if w.stopped || w.run.Failure != nil {

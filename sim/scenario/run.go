@@ -33,8 +33,8 @@ type Run struct {
 	Actors  *actor.Actors
 	Faults  *fault.Injector
 
-	// check names the current scenario.
-	check            verdict.Check
+	// current names the current scenario.
+	current          verdict.Check
 	started, skipped bool
 	// destroyed is set once a disaster has left no cluster for other scenarios.
 	destroyed bool
@@ -60,12 +60,12 @@ func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 
 // Play runs a scenario, counts its verdict, and reports whether its precondition held.
 func (r *Run) Play(name string, scenario func(*Run)) bool {
-	r.check = verdict.Check(name)
+	r.current = verdict.Check(name)
 	r.started = false
 	r.skipped = false
 	scenario(r)
 	if r.started && !r.skipped {
-		r.check.Pass(&r.Counts)
+		r.current.Pass(&r.Counts)
 	}
 	return r.started
 }
@@ -78,7 +78,7 @@ func (r *Run) begin(precondition bool) bool {
 
 // skipIf skips the scenario's verdict if an exemption applies.
 func (r *Run) skipIf(applies bool, e verdict.Exemption) bool {
-	r.skipped = r.skipped || r.check.SkipIf(&r.Counts, applies, e)
+	r.skipped = r.skipped || r.current.SkipIf(&r.Counts, applies, e)
 	return applies
 }
 

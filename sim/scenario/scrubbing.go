@@ -25,17 +25,17 @@ func Scrub(r *Run) {
 	r.sleep(fault.RestAfter(r.Cluster)) // until the idle members have finished writing
 	r.Story.Highlight("a minority's disks are corrupted: the scrubber must repair them")
 	r.Counts.Scrubs++
-	written, valueRNG := true, r.World.Stream("scrubs of values")
+	allDamaged, valueRNG := true, r.World.Stream("scrubs of values")
 	for _, s := range targets {
 		s.Host.Disk("wal").Tight(false) // a new segment needs space
 		if !damageAtRest(s, rng) {
-			written = false
+			allDamaged = false
 		}
 		if len(present) > 1 && valueRNG.Permille(600) {
 			fault.HurtValue(s, valueRNG)
 		}
 	}
-	if !written { // a misdirected write needs a write
+	if !allDamaged { // a misdirected write needs a write
 		r.Clients.Quiet = false
 		audit(r, r.Clients.PickMember(rng), func() { r.Clients.Quiet = true })
 	}

@@ -41,29 +41,29 @@ type splitBrain struct {
 // SecondHistory bootstraps wiped members again, and then recovers the first history.
 func SecondHistory(r *Run) {
 	rng := r.World.Stream("second history")
-	p := &splitBrain{Run: r, rng: rng}
-	wiped := p.chooseSides()
+	b := &splitBrain{Run: r, rng: rng}
+	wiped := b.chooseSides()
 	if !r.begin(wiped != nil) || !r.awaitConvergence() {
 		return
 	}
-	history := p.survivors[0].Process.Member.Status().HistoryID
+	history := b.survivors[0].Process.Member.Status().HistoryID
 	markUpgradedSurvivor.HitIf(history == 0)
 	r.Counts.SecondHistories++
 	if r.World.Stream("removed before the second history").Permille(300) {
 		// The second bootstrap brings this id back, and the survivors must not stop its member.
-		p.removed = wiped[0].Peer.ID
+		b.removed = wiped[0].Peer.ID
 		r.AllowChanges()
 		removeMember(r, wiped[0])
 		r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return wiped[0].Gone })
 		Recover(r, "after a member was removed")
 	}
-	cuts := p.separate(wiped, rng.Permille(400))
-	defer p.rival.Close()
-	p.bootstrap()
+	cuts := b.separate(wiped, rng.Permille(400))
+	defer b.rival.Close()
+	b.bootstrap()
 	cuts.Release()
-	p.reconnect()
+	b.reconnect()
 	if r.Failure == nil && !r.destroyed {
-		p.recover(history, wiped)
+		b.recover(history, wiped)
 	}
 }
 
@@ -78,11 +78,11 @@ func (b *splitBrain) chooseSides() (wiped []*cluster.Seat) {
 	}
 	b.rng.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
 	majority := b.Setup.Members/2 + 1
-	need := majority + b.rng.Intn(b.Setup.Members-majority)
+	wipeCount := majority + b.rng.Intn(b.Setup.Members-majority)
 	for _, s := range voters {
 		// The flags of the very first start must still fit it.
 		initial := s.Joins == nil && slices.Equal(s.Flags.AdvertisePeerURLs, s.Peer.PeerURLs)
-		if initial && len(wiped) < min(need, len(voters)-1) {
+		if initial && len(wiped) < min(wipeCount, len(voters)-1) {
 			wiped = append(wiped, s)
 		} else if len(b.survivors) < max(1, (len(voters)-1)/2) {
 			b.survivors = append(b.survivors, s)

@@ -49,14 +49,14 @@ func injectBriefStall(r *Run) {
 		return
 	}
 	s, limit := r.Seats[rng.Intn(len(r.Seats))], r.Setup.ElectionTimeout()/4
-	wait, d, disks := rng.Duration(time.Second, 4*time.Second), rng.Duration(limit/4, limit), rng.Permille(400)
+	wait, d, disksOnly := rng.Duration(time.Second, 4*time.Second), rng.Duration(limit/4, limit), rng.Permille(400)
 	r.Clients.Calm.Stalls = r.Now() + int64(wait+d)
 	r.After(wait, func() {
 		if s.Process == nil || !r.Clients.Calm.On {
 			return
 		}
-		r.Story.Say("%s stalls for %v (only its disks: %v)", s.Name, d, disks)
-		if disks {
+		r.Story.Say("%s stalls for %v (only its disks: %v)", s.Name, d, disksOnly)
+		if disksOnly {
 			r.Effects.SlowDisk(s.Host, max(100, int(25*d/r.Setup.DiskMost))).For(d)
 		} else {
 			r.Effects.Pause(s.Host).For(d)

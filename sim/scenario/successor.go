@@ -47,8 +47,8 @@ type successor struct {
 
 // Sequel starts a successor cluster from this cluster's data.
 func Sequel(r *Run) {
-	rng, alone := r.World.Stream("sequel"), len(r.Seats) == 1
-	selected := alone || r.Setup.Users || r.Bucket != nil ||
+	rng, singleMember := r.World.Stream("sequel"), len(r.Seats) == 1
+	selected := singleMember || r.Setup.Users || r.Bucket != nil ||
 		rng.Permille(120) // few runs have users, or one member
 	if !r.begin(selected) || !awaitStableLeader(r) {
 		return
@@ -67,7 +67,7 @@ func Sequel(r *Run) {
 		sc.startEmpty(r)
 	case hasBackups(r) && rng.Permille(400) && awaitUpload(r):
 		sc.restoreFromBucket(r)
-	case alone && !sc.authEnabled && rng.Permille(700):
+	case singleMember && !sc.authEnabled && rng.Permille(700):
 		sc.copyDamaged(r)
 	case errors.Is(err, errNoBackup):
 	case err != nil:
@@ -154,9 +154,9 @@ func (sc *successor) copyDamaged(r *Run) {
 	from, whileRunning := r.Seats[0], sc.rng.Permille(400)
 	// Damage to a recent write would look like a torn write.
 	r.sleep(fault.RestAfter(r.Cluster))
-	early := world.New(0, nil).AddHost(0, 0).Tree()
+	earlySnapshots := world.New(0, nil).AddHost(0, 0).Tree()
 	snapshots := filepath.Join(from.Flags.DataDir, datadir.MemberName, datadir.SnapshotName)
-	early.Copy(from.Host.Tree(), snapshots, snapshots)
+	earlySnapshots.Copy(from.Host.Tree(), snapshots, snapshots)
 	if whileRunning {
 		Recover(r, "while its directory is copied")
 	}
@@ -168,7 +168,7 @@ func (sc *successor) copyDamaged(r *Run) {
 		s.Host.Tree().Copy(from.Host.Tree(), dir, dir)
 	}
 	description := "is a copy that was made while it ran"
-	s.Host.Tree().Copy(early, snapshots, snapshots)
+	s.Host.Tree().Copy(earlySnapshots, snapshots, snapshots)
 	if !whileRunning {
 		description = "has a damaged WAL"
 		harm := fault.Harm{Kind: fault.FlipAny, Chance: sc.rng}
@@ -244,13 +244,13 @@ func (sc *successor) diff(v *statemachine.View) string {
 func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 	v := p.Member.AcquireView()
 	defer v.Release()
-	on, _ := v.Auth()
-	switch known := bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix)); {
+	enabled, _ := v.Auth()
+	switch derivable := bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix)); {
 	case p.Seat.MayBeDamaged:
-	case on != sc.authEnabled:
+	case enabled != sc.authEnabled:
 		sc.Failf("a restored cluster is never open", "authentication at %s is on: %v", p.Seat.Name,
-			on)
-	case on && known && p.Published > 0:
+			enabled)
+	case enabled && derivable && p.Published > 0:
 		sc.Failf("a restored cluster is never open", "%s serves with a token key that the backup reveals",
 			p.Seat.Name)
 	}

@@ -49,12 +49,12 @@ var useInsteadPattern = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
 // dataOf locates a member's data.
 func dataOf(s *cluster.Seat) (*offline.Data, error) {
 	tree, f := s.Host.Tree(), &s.Flags
-	at, err := datadir.Look(tree, f.DataDir, f.WALDir)
+	layout, err := datadir.Look(tree, f.DataDir, f.WALDir)
 	if err != nil {
 		return nil, err
 	}
-	data := boot.Data(tree, f.DataDir, f.WALDir, at.Log, at.Snapshots, s.Logger())
-	data.Lived = at.Lived
+	data := boot.Data(tree, f.DataDir, f.WALDir, layout.Log, layout.Snapshots, s.Logger())
+	data.Lived = layout.Lived
 	return data, nil
 }
 

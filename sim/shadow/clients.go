@@ -84,7 +84,7 @@ func (p *pair) checkHeader(s *cluster.Seat, h *pb.ResponseHeader, minRevision in
 
 // runRegisterClient repeatedly writes or reads one of a few keys.
 func (p *pair) runRegisterClient() {
-	key, before := fmt.Sprint("r/", p.rng.Intn(3)), p.maxRevision
+	key, minRevision := fmt.Sprint("r/", p.rng.Intn(3)), p.maxRevision
 	next := func() { p.after(0, p.maxPause(), p.runRegisterClient) }
 	if p.rng.Permille(400) {
 		s, value := p.pickEndpoint(150), p.nextValue()
@@ -94,7 +94,7 @@ func (p *pair) runRegisterClient() {
 				if err != nil {
 					return
 				}
-				p.checkHeader(s, r.GetHeader(), before+1)
+				p.checkHeader(s, r.GetHeader(), minRevision+1)
 				revision := r.GetHeader().GetRevision()
 				if p.writes[revision] != "" {
 					p.failf(invariantLinearizable, "two writes have revision %d", revision)
@@ -104,22 +104,22 @@ func (p *pair) runRegisterClient() {
 			})
 		return
 	}
-	s, written := p.pickEndpoint(500), p.lastWrite[key]
+	s, lastWrite := p.pickEndpoint(500), p.lastWrite[key]
 	invoke(p, s, &call.Range, &pb.RangeRequest{Key: []byte(key)}, func(a call.RangeAnswer, err error) {
 		next()
 		if err != nil {
 			return
 		}
 		r := a.Response()
-		p.checkHeader(s, r.GetHeader(), before)
+		p.checkHeader(s, r.GetHeader(), minRevision)
 		revision, value := int64(0), ""
 		if kvs := r.GetKvs(); len(kvs) > 0 {
 			revision, value = kvs[0].GetModRevision(), string(kvs[0].GetValue())
 		}
 		if known := p.writes[revision]; !p.following.Forced &&
-			(revision < written || known != "" && known != value) {
+			(revision < lastWrite || known != "" && known != value) {
 			p.failf(invariantLinearizable, "%s has %s as of revision %d, and it was written at %d", s, key, revision,
-				written)
+				lastWrite)
 		}
 	})
 }

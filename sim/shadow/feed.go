@@ -73,7 +73,7 @@ func (f *feed) poll() {
 	switch {
 	case f.err != nil || f.member.Seat.Process != f.member:
 		return
-	case f.partitioned || f.severed:
+	case f.partitioned || f.sourceUnreachable:
 		f.after(0, time.Second, f.poll)
 		return
 	}

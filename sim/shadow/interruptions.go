@@ -22,13 +22,13 @@ const (
 
 // interruptions is the state of abandoned promotions.
 type interruptions struct {
-	deadline time.Duration
+	promotionTimeout time.Duration
 	// resumesAt is when the promote command runs again.
 	resumesAt time.Duration
 	// thawPending is set while thawUnobserved may still run.
 	thawPending bool
-	// severed is set while the operator works on the source, which the shadow cannot reach.
-	severed bool
+	// sourceUnreachable is set while the operator works on the source, which the shadow cannot reach.
+	sourceUnreachable bool
 	// thawedPromotion and frozenPromotion are the first steps of the last promotion that was thawed
 	// unobserved, and of the last that reached the phase Frozen.
 	thawedPromotion, frozenPromotion uint64
@@ -38,7 +38,7 @@ type interruptions struct {
 func (p *pair) renew() {
 	if p.following.Phase.Promoting() && p.now() >= p.resumesAt {
 		invoke(p, p.randomMember(p.shadow), &call.ShadowCommand, &inspectpb.ShadowCommand{
-			Action: inspectpb.ShadowCommand_RENEW, DeadlineMs: p.deadline.Milliseconds()}, ignore)
+			Action: inspectpb.ShadowCommand_RENEW, DeadlineMs: p.promotionTimeout.Milliseconds()}, ignore)
 	}
 	p.after(time.Second, time.Second, p.renew)
 }
@@ -50,7 +50,7 @@ func (p *pair) interrupt() {
 	p.resumesAt = p.now() + absence
 	if p.rng.Permille(500) {
 		p.restartShadow()
-	} else if p.healed && absence > p.deadline+15*time.Second {
+	} else if p.healed && absence > p.promotionTimeout+15*time.Second {
 		p.after(absence-time.Second, absence-time.Second, func() {
 			if p.following.Phase.Promoting() {
 				p.failf(invariantExpires, "after %v the shadow is at %+v", absence, p.following)
@@ -72,8 +72,8 @@ var markUnobservedThaw = mark.Rare("a source is thawed and stopped while its sha
 // it then stops the source. The operator continues the promotion.
 func (p *pair) thawUnobserved() {
 	p.thawPending = false
-	p.severed = true
-	began := p.following.Promotion.Began
+	p.sourceUnreachable = true
+	promotion := p.following.Promotion.Began
 	outage := 16 * time.Second // just beyond the documented window
 	if p.rng.Permille(500) {
 		p.restartShadow()
@@ -84,12 +84,12 @@ func (p *pair) thawUnobserved() {
 	p.after(outage, outage, func() {
 		if !p.sourceState.frozen && p.rng.Permille(650) {
 			markUnobservedThaw.Hit()
-			p.thawedPromotion = began
+			p.thawedPromotion = promotion
 			for _, s := range p.source.Seats {
-				p.stop(s)
+				p.stopSourceMember(s)
 			}
 		}
-		p.severed = false
+		p.sourceUnreachable = false
 	})
 }
 

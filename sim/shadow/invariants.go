@@ -99,19 +99,19 @@ func (p *pair) eventsOf(revision int64) []*mvccpb.Event {
 
 // compareEvents compares a member's new revisions with the source's.
 func (p *pair) compareEvents(m *cluster.Process, v *statemachine.View) {
-	l, last := cluster.Local[checkedUpTo](m), v.Revision()
+	checked, lastRevision := cluster.Local[checkedUpTo](m), v.Revision()
 	if f := v.Following(); f.Phase == statemachine.Promoted {
-		last = f.Final
+		lastRevision = f.Final
 	}
-	if l.revision == last || last < v.CompactRevision() {
+	if checked.revision == lastRevision || lastRevision < v.CompactRevision() {
 		return
 	}
-	if l.revision < max(1, v.CompactRevision()) {
+	if checked.revision < max(1, v.CompactRevision()) {
 		p.compareKeys(m, v, max(1, v.CompactRevision()))
 	}
-	from := max(l.revision+1, v.CompactRevision(), 2)
+	from := max(checked.revision+1, v.CompactRevision(), 2)
 	all, err := revisionsOf(v, from)
-	for revision := from; revision <= last; revision++ {
+	for revision := from; revision <= lastRevision; revision++ {
 		if i := int(revision - from); err != nil || i >= len(all) ||
 			!slices.EqualFunc(all[i], p.eventsOf(revision), equal[*mvccpb.Event]) {
 			p.failf(invariantSameRevisions, "the source's revision %d is %v. From there on %s has %v (%v)",
@@ -119,7 +119,7 @@ func (p *pair) compareEvents(m *cluster.Process, v *statemachine.View) {
 			return
 		}
 	}
-	l.revision = last
+	checked.revision = lastRevision
 }
 
 func equal[M proto.Message](a, b M) bool { return proto.Equal(a, b) }

@@ -32,7 +32,7 @@ type operatorStop struct{ active bool }
 
 func (p *pair) startOperator() {
 	p.beginsAt, p.detoursLeft = p.now()+p.rng.Duration(2*time.Second, 20*time.Second), p.rng.Intn(5)
-	p.deadline = p.rng.Duration(5*time.Second, 30*time.Second)
+	p.promotionTimeout = p.rng.Duration(5*time.Second, 30*time.Second)
 	p.thawPending = p.rng.Permille(400)
 	p.renew()
 	p.pollStatus()
@@ -60,7 +60,7 @@ func (p *pair) pollStatus() {
 func (p *pair) command(action inspectpb.ShadowCommand_Action, step uint64) {
 	p.commanded = true
 	p.shadow.Story.Say("the operator sends %v in step %d", action, step)
-	c := &inspectpb.ShadowCommand{Action: action, Step: step, DeadlineMs: p.deadline.Milliseconds()}
+	c := &inspectpb.ShadowCommand{Action: action, Step: step, DeadlineMs: p.promotionTimeout.Milliseconds()}
 	if action == inspectpb.ShadowCommand_ATTEST {
 		for _, m := range p.following.Source.Members {
 			c.StoppedMembers = append(c.StoppedMembers, m.ID)
@@ -88,9 +88,9 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 	mayRestart := phase == statemachine.Silent && p.confirmed != step && !p.losesAddress
 	switch leader := p.shadow.Leader(); {
 	case phase <= statemachine.Copying || phase == statemachine.Promoted:
-	case p.severed || p.now() < p.resumesAt:
+	case p.sourceUnreachable || p.now() < p.resumesAt:
 	case p.sourceLost && firstRunning >= 0:
-		p.stop(p.source.Seats[firstRunning])
+		p.stopSourceMember(p.source.Seats[firstRunning])
 	case p.sourceLost:
 		p.command(inspectpb.ShadowCommand_FORCE, 0)
 	case phase.Promoting() && leader != nil && p.takeDetour(80):
@@ -131,13 +131,13 @@ func (p *pair) stopIfFrozen(s *cluster.Seat) {
 	case p.hasEtcd34 && p.shadowState.users != p.sourceState.users:
 		p.command(inspectpb.ShadowCommand_ABORT, 0)
 	case p.sourceState.frozen && p.shadowState.users == p.sourceState.users:
-		p.stop(s)
+		p.stopSourceMember(s)
 	default:
 		p.restartSource()
 	}
 }
 
-func (p *pair) stop(s *cluster.Seat) {
+func (p *pair) stopSourceMember(s *cluster.Seat) {
 	p.shadow.Story.Say("the operator stops %s of the source", s)
 	s.Absent, cluster.Local[operatorStop](s).active = true, true
 	p.source.World.At(p.now(), world.Fault, func() { s.Crash(false) })

@@ -53,18 +53,18 @@ func (s sourcePort) inTurn(f func()) {
 	}
 }
 
-// timeOutIfCut reports whether the source is unreachable. If so, it calls done after the timeout.
-func (s sourcePort) timeOutIfCut(done func()) bool {
-	if s.partitioned || s.severed {
+// timeOutIfUnreachable reports whether the source is unreachable. If so, it calls done after the timeout.
+func (s sourcePort) timeOutIfUnreachable(done func()) bool {
+	if s.partitioned || s.sourceUnreachable {
 		s.after(port.SourcePatience, port.SourcePatience, func() { s.inTurn(done) })
 	}
-	return s.partitioned || s.severed
+	return s.partitioned || s.sourceUnreachable
 }
 
 // Ask implements port.Source.
 func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.Message, error)) {
 	s.checkHarmless(request)
-	if s.timeOutIfCut(func() { done(nil, errTimeout) }) {
+	if s.timeOutIfUnreachable(func() { done(nil, errTimeout) }) {
 		return
 	}
 	switch r := request.(type) {
@@ -105,7 +105,7 @@ func forward[Req, Resp any](s sourcePort, endpoint string, u *call.Unary[Req, Re
 }
 
 // rewriteResponse applies the source's bug and version to a response.
-func (s sourcePort) rewriteResponse(resp any, first bool) (proto.Message, error) {
+func (s sourcePort) rewriteResponse(resp any, isFirstMember bool) (proto.Message, error) {
 	switch a := resp.(type) {
 	case call.RangeAnswer:
 		r := a.Response()
@@ -115,12 +115,12 @@ func (s sourcePort) rewriteResponse(resp any, first bool) (proto.Message, error)
 		}
 		return r, nil
 	case *pb.HashKVResponse:
-		if s.sourceBug == wrongHash && (!first || len(s.source.Seats) == 1) {
+		if s.sourceBug == wrongHash && (!isFirstMember || len(s.source.Seats) == 1) {
 			s.bugTriggered = true
 			a.Hash++
 		}
 	case *pb.StatusResponse:
-		if s.hasEtcd34 && first {
+		if s.hasEtcd34 && isFirstMember {
 			a.Version = "3.4.40"
 		}
 	}
@@ -129,7 +129,7 @@ func (s sourcePort) rewriteResponse(resp any, first bool) (proto.Message, error)
 
 // Probe implements port.Source.
 func (s sourcePort) Probe(endpoint string, done func(refused bool)) {
-	if s.timeOutIfCut(func() { done(false) }) {
+	if s.timeOutIfUnreachable(func() { done(false) }) {
 		return
 	}
 	runOn(s.pair, s.seat(endpoint), func(_ *cluster.Process, respond func(bool, error)) {
@@ -139,7 +139,7 @@ func (s sourcePort) Probe(endpoint string, done func(refused bool)) {
 
 // Snapshot implements port.Source.
 func (s sourcePort) Snapshot(endpoint string, done func(port.SourceFile, error)) {
-	if s.timeOutIfCut(func() { done(nil, errTimeout) }) {
+	if s.timeOutIfUnreachable(func() { done(nil, errTimeout) }) {
 		return
 	}
 	runOn(s.pair, s.seat(endpoint), func(m *cluster.Process, respond func([]byte, error)) {

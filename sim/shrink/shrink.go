@@ -41,8 +41,8 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 				"the failure depends on a choice that plans cannot express yet", o.Seed, r.Failure.Kind())
 		}
 	}
-	if at := r.Failure.At; !r.Failure.Judged {
-		p.Until = at + at/4 + 2*time.Second // with other random choices the failure may come later
+	if failedAt := r.Failure.At; !r.Failure.Judged {
+		p.Until = failedAt + failedAt/4 + 2*time.Second // with other random choices the failure may come later
 	}
 	s := &shrinker{failureKind: r.Failure.Kind(), plan: p, try: try, shouldStop: shouldStop}
 	s.recordRequests = func(p *plan.Plan) map[string][]plan.Event {
@@ -320,10 +320,10 @@ var lockInvariants = []string{"fencing", "one holder of a lock", "election"}
 // with a recorded one, which was chosen the same way.
 func assignLeaseIDs(p *plan.Plan) {
 	for i := range p.Events {
-		if q, ok := p.Events[i].Request.(*pb.LeaseGrantRequest); ok && q.GetID() == 0 {
-			q = proto.CloneOf(q)
-			q.ID = 1<<52 + int64(i)
-			p.Events[i].Request = q
+		if grant, ok := p.Events[i].Request.(*pb.LeaseGrantRequest); ok && grant.GetID() == 0 {
+			grant = proto.CloneOf(grant)
+			grant.ID = 1<<52 + int64(i)
+			p.Events[i].Request = grant
 		}
 	}
 }

@@ -28,9 +28,9 @@ func countEvents(p *plan.Plan) (requests, faults int) {
 
 // partsOfKind returns the names of the plan's parts of a kind.
 func partsOfKind(p *plan.Plan, kind sim.PartKind) (names []string) {
-	for _, q := range sim.Parts {
-		if q.Kind == kind && slices.Contains(p.With, q.Name) {
-			names = append(names, q.Name)
+	for _, part := range sim.Parts {
+		if part.Kind == kind && slices.Contains(p.With, part.Name) {
+			names = append(names, part.Name)
 		}
 	}
 	return names

@@ -46,15 +46,15 @@ func (s *Stage) Call(c Call, done func(proto.Message, error)) (cancel func(), er
 	s.run.World.Because(0)
 	id := s.recorder.recordCause(film.Event{Kind: film.Call, Class: class, Who: c.Client, To: c.Member,
 		Text: callText(c.Request), Until: film.TimeOf(s.Now() + call.There)})
-	call.Leaves = func(p client.Reply) {
-		class, text := describeReply(toAnswer(p))
+	call.Leaves = func(reply client.Reply) {
+		class, text := describeReply(toAnswer(reply))
 		s.recorder.record(film.Event{Kind: film.Answer, Class: class, Who: c.Member, To: c.Client, Of: id,
 			Text: text, Until: film.TimeOf(s.Now() + call.Back), Code: s.recorder.callerNames()})
 	}
 	onFinish := call.Over
-	call.Over = func(p client.Reply) {
-		onFinish(p)
-		answer := toAnswer(p)
+	call.Over = func(reply client.Reply) {
+		onFinish(reply)
+		answer := toAnswer(reply)
 		switch r := answer.Response.(type) {
 		case *pb.LeaseGrantResponse:
 			s.recorder.leaseOwners[r.GetID()] = c.Client
@@ -121,8 +121,8 @@ func (s *Stage) prepareCall(conn client.Connection, request proto.Message) (call
 }
 
 // toAnswer converts any reply to a client.Answer.
-func toAnswer(p client.Reply) client.Answer {
-	switch v := p.Value.(type) {
+func toAnswer(reply client.Reply) client.Answer {
+	switch v := reply.Value.(type) {
 	case client.Answer:
 		return v
 	case proto.Message:
@@ -131,9 +131,9 @@ func toAnswer(p client.Reply) client.Answer {
 		return client.Answer{Err: v}
 	}
 	switch {
-	case p.Refused:
+	case reply.Refused:
 		return client.Answer{Err: ErrRefused, Certain: true}
-	case p.Lost:
+	case reply.Lost:
 		return client.Answer{Err: ErrLost}
 	}
 	return client.Answer{Err: ErrTimeout}

@@ -44,29 +44,29 @@ type eventWaiter struct {
 type stack [24]uintptr
 
 func newRecorder(r *scenario.Run) *recorder {
-	c := &recorder{run: r, events: []film.Event{}, allDirty: true, codeByStack: map[stack]string{},
+	rec := &recorder{run: r, events: []film.Event{}, allDirty: true, codeByStack: map[stack]string{},
 		lastWrites: map[*cluster.Seat]film.ID{}, members: map[*cluster.Seat]film.Member{}, leaseOwners: map[int64]string{}}
-	r.On.Sending.Add(c.onSend)
-	r.On.Writing.Add(c.onWrite)
-	r.On.Committed.Add(c.onApply)
-	r.On.RoleChanged.Add(c.onRoleChange)
+	r.On.Sending.Add(rec.onSend)
+	r.On.Writing.Add(rec.onWrite)
+	r.On.Committed.Add(rec.onApply)
+	r.On.RoleChanged.Add(rec.onRoleChange)
 	r.On.Refused.Add(func(s *cluster.Seat, err error) {
 		// the rest is about files, which users cannot see
 		reason, _, _ := strings.Cut(err.Error(), " (WAL in ")
-		c.recordNotice(s, "stop", "refuses to start: %s", reason)
+		rec.recordNotice(s, "stop", "refuses to start: %s", reason)
 	})
-	r.On.Failed.Add(func(p *cluster.Process, err error) { c.recordNotice(p.Seat, "stop", "stops: %v", err) })
+	r.On.Failed.Add(func(p *cluster.Process, err error) { rec.recordNotice(p.Seat, "stop", "stops: %v", err) })
 	r.On.Installed.Add(func(p *cluster.Process, s node.StateMark) {
-		c.recordNotice(p.Seat, "snapshot", "installs the leader's snapshot at index %d", s.Index)
+		rec.recordNotice(p.Seat, "snapshot", "installs the leader's snapshot at index %d", s.Index)
 	})
 	r.On.Damaged.Add(func(p *cluster.Process, file string, _ int64, repaired bool) {
 		if repaired {
-			c.recordNotice(p.Seat, "mended", "has repaired the file from memory. No data was lost")
+			rec.recordNotice(p.Seat, "mended", "has repaired the file from memory. No data was lost")
 		} else {
-			c.recordNotice(p.Seat, "damage", "detects a checksum mismatch in %s, and starts a repair", file)
+			rec.recordNotice(p.Seat, "damage", "detects a checksum mismatch in %s, and starts a repair", file)
 		}
 	})
-	return c
+	return rec
 }
 
 // record adds an event. Its text enters the fingerprint, so equal runs have equal texts.
@@ -75,10 +75,10 @@ func (r *recorder) record(e film.Event) film.ID {
 	e.At, e.Step, e.Cause = film.TimeOf(w.Now()), w.Count(), film.ID(w.Cause())
 	w.Note(world.Judged, 0, uint64(e.Cause), xxhash.Sum64String(e.Text))
 	r.events = append(r.events, e)
-	r.waiters = slices.DeleteFunc(r.waiters, func(a eventWaiter) bool {
-		matched := a.match(&r.events[len(r.events)-1])
+	r.waiters = slices.DeleteFunc(r.waiters, func(waiter eventWaiter) bool {
+		matched := waiter.match(&r.events[len(r.events)-1])
 		if matched {
-			a.done()
+			waiter.done()
 		}
 		return matched
 	})

@@ -59,9 +59,9 @@ func (con *console) detcdctl(p *shell.Process, args []string) error {
 		return errFormat
 	}
 	err = run(c.flags.Args())
-	if bad := (*request.Error)(nil); errors.As(err, &bad) {
+	if requestErr := (*request.Error)(nil); errors.As(err, &requestErr) {
 		fmt.Fprintln(p.Stderr, "Error:", err)
-		return shell.Exit(bad.Code)
+		return shell.Exit(requestErr.Code)
 	}
 	return err
 }

@@ -78,25 +78,25 @@ func perEndpoint[Row any](c *client, row func(endpointClient *client) (Row, erro
 }
 
 func endpointHealth(c *client) func([]string) error {
-	return perEndpoint(c, func(at *client) (show.Health, error) {
+	return perEndpoint(c, func(ec *client) (show.Health, error) {
 		start := c.stage.Now()
-		_, err := invoke[*pb.RangeResponse](at, &pb.RangeRequest{Key: []byte("health")})
-		return show.Health{Endpoint: at.endpoints, Healthy: true, Took: (c.stage.Now() - start).String()}, err
+		_, err := invoke[*pb.RangeResponse](ec, &pb.RangeRequest{Key: []byte("health")})
+		return show.Health{Endpoint: ec.endpoints, Healthy: true, Took: (c.stage.Now() - start).String()}, err
 	}, show.EndpointHealth)
 }
 
 func endpointStatus(c *client) func([]string) error {
-	return perEndpoint(c, func(at *client) (show.Status, error) {
-		r, err := invoke[*pb.StatusResponse](at, &pb.StatusRequest{})
-		return show.Status{Endpoint: at.endpoints, Status: r}, err
+	return perEndpoint(c, func(ec *client) (show.Status, error) {
+		r, err := invoke[*pb.StatusResponse](ec, &pb.StatusRequest{})
+		return show.Status{Endpoint: ec.endpoints, Status: r}, err
 	}, show.EndpointStatus)
 }
 
 func endpointHashKV(c *client) func([]string) error {
 	revision := c.flags.Int64("rev", 0, "maximum revision to hash (default: latest)")
-	return perEndpoint(c, func(at *client) (show.HashKV, error) {
-		r, err := invoke[*pb.HashKVResponse](at, &pb.HashKVRequest{Revision: *revision})
-		return show.HashKV{Endpoint: at.endpoints, HashKV: r}, err
+	return perEndpoint(c, func(ec *client) (show.HashKV, error) {
+		r, err := invoke[*pb.HashKVResponse](ec, &pb.HashKVRequest{Revision: *revision})
+		return show.HashKV{Endpoint: ec.endpoints, HashKV: r}, err
 	}, show.EndpointHashKV)
 }
 

@@ -42,14 +42,14 @@ func keepAlive(c *client) func([]string) error {
 
 // renewLater renews a lease after a third of its TTL, and retries until it gets a response.
 func (c client) renewLater(lease, ttl int64) *pb.LeaseKeepAliveResponse {
-	const pause = 500 * time.Millisecond
+	const retryDelay = 500 * time.Millisecond
 	c.timeout = time.Duration(ttl) * time.Second / 3
 	c.Sleep(c.timeout)
 	for {
 		if r, err := invoke[*pb.LeaseKeepAliveResponse](&c, &pb.LeaseKeepAliveRequest{ID: lease}); err == nil {
 			return r
 		}
-		c.Sleep(pause)
+		c.Sleep(retryDelay)
 	}
 }
 

@@ -35,7 +35,7 @@ const (
 )
 
 const (
-	membersMax = 9
+	maxMembers = 9
 	// readyTimeout bounds a wait for a leader, or for all members.
 	readyTimeout = 30 * time.Second
 	pollInterval = 10 * time.Millisecond
@@ -58,11 +58,11 @@ type Config struct {
 // Cluster is a simulated cluster.
 type Cluster struct {
 	config Config
-	// began is when New returned, and origin the world's time then.
-	began   time.Time
-	origin  time.Duration
-	elapsed atomic.Int64
-	done    chan struct{}
+	// startTime is when New returned, and origin the world's time then.
+	startTime  time.Time
+	worldStart time.Duration
+	elapsed    atomic.Int64
+	done       chan struct{}
 
 	mu    sync.Mutex
 	sim   *cluster.Cluster
@@ -70,7 +70,7 @@ type Cluster struct {
 	// closing refuses connections, and stopped ends the simulation.
 	closing, stopped bool
 	lastAbort        time.Duration // see conn.abort
-	slow             int           // the number of schedules that make latency vary
+	latencyFaults    int           // the number of schedules that make latency vary
 	// hosts are sorted by name, so that the order of goroutines does not change a schedule.
 	hosts   []*Host
 	closers []io.Closer
@@ -81,8 +81,8 @@ type Cluster struct {
 
 // New starts a cluster, and returns once all members serve.
 func New(config Config) (*Cluster, error) {
-	if config.Members < 1 || config.Members > membersMax {
-		return nil, fmt.Errorf("a cluster has 1 to %d members, not %d", membersMax, config.Members)
+	if config.Members < 1 || config.Members > maxMembers {
+		return nil, fmt.Errorf("a cluster has 1 to %d members, not %d", maxMembers, config.Members)
 	}
 	c := &Cluster{
 		config: config, done: make(chan struct{}), timer: time.NewTimer(0),
@@ -102,7 +102,7 @@ func New(config Config) (*Cluster, error) {
 		c.stop()
 		return nil, c.Close()
 	}
-	c.began, c.origin = time.Now(), c.sim.World.Now()
+	c.startTime, c.worldStart = time.Now(), c.sim.World.Now()
 	c.emit(ClusterEvent, "%s is the leader", c.leader().Name)
 	on.Elected.Add(func(p *cluster.Process) { c.emit(ClusterEvent, "%s is elected", p.Seat.Name) })
 	go c.run()
@@ -118,8 +118,8 @@ func (c *Cluster) bootstrap() {
 		seat.StartAfter(seat.Stagger(heartbeatInterval))
 	}
 	chosen := c.sim.Seats[c.scheduleRand.Intn(len(c.sim.Seats))]
-	for at := heartbeatInterval; at < readyTimeout; at += heartbeatInterval {
-		c.sim.Advance(at, nil)
+	for now := heartbeatInterval; now < readyTimeout; now += heartbeatInterval {
+		c.sim.Advance(now, nil)
 		switch leader := c.leader(); {
 		case !c.healthy():
 		case leader != chosen:
@@ -127,7 +127,7 @@ func (c *Cluster) bootstrap() {
 				handOver := call.Need{Kind: call.HandOver, Member: chosen.Peer.ID}
 				call.NewQuestion(func(call.Result) {}).Ask(m, handOver) // repeated if it fails
 			})
-		case at%time.Second == 0:
+		case now%time.Second == 0:
 			return
 		}
 	}
@@ -174,10 +174,10 @@ func (c *Cluster) do(fn func()) bool {
 	if c.stopped {
 		return false
 	}
-	now, w := time.Since(c.began), c.sim.World
+	now, w := time.Since(c.startTime), c.sim.World
 	c.elapsed.Store(int64(now))
 	c.sim.Guarded(func() {
-		for c.sim.Failure == nil && w.Step(c.origin+now) {
+		for c.sim.Failure == nil && w.Step(c.worldStart+now) {
 		}
 		fn()
 	})
@@ -186,18 +186,18 @@ func (c *Cluster) do(fn func()) bool {
 		return false
 	}
 	wait := time.Second // keeps Elapsed moving while all members are down
-	if at, ok := w.Next(); ok {
-		wait = min(wait, at-c.origin-time.Since(c.began))
+	if next, ok := w.Next(); ok {
+		wait = min(wait, next-c.worldStart-time.Since(c.startTime))
 	}
 	c.timer.Reset(wait)
 	return true
 }
 
 // await polls a condition, which runs under the lock.
-func (c *Cluster) await(ctx context.Context, what string, holds func() bool) error {
+func (c *Cluster) await(ctx context.Context, description string, condition func() bool) error {
 	for deadline := time.Now().Add(readyTimeout); time.Now().Before(deadline); {
 		ok := false
-		c.do(func() { ok = holds() })
+		c.do(func() { ok = condition() })
 		if ok {
 			return nil
 		}
@@ -205,7 +205,7 @@ func (c *Cluster) await(ctx context.Context, what string, holds func() bool) err
 			return err
 		}
 	}
-	return fmt.Errorf("waited %v for %s", readyTimeout, what)
+	return fmt.Errorf("waited %v for %s", readyTimeout, description)
 }
 
 func (c *Cluster) sleep(ctx context.Context, d time.Duration) error {
@@ -219,8 +219,8 @@ func (c *Cluster) sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// settle waits until clients have noticed their aborted connections.
-func (c *Cluster) settle() { _ = c.sleep(context.Background(), time.Millisecond) }
+// awaitAborts waits until clients have noticed their aborted connections.
+func (c *Cluster) awaitAborts() { _ = c.sleep(context.Background(), time.Millisecond) }
 
 // Elapsed returns how far the simulation has advanced. It takes no lock and reads no clock, so it
 // can be called from outside a bubble.
@@ -244,7 +244,7 @@ func (c *Cluster) Close() error {
 			h.abortAll()
 		}
 	})
-	c.settle()
+	c.awaitAborts()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.stopped {
@@ -265,8 +265,8 @@ func (c *Cluster) stop() {
 		_ = closer.Close() // a listener, which holds no data
 	}
 	for _, h := range c.hosts {
-		for _, n := range h.conns {
-			n.closeClient(io.EOF)
+		for _, co := range h.conns {
+			co.closeClient(io.EOF)
 		}
 	}
 	c.sim.Close()

@@ -36,16 +36,16 @@ type conn struct {
 
 // connect starts a handshake, and sends its result to accepted.
 func (h *Host) connect(member *cluster.Seat, accepted chan<- bool) *conn {
-	n := &conn{host: h, member: member, readable: sync.NewCond(&h.cluster.mu)}
-	h.conns = append(h.conns, n)
-	n.transmit(&n.lastToMember, nil, func() {
-		ok := accepts(member) && !n.aborted && !h.cluster.closing
+	co := &conn{host: h, member: member, readable: sync.NewCond(&h.cluster.mu)}
+	h.conns = append(h.conns, co)
+	co.transmit(&co.lastToMember, nil, func() {
+		ok := accepts(member) && !co.aborted && !h.cluster.closing
 		if ok {
-			n.session = serverOf(member.Process).accept(n)
+			co.session = serverOf(member.Process).accept(co)
 		}
-		n.transmit(&n.lastToClient, nil, func() { accepted <- ok })
+		co.transmit(&co.lastToClient, nil, func() { accepted <- ok })
 	})
-	return n
+	return co
 }
 
 // transmit calls arrive when a packet reaches the other end. last selects the direction.

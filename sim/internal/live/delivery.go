@@ -14,23 +14,23 @@ type receipt struct {
 // toClient sends the member's output, which completes the responses of the receipts.
 func (co *conn) toClient(data []byte, receipts []receipt) {
 	c := co.host.cluster
-	emit := func(remark string) {
+	emit := func(suffix string) {
 		for _, r := range receipts {
-			c.emit(r.kind, "%s%s", r.text, remark)
+			c.emit(r.kind, "%s%s", r.text, suffix)
 		}
 	}
-	const lost = " (never delivered: the connection broke)"
+	const undelivered = " (never delivered: the connection broke)"
 	if co.broken {
-		emit(lost)
+		emit(undelivered)
 		return
 	}
-	remark := ""
+	suffix := ""
 	co.transmit(&co.lastToClient, data, func() {
 		if co.err != nil || co.aborted {
-			emit(lost)
+			emit(undelivered)
 			return
 		}
-		emit(remark)
+		emit(suffix)
 		co.received.Write(data)
 		co.readable.Broadcast()
 	})
@@ -40,7 +40,7 @@ func (co *conn) toClient(data []byte, receipts []receipt) {
 	c.sim.World.At(co.lastToClient, world.Client, func() {
 		if co.host.partitioned {
 			emit(" (not delivered: held by the partition)")
-			remark = " (delivered after the partition)"
+			suffix = " (delivered after the partition)"
 		}
 	})
 }

@@ -14,12 +14,12 @@ import (
 
 // The timeline never shows an auth request's fields.
 
-// quotedMax bounds the bytes of a key or value that are shown.
-const quotedMax = 40
+// maxQuoted bounds the bytes of a key or value that are shown.
+const maxQuoted = 40
 
 func quote(b []byte) string {
-	if len(b) > quotedMax {
-		return fmt.Sprintf("%q…", b[:quotedMax])
+	if len(b) > maxQuoted {
+		return fmt.Sprintf("%q…", b[:maxQuoted])
 	}
 	return fmt.Sprintf("%q", b)
 }

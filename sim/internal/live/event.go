@@ -38,5 +38,5 @@ func (c *Cluster) Logf(format string, args ...any) {
 }
 
 func (c *Cluster) emit(kind EventKind, format string, args ...any) {
-	c.config.Observe(Event{c.sim.World.Now() - c.origin, kind, fmt.Sprintf(format, args...)})
+	c.config.Observe(Event{c.sim.World.Now() - c.worldStart, kind, fmt.Sprintf(format, args...)})
 }

@@ -61,8 +61,8 @@ var (
 	}
 )
 
-// rejects decides whether a flaky host's call fails before it starts.
-func (l *link) rejects(request proto.Message) bool {
+// maybeReject decides whether a flaky host's call fails before it starts.
+func (l *link) maybeReject(request proto.Message) bool {
 	txn, _ := request.(*pb.TxnRequest)
 	if slices.Contains(writeMethods, l.method.Path) || txnWrites(txn) {
 		l.maybeFail(rejections)
@@ -81,8 +81,8 @@ func (l *link) wrote() bool {
 	return l.Call.Writes() || slices.Contains(composedWrites, l.method.Path)
 }
 
-// withholds decides whether a flaky host's unary call loses its response.
-func (l *link) withholds() bool {
+// maybeFailResponse decides whether a flaky host's unary call loses its response.
+func (l *link) maybeFailResponse() bool {
 	switch {
 	case l.wrote():
 		l.maybeFail(unknownOutcomes)

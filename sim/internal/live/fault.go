@@ -99,7 +99,7 @@ func (c *Cluster) Inject(ctx context.Context, fault Fault, target string) error 
 	}
 	if inject := hostFaults[fault]; inject != nil {
 		if fault == Disconnect || fault == RestartHost {
-			defer c.settle()
+			defer c.awaitAborts()
 		}
 		return c.withHost(target, inject)
 	}
@@ -116,8 +116,8 @@ func (c *Cluster) Inject(ctx context.Context, fault Fault, target string) error 
 func (c *Cluster) withHost(name string, fn func(*Host)) error {
 	err := ErrClosed
 	c.do(func() {
-		if at, found := c.findHost(name); found {
-			fn(c.hosts[at])
+		if i, found := c.findHost(name); found {
+			fn(c.hosts[i])
 			err = nil
 			return
 		}
@@ -132,11 +132,11 @@ func (c *Cluster) withHost(name string, fn func(*Host)) error {
 
 func (c *Cluster) withMember(name string, fn func(*cluster.Seat)) error {
 	seats := c.sim.Seats // never changes
-	at := slices.IndexFunc(seats, func(s *cluster.Seat) bool { return s.Name == name })
-	if at < 0 {
+	i := slices.IndexFunc(seats, func(s *cluster.Seat) bool { return s.Name == name })
+	if i < 0 {
 		return fmt.Errorf("unknown member %q: use leader, or one of %v", name, seats)
 	}
-	if !c.do(func() { fn(seats[at]) }) {
+	if !c.do(func() { fn(seats[i]) }) {
 		return ErrClosed
 	}
 	return nil

@@ -35,22 +35,22 @@ type hook struct {
 func (h *Host) Intercept(decide func(Call) error) (remove func()) {
 	c := h.cluster
 	k := &hook{decide: func(call Call) error {
-		began := time.Now()
+		start := time.Now()
 		err := decide(call)
-		delay := time.Since(began).Truncate(time.Millisecond)
-		what := "request"
+		delay := time.Since(start).Truncate(time.Millisecond)
+		subject := "request"
 		if call.Executed {
-			what = "response"
+			subject = "response"
 		}
-		what = fmt.Sprintf("the %s %s of %s", call.Method, what, h.name)
+		subject = fmt.Sprintf("the %s %s of %s", call.Method, subject, h.name)
 		c.do(func() {
 			if delay > 0 {
-				c.emit(FaultEvent, "a hook has delayed %s by %v", what, delay)
+				c.emit(FaultEvent, "a hook has delayed %s by %v", subject, delay)
 			}
 			if errors.Is(err, ErrDrop) {
-				c.emit(FaultEvent, "a hook drops %s", what)
+				c.emit(FaultEvent, "a hook drops %s", subject)
 			} else if err != nil {
-				c.emit(FaultEvent, "a hook fails %s", what)
+				c.emit(FaultEvent, "a hook fails %s", subject)
 			}
 		})
 		return err
@@ -60,11 +60,11 @@ func (h *Host) Intercept(decide func(Call) error) (remove func()) {
 }
 
 func (h *Host) removeHook(k *hook) (found bool) {
-	at := slices.Index(h.hooks, k)
-	if at >= 0 {
-		h.hooks = slices.Delete(h.hooks, at, at+1)
+	i := slices.Index(h.hooks, k)
+	if i >= 0 {
+		h.hooks = slices.Delete(h.hooks, i, i+1)
 	}
-	return at >= 0
+	return i >= 0
 }
 
 // failNext adds a hook that returns err for the first call that matches. It replaces a pending hook
@@ -129,8 +129,8 @@ type hold struct {
 	err     error
 }
 
-// consult runs the host's hooks in a goroutine, and wakes the call when they have decided.
-func (l *link) consult(executed bool) *hold {
+// runHooks runs the host's hooks in a goroutine, and wakes the call when they have decided.
+func (l *link) runHooks(executed bool) *hold {
 	hooks := slices.Clone(l.host.hooks)
 	if len(hooks) == 0 {
 		return &hold{decided: true}
@@ -154,11 +154,11 @@ func (l *link) consult(executed bool) *hold {
 	return held
 }
 
-// obey applies the hooks' decision about a request or a response. It reports if the call fails.
-func (l *link) obey(held *hold, what string) bool {
+// applyDecision applies the hooks' decision about a request or a response. It reports if the call fails.
+func (l *link) applyDecision(held *hold, kind string) bool {
 	switch {
 	case errors.Is(held.err, ErrDrop):
-		l.failure.err = status.Errorf(codes.Unavailable, "the %s is dropped", what)
+		l.failure.err = status.Errorf(codes.Unavailable, "the %s is dropped", kind)
 		l.session.Flush() // other calls have their responses already
 		l.session.conn.reset()
 	case held.err != nil:

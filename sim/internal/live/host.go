@@ -37,22 +37,22 @@ type Host struct {
 func (c *Cluster) Host(name string) *Host {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at, found := c.findHost(name)
+	i, found := c.findHost(name)
 	if !found {
 		h := &Host{cluster: c, name: name, latencyRand: prng.New(c.config.Seed, "latency "+name)}
 		h.maxLatency = maxLatencies[h.latencyRand.Intn(len(maxLatencies))]
-		if c.slow > 0 && !c.stopped {
+		if c.latencyFaults > 0 && !c.stopped {
 			h.emitLatency()
 		}
 		for _, s := range c.sim.Seats {
 			h.endpoints = append(h.endpoints, s.Name+".invalid:2379")
 		}
-		c.hosts = slices.Insert(c.hosts, at, h)
+		c.hosts = slices.Insert(c.hosts, i, h)
 	}
-	return c.hosts[at]
+	return c.hosts[i]
 }
 
-func (c *Cluster) findHost(name string) (at int, found bool) {
+func (c *Cluster) findHost(name string) (index int, found bool) {
 	return slices.BinarySearchFunc(c.hosts, name,
 		func(h *Host, name string) int { return strings.Compare(h.name, name) })
 }
@@ -71,31 +71,31 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if member < 0 {
 		return nil, fmt.Errorf("dial %s: not a member; the endpoints are %v", address, endpoints)
 	}
-	n, err := h.dial(ctx, h.cluster.sim.Seats[member])
+	co, err := h.dial(ctx, h.cluster.sim.Seats[member])
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: addr(address), Err: err}
 	}
-	return n, nil
+	return co, nil
 }
 
 func (h *Host) dial(ctx context.Context, member *cluster.Seat) (net.Conn, error) {
-	var n *conn
+	var co *conn
 	accepted := make(chan bool, 1)
-	if !h.cluster.do(func() { n = h.connect(member, accepted) }) {
+	if !h.cluster.do(func() { co = h.connect(member, accepted) }) {
 		return nil, ErrClosed
 	}
 	err := error(syscall.ECONNREFUSED)
 	select {
 	case ok := <-accepted:
 		if ok {
-			return n, nil
+			return co, nil
 		}
 	case <-ctx.Done():
 		err = ctx.Err()
 	case <-h.cluster.done:
 		err = ErrClosed
 	}
-	_ = n.Close() // never fails
+	_ = co.Close() // never fails
 	return nil, err
 }
 
@@ -111,8 +111,8 @@ func (h *Host) disconnect() {
 }
 
 func (h *Host) abortAll() {
-	for _, n := range h.conns {
-		n.abort()
+	for _, co := range h.conns {
+		co.abort()
 	}
 }
 

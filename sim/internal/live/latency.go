@@ -14,12 +14,12 @@ var maxLatencies = []time.Duration{
 // slowNetwork makes the latency of all hosts vary, until restore is called.
 func (c *Cluster) slowNetwork() (restore func()) {
 	c.do(func() {
-		c.slow++
+		c.latencyFaults++
 		for _, h := range c.hosts {
 			h.emitLatency()
 		}
 	})
-	return func() { c.do(func() { c.slow-- }) }
+	return func() { c.do(func() { c.latencyFaults-- }) }
 }
 
 func (h *Host) emitLatency() {
@@ -28,7 +28,7 @@ func (h *Host) emitLatency() {
 
 // latency returns the delay of the host's next packet, in either direction.
 func (h *Host) latency() time.Duration {
-	if h.cluster.slow == 0 {
+	if h.cluster.latencyFaults == 0 {
 		return minLatency
 	}
 	return h.latencyRand.Duration(minLatency, h.maxLatency)

@@ -25,20 +25,20 @@ func (t *leaseTracker) forget(id int64) { delete(t.owners, id) }
 
 // check looks for expired leases, if a member's state is the newest so far. That state has seen the
 // grant of every tracked lease.
-func (t *leaseTracker) check(f *server) {
-	applied := f.Status().Applied
+func (t *leaseTracker) check(se *server) {
+	applied := se.Status().Applied
 	if applied <= t.applied {
 		return
 	}
 	t.applied = applied
-	view := f.AcquireView()
+	view := se.AcquireView()
 	defer view.Release()
 	if view.LeaseCount() >= len(t.owners) {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.owners)) {
 		if _, exists := view.Lease(id); !exists {
-			f.cluster.emit(ErrorEvent, "lease %x of %s expires", id, t.owners[id].name)
+			se.cluster.emit(ErrorEvent, "lease %x of %s expires", id, t.owners[id].name)
 			delete(t.owners, id)
 		}
 	}

@@ -23,7 +23,7 @@ type link struct {
 	host      *Host
 	stream    *frontend.Stream
 	method    *frontend.Method
-	began     port.Instant
+	startTime port.Instant
 	completed bool
 	// request is the latest one. It and the response of a unary call wait here for the hooks.
 	request                   proto.Message
@@ -41,23 +41,23 @@ type link struct {
 }
 
 func (s *session) start(stream *frontend.Stream) {
-	m, who := stream.Method().Owner.(*frontend.Method), frontend.Caller(stream, s.conn.host.name)
-	l := &link{session: s, host: s.conn.host, stream: stream, method: m, began: s.Now(),
+	m, caller := stream.Method().Owner.(*frontend.Method), frontend.Caller(stream, s.conn.host.name)
+	l := &link{session: s, host: s.conn.host, stream: stream, method: m, startTime: s.Now(),
 		summary: path.Base(m.Path)}
 	s.links = append(s.links, l)
-	s.api.Open(&l.Link, l, stream, m, who)
+	s.api.Open(&l.Link, l, stream, m, caller)
 	s.api.Begin([]*serve.Call{&l.Call}, nil)
 }
 
 // Receive implements serve.Link. A fault may reject the request before the member sees it.
 func (l *link) Receive(m proto.Message) (bool, error) {
 	if l.heldRequest == nil {
-		if came, err := l.Link.Receive(m); !came {
+		if received, err := l.Link.Receive(m); !received {
 			return false, err
 		}
 		l.summary = strings.TrimSpace(l.summary + " " + describeArguments(m))
 		l.request = m
-		l.heldRequest = l.consult(false)
+		l.heldRequest = l.runHooks(false)
 		if !l.heldRequest.decided {
 			l.request = proto.Clone(m) // the caller may reuse m
 		}
@@ -71,7 +71,7 @@ func (l *link) Receive(m proto.Message) (bool, error) {
 		proto.Reset(m)
 		proto.Merge(m, l.request)
 	}
-	if l.obey(held, "request") || l.rejects(m) {
+	if l.applyDecision(held, "request") || l.maybeReject(m) {
 		return false, l.failure.err
 	}
 	l.observeRequest(m)
@@ -88,7 +88,7 @@ func (l *link) Send(response any) error {
 		return l.Link.Send(response)
 	}
 	l.response = response
-	l.heldResponse = l.consult(true)
+	l.heldResponse = l.runHooks(true)
 	return nil
 }
 
@@ -99,7 +99,7 @@ func (l *link) Push() (port.Progress, error) {
 			return port.Stalled, nil
 		}
 		l.heldResponse = nil
-		if l.obey(held, "response") || l.withholds() {
+		if l.applyDecision(held, "response") || l.maybeFailResponse() {
 			return port.Sent, l.failure.err
 		}
 		if err := l.Link.Send(l.response); err != nil {
@@ -152,7 +152,7 @@ func (l *link) Finish(err error) {
 		return
 	}
 	l.stream.Own(l)
-	s.After(max(l.began.Add(requestTimeout).Sub(s.Now()), 0), l.complete)
+	s.After(max(l.startTime.Add(requestTimeout).Sub(s.Now()), 0), l.complete)
 }
 
 // Wake implements frontend.Waker while a timeout is delayed: the client has given up.

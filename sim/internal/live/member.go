@@ -28,15 +28,15 @@ func faulty(s *cluster.Seat) bool {
 // partitioned member may still consider itself the leader, and does not count.
 func (c *Cluster) leader() *cluster.Seat {
 	for _, s := range c.sim.Seats {
-		if !faulty(s) && s.Process.Role == node.Leader && 2*c.following(s) > len(c.sim.Seats) {
+		if !faulty(s) && s.Process.Role == node.Leader && 2*c.countFollowers(s) > len(c.sim.Seats) {
 			return s
 		}
 	}
 	return nil
 }
 
-// following counts the members without faults that follow a leader, including itself.
-func (c *Cluster) following(leader *cluster.Seat) (n int) {
+// countFollowers counts the members without faults that follow a leader, including itself.
+func (c *Cluster) countFollowers(leader *cluster.Seat) (n int) {
 	for _, s := range c.sim.Seats {
 		if !faulty(s) && serverOf(s.Process).leader == leader.Peer.ID {
 			n++
@@ -62,7 +62,7 @@ func (c *Cluster) awaitHealthy(ctx context.Context) error {
 
 func (c *Cluster) healthy() bool {
 	leader := c.leader()
-	return leader != nil && c.following(leader) == len(c.sim.Seats) &&
+	return leader != nil && c.countFollowers(leader) == len(c.sim.Seats) &&
 		!slices.ContainsFunc(c.sim.Seats, func(s *cluster.Seat) bool { return !accepts(s) })
 }
 

@@ -43,7 +43,7 @@ func (c *Cluster) compact(ctx context.Context) error {
 	compaction := &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: revision}}
 	// The line comes first, as the proposal may take effect after ctx has ended the wait for it.
 	c.do(func() { c.emit(FaultEvent, "compact to revision %d", revision) })
-	return c.propose(ctx, is(rpctypes.ErrGRPCCompacted), compaction)
+	return c.propose(ctx, errorIs(rpctypes.ErrGRPCCompacted), compaction)
 }
 
 // revokeLeases revokes all leases. To their holders, that looks like an expiry.
@@ -61,10 +61,10 @@ func (c *Cluster) revokeLeases(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.propose(ctx, is(rpctypes.ErrGRPCLeaseNotFound), revocations...)
+	return c.propose(ctx, errorIs(rpctypes.ErrGRPCLeaseNotFound), revocations...)
 }
 
-func is(target error) func(error) bool {
+func errorIs(target error) func(error) bool {
 	return func(err error) bool { return errors.Is(err, target) }
 }
 
@@ -108,22 +108,22 @@ func (c *Cluster) propose(
 // leader changes first, it starts over at the new one.
 func (c *Cluster) atLeader(
 	ctx context.Context, results int, submit func(m call.Replica, done func(error)),
-) (failed error) {
+) (resultErr error) {
 	type attempt struct {
-		at      *cluster.Process
+		leader  *cluster.Process
 		pending int
 		err     error
 	}
 	current := &attempt{pending: results}
 	err := c.await(ctx, noLeader, func() bool {
 		if current.pending == 0 {
-			failed = current.err
+			resultErr = current.err
 			return true
 		}
-		if leader := c.leader(); leader != nil && leader.Process != current.at {
-			a := &attempt{at: leader.Process, pending: results}
+		if leader := c.leader(); leader != nil && leader.Process != current.leader {
+			a := &attempt{leader: leader.Process, pending: results}
 			current = a
-			serverOf(a.at).Turn(func(m call.Replica) {
+			serverOf(a.leader).Turn(func(m call.Replica) {
 				submit(m, func(err error) {
 					a.pending--
 					if a.err == nil {
@@ -137,5 +137,5 @@ func (c *Cluster) atLeader(
 	if err != nil {
 		return err
 	}
-	return failed
+	return resultErr
 }

@@ -26,21 +26,21 @@ func (c *Cluster) restart(s *cluster.Seat) {
 		return
 	}
 	c.emit(FaultEvent, "restart %s gracefully", c.describe(s))
-	f := serverOf(s.Process)
-	f.draining = true
-	f.After(0, func() {
-		for _, session := range f.sessions {
-			session.front.RPC.Shutdown(f.Now())
+	se := serverOf(s.Process)
+	se.draining = true
+	se.After(0, func() {
+		for _, session := range se.sessions {
+			session.front.RPC.Shutdown(se.Now())
 		}
-		deadline := f.Now().Add(requestTimeout)
+		deadline := se.Now().Add(requestTimeout)
 		var poll func()
 		poll = func() {
-			if len(f.sessions) > 0 && f.Now() < deadline {
-				f.After(heartbeatInterval, poll)
+			if len(se.sessions) > 0 && se.Now() < deadline {
+				se.After(heartbeatInterval, poll)
 				return
 			}
-			f.resetConnections()
-			f.Stop(f.respawn)
+			se.resetConnections()
+			se.Stop(se.respawn)
 		}
 		poll()
 	})

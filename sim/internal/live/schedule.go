@@ -39,8 +39,8 @@ var lengthWeights = []int{4, 4, 6, 10, 12, 5, 1, 1}
 // the outage, and could keep a correct program offline for a minute after the last fault.
 const maxOutage = 16 * time.Second
 
-// settleTime is how long an episode's last steps may take. They fail without a leader.
-const settleTime = 500 * time.Millisecond
+// stepTimeout is how long an episode's last steps may take. They fail without a leader.
+const stepTimeout = 500 * time.Millisecond
 
 func drawEpisode(r *prng.Source, faults []Fault) episode {
 	longest := time.Second << r.Weighted(lengthWeights)
@@ -91,39 +91,39 @@ func (c *Cluster) InjectFaults(ctx context.Context, d time.Duration, faults ...F
 			!slices.ContainsFunc(faults, func(given Fault) bool { return given.canonical() == f })
 	})
 	start := time.Now()
-	at := time.Duration(0) // the planned time, which slow steps do not shift
+	planned := time.Duration(0) // the planned time, which slow steps do not shift
 	wait := func(d time.Duration) error {
-		at += d
-		return c.sleep(ctx, at-time.Since(start))
+		planned += d
+		return c.sleep(ctx, planned-time.Since(start))
 	}
-	for len(faults) > 0 && d-at > settleTime {
+	for len(faults) > 0 && d-planned > stepTimeout {
 		var e episode
 		if !c.do(func() { e = drawEpisode(c.scheduleRand, faults) }) {
 			return ErrClosed
 		}
-		left := d - at - settleTime
-		quiet := min(e.quiet, left/2)
+		remaining := d - planned - stepTimeout
+		quiet := min(e.quiet, remaining/2)
 		if err := wait(quiet); err != nil {
 			return err
 		}
 		c.runSteps(ctx, e.first)
-		if err := wait(min(e.length, left-quiet)); err != nil {
+		if err := wait(min(e.length, remaining-quiet)); err != nil {
 			return err
 		}
 		c.runSteps(ctx, e.last)
-		if err := wait(settleTime); err != nil {
+		if err := wait(stepTimeout); err != nil {
 			return err
 		}
 		c.do(c.heal)
 	}
-	if err := wait(d - at); err != nil {
+	if err := wait(d - planned); err != nil {
 		return err
 	}
 	return c.awaitHealthy(ctx)
 }
 
 func (c *Cluster) runSteps(ctx context.Context, steps []step) {
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	for _, s := range steps {
 		if inject := clusterFaults[s.fault]; inject != nil {

@@ -53,26 +53,26 @@ var (
 func serverOf(p *cluster.Process) *server { return cluster.Local[server](p) }
 
 func (c *Cluster) startServer(p *cluster.Process) {
-	f := serverOf(p)
-	f.Member = p.Member
-	f.cluster = c
-	f.process = p
+	se := serverOf(p)
+	se.Member = p.Member
+	se.cluster = c
+	se.process = p
 	now := func() time.Time { return cluster.CalendarBegins.Add(c.sim.World.Now()) }
-	f.api = frontend.NewServer(serve.Config{
-		Budget: serve.NewBudget(serve.BudgetConfig{Host: f, Bytes: poolBytes}),
+	se.api = frontend.NewServer(serve.Config{
+		Budget: serve.NewBudget(serve.BudgetConfig{Host: se, Bytes: poolBytes}),
 		Gate: &call.Gate{
 			Limits: c.sim.Setup.Limits, Admit: admit, Secrets: passwords{},
 			Tokens: volatileTokens{world: c.sim.World, started: c.sim.World.Now(),
 				signed: token.NewSimple(c.sim.Setup.Node.ClusterID, tokenTTL, now)},
 		},
-		Member: f, Host: f, Places: 1, ElectionTimeout: electionTimeout, LargePinned: time.Minute,
+		Member: se, Host: se, Places: 1, ElectionTimeout: electionTimeout, LargePinned: time.Minute,
 		Watch: watch.Options{
 			FragmentBytes: frontend.MessageBytes(c.sim.Setup.Limits),
 			Encodings:     new(watch.Encodings)},
 		ProgressInterval: func() time.Duration { return progressInterval },
 	}, nil)
-	f.api.SetServing(true)
-	f.After(electionTimeout, f.tick)
+	se.api.SetServing(true)
+	se.After(electionTimeout, se.tick)
 }
 
 // admit refuses the calls that would change the cluster's members.

@@ -20,12 +20,12 @@ type session struct {
 	receipts []receipt
 }
 
-func (se *server) accept(n *conn) *session {
-	config := frontend.ConnConfig{Budget: se.api.Budget, Client: n.host.name, Config: rpc.Config{
+func (se *server) accept(co *conn) *session {
+	config := frontend.ConnConfig{Budget: se.api.Budget, Client: co.host.name, Config: rpc.Config{
 		Config: frontend.Windows(), Find: frontend.Find,
 		MaxMessage: frontend.MessageBytes(se.api.Gate.Limits)}}
 	config.MinPing = minPing
-	s := &session{server: se, conn: n}
+	s := &session{server: se, conn: co}
 	s.front = frontend.NewConn(s, config)
 	se.sessions = append(se.sessions, s)
 	return s
@@ -37,13 +37,13 @@ func (s *session) receive(data []byte) {
 	for _, stream := range s.batch.Streams {
 		s.start(stream)
 	}
-	at := s.front.RPC.Wake()
-	if s.wakeAt != 0 && s.wakeAt <= at || s.conn.broken {
+	wakeAt := s.front.RPC.Wake()
+	if s.wakeAt != 0 && s.wakeAt <= wakeAt || s.conn.broken {
 		return
 	}
-	s.wakeAt = at
-	s.After(min(at.Sub(s.Now()), time.Hour), func() {
-		if s.wakeAt == at {
+	s.wakeAt = wakeAt
+	s.After(min(wakeAt.Sub(s.Now()), time.Hour), func() {
+		if s.wakeAt == wakeAt {
 			s.wakeAt = 0
 			s.receive(nil)
 		}

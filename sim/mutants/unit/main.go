@@ -59,49 +59,49 @@ func main() {
 }
 
 func run(pattern string, limit time.Duration, only string, full bool) error {
-	wanted, err := regexp.Compile(only)
+	selected, err := regexp.Compile(only)
 	if err != nil {
 		return err
 	}
-	p, err := load(pattern)
+	ta, err := load(pattern)
 	if err != nil {
 		return err
 	}
-	p.full = full
-	if err := p.build(); err != nil {
+	ta.full = full
+	if err := ta.build(); err != nil {
 		return err
 	}
-	if err := p.readVerdicts(); err != nil {
+	if err := ta.readVerdicts(); err != nil {
 		return err
 	}
-	tests, err := p.profileTests()
+	tests, err := ta.profileTests()
 	if err != nil {
 		return err
 	}
-	out, err := os.OpenFile(p.verdictFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	out, err := os.OpenFile(ta.verdictFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
 	defer out.Close() // writes are unbuffered
 	// The order is random, so that a short run is a fair sample. Earlier survivors come first, as
 	// there may be new tests.
-	order := rand.New(rand.NewPCG(1, 1)).Perm(len(p.mutations))
-	slices.SortStableFunc(order, func(a, b int) int { return p.priority(b) - p.priority(a) })
+	order := rand.New(rand.NewPCG(1, 1)).Perm(len(ta.mutations))
+	slices.SortStableFunc(order, func(a, b int) int { return ta.priority(b) - ta.priority(a) })
 	for deadline := time.Now().Add(limit); len(order) > 0 && time.Now().Before(deadline); order = order[1:] {
-		c := &p.mutations[order[0]]
-		if p.verdicts[c.String()] != "" || !wanted.MatchString(c.String()) || full && !p.undetected[c.String()] {
+		m := &ta.mutations[order[0]]
+		if ta.verdicts[m.String()] != "" || !selected.MatchString(m.String()) || full && !ta.undetected[m.String()] {
 			continue
 		}
-		verdict, err := p.testMutation(c, tests)
+		verdict, err := ta.testMutation(m, tests)
 		if err != nil {
 			return err
 		}
-		p.verdicts[c.String()] = verdict
-		if _, err := fmt.Fprintf(out, "%s\t%s\t%s\n", verdict, p.cacheKey(verdict), c); err != nil {
+		ta.verdicts[m.String()] = verdict
+		if _, err := fmt.Fprintf(out, "%s\t%s\t%s\n", verdict, ta.cacheKey(verdict), m); err != nil {
 			return err
 		}
 	}
-	p.report()
+	ta.report()
 	return nil
 }
 
@@ -136,7 +136,7 @@ func load(pattern string) (*target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
-	p, exports := &target{verdicts: map[string]string{}, undetected: map[string]bool{}}, map[string]string{}
+	ta, exports := &target{verdicts: map[string]string{}, undetected: map[string]bool{}}, map[string]string{}
 	for in := json.NewDecoder(strings.NewReader(string(listed))); ; {
 		pkg := struct {
 			*target
@@ -148,13 +148,13 @@ func load(pattern string) (*target, error) {
 			return nil, err
 		}
 		exports[pkg.ImportPath] = pkg.Export
-		p.ImportPath, p.Dir, p.Name, p.GoFiles = pkg.ImportPath, pkg.Dir, pkg.Name, pkg.GoFiles // the package itself comes last
+		ta.ImportPath, ta.Dir, ta.Name, ta.GoFiles = pkg.ImportPath, pkg.Dir, pkg.Name, pkg.GoFiles // the package itself comes last
 	}
-	p.workDir, err = filepath.Abs(filepath.Join("tmp", "unit-mutants", strings.ReplaceAll(strings.Trim(pattern, "./"), "/", "-")))
+	ta.workDir, err = filepath.Abs(filepath.Join("tmp", "unit-mutants", strings.ReplaceAll(strings.Trim(pattern, "./"), "/", "-")))
 	if err != nil {
 		return nil, err
 	}
-	return p, p.instrument(exports)
+	return ta, ta.instrument(exports)
 }
 
 // instrument writes mutated copies of the package's files, and a build overlay for them.
@@ -191,9 +191,9 @@ func (ta *target) instrument(exports map[string]string) error {
 		return os.WriteFile(filepath.Join(ta.workDir, name), text, 0o644)
 	}
 	for i, f := range files {
-		c := mutator{fset: fset, info: info, pkg: pkg, source: sources[i], mutations: &ta.mutations, before: map[int]string{}, after: map[int]string{}, protected: map[ast.Expr]bool{}}
-		ast.Inspect(f, c.visit)
-		if err := writeFile(ta.GoFiles[i], c.apply()); err != nil {
+		m := mutator{fset: fset, info: info, pkg: pkg, source: sources[i], mutations: &ta.mutations, before: map[int]string{}, after: map[int]string{}, protected: map[ast.Expr]bool{}}
+		ast.Inspect(f, m.visit)
+		if err := writeFile(ta.GoFiles[i], m.apply()); err != nil {
 			return err
 		}
 	}
@@ -319,13 +319,13 @@ func (ta *target) profileTests() (all []test, err error) {
 const maxBatchCost = 500 * time.Millisecond
 
 // testMutation runs the tests that reach a mutation, cheapest first, until one fails.
-func (ta *target) testMutation(c *mutation, tests []test) (verdict string, err error) {
+func (ta *target) testMutation(m *mutation, tests []test) (verdict string, err error) {
 	verdict = unreached
 	for len(tests) > 0 {
 		var names []string
 		var cost time.Duration
 		for len(tests) > 0 && (len(names) == 0 || cost+tests[0].cost < maxBatchCost) {
-			if tests[0].reached[c.number] != 0 {
+			if tests[0].reached[m.number] != 0 {
 				names, cost = append(names, tests[0].name), cost+tests[0].cost
 			}
 			tests = tests[1:]
@@ -333,7 +333,7 @@ func (ta *target) testMutation(c *mutation, tests []test) (verdict string, err e
 		if len(names) == 0 {
 			break
 		}
-		passed, _, err := ta.runTests(c.number, "", names, cost)
+		passed, _, err := ta.runTests(m.number, "", names, cost)
 		if err != nil || !passed {
 			return killed, err
 		}
@@ -368,9 +368,9 @@ func (ta *target) report() {
 	}
 	fmt.Printf("%s: %d mutations: %d killed, %d survived, %d not covered, %d not tested yet\n",
 		ta.ImportPath, len(ta.mutations), count[killed], count[survived], count[unreached], count[""])
-	for _, c := range slices.Sorted(maps.Keys(ta.verdicts)) {
-		if v := ta.verdicts[c]; v != killed {
-			fmt.Printf("  %-9s %s\n", v, c)
+	for _, name := range slices.Sorted(maps.Keys(ta.verdicts)) {
+		if v := ta.verdicts[name]; v != killed {
+			fmt.Printf("  %-9s %s\n", v, name)
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/detcd/detcd/sim/film"
 )
 
-// recording is a scene's stored film. The opening's is shown while the simulator loads. The others
-// are of builds with known bugs, which the page does not have.
+// recording is a scene's stored film. That of the opening scene is shown while the simulator loads.
+// The others are of builds with known bugs, which the page does not have.
 type recording struct {
 	// Sound is the hash of the scene's film without mutants, and Patch has the mutants. If either
 	// changes, the recording is stale.

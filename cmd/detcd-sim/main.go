@@ -107,7 +107,7 @@ func runOne(f flags, out io.Writer) error {
 		return nil
 	}
 	if r.Timeline != "" {
-		return errFailed // it names the command for the full report
+		return errFailed // the timeline names the command for the full report
 	}
 	if f.shrinkTime > 0 && o.Plan == nil && o.Story == nil && o.Trace == nil && o.StopAt == 0 {
 		if err := explainMinimized(o, f, out); err == nil {

@@ -10,8 +10,8 @@ import (
 
 // A run's live heap is only a few megabytes, so the GC would scan it very often. The ballast
 // prevents that: it is never touched, and takes no physical memory. It is large because the runtime
-// retains a tenth of the heap in use. With less, it releases memory after each large run, and the
-// kernel must zero it again.
+// retains a tenth of the heap in use. With a smaller ballast, the runtime releases memory after
+// each large run, and the kernel must zero it again.
 const (
 	ballastChunks, chunkBytes = 8, 256 << 20
 	// gcPercent bounds garbage relative to the ballast. More is slower, as less of the reused
@@ -28,7 +28,7 @@ func tuneMemory() (ballast any) {
 	for i := range chunks {
 		chunks[i] = make([]byte, chunkBytes)
 	}
-	// a failure only costs speed
+	// A failure only costs speed.
 	_ = syscall.Madvise(make([]byte, chunkBytes), syscall.MADV_HUGEPAGE)
 	runtime.GC()
 	return chunks

@@ -22,7 +22,7 @@ type chooser struct {
 const (
 	// maxChangePoints limits the priority changes. Bugs that need more are left to random walks.
 	maxChangePoints = 4
-	// maxStreak limits one goroutine's consecutive steps, as it may be spinning on another.
+	// maxStreak limits one goroutine's consecutive steps, as it may be busy-waiting for another.
 	maxStreak     = 300
 	numPriorities = 1 << 20
 )

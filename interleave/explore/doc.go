@@ -8,7 +8,7 @@
 //
 // Half of the schedules are random walks. The others use priorities that change at a few points ("A
 // Randomized Scheduler with Probabilistic Guarantees of Finding Bugs", Burckhardt and others,
-// 2010). They find bugs that need one goroutine to stall for long.
+// 2010). Priorities find bugs that need one goroutine to stall for a long time.
 //
 // A failure prints the schedule, with a line for each goroutine switch, and a replay command. A
 // seed gives the same schedule, except that Go picks randomly among the ready cases of a select. So

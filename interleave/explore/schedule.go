@@ -25,7 +25,7 @@ type Schedule struct {
 	failure       string
 	arrived       chan struct{} // capacity 1; wakes the scheduler
 	steps         int
-	timeStepOdds  int // time advances at one in so many steps; if 0, only when idle
+	timeStepOdds  int // time advances at one in this many steps; if 0, only when idle
 
 	mu          sync.Mutex
 	exploring   bool
@@ -86,7 +86,7 @@ func (s *Schedule) Settle() {
 }
 
 // Timeless declares that the scenario never waits for a timer. If no goroutine is runnable before
-// Wait or Rest returns, it fails with a lost wakeup.
+// Wait or Rest returns, the schedule fails with a lost wakeup.
 func (s *Schedule) Timeless() {
 	s.mu.Lock()
 	s.noTimers = true

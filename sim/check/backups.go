@@ -14,10 +14,10 @@ import (
 
 // backupState tracks the bucket. Its maps are never iterated.
 type backupState struct {
-	// catalogs lists this run's uploads, by cluster history.
+	// catalogs lists this run's uploads, by backup series (archive.Catalog.History).
 	catalogs map[string]*archive.Catalog
-	// owners maps each history to the cluster that wrote it. Recovery from quorum loss starts a new
-	// cluster.
+	// owners maps each backup series to the cluster that wrote it. Recovery from quorum loss starts
+	// a new cluster.
 	owners map[string]uint64
 }
 
@@ -32,7 +32,7 @@ func (c *Checks) addBucketChecks() {
 	})
 }
 
-// Restorable returns the last restorable entry of a history, or 0.
+// Restorable returns the last restorable entry of a backup series, or 0.
 func (c *Checks) Restorable(history string) (index uint64) {
 	for _, s := range c.catalog(history).Spans() {
 		index = s.To.Index
@@ -40,7 +40,8 @@ func (c *Checks) Restorable(history string) (index uint64) {
 	return index
 }
 
-// isRestorable reports whether an entry of a history can be restored, or could until it was pruned.
+// isRestorable reports whether an entry of a backup series can be restored, or could until it was
+// pruned.
 func (c *Checks) isRestorable(history string, index uint64) bool {
 	spans := c.catalog(history).Spans()
 	return slices.ContainsFunc(spans, func(s archive.Span) bool {
@@ -55,8 +56,9 @@ func (c *Checks) catalog(history string) *archive.Catalog {
 	return c.backups.catalogs[history]
 }
 
-// startsBeforeRetention reports whether everything before a span is past retention, by any member's
-// clock. Any of its full backups proves that: the first may be dated far ahead.
+// startsBeforeRetention reports whether everything before a restorable interval is past retention,
+// by any member's clock. Any of the interval's full backups proves that, as the first may be dated
+// far ahead.
 func (c *Checks) startsBeforeRetention(s archive.Span) bool {
 	retention := c.Setup.Node.BackupKeep
 	limit := c.LatestDate().Add(time.Millisecond - retention)

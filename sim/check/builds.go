@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// checkReadable checks that a member is sent no entry in a format that it cannot read.
+// checkReadable checks that a member is sent no entry in a data format that it cannot read.
 func checkReadable(s *cluster.Seat, payload []byte) {
 	if s.Reads == 0 {
 		return

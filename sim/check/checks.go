@@ -28,7 +28,7 @@ type Checks struct {
 	ledger
 	// Older is the older build's newest format in a mixed cluster, and otherwise 0.
 	Older format.Version
-	// OnPutOff is called for each request that is aborted on a conflict.
+	// OnPutOff is called for each request that is aborted on a read-set conflict, to be retried.
 	OnPutOff func(linearizability.Applied)
 
 	downAtElection []downMember
@@ -50,24 +50,26 @@ type ledger struct {
 
 	// Log is all committed requests in order, each batch once, as the first member applies them.
 	Log []linearizability.Applied
-	// Next is the first entry that no member has applied yet, and Last the term of the one before.
+	// Next is the index of the first entry that no member has applied yet. Last is the term of the
+	// entry before it.
 	Next, Last     uint64
-	format         format.Version // the cluster's, before that entry
+	format         format.Version // the cluster's data format before entry Next
 	upgradeIndex   uint64         // the entry that last upgraded it
 	serving        bool           // the cluster version is set
 	appliedOrigins map[statemachine.Origin]bool
 	// Newest is each proposer's newest incarnation in the log.
 	Newest map[uint64]uint64
-	// First is when each entry was first applied, from index 1 on. Signed is whether its format
-	// records authors.
+	// First is when each entry was first applied, from index 1 on. Signed is whether each entry's
+	// format records the authors of its requests.
 	First  []linearizability.Moment
 	Signed []bool
 	// UnixMs is when an entry of requests was proposed, or 0. Led is when a leader last applied it.
+	// Both are keyed by index.
 	UnixMs, Led map[uint64]int64
 	// ClockError is how far UnixMs is ahead of the true time.
 	ClockError map[uint64]time.Duration
-	// Tenures are the intervals in which a leader applied entries of its term. For Begun see
-	// leases.Bounds.
+	// Tenures are the intervals in which a leader applied entries of its term. Begun has the times
+	// at which lease timers restarted: see leases.Bounds.
 	Tenures       []leases.Tenure
 	Begun         []int64
 	sendQueue     sendQueue
@@ -202,7 +204,8 @@ func (c *Checks) handleRaftEntry(e node.LogEntry) {
 	}
 }
 
-// handleCorruptAlarm tracks the active CORRUPT alarms.
+// handleCorruptAlarm tracks the active CORRUPT alarms. The caller passes only those of the whole
+// cluster.
 func (c *Checks) handleCorruptAlarm(a *pb.AlarmRequest) {
 	others := slices.DeleteFunc(c.corruptAlarms, func(id uint64) bool { return id == a.GetMemberID() })
 	switch a.GetAction() {
@@ -246,10 +249,11 @@ func (c *Checks) handleElected(ps *processState, term uint64) {
 const TenureGap = int64(time.Second)
 
 // recordTenure records that a leader applies an entry of its term, which shows that it is working.
-// A commit would not show that: the others can commit without a leader whose disk is slow, and it
-// learns of a lease only later.
+// A commit would not show that: the followers can commit without a leader whose disk is slow, and
+// that leader learns of a lease only later.
 //
-// Neither does an entry that was queued for long: the leader's new entries wait behind that queue.
+// An entry that waited long in the send queue does not count either: the leader's new entries wait
+// behind that queue.
 func (c *Checks) recordTenure(e node.LogEntry) {
 	now, term := c.Now(), e.Term
 	if term < c.leaderTerm {
@@ -263,8 +267,8 @@ func (c *Checks) recordTenure(e node.LogEntry) {
 	}
 }
 
-// ExtendTenure records that the leader of a term can commit now. Where nothing is written, only
-// the absence of faults shows that.
+// ExtendTenure records that the leader of a term can commit now. In an idle cluster, only the
+// absence of faults shows that.
 func (c *Checks) ExtendTenure(term uint64) {
 	if len(c.corruptAlarms) > 0 || term != c.leaderTerm {
 		return // no lease can expire in a corrupt store

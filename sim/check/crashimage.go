@@ -28,7 +28,8 @@ import (
 // imageInterval is the mean number of turns with an fsync between two random images.
 const imageInterval = 40
 
-// changeStep is a member's progress in a membership change. Each new value is a step.
+// changeStep is a member's progress in a membership change. Each change of its value is a step of
+// the membership change.
 type changeStep struct {
 	open, departing int
 	last, snapshot  uint64 // set only during a change
@@ -83,7 +84,7 @@ func (c *Checks) withSideWorld(fn func(*sideWorld)) {
 	mark.Aside(func() { fn(w) })
 }
 
-// memberCopy is a member on a copy of a seat's disks.
+// memberCopy is a member on a copy of another member's disks.
 type memberCopy struct {
 	node.Ignore
 	*node.Member
@@ -94,7 +95,7 @@ type memberCopy struct {
 	exitErr   error
 }
 
-// copyMember copies a seat's disks. It returns nil if a fault has damaged them.
+// copyMember copies a member's disks. It returns nil if a fault has damaged them.
 func (w *sideWorld) copyMember(s *cluster.Seat) *memberCopy {
 	c := &memberCopy{seat: s, host: w.world.AddHost(s.Peer.ID, 0)}
 	for _, name := range cluster.DiskNames {
@@ -163,7 +164,8 @@ func (w *sideWorld) checkBoot(ps *processState) {
 	if c.exitErr != nil {
 		c.fail("recoverability", "it would start, and then exit: %v", c.exitErr)
 	}
-	if c.Status().Applied < w.checks.Next { // otherwise it has entries that the ledger lacks
+	// otherwise it has entries that the checks have not seen
+	if c.Status().Applied < w.checks.Next {
 		w.checks.checkRemovedPeers("after a power loss now, "+ps.Seat.Name, c.peers)
 	}
 	last := c.Progress().Last
@@ -224,7 +226,7 @@ func (c *Checks) checkElections() {
 	}
 }
 
-// electable reports whether one of the seats would win a quorum of its own configuration.
+// electable reports whether one of the members would win a quorum of its own configuration.
 func electable(seats []*cluster.Seat) bool {
 	return slices.ContainsFunc(seats, func(s *cluster.Seat) bool {
 		candidate, votes := electionStateOf(s), 0

@@ -21,7 +21,8 @@ import (
 // Collection takes time. So under load the bound covers the files and live values of some seconds
 // ago. On an idle cluster it covers all files.
 
-// SpacePromise names that invariant. It is checked here under load, and by a scenario when idle.
+// SpacePromise names the invariant above, the space bound of value files. It is checked here under
+// load, and by a scenario when idle.
 const SpacePromise = "files of values go when they are garbage"
 
 // Times in ticks.
@@ -44,7 +45,8 @@ type garbageState struct {
 	pendingSince []time.Duration
 	// deferredUntil is when the last disturbance ends.
 	deferredUntil time.Duration
-	// The files before newest must be within the bound at dueAt, unless that is 0.
+	// The files numbered below newest must be within the bound at dueAt, unless dueAt is 0.
+	// referenced and stored are the sizes from which the bound is computed.
 	dueAt              time.Duration
 	newest             uint32
 	referenced, stored int64
@@ -220,7 +222,7 @@ func spaceBound(c *cluster.Cluster, referenced, stored int64) int64 {
 	return 2*referenced + stored + 2*int64(cmp.Or(c.Setup.Node.Limits.ValueFileBytes, values.DefaultFileBytes))
 }
 
-// ValueFiles returns the value files on a seat's disk, oldest first.
+// ValueFiles returns the value files on a member's disk, oldest first.
 func ValueFiles(s *cluster.Seat) (all []values.File) {
 	disk, _ := s.Host.Disk("snap").Peek()
 	names, _ := disk.List() // never fails, nor do Open and Size

@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// New adds the checks to a cluster, which must have no seats yet.
+// New adds the checks to a cluster, which must have no members yet.
 func New(cl *cluster.Cluster) *Checks {
 	c := &Checks{
 		Cluster:  cl,
@@ -38,12 +38,14 @@ type processState struct {
 	// applying is the current entry, and readsBeforeApply the disk's read count before it.
 	applying         node.LogEntry
 	readsBeforeApply uint64
-	// applied is the applied index, and usageCheckedAt the index that schedules checkUsage.
+	// applied is the applied index. usageCheckedAt is the index of the last checkUsage, plus a
+	// delay for large stores.
 	applied, usageCheckedAt uint64
 	// compactedTo is the revision up to which compaction has finished.
 	compactedTo int64
-	// promised has the votes and acknowledgements that it has sent. committed is its commit index
-	// after the last turn, and ledTerm the last term in which it ended a turn as leader.
+	// promised has the votes and acknowledgements that the process has sent. committed is its
+	// commit index after the last turn, and ledTerm the last term in which it ended a turn as
+	// leader.
 	promised           *replicas.Promised
 	committed, ledTerm uint64
 	// syncs and step are its fsync count and its step in a membership change, as last sampled.
@@ -98,7 +100,7 @@ func (c *Checks) addProcessChecks() {
 		}
 	})
 	c.On.Failed.Add(func(p *cluster.Process, err error) {
-		// An uninitialized member needs both disks, for its lineage.
+		// An uninitialized member needs both disks, to write its disk id (the lineage file).
 		if errors.Is(err, port.ErrNoSpace) && !p.Seat.Host.Disk("wal").Bounded() &&
 			!verdict.FullAtFirstStart.If(&c.Counts,
 				strings.Contains(err.Error(), "write the data directory's lineage")) {
@@ -151,7 +153,8 @@ func (c *Checks) addLogChecks() {
 	c.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { c.checkState(c.stateOf(p), s, true) })
 	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {
 		c.Violated(c.Changes.Now(change.Index, change.Now))
-		// Only a removal from a live cluster: a new one begins without the old one's members.
+		// Only a removal from a live cluster counts: a recovered cluster starts without the old
+		// one's members.
 		if !change.Newest || c.stateOf(p).applying.Index != change.Index ||
 			c.format < format.Departures {
 			return

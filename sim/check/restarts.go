@@ -8,11 +8,12 @@ import (
 // crashimage.go checks sampled copies of a disk. This file checks every real start, after any exit,
 // failed start, damage or offline tool.
 
-// diskPromises are the votes and acknowledgements that a seat's disks must hold. They belong to the
-// disks, not to the member: a wipe takes them away, and an old copy has those of its time.
+// diskPromises are the votes and acknowledgements that a member's disks must hold. They belong to
+// the disks, not to the member: a wipe takes them away, and an old copy has those of its time.
 type diskPromises struct {
-	// latest is that of the last process on these disks, or nil. It was checked against its
-	// predecessor, and began with the disks' contents, so it covers all earlier processes.
+	// latest is the record of the last process on these disks, or nil. That process was checked
+	// against its predecessor, and began with the disks' contents, so it covers all earlier
+	// processes.
 	latest *replicas.Promised
 }
 
@@ -28,7 +29,7 @@ func (ps *processState) checkStart() {
 	disk.latest = ps.promised
 }
 
-// SavePromises saves the votes and acknowledgements that a seat's disks must hold. Call it when a
+// SavePromises saves the votes and acknowledgements that a member's disks must hold. Call it when a
 // stopped member's disks are copied, and call restore when the copy is put back.
 func SavePromises(s *cluster.Seat) (restore func()) {
 	disk := cluster.Local[diskPromises](s)
@@ -36,5 +37,6 @@ func SavePromises(s *cluster.Seat) (restore func()) {
 	return func() { *disk = saved }
 }
 
-// ForgetPromises clears them. Call it when a seat gets disks that its member has not run on.
+// ForgetPromises clears the votes and acknowledgements that a member's disks must hold. Call it
+// when the member gets disks that it has not run on.
 func ForgetPromises(s *cluster.Seat) { cluster.Local[diskPromises](s).latest = nil }

@@ -14,8 +14,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// A member may remove a value file only if nothing references it. The check finds the roots
-// independently, at the removal, because the read that would fail may never happen.
+// A member may remove a value file only if nothing references it. The check finds the references
+// (roots) independently, at the time of the removal, because the read that would fail may never
+// happen.
 
 const invariantRoots = "no file goes that something leads to"
 
@@ -61,8 +62,8 @@ func (d checkedDisk) Remove(name string) error {
 	return d.Disk.Remove(name)
 }
 
-// Rename implements port.Disk. A finished snapshot must reference no removed file. That covers
-// states that were being received, and values that were being written.
+// Rename implements port.Disk. A finished snapshot must reference no removed file. That detects the
+// removal of a file that a snapshot transfer or a pending write of values still needed.
 func (d checkedDisk) Rename(from, to string) error {
 	ps := d.owner
 	if err := d.Disk.Rename(from, to); err != nil || !strings.HasPrefix(to, "snap-") {

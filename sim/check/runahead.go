@@ -78,8 +78,9 @@ func (ps *processState) hasSynced(index, term uint64) bool {
 	return index <= end.Index && term <= end.Term
 }
 
-// checkCommit checks a leader's commit index against the voters that it has applied. It is called
-// before each entry is applied and after each turn, so those are the voters that committed it.
+// checkCommit checks a leader's commit index against the voters in its applied configuration. It is
+// called before each entry is applied and after each turn, so those are the voters that committed
+// it.
 func (ps *processState) checkCommit(applied uint64) {
 	c := ps.checks
 	if ps.Member == nil || ps.Role != node.Leader || applied == 0 {

@@ -31,7 +31,7 @@ func (q *sendQueue) waitTime(l *node.Limits, e node.LogEntry, appliedAt map[uint
 	if !known {
 		return 0
 	}
-	// before and bytes cover the messages ahead of this entry's
+	// messagesAhead and bytesAhead cover the messages before the one that has this entry.
 	messagesAhead, inMessage, bytesAhead := 0, len(e.Data), 0
 	for i := e.Index - 1; i > 0 && appliedAt[i] > written; i-- {
 		size := q.sizes[i-1]

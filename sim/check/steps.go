@@ -27,7 +27,8 @@ type stepState struct {
 	// electedAt is when each term got its leader, and sentAt when a batch was last sent to one, by
 	// its hash. proposedAt is the later of the two for each committed batch, by its index.
 	electedAt, sentAt, proposedAt map[uint64]int64
-	// departing has the removed members whose farewell is not committed yet.
+	// departing has the removed members whose farewell is not committed yet. That entry shows that
+	// a quorum knows of the removal (node/members.md).
 	departing map[uint64]bool
 	// durableEnds is the most up-to-date log that each member has ever fsynced.
 	durableEnds map[uint64]wal.LogEnd
@@ -127,8 +128,8 @@ func (c *Checks) NotAbandoned(op int, index uint64, abandonedAt int64) {
 	}
 }
 
-// checkRemovedPeers checks that a removed member is dismissed only after its farewell entry is
-// committed.
+// checkRemovedPeers checks that a removed member is disconnected only after its farewell entry is
+// committed: see stepState.departing.
 func (c *Checks) checkRemovedPeers(name string, peers []port.Peer) {
 	for _, p := range peers {
 		if p.Removed && c.steps.departing[uint64(p.ID)] {

@@ -9,7 +9,7 @@ import (
 )
 
 // checkUsage runs in one of usageRunInterval runs, after every usageEntryInterval entries or more.
-// A member caches sums between du queries.
+// The repetition tests the sums that a member caches between du queries.
 const usageRunInterval, usageEntryInterval = 4, 3
 
 // checkUsage compares the results of du and find with a range over the same view. It adds no event.

@@ -22,7 +22,7 @@ import (
 // It must not trust such data. A running member continues, and sends the follower a snapshot
 // instead. A starting member refuses, reports the cause and changes nothing, or has lost nothing.
 
-// Defective reports whether any of a seat's disks has defects.
+// Defective reports whether any of a member's disks has defects.
 func Defective(s *cluster.Seat) bool {
 	for _, name := range cluster.DiskNames {
 		if len(s.Host.Disk(name).Defects()) > 0 {
@@ -33,8 +33,8 @@ func Defective(s *cluster.Seat) bool {
 }
 
 // Large values are in files beside the snapshots. Once the WAL is truncated, such a file is the
-// member's only copy, and it repairs a damaged value from a peer. So a run damages values only on a
-// minority, and never if the others may lack them.
+// member's only copy, and the member repairs a damaged value from a peer. So a run damages values
+// only on a minority, and never if the others may lack them.
 
 // ValuePrefix is the prefix of the names of value files.
 const ValuePrefix = "values-"
@@ -42,7 +42,7 @@ const ValuePrefix = "values-"
 // IsValueFile reports whether name is that of a value file.
 func IsValueFile(name string) bool { return strings.HasPrefix(name, ValuePrefix) }
 
-// LacksValues reports whether a seat's value files are damaged, or will be by the next write.
+// LacksValues reports whether a member's value files are damaged, or will be by the next write.
 func LacksValues(s *cluster.Seat) bool {
 	disk := s.Host.Disk("snap")
 	return disk.Misdirects(ValuePrefix) ||

@@ -20,8 +20,8 @@ import (
 type Narrator struct {
 	*client.Clients
 	entries  map[uint64][]*appliedEntry // by index; one element for each distinct content
-	statuses [][]memberStatus           // by seat; a record of each change
-	received [][]receipt                // by the receiver's seat
+	statuses [][]memberStatus           // by index in Seats; a record of each change
+	received [][]receipt                // by the receiver's index in Seats
 	links    linkTracker
 }
 

@@ -13,13 +13,14 @@ import (
 	"github.com/detcd/detcd/sim/story"
 )
 
-// memberStatus is a member's status from a given time on.
+// memberStatus is a member's status, starting at a given time.
 type memberStatus struct {
 	at           time.Duration
 	incarnation  int
 	up, paused   bool
 	diskSlowness int // in percent
-	// blockedFrom and blockedTo are bit sets of the seats with a blocked inbound or outbound link.
+	// blockedFrom and blockedTo are bit sets, by index in Seats, of the peers with a blocked
+	// inbound or outbound link.
 	blockedFrom, blockedTo uint64
 
 	role             node.Role
@@ -30,7 +31,7 @@ type memberStatus struct {
 	proposals, reads int // pending
 }
 
-// receipt records that a message arrived from a seat.
+// receipt records that a message arrived. from is the sender's index in Seats.
 type receipt struct {
 	at   time.Duration
 	from int

@@ -16,7 +16,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Ways simulates the members' peer URLs, and the routes to them.
+// Ways simulates the members' peer URLs, and the routes to them. Net is the routing table, and
+// Chance its random source.
 type Ways struct {
 	injector *Injector
 	Net      *world.Ways
@@ -55,7 +56,7 @@ func enableAddressing(in *Injector) {
 	}
 }
 
-// Place routes a seat's peer URLs to its host.
+// Place routes a member's peer URLs to its host.
 func (w *Ways) Place(s *cluster.Seat) {
 	for _, url := range s.Peer.PeerURLs {
 		w.Whose[url] = s
@@ -95,7 +96,7 @@ func (w *Ways) routeLater(url string, s *cluster.Seat) {
 	w.injector.After(wait, route)
 }
 
-// Mislead makes a URL unresolvable, or routes it to a closed port or a random member.
+// Mislead makes a URL unresolvable, or routes it to a closed port or to a random member.
 func (w *Ways) Mislead(url string) {
 	switch s := w.injector.Seats[w.Chance.Intn(len(w.injector.Seats))]; w.Chance.Intn(3) {
 	case 0: // the name does not resolve

@@ -30,7 +30,8 @@ func newAdvice(summary, pattern string, apply func(*cluster.Seat, *mistake, []st
 		mark.Rare("an operator follows advice " + summary)}
 }
 
-// knownAdvice lists the remedies that the simulated operator recognizes. No other counts.
+// knownAdvice lists the remedies that the simulated operator recognizes. An error that names none
+// of them fails the run.
 var knownAdvice = []advice{
 	newAdvice("to use the original --wal-dir", `start without --wal-dir|start with --wal-dir=(\S+), or move it`,
 		func(s *cluster.Seat, _ *mistake, match []string, _ error) bool {

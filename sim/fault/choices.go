@@ -11,8 +11,8 @@ import (
 )
 
 // choices supplies the named parameters of one injection, such as its target and duration. They are
-// drawn from the seed, or read from a plan. One that the plan omits has its default: false, zero,
-// the minimum or the first member.
+// drawn from the seed, or read from a plan. A parameter that the plan omits has its default: false,
+// zero, the minimum or the first member.
 type choices struct {
 	injector     *Injector
 	rng          *prng.Source
@@ -21,8 +21,8 @@ type choices struct {
 	initialState uint64      // of rng
 }
 
-// choose makes one choice. An empty name means that another choice has made it irrelevant. The
-// caller draws a value in any case, so that later unnamed draws are the same under a plan.
+// choose makes one choice. An empty name means that another choice has made this one irrelevant.
+// The caller draws a value in any case, so that later unnamed draws are the same under a plan.
 func choose[T comparable](
 	c *choices, name string, drawn, defaultValue T, parse func(string) (T, error),
 ) T {

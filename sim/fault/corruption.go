@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// These faults damage the disks of a running member. It finds the damage when it reads: for a
-// follower, for a client, in a scrub, or at its next start.
+// These faults damage the disks of a running member. The member finds the damage when it reads: for
+// a follower, for a client, in a scrub, or at its next start.
 
 // pickDamageTarget chooses a running member that the cluster can afford to lose, and records it as
 // corrupt. If there is none, it injects a crash instead, and returns nil.
@@ -102,7 +102,7 @@ func RotEntries(s *cluster.Seat, rng *prng.Source, permille int) {
 	}
 }
 
-// HurtValue corrupts one value in a member's value files, or makes it unreadable.
+// HurtValue corrupts one value in a running member's value files, or makes it unreadable.
 func HurtValue(s *cluster.Seat, rng *prng.Source) {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()

@@ -80,8 +80,8 @@ func recordDurableWAL(s *cluster.Seat) {
 	}
 }
 
-// hasTailDamage reports whether a WAL has damage beyond its durable watermark. See
-// "What is not noticed" in package wal.
+// hasTailDamage reports whether a WAL has damage beyond its durable watermark. See "Undetected
+// damage" in package wal.
 func hasTailDamage(s *cluster.Seat) bool {
 	reach, err := wal.ReadReach(s.Host.Disk("snap"))
 	defects := s.Host.Disk("wal").Defects()
@@ -94,8 +94,8 @@ func hasTailDamage(s *cluster.Seat) bool {
 	})
 }
 
-// openDamaged starts a member on damaged disks. It must either refuse and change nothing, or have
-// all that it had made durable.
+// openDamaged starts a member on damaged disks. The member must either refuse and change nothing,
+// or recover all data that it had made durable.
 func openDamaged(s *cluster.Seat, open func() error) error {
 	c, want := s.Cluster, DisksOf(s).durableWAL
 	before, got := diskDigest(s), LogSummary(s, s.Host.Disk("wal"))

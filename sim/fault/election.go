@@ -78,7 +78,8 @@ var (
 )
 
 // powerLossAfter returns a fault that slows all disks, and cuts the power of the next member that
-// sends a vote or an acknowledgement. Its restart must find that on disk (check/restarts.go).
+// sends a vote or an acknowledgement. After its restart, that vote or entry must be on disk
+// (check/restarts.go).
 func powerLossAfter(message raftpb.MessageType, reached *mark.Mark) func(*Injector) actions {
 	return func(in *Injector) actions {
 		var armed *prng.Source

@@ -14,25 +14,28 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// An old copy must not vote if a peer can expose it. So a peer that has a request of its member
-// must send that evidence before each election message, and the old copy must exit on it.
+// A member that runs on an old copy of its disks must not vote if a peer can expose the copy. The
+// evidence is a request from that member in the peer's log. The peer must send it before each
+// election message, and the member must exit on receiving it.
 
 const invariantExposed = "peers expose an old copy before it votes"
 
 var markEvidence = mark.Rare("an old copy receives evidence of a lost incarnation")
 
-// evidenceIndex is an index at or before which the log has a request from an old copy's member, or
-// 0.
+// evidenceIndex is an index at or before which the log has a request from a member whose disks were
+// reverted, or 0.
 type evidenceIndex uint64
 
 // evidenceState is the per-process state of these checks.
 type evidenceState struct {
-	// evidenceSentTo is the receiver of its last message, if that was evidence.
+	// evidenceSentTo is the receiver of the process's last message, if that message was evidence.
 	evidenceSentTo port.MemberID
-	// incarnation is set if it runs on an old copy. With hadLeader, it may have made requests.
+	// incarnation is set if the process runs on an old copy. Once it has had a leader (hadLeader),
+	// it may have made requests itself.
 	incarnation uint64
 	hadLeader   bool
-	// exposed reports that it has received evidence against itself in this turn.
+	// exposed is set once the process has received evidence against itself. It must exit in that
+	// turn.
 	exposed bool
 }
 

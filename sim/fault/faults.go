@@ -30,7 +30,7 @@ type Injector struct {
 	midChange *midChangeCrash // nil unless that fault is armed
 }
 
-// New returns an Injector for a cluster that has no seats yet. Scripts and the playground inject
+// New returns an Injector for a cluster that has no members yet. Scripts and the playground inject
 // some faults manually, so every run gets their checks and excuses.
 func New(c *client.Clients) *Injector {
 	in := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c, ledger: c.Damage}
@@ -130,7 +130,8 @@ func (in *Injector) inLongOutage() bool {
 		in.Now()-log[len(log)-1].Time > int64(in.Setup.FaultTime(8*sec))
 }
 
-// StayDown names the part that checks liveness while the faults outside a core quorum last.
+// StayDown is the name in plans of the liveness phase, in which the faults outside a core quorum
+// stay active. See sim.Parts.
 const StayDown = "stay down"
 
 // injection is one occurrence of a fault.
@@ -202,16 +203,16 @@ func (in *Injector) schedulePlanned(k *activeKind) {
 			continue
 		}
 		in.Effects.After(e.At-in.World.Now(), func() {
-			// An injection's late draws may follow the start of the next one, and must continue
-			// from that one's state. So all injections of a kind share one source.
+			// An injection may make draws after the next one has started, and those continue from
+			// the next one's state. So all injections of a kind share one source.
 			if state, err := strconv.ParseUint(e.Value(plan.RestName), 16, 64); err == nil {
 				*k.kindRNG = *prng.At(state)
 			} else if in.Setup.Chance != 0 {
 				*k.kindRNG = *prng.New(in.Setup.Seed, k.name+e.At.String())
 			}
 			in.injectOnce(k, e)
-			// Without a plan, the time of the next injection is drawn here, before this one's late
-			// draws.
+			// Without a plan, the time of the next injection is drawn here, before this injection's
+			// delayed draws.
 			k.kindRNG.Uint64()
 		})
 	}

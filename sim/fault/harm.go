@@ -14,7 +14,8 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// HarmKind is a kind of damage to a stopped member's disks.
+// HarmKind is a kind of damage to a stopped member's disks. "Log" in a name means the WAL, and
+// "Beside" the snapshot directory.
 type HarmKind int
 
 const (
@@ -43,12 +44,12 @@ var harmTexts = [...]string{
 	BesideGone: "its snapshot directory is emptied",
 }
 
-// Harm is damage to apply before a member's next start.
+// Harm is damage to apply before a member's next start. Chance is its random source.
 type Harm struct {
 	Kind      HarmKind
 	powerLoss bool
 	olderWAL  *world.Image // an earlier state of the WAL, or nil
-	Owed      *walSummary  // the durable WAL when the member crashed
+	Owed      *walSummary  // the durable WAL at the crash, which a successful start must recover
 	Chance    *prng.Source
 }
 
@@ -86,13 +87,14 @@ func Damage(s *cluster.Seat, h *Harm, powerLoss bool) {
 }
 
 // RestAfter returns the time without writes after which a member must have made its WAL's watermark
-// durable: half a second and two ticks on a slow clock, plus three disk jobs.
+// durable: half a second and two ticks on a slow clock, plus three jobs that each wait for the
+// disk.
 func RestAfter(c *cluster.Cluster) time.Duration {
 	return (500*time.Millisecond+2*c.Setup.Node.TickInterval)*11/10 + 3*11*c.Setup.DiskMost
 }
 
-// applyHarm damages a seat's disks just before its member starts. It reports whether there was
-// anything to damage.
+// applyHarm damages a member's disks just before it starts. It reports whether there was anything
+// to damage.
 func applyHarm(s *cluster.Seat, h *Harm) bool {
 	walDisk, snapDisk, rng := s.Host.Disk("wal"), s.Host.Disk("snap"), h.Chance
 	switch h.Kind {

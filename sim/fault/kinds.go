@@ -10,7 +10,7 @@ import (
 
 // kind describes a fault: which seeds enable it, how often it occurs, and how it is injected.
 type kind struct {
-	// These are as in setup.Rate. A kind without seeds gets its rate from a draw in package setup.
+	// These fields are as in setup.Rate. If seeds is 0, other code sets the kind's rate.
 	name, stream  string
 	seeds         int
 	every         span
@@ -18,7 +18,7 @@ type kind struct {
 
 	// lasts bounds the result of injection.duration.
 	lasts span
-	// minMembers is the smallest cluster that gets it.
+	// minMembers is the smallest cluster size that gets this fault.
 	minMembers int
 	// periodic makes its intervals nearly equal.
 	periodic bool
@@ -29,7 +29,8 @@ type span setup.Span
 
 const ms, sec = time.Millisecond, time.Second
 
-// kinds is the table of all faults. Add new ones at the end.
+// kinds is the table of all faults. Add new ones at the end. Plans and random streams use the
+// names, so they cannot change: the constructor in each row shows the meaning.
 var kinds = []kind{
 	{name: "crash", early: true, seeds: 850, every: span{4 * sec, 30 * sec},
 		new: stateless(injectCrash)},

@@ -90,8 +90,8 @@ func newSecondFailures(in *Injector) actions {
 }
 
 // inject crashes the leader, and then its successor soon after the election. In between, a lease is
-// renewed for the last time. That renewal must hold, although the successor had no time for
-// anything else.
+// renewed for the last time. The successor has acknowledged that renewal, so it must hold, although
+// it had no time for any other work.
 func (sf *secondFailure) inject(f *injection) bool {
 	l, powerLoss := sf.Leader(), f.boolean("power", 300)
 	if l == nil || l.Host.Paused() {

@@ -66,8 +66,9 @@ func (m *memoryLimits) inject(f *injection) bool {
 	m.Story.Highlight("%s is over its memory limit for %v", s.Name, d)
 	p := s.Process
 	m.rejectSnapshot = true
-	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing) // it checks no limit before
-	m.limited, joined = s, joined && hasKeys(p)                        // an empty store fits into any limit
+	// it checks no limit until then
+	joined := !s.Unready() && (p.Published > 0 || !m.Setup.Publishing)
+	m.limited, joined = s, joined && hasKeys(p) // an empty store fits into any limit
 	m.Effects.Global("memory limit", func(on bool) {
 		if !on {
 			m.limited = nil

@@ -33,7 +33,8 @@ type midChangeCrash struct {
 // dropFilter selects the messages that a member misses: the change's commit, or later entries.
 type dropFilter struct{ dropCommit, dropLaterEntries bool }
 
-// newMidChangeCrashes crashes the leader that sends the next membership change. It stays down long.
+// newMidChangeCrashes crashes the leader that sends the next membership change. That member stays
+// down for a long time.
 func newMidChangeCrashes(in *Injector) actions {
 	if !in.MembersChange() {
 		return actions{}

@@ -129,8 +129,8 @@ func injectMessageCorruption(in *Injector, f *injection) bool {
 	return true
 }
 
-// injectGrayFailure slows one part of a member: a lane, or its messages to one peer, of one class
-// or all.
+// injectGrayFailure slows a member in one respect: the I/O of one lane, or its messages to one
+// peer, of one class or of all.
 func injectGrayFailure(in *Injector, f *injection) bool {
 	s, to := f.runningMember("who"), f.anyMember("to")
 	disk, lane, percent := f.boolean("disk", 500), f.intn("lane", len(cluster.Lanes)), int(f.between("percent", 1_000, 200_000))

@@ -21,7 +21,8 @@ var (
 )
 
 // maxMessageDelay is the longest time that a message is in flight. A member stays down that long
-// before it gets an old copy, which repeats an incarnation and would accept a late response.
+// before its disks revert to an old copy. It then reuses an incarnation, and would accept a late
+// response to an earlier process.
 const maxMessageDelay = 6 * time.Second
 
 func injectOldCopy(in *Injector, f *injection) bool {
@@ -35,7 +36,7 @@ func injectOldCopy(in *Injector, f *injection) bool {
 
 // Revert copies a member's disks while it is down, and restores the copy later. The other members
 // keep running, or are stopped too, so that no leader remembers its acknowledgements. evidence.go
-// checks their response.
+// checks that they expose the copy.
 func (in *Injector) Revert(s *cluster.Seat, revertAfter time.Duration, rng *prng.Source) {
 	crash(s, false, ", and its disks are copied")
 	old, err := wal.Verify(s.Host.Disk("wal"))

@@ -18,8 +18,8 @@ func injectCrash(in *Injector, f *injection) bool {
 		return false
 	}
 	doCrash := func() { crash(s, powerLoss, "") }
-	// Most crashes are timed to interrupt disk I/O. Random timing would rarely do so, and that is
-	// when data can be lost.
+	// Most crashes are timed to interrupt disk I/O, which is when data can be lost. Random timing
+	// would rarely hit it.
 	switch mode {
 	case 0:
 		doCrash()

@@ -19,9 +19,9 @@ import (
 
 var markStaleResponse = mark.Rare("a response to an earlier incarnation arrives for a request with the same sequence number")
 
-// staleResponses replays a response to a later process of the requester, just when that sends a
-// request with the same sequence number. Each process restarts its numbering, but such collisions
-// hardly ever happen by chance.
+// staleResponses replays a response to a later process of the requester, just when that process
+// sends a request with the same sequence number. Each process restarts its numbering, but such
+// collisions hardly ever happen by chance.
 type staleResponses struct {
 	*Injector
 	responses map[requestKey]savedResponse // never iterated
@@ -77,8 +77,8 @@ func newStaleResponses(in *Injector) actions {
 func (r *staleResponses) handleSent(m cluster.Message) {
 	kind, sequence, isRequest := parseSequence(m.Payload)
 	p, from := m.From, m.From.Seat.Peer.ID
-	// A member that loses its state may repeat an incarnation. Then it can recognize only stale
-	// "newborn" responses.
+	// A member that loses its state may reuse an incarnation. It can then recognize a stale
+	// response only while it is uninitialized (message kind "newborn").
 	if kind == "" || r.Healed || kind != "newborn" && mayRepeatIncarnation(r.Injector) {
 		return
 	}

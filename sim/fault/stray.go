@@ -81,7 +81,8 @@ func newStrays(in *Injector) actions {
 }
 
 // mayRepeatIncarnation reports whether a member may reuse an incarnation, and so accept a stale
-// message. An old copy may, and before format 13 so may a wiped member.
+// message. One that runs on an old copy of its disks may, and before data format 13 so may a wiped
+// one.
 func mayRepeatIncarnation(in *Injector) bool {
 	wipes := in.Setup.Faults["wipe"] > 0 || in.earlyWipe
 	return in.Setup.Faults["old copy"] > 0 || wipes && !in.ledger.HasDiskIDs()

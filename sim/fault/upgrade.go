@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// pickOlderFormat draws the older build's newest format. It often predates users, or is the last
-// release's.
+// pickOlderFormat draws the newest data format that the older build reads. It often predates
+// authentication, or is the last release's.
 func pickOlderFormat(in *Injector) {
 	in.checks.Older = format.Newest - 1
 	switch prng.New(in.Setup.Seed, "how old").Weighted([]int{5, 3, 1}) {
@@ -53,7 +53,8 @@ func injectBuildChange(in *Injector, f *injection) bool {
 	return true
 }
 
-// ChangeBuild kills a member, and gives its seat the newer build, or with rollback the older one.
+// ChangeBuild kills a member, and selects the newer build for its next start, or with rollback the
+// older one.
 func (in *Injector) ChangeBuild(s *cluster.Seat, rollback bool) {
 	if rollback {
 		downgrade(in, s)
@@ -76,21 +77,21 @@ func upgradeAll(in *Injector) {
 	}
 }
 
-// downgrade selects the older build for a seat's next start.
+// downgrade selects the older build for a member's next start.
 func downgrade(in *Injector, s *cluster.Seat) {
 	in.Counts.SteppedBack++
 	s.Reads, *downgraded(s) = in.checks.Older, true
 	in.Story.Highlight("%s is rolled back to the older build", s.Name)
 }
 
-// upgrade selects the newer build for a seat's next start.
+// upgrade selects the newer build for a member's next start.
 func upgrade(s *cluster.Seat) {
 	s.Cluster.Counts.Upgraded++
 	s.Reads, *downgraded(s) = 0, false
 	s.Cluster.Story.Highlight("%s is upgraded", s.Name)
 }
 
-// downgradedFlag records that a seat was rolled back. Its cluster may have upgraded the format
+// downgradedFlag records that a member was rolled back. Its cluster may have upgraded the format
 // meanwhile.
 type downgradedFlag bool
 
@@ -116,7 +117,8 @@ func trackMissedOlderBuilds(in *Injector) {
 			}
 		}
 	})
-	// Initial members cannot withdraw their pledges for an older build that responds too late.
+	// Initial members cannot withdraw their votes for a bootstrap (identity.Pledge) when an older
+	// build responds too late.
 	in.On.Reconfigured.Add(func(p *cluster.Process, _ cluster.Change) {
 		if in.checks.Serving() || p.Member == nil || p.Member.Status().HistoryID == 0 {
 			return
@@ -134,8 +136,9 @@ var olderBuildExcuse = cluster.Excuse{
 	Applies: func(s *cluster.Seat, err error, _ bool) bool { return upgradeIfOutdated(s, err) },
 }
 
-// upgradeIfOutdated reports whether a member may exit with ErrOutdated: it was rolled back, or
-// removed without knowing it. If so, the operator upgrades it.
+// upgradeIfOutdated reports whether a member may exit with ErrOutdated: its cluster has upgraded
+// the data format, and it was rolled back, or removed without knowing it. If so, the operator
+// upgrades it.
 func upgradeIfOutdated(s *cluster.Seat, err error) bool {
 	if !errors.Is(err, node.ErrOutdated) || !bool(*downgraded(s)) && !s.Removed {
 		return false

@@ -51,8 +51,8 @@ func injectWipe(in *Injector, f *injection) bool {
 	return true
 }
 
-// firstWithoutRequests returns the index of the first seat, cyclically from n, that has no request
-// in the log. It returns n if there is none.
+// firstWithoutRequests returns the index of the first member, cyclically from n, that has no
+// request in the log. It returns n if there is none.
 func firstWithoutRequests(in *Injector, seats []*cluster.Seat, n int) int {
 	for i := range seats {
 		if j := (n + i) % len(seats); in.checks.Newest[uint64(seats[j].Peer.ID)] == 0 {

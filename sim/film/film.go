@@ -28,10 +28,10 @@ type Kind string
 const (
 	State   Kind = "state"   // Who's state is now Member
 	Role    Kind = "role"    // Who has the role Class
-	Message Kind = "message" // from Who to To; it arrives at Until, or is Lost
+	Message Kind = "message" // from Who to To, of a Class; it arrives at Until, or is Lost
 	Disk    Kind = "disk"    // Who starts ("write") or finishes ("synced") a WAL write
 	Apply   Kind = "apply"   // Who applies an entry
-	Fault   Kind = "fault"   // a fault is injected ("break") or healed ("mend")
+	Fault   Kind = "fault"   // the user injects a fault ("break") or heals it ("mend")
 	Notice  Kind = "notice"  // Who starts, exits or detects damage
 	Call    Kind = "call"    // client Who calls member To; the request arrives at Until
 	Answer  Kind = "answer"  // member Who responds to client To; it arrives at Until
@@ -44,7 +44,8 @@ const (
 	Say     Kind = "say"     // a scene's caption: "stop", "remark" or "end"
 )
 
-// Event is one element of a film.
+// Event is one element of a film. Who names the acting member, client or terminal. Kind's constants
+// describe the other fields.
 type Event struct {
 	At Time `json:"at"`
 	// Step is the simulator's event number, at which a debugger can stop.
@@ -115,7 +116,7 @@ type Verdict struct {
 	Broken *Broken `json:"broken,omitempty"`
 }
 
-// Broken is an invariant violation.
+// Broken is an invariant violation. Promise names the invariant, and Story describes the violation.
 type Broken struct {
 	At      Time   `json:"at"`
 	Promise string `json:"promise"`

@@ -22,8 +22,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// uploadTimeout is how soon after its faults a bucket must be up to date. Slow uploads must finish
-// first.
+// uploadTimeout is how soon after its faults end a bucket must be up to date. Slow uploads must
+// finish first.
 const uploadTimeout = 2 * time.Minute
 
 // backupState returns the leader's backup state, or the zero value without a leader.
@@ -36,7 +36,7 @@ func backupState(r *Run) (s statemachine.Shipping) {
 	return s
 }
 
-// hasBackups reports whether the run has a bucket, and a format that can use it.
+// hasBackups reports whether the run has a bucket, and a data format that can use it.
 func hasBackups(r *Run) bool {
 	return r.Bucket != nil && r.Leader() != nil &&
 		r.Leader().Process.Member.Status().Format >= format.Backups
@@ -97,8 +97,8 @@ func putAuditKey(r *Run) {
 
 // checkIdleUploads checks a cluster that has uploaded this many objects while idle.
 func checkIdleUploads(r *Run, uploaded uint64) {
-	// The last writes may be followed by a full backup and an etcd snapshot, each preceded by
-	// notes.
+	// The last writes may be followed by a full backup and an etcd snapshot, each preceded by an
+	// upload of the entries that record the backup's progress.
 	if uploaded > 4 {
 		r.Failf("an idle cluster uploads nothing", "it has uploaded %d objects", uploaded)
 	}
@@ -183,7 +183,7 @@ func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 		reason = "the cluster's state was different"
 	case !at.Time.IsZero() && !r.WrongClocks: // otherwise any past state is acceptable
 		datedIndex := index
-		// an undated entry counts with the previous write
+		// An entry without a timestamp counts as part of the previous write.
 		for datedIndex > 0 && r.Checks.UnixMs[datedIndex] == 0 {
 			datedIndex--
 		}
@@ -233,7 +233,7 @@ func (sc *successor) restoreFromBucket(r *Run) {
 }
 
 // mayLoseLog reports whether a leader may have lost the entries between two indexes before it could
-// upload them: after a fault, or as they exceed its retention limit.
+// upload them: after a fault, or because they exceed its retention limit.
 func mayLoseLog(r *Run, from, to uint64) bool {
 	size := 0
 	for _, a := range r.Checks.Log {

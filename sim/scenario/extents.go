@@ -23,7 +23,8 @@ import (
 
 // Extents of value files are corrupted, and files are truncated or deleted, possibly on all members
 // at once. Only a value that is damaged on every member may be lost. Reads of all others must
-// succeed at the first attempt, and a member that finds one damaged value must repair all.
+// succeed at the first attempt, and a member that finds one damaged value must repair all of its
+// own.
 
 const invariantValueLoss = "only a value that is hit on every member is lost"
 
@@ -39,7 +40,7 @@ type extentLoss struct {
 	pendingReads int
 }
 
-// LosesStretches corrupts extents of value files, on any number of members.
+// LosesStretches corrupts extents (byte ranges) of value files, on any number of members.
 func LosesStretches(r *Run) {
 	l := &extentLoss{run: r, rng: r.World.Stream("stretches"), damaged: map[*cluster.Seat][]statemachine.Stored{}}
 	if !r.begin(slices.ContainsFunc(r.Present(), hasValueFiles)) || !awaitStableLeader(r) {

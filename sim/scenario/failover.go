@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Failover kills the leader of a healthy cluster whose members detect that. The next write must be
-// acknowledged well within an election timeout.
+// Failover kills the leader of a healthy cluster whose members detect the exit of a peer's process.
+// The next write must be acknowledged well within an election timeout.
 func Failover(r *Run) {
 	rng := r.World.Stream("failover")
 	timeout := failoverTimeout(r)
@@ -22,7 +22,7 @@ func Failover(r *Run) {
 		return
 	}
 	defer useFastNetwork(r)()
-	if r.Faults.Ways != nil { // until all connections are old enough
+	if r.Faults.Ways != nil { // until all connections are old enough to be redialed at once
 		r.sleep(minConnectionAge)
 	}
 	if !awaitStableLeader(r) {

@@ -18,8 +18,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Flooder is a client that keeps a member's request queue full. It is not in the operation history.
-// During a flood, applying a request keeps a member busy for simulated time.
+// Flooder is a client that keeps the request queue of the member To full. It is not in the
+// operation history. During a flood, applying a request keeps a member busy for simulated time.
 type Flooder struct {
 	run            *Run
 	To             *cluster.Seat

@@ -50,10 +50,10 @@ func hangWAL(r *Run, p *cluster.Process) effect.Handle {
 	return r.Effects.StallLane(p.Seat.Host, cluster.WALLane)
 }
 
-// Unproved makes a leader fail to confirm its leadership for a renewal through each member, and
-// stay leader. Its WAL stalls briefly, and its MsgTimeoutNow is dropped. The cluster is healthy
-// afterwards, so each renewal must get a response. Among random faults, a forgotten one would time
-// out unnoticed.
+// Unproved makes a leader fail to confirm its leadership for a lease renewal through each member,
+// and still remain leader. The leader's WAL stalls briefly, and its MsgTimeoutNow is dropped. The
+// cluster is healthy afterwards, so each renewal must get a response. Among random faults, a
+// forgotten renewal would time out unnoticed.
 func Unproved(r *Run) {
 	electionTimeout, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
 	if !r.begin(len(r.Voters()) >= 3 && r.Setup.RequestTimeout() >= 2*electionTimeout) {

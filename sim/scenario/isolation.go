@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// These invariants hold while two cluster histories are connected. A foreign entry would fail the
-// ledger too, but only if it is applied, which needs matching terms and indexes. So any response is
-// a violation.
+// These invariants hold while two cluster histories are connected. An entry from the other history
+// would also fail the checks of the committed log, but only if it is applied, which needs matching
+// terms and indexes. So any response to the other history is a violation.
 
 const (
 	invariantIsolation       = "members of different histories ignore each other"

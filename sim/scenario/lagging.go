@@ -95,7 +95,7 @@ func (l *lagRound) play() {
 		r.Counts.Lags++
 		r.Counts.LagSnapshots += uint64(min(l.snapshots, 1))
 	}
-	// entries after a snapshot may be corrupt too
+	// Entries after a snapshot may be corrupt too.
 	if l.snapshots > 1 && !r.Setup.Lag.Rotten && l.sameLeader() {
 		r.Failf("catching up", "%s was away for %v and was then sent %d snapshots, but one must suffice",
 			f.Name, downtime, l.snapshots)

@@ -21,7 +21,8 @@ import (
 )
 
 // A sole member has no peer from which to repair a damaged value. Only that value is lost: requests
-// that need it fail and name the key, all others succeed, and a put of the key replaces it.
+// that need it fail with an error that names the key, all others succeed, and a put of the key
+// replaces it.
 
 // LosesValue corrupts one value of a sole member, and checks that outcome.
 func LosesValue(r *Run) {

@@ -85,7 +85,7 @@ func addLearner(r *Run) {
 	changeUntil(r, statemachine.AddLearner, member, func() bool { return findLearner(r) != nil })
 }
 
-// addVoter adds a voter, and waits until it counts.
+// addVoter adds a voter, and waits until it has its vote.
 func addVoter(r *Run, peerURLs []string) {
 	want := len(r.Voters()) + 1
 	member := statemachine.MemberInfo{PeerURLs: peerURLs}
@@ -184,8 +184,8 @@ func Learners(r *Run) {
 	}
 }
 
-// Replaced wipes a voter, which is refused. The operator then removes it and adds a member at its
-// address, which must start on the files that the refused start has left.
+// Replaced wipes a voter, which must then refuse to start. The operator removes it, and adds a
+// member at its address. The new member must start on the files that the refused start has left.
 func Replaced(r *Run) {
 	old := shuffled(r.Voters(), r.World.Stream("replaced"))[0]
 	if !r.begin(r.MembersChange() && !slices.ContainsFunc(r.Voters(), unpublished) &&
@@ -215,7 +215,7 @@ func Replaced(r *Run) {
 		return s.Process == nil || r.Checks.Reached(s.Process) < addedIndex
 	}
 	r.await("the addition", func() bool { return !slices.ContainsFunc(r.Present(), lags) })
-	r.sleep(r.Setup.Ticks(1)) // until they have published it
+	r.sleep(r.Setup.Ticks(1)) // until the members have published the addition
 	repaired := r.Counts.Repaired
 	old.Absent = false
 	old.Flags.JoinExisting = true

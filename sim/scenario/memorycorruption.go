@@ -17,7 +17,7 @@ import (
 )
 
 // corruptMemory corrupts the state of a minority, which must detect that and exit. It reports
-// whether it ran or failed, either of which ends the run.
+// whether the run is over: because members are now missing, or because it has failed.
 func corruptMemory(r *Run) bool {
 	rng := r.World.Stream("twists")
 	healthy := shuffled(r.Voters(), rng)

@@ -94,7 +94,7 @@ func entryTooLate(r *Run, index uint64, t time.Time) string {
 // entryTooEarly returns a reason if an entry in (index, last] is part of the state at t.
 func entryTooEarly(r *Run, index, last uint64, t time.Time) string {
 	for i := index + 1; i <= last && appliedAt(r, i).Before(t); i++ {
-		// also without a timestamp
+		// This includes entries without a timestamp.
 		if ms, hasRequests := r.Checks.UnixMs[i]; hasRequests && ms < t.UnixMilli() {
 			return fmt.Sprintf("entry %d was applied before", i)
 		}

@@ -21,8 +21,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// formatUpgraded reports whether the format version is the newest that all members read. An absent
-// member excuses a pending upgrade, as its build is unknown.
+// formatUpgraded reports whether the data format is the newest that all members read. If a member
+// is absent, the upgrade may stay pending, as that member's build is unknown.
 func formatUpgraded(r *Run) bool {
 	absent := slices.ContainsFunc(r.Seats,
 		func(s *cluster.Seat) bool { return s.Absent && !s.Removed })
@@ -91,7 +91,8 @@ func Repair(r *Run, when string) {
 	r.Clients.Damage.EndChanges()
 }
 
-// audit starts a client that writes and then reads through one member, retrying until both succeed.
+// audit starts an audit client: it writes client.AuditKey and then reads it through one member,
+// retrying until both succeed.
 func audit(r *Run, s *cluster.Seat, served func()) {
 	c := r.Clients.Add()
 	c.At = s

@@ -33,7 +33,8 @@ type Run struct {
 	Actors  *actor.Actors
 	Faults  *fault.Injector
 
-	// current names the current scenario.
+	// current names the current scenario. started is set if its precondition holds, and skipped if
+	// an exemption applies to it.
 	current          verdict.Check
 	started, skipped bool
 	// destroyed is set once a disaster has left no cluster for other scenarios.
@@ -41,8 +42,8 @@ type Run struct {
 	electedAt time.Duration
 }
 
-// New returns a run whose initial members have seats, and have not started. withStory enables the
-// story.
+// New returns a run whose initial members exist, but have not started. withStory enables the story,
+// the readable log of the run.
 func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 	r := &Run{Cluster: cluster.New(s, tracer)}
 	if withStory {

@@ -52,7 +52,7 @@ func Scrub(r *Run) {
 	}
 }
 
-// needsRepair reports whether a seat's disks have damage that matters. Value files are not
+// needsRepair reports whether a member's disks have damage that matters. Value files are not
 // rewritten: their damaged values must move elsewhere.
 func needsRepair(s *cluster.Seat) bool {
 	var valueDefects []world.Defect
@@ -78,8 +78,9 @@ func needsRepair(s *cluster.Seat) bool {
 	return cache.needed
 }
 
-// isLostSettleMark reports whether a defect is only an idle member's settle mark, after the last
-// batch of a full segment. That mark is never fsynced, so a power loss has the same effect.
+// isLostSettleMark reports whether a defect is only the "settled" record that an idle member writes
+// after the last batch of a full segment (see package wal). That record is never fsynced, so a
+// power loss has the same effect.
 func isLostSettleMark(log *world.Disk, d world.Defect) bool {
 	const markBytes = 24
 	if d.Size != markBytes {
@@ -120,7 +121,7 @@ func damageAtRest(s *cluster.Seat, rng *prng.Source) (done bool) {
 	if file == "" {
 		var records []wal.Record
 		_ = wal.Dump(log, func(e wal.Record) error { // the records before an error suffice
-			if e.Kind != "settled" { // a settle mark may be lost
+			if e.Kind != "settled" { // a settled record may be lost
 				records = append(records, e)
 			}
 			return nil

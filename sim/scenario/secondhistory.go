@@ -21,8 +21,8 @@ import (
 
 // At the end of some runs a majority of the initial members is wiped while the survivors are away,
 // and bootstraps a second history under the same cluster id. Then the two sides reconnect
-// (isolation.go, lastcopy.go). Finally the operator recovers from a survivor. The run's ledger and
-// clients continue, so their checks show whether anything was lost.
+// (isolation.go, lastcopy.go). Finally the operator recovers from a survivor. The run's checks and
+// clients continue, so they show whether anything was lost.
 
 var markUpgradedSurvivor = mark.Rare("a second history meets a cluster that began before format 13")
 
@@ -80,7 +80,7 @@ func (b *splitBrain) chooseSides() (wiped []*cluster.Seat) {
 	majority := b.Setup.Members/2 + 1
 	wipeCount := majority + b.rng.Intn(b.Setup.Members-majority)
 	for _, s := range voters {
-		// The flags of the very first start must still fit it.
+		// The flags of the member's very first start must still be valid.
 		initial := s.Joins == nil && slices.Equal(s.Flags.AdvertisePeerURLs, s.Peer.PeerURLs)
 		if initial && len(wiped) < min(wipeCount, len(voters)-1) {
 			wiped = append(wiped, s)
@@ -94,8 +94,8 @@ func (b *splitBrain) chooseSides() (wiped []*cluster.Seat) {
 	return wiped
 }
 
-// separate disconnects the survivors, and gives the wiped members' hosts to a rival cluster. All
-// other members are lost permanently.
+// separate disconnects the survivors, and gives the wiped members' hosts to a second cluster,
+// b.rival. All other members are lost permanently.
 func (b *splitBrain) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Handle) {
 	b.Story.Highlight("%v are wiped and bootstrap again, while %v are away", wiped, b.survivors)
 	b.rival = b.NewRival()
@@ -184,7 +184,7 @@ func (b *splitBrain) reconnect() {
 		s.Absent = true
 		s.Crash(false)
 	}
-	b.sleep(time.Second) // planned starts find their seats absent, and watchers disconnect
+	b.sleep(time.Second) // scheduled starts find their members absent, and watchers disconnect
 	b.checkDataKept(b.survivors[0])
 	b.destroyed = damaged // only offline tools can use the remains: see Salvage
 }

@@ -184,7 +184,8 @@ func (sc *successor) copyDamaged(r *Run) {
 
 var markInheritedAlarm = mark.Staged("a restored cluster starts with an active alarm")
 
-// handleOpening checks the data of the first member that opens, and starts the ledger from it.
+// handleOpening checks the data of the first member that opens, and restarts the checks from that
+// state.
 func (sc *successor) handleOpening(s *cluster.Seat, _ func() error) (refused bool) {
 	if sc.opened {
 		return false
@@ -240,7 +241,8 @@ func (sc *successor) diff(v *statemachine.View) string {
 }
 
 // checkAuth checks that a restore preserves whether authentication is enabled. The first token key
-// can be derived from the backup, so a member must replace it before it serves.
+// can be derived from the backup, so a member must replace it, by disabling and enabling
+// authentication, before it serves.
 func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 	v := p.Member.AcquireView()
 	defer v.Release()

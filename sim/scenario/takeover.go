@@ -20,8 +20,8 @@ const invariantTakeover = "a takeover of etcd's directory loses nothing, whereve
 // maxTakeoverSteps is roughly the number of disk operations in a takeover with few values.
 const maxTakeoverSteps = 60
 
-// restoreAsEtcd restores a backup as tools do that use etcd's own code. Some restore twice, the
-// first time with another bump. Some clear the directories first.
+// restoreAsEtcd restores a backup as an operator's tool would with etcd's own code. Some tools
+// restore twice, the first time with another revision bump. Some clear the directories first.
 func (sc *successor) restoreAsEtcd(s *cluster.Seat, file []byte) {
 	tree, f := s.Host.Tree(), &s.Flags
 	for round := sc.rng.Intn(2); round >= 0 && sc.Failure == nil; round-- {

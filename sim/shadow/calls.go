@@ -30,7 +30,7 @@ func (p *pair) delay() time.Duration {
 func (p *pair) dropMessage() bool { return !p.healed && p.rng.Permille(5) }
 
 // runOn calls do in a turn of a member, and passes its result to done. done is called once, outside
-// both clusters, within port.SourcePatience.
+// both clusters, within the timeout port.SourcePatience.
 func runOn[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, error)),
 	done func(R, error)) {
 	var zero R
@@ -62,7 +62,7 @@ func runOn[R any](p *pair, s *cluster.Seat, do func(*cluster.Process, func(R, er
 	})
 }
 
-// invoke makes a call at a member, through its gate, with full permissions.
+// invoke makes a unary call at a member, through call.Gate, with full permissions.
 func invoke[Req, Resp any](p *pair, s *cluster.Seat, u *call.Unary[Req, Resp], r Req,
 	done func(Resp, error)) {
 	p.parent.Counts.Called.Add(u.Method, 1)

@@ -22,7 +22,7 @@ type history struct {
 	writes     map[int64]string
 	lastWrite  map[string]int64
 	valueCount int
-	// firstWrite is a revision from which keys exist.
+	// firstWrite is the revision of the first acknowledged put, or 0. Keys exist at all later ones.
 	firstWrite int64
 	// promotedResponses counts the responses of the promoted cluster.
 	promotedResponses int

@@ -14,7 +14,7 @@ import (
 )
 
 // feed implements port.Feed. It polls one process of the source, and buffers the events until the
-// shadow requests them. A partitioned member yields none.
+// shadow requests them. A member that is cut off from its peers has no new events.
 type feed struct {
 	sourcePort
 	seat    *cluster.Seat

@@ -27,7 +27,7 @@ type interruptions struct {
 	resumesAt time.Duration
 	// thawPending is set while thawUnobserved may still run.
 	thawPending bool
-	// sourceUnreachable is set while the operator works on the source, which the shadow cannot reach.
+	// sourceUnreachable is set while the operator works on the source, cut off from the shadow.
 	sourceUnreachable bool
 	// thawedPromotion and frozenPromotion are the first steps of the last promotion that was thawed
 	// unobserved, and of the last that reached the phase Frozen.
@@ -93,8 +93,8 @@ func (p *pair) thawUnobserved() {
 	})
 }
 
-// lastRenewal is the last renewal that a process has applied, and when it last applied one as
-// leader.
+// lastRenewal is the last renewal of a promotion that a process has applied, and when it last
+// applied one as leader.
 type lastRenewal struct {
 	count uint64
 	at    time.Duration

@@ -21,9 +21,10 @@ type operator struct {
 	// commanded is set after the first command. confirmed is the last confirmed step.
 	commanded bool
 	confirmed uint64
-	// detoursLeft is the number of unnecessary actions that it may still take.
+	// detoursLeft is the number of unnecessary actions that the operator may still take.
 	detoursLeft int
-	// settledAt is when its last change to the source has taken effect, or no longer can.
+	// settledAt is when the operator's last change to the source has taken effect, or no longer
+	// can.
 	settledAt time.Duration
 }
 
@@ -124,7 +125,7 @@ func (p *pair) act(phase statemachine.Phase, step uint64) {
 }
 
 // stopIfFrozen stops a member of the frozen source, unless the shadow has yet to see a change by
-// the operator. It ignores revisions and leases.
+// the operator. It compares only the users and the alarm, not revisions or leases.
 func (p *pair) stopIfFrozen(s *cluster.Seat) {
 	switch {
 	case p.now() < p.settledAt:

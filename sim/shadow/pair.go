@@ -35,7 +35,8 @@ type pair struct {
 	// slowDownAt is when clients begin to write less: a shadow with tiny entries may not keep up.
 	slowDownAt time.Duration
 	// With hasEtcd34, one member of the source claims to be etcd 3.4. With compactsAhead, the
-	// source compacts regardless of the shadow. With sourceLost, the promotion is forced.
+	// source compacts regardless of the shadow. With sourceLost, the source is lost, and the
+	// promotion is forced.
 	hasEtcd34, compactsAhead, sourceLost bool
 	sourceBug                            sourceBug
 	// losesAddress makes a stopped member of the source lose its address, as a pod does.

@@ -53,7 +53,8 @@ func (s sourcePort) inTurn(f func()) {
 	}
 }
 
-// timeOutIfUnreachable reports whether the source is unreachable. If so, it calls done after the timeout.
+// timeOutIfUnreachable reports whether the source is unreachable. If so, it calls done after a
+// timeout.
 func (s sourcePort) timeOutIfUnreachable(done func()) bool {
 	if s.partitioned || s.sourceUnreachable {
 		s.after(port.SourcePatience, port.SourcePatience, func() { s.inTurn(done) })

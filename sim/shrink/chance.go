@@ -9,7 +9,7 @@ import (
 
 // Many failures depend on chance, such as a late message or a particular leader. A smaller plan may
 // pass for that reason alone. So once nothing else can be removed, changes are retried with other
-// values of Setup.Chance.
+// values of Setup.Chance, the salt of the run's random draws.
 
 // defaultChanceTrials is the number of Chance values tried for a change. A plan of at most
 // tinyPlanEvents runs quickly, and gets maxChanceTrials.
@@ -67,7 +67,7 @@ func (s *shrinker) dropWithVariants(trials int) {
 	}
 }
 
-// dropPairs drops two events that can only go together, such as a put and its deletion.
+// dropPairs drops two events that can only be removed together, such as a put and its deletion.
 func (s *shrinker) dropPairs() {
 	if len(s.plan.Events) > tinyPlanEvents {
 		return

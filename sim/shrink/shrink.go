@@ -1,5 +1,7 @@
-// Package shrink minimizes the plan of a failed run. Every accepted step fails with the same
-// Failure.Kind. It runs the simulator, so a process may have only one caller at a time.
+// Package shrink minimizes the plan of a failed run. A plan has settings, events, and parts:
+// optional kinds of clients, scenarios and checks (sim.Part). Every accepted step fails with the
+// same Failure.Kind. The package runs the simulator, so a process may have only one caller at a
+// time.
 package shrink
 
 import (
@@ -23,7 +25,7 @@ import (
 type Trial func(plans []*plan.Plan) int
 
 // Small returns a minimized plan that fails like the run of o. newTrial returns the Trial for a
-// Failure.Kind. If it is nil, plans run sequentially in this process.
+// Failure.Kind. If newTrial is nil, plans run sequentially in this process.
 func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bool) (*plan.Plan, error) {
 	o.Noted = o.Plan == nil
 	r := sim.Simulate(o)
@@ -105,8 +107,8 @@ func runsAfterFaults(name string) bool {
 	return slices.ContainsFunc(sim.Parts, func(p sim.Part) bool { return p.Later && p.Name == name })
 }
 
-// useKeyedRandomness derives randomness from location and time instead of streams, if the failure
-// persists. Removing an event then disturbs the others less.
+// useKeyedRandomness derives randomness from each draw's location and time instead of streams, if
+// the failure persists. Removing an event then disturbs the others less.
 func (s *shrinker) useKeyedRandomness() {
 	if s.setting("Chance") != "0" {
 		return
@@ -252,7 +254,8 @@ func (s *shrinker) setting(path string) string {
 	return ""
 }
 
-// shortenFaultPhase ends the fault phase earlier, and drops the events after its end.
+// shortenFaultPhase ends the fault phase (the setting Trouble) earlier, and drops the events after
+// its end.
 func (s *shrinker) shortenFaultPhase() {
 	faultPhase, err := time.ParseDuration(s.setting("Trouble"))
 	if err != nil {

@@ -23,7 +23,7 @@ type manualFault struct {
 }
 
 const (
-	// fastClockDrift is in microseconds per second.
+	// slowDiskPercent scales disk latency. fastClockDrift is in microseconds per second.
 	slowDiskPercent, fastClockDrift = 2000, 500_000
 	// floodRequestCost replaces scenario's floodWork, so that a flood's backlog outlasts a client's
 	// timeout.
@@ -191,7 +191,7 @@ func (s *Stage) heal(seat *cluster.Seat) {
 	seat.Host.SetSlowness(100)
 	seat.Host.SetDrift(0)
 	fault.RepairDisks(seat)
-	// it may have read the damage already, and report it later
+	// The member may have read the damage already, and report it later.
 	seat.MayBeDamaged = seat.MayBeDamaged || check.Defective(seat)
 	fault.MendDisks(seat, fault.AnyDefect)
 	seat.Resume(seat.Host.Epoch())

@@ -51,7 +51,7 @@ func newRecorder(r *scenario.Run) *recorder {
 	r.On.Committed.Add(rec.onApply)
 	r.On.RoleChanged.Add(rec.onRoleChange)
 	r.On.Refused.Add(func(s *cluster.Seat, err error) {
-		// the rest is about files, which users cannot see
+		// The rest of the error is about files, which the playground's users cannot see.
 		reason, _, _ := strings.Cut(err.Error(), " (WAL in ")
 		rec.recordNotice(s, "stop", "refuses to start: %s", reason)
 	})

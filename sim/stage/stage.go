@@ -68,7 +68,7 @@ func stageSetup() setup.Setup {
 	return c
 }
 
-// New creates the cluster that a plan sets up. The caller plays the plan's events. stopAt is
+// New creates the cluster that a plan configures. The caller plays the plan's events. stopAt is
 // sim.Options.StopAt.
 func New(p *plan.Plan, stopAt uint64) (*Stage, error) {
 	c := stageSetup()

@@ -16,8 +16,8 @@ import (
 	"github.com/detcd/detcd/node/offline"
 )
 
-// A stage's hosts exist from the start. So the flags of detcd and detcdutl only select a host, and
-// give it aliases.
+// The simulated hosts exist from the start. So the flags of detcd and detcdutl only select a host,
+// and give it aliases.
 
 // machineFlags holds those flags.
 type machineFlags struct{ name, cluster, dir, urls string }

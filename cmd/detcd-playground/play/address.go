@@ -16,7 +16,8 @@ import (
 //
 //	scene=election&plan=set+Seed+7%0A5s+type+hand+fault+crash+m1&t=6.5
 //
-// The plan sets the seed and the number of members, and has the user's actions.
+// The plan sets the seed and the number of members, and has the user's actions. Moment is the time
+// t, up to which the run is played.
 type Address struct {
 	Scene  *Scene
 	Plan   *plan.Plan

@@ -27,9 +27,10 @@ type Scene struct {
 	Title string `json:"title"`
 	// Group is "free", "lesson" or "outage".
 	Group string `json:"group"`
-	// Report is the URL of the public incident report that it reenacts.
+	// Report is the URL of the public incident report that the scene reenacts.
 	Report string `json:"report,omitempty"`
-	// Protection is the safeguard that it shows. Without numbers the mutants that remove it.
+	// Protection is the safeguard that the scene shows. Without has the numbers of the mutants that
+	// remove it.
 	Protection string   `json:"protection,omitempty"`
 	Without    []string `json:"without,omitempty"`
 

@@ -53,7 +53,8 @@ func (s *System) Close() {
 // Signal is a signal for a job. The numbers are Linux's.
 type Signal int
 
-// The signals. Deferred functions can still wait after Interrupt and Terminate, but not after Kill.
+// The signals. A command's deferred functions can still wait after Interrupt and Terminate, but not
+// after Kill.
 const (
 	Interrupt Signal = 2
 	Kill      Signal = 9

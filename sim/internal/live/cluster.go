@@ -58,7 +58,7 @@ type Config struct {
 // Cluster is a simulated cluster.
 type Cluster struct {
 	config Config
-	// startTime is when New returned, and origin the world's time then.
+	// startTime is when New returned, and worldStart the world's time then.
 	startTime  time.Time
 	worldStart time.Duration
 	elapsed    atomic.Int64
@@ -70,7 +70,7 @@ type Cluster struct {
 	// closing refuses connections, and stopped ends the simulation.
 	closing, stopped bool
 	lastAbort        time.Duration // see conn.abort
-	latencyFaults    int           // the number of schedules that make latency vary
+	latencyFaults    int           // the number of active calls of slowNetwork
 	// hosts are sorted by name, so that the order of goroutines does not change a schedule.
 	hosts   []*Host
 	closers []io.Closer
@@ -110,8 +110,8 @@ func New(config Config) (*Cluster, error) {
 }
 
 // bootstrap starts the members without waiting for the clock. The first election is random, as Raft
-// draws from crypto/rand. So that runs of a seed start alike, the seed's choice then takes over,
-// and the bootstrap ends on a full second.
+// draws from crypto/rand. So that runs of a seed start alike, the member that the seed chooses then
+// becomes leader, and the bootstrap ends on a full second.
 func (c *Cluster) bootstrap() {
 	c.sim.AddSeats()
 	for _, seat := range c.sim.Seats {
@@ -134,8 +134,9 @@ func (c *Cluster) bootstrap() {
 	c.sim.Failf("liveness", "the cluster did not bootstrap within %v", readyTimeout)
 }
 
-// newSetup has production's defaults, except for a WAL segment, which takes memory here. Members do
-// not notice that a peer's process has exited, so a failover takes an election timeout, as in etcd.
+// newSetup has production's defaults, except for small WAL segments, which are in memory here.
+// Members do not notice that a peer's process has exited, so a failover takes an election timeout,
+// as in etcd.
 func newSetup(config Config) setup.Setup {
 	const us = time.Microsecond
 	s := setup.Plain()

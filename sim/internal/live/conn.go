@@ -82,8 +82,8 @@ const abortGap = 101 * time.Nanosecond
 
 // abort closes both ends, and drops the data in flight.
 //
-// The client finds out at an instant of its own, when it has finished all other work. If it opened
-// a stream just then, gRPC would retry that while holding a mutex, and stop a bubble's clock.
+// The client sees the abort at a separate instant, after all its other work. If it opened a stream
+// at the same instant, gRPC would retry while holding a mutex, and stop a bubble's clock.
 func (co *conn) abort() {
 	if co.aborted {
 		return

@@ -70,7 +70,7 @@ func (l *link) maybeReject(request proto.Message) bool {
 	return l.failure.err != nil
 }
 
-// txnWrites reports whether etcd would propose a transaction: unless it has only ranges.
+// txnWrites reports whether etcd would propose a transaction: one with more than ranges.
 func txnWrites(txn *pb.TxnRequest) bool {
 	return slices.ContainsFunc(slices.Concat(txn.GetSuccess(), txn.GetFailure()),
 		func(op *pb.RequestOp) bool { return op.GetRequestRange() == nil })

@@ -154,7 +154,8 @@ func (l *link) runHooks(executed bool) *hold {
 	return held
 }
 
-// applyDecision applies the hooks' decision about a request or a response. It reports if the call fails.
+// applyDecision applies the hooks' decision about a request or a response. It reports whether the
+// call fails.
 func (l *link) applyDecision(held *hold, kind string) bool {
 	switch {
 	case errors.Is(held.err, ErrDrop):

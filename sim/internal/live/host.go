@@ -19,12 +19,11 @@ type Host struct {
 	name    string
 
 	// The cluster's lock guards the rest.
-	endpoints []string // one for each member
-	listening bool
-	conns     []*conn
-	// held has the packets that a partition delays. TCP would retransmit them.
+	endpoints   []string // one for each member
+	listening   bool
+	conns       []*conn
 	partitioned bool
-	held        []func()
+	held        []func() // packets that a partition delays, as TCP would retransmit them
 	hooks       []*hook
 	flaky       bool // any call may fail
 	programs    []*program

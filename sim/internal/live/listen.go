@@ -50,7 +50,7 @@ func (h *Host) accept(l net.Listener, member *cluster.Seat) {
 			go h.forward(socket, member)
 			continue
 		}
-		// Other errors pass, such as a lack of file descriptors.
+		// Other errors are transient, such as a lack of file descriptors.
 		if errors.Is(err, net.ErrClosed) ||
 			h.cluster.sleep(context.Background(), pollInterval) != nil {
 			return

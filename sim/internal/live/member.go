@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// memberFaults are the faults of a member that its seat does not record.
+// memberFaults are the faults of a member that cluster.Seat does not record.
 type memberFaults struct{ partitioned bool }
 
 func faultsOf(s *cluster.Seat) *memberFaults { return cluster.Local[memberFaults](s) }

@@ -19,7 +19,8 @@ import (
 const (
 	// fillerKey is written and deleted before a compaction. It sorts after the usual prefixes.
 	fillerKey = "~detcdtest"
-	// fillerTTL is that of the key's lease, in seconds. It removes the key if a fault intervenes.
+	// fillerTTL is that of the key's lease, in seconds. Its expiry removes the key if a fault
+	// intervenes.
 	fillerTTL = 2
 )
 
@@ -41,7 +42,7 @@ func (c *Cluster) compact(ctx context.Context) error {
 		return err
 	}
 	compaction := &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: revision}}
-	// The line comes first, as the proposal may take effect after ctx has ended the wait for it.
+	// The event comes first, as the proposal may take effect after ctx has ended the wait.
 	c.do(func() { c.emit(FaultEvent, "compact to revision %d", revision) })
 	return c.propose(ctx, errorIs(rpctypes.ErrGRPCCompacted), compaction)
 }

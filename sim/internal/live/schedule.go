@@ -39,7 +39,7 @@ var lengthWeights = []int{4, 4, 6, 10, 12, 5, 1, 1}
 // the outage, and could keep a correct program offline for a minute after the last fault.
 const maxOutage = 16 * time.Second
 
-// stepTimeout is how long an episode's last steps may take. They fail without a leader.
+// stepTimeout limits a group of steps, which would block without a leader.
 const stepTimeout = 500 * time.Millisecond
 
 func drawEpisode(r *prng.Source, faults []Fault) episode {

@@ -27,7 +27,7 @@ const (
 	minPing          = 5 * time.Second
 )
 
-// poolBytes is that of a member without a memory limit.
+// poolBytes is the memory budget for calls of a member without a memory limit.
 const poolBytes = 2 << 30
 
 // server runs the frontend of one member process, with events in place of goroutines.

@@ -342,8 +342,8 @@ func (ta *target) testMutation(m *mutation, tests []test) (verdict string, err e
 	return verdict, nil
 }
 
-// runTests runs tests with a mutation enabled, or none if number is 0. They also fail if they far
-// exceed cost. That is CPU time, as the machine may be busy.
+// runTests runs tests with a mutation enabled, or none if number is 0. They also fail if they take
+// far more than cost. It is measured in CPU time, as the machine may be busy.
 func (ta *target) runTests(number int, coverageFile string, names []string, cost time.Duration) (passed bool, cpuTime time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // for deadlocks
 	defer cancel()

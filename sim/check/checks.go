@@ -28,7 +28,7 @@ type Checks struct {
 	ledger
 	// Older is the older build's newest format in a mixed cluster, and otherwise 0.
 	Older format.Version
-	// OnPutOff is called for each request that is aborted on a conflict.
+	// OnPutOff is called for each request that is aborted on a read-set conflict, to be retried.
 	OnPutOff func(linearizability.Applied)
 
 	downAtElection []downMember
@@ -50,24 +50,26 @@ type ledger struct {
 
 	// Log is all committed requests in order, each batch once, as the first member applies them.
 	Log []linearizability.Applied
-	// Next is the first entry that no member has applied yet, and Last the term of the one before.
-	Next, Last   uint64
-	format       format.Version // the cluster's, before that entry
-	upgradeIndex uint64         // the entry that last upgraded it
-	serving      bool           // the cluster version is set
-	applied      map[statemachine.Origin]bool
+	// Next is the index of the first entry that no member has applied yet. Last is the term of the
+	// entry before it.
+	Next, Last     uint64
+	format         format.Version // the cluster's data format before entry Next
+	upgradeIndex   uint64         // the entry that last upgraded it
+	serving        bool           // the cluster version is set
+	appliedOrigins map[statemachine.Origin]bool
 	// Newest is each proposer's newest incarnation in the log.
 	Newest map[uint64]uint64
-	// First is when each entry was first applied, from index 1 on. Signed is whether its format
-	// records authors.
+	// First is when each entry was first applied, from index 1 on. Signed is whether each entry's
+	// format records the authors of its requests.
 	First  []linearizability.Moment
 	Signed []bool
 	// UnixMs is when an entry of requests was proposed, or 0. Led is when a leader last applied it.
+	// Both are keyed by index.
 	UnixMs, Led map[uint64]int64
 	// ClockError is how far UnixMs is ahead of the true time.
 	ClockError map[uint64]time.Duration
-	// Tenures are the intervals in which a leader applied entries of its term. For Begun see
-	// leases.Bounds.
+	// Tenures are the intervals in which a leader applied entries of its term. Begun has the times
+	// at which lease timers restarted: see leases.Bounds.
 	Tenures       []leases.Tenure
 	Begun         []int64
 	sendQueue     sendQueue
@@ -77,19 +79,19 @@ type ledger struct {
 }
 
 func newLedger(cluster uint64) ledger {
-	return ledger{Headers: replicas.Headers{Cluster: cluster}, steps: newSteps(), Next: 1,
-		format: format.Oldest, applied: map[statemachine.Origin]bool{}, Newest: map[uint64]uint64{},
+	return ledger{Headers: replicas.Headers{Cluster: cluster}, steps: newStepState(), Next: 1,
+		format: format.Oldest, appliedOrigins: map[statemachine.Origin]bool{}, Newest: map[uint64]uint64{},
 		ClockError: map[uint64]time.Duration{},
 		UnixMs:     map[uint64]int64{}, Led: map[uint64]int64{}, sendQueue: sendQueue{writtenAt: map[uint64]int64{}}}
 }
 
 // BeginAnew resets the checks for a new cluster, whose initial state contains the given requests.
-func (c *Checks) BeginAnew(first *statemachine.View, held []linearizability.Applied) {
-	index, _ := first.Applied()
+func (c *Checks) BeginAnew(initial *statemachine.View, requests []linearizability.Applied) {
+	index, _ := initial.Applied()
 	c.ledger = newLedger(c.Setup.Node.ClusterID)
 	c.Rosters = replicas.Members{}
-	c.Log, c.Next, c.format = held, index+1, first.Format()
-	c.serving = first.ClusterVersion() != ""
+	c.Log, c.Next, c.format = requests, index+1, initial.Format()
+	c.serving = initial.ClusterVersion() != ""
 	c.First = make([]linearizability.Moment, index)
 	c.Signed = make([]bool, index)
 	c.sendQueue.sizes = make([]int, index)
@@ -147,13 +149,13 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 	if now := c.Rosters.Now(); !now.Has(b.Proposer) {
 		return // a removed member's batch has no effect
 	}
-	if c.applied[origin] || b.Incarnation < c.Newest[b.Proposer] {
+	if c.appliedOrigins[origin] || b.Incarnation < c.Newest[b.Proposer] {
 		// This naively reimplements the state machine's deduplication. A batch counts once, and not
 		// after one from a later incarnation of its proposer.
 		c.Counts.Duplicates++
 		return
 	}
-	c.applied[origin], c.Newest[b.Proposer] = true, b.Incarnation
+	c.appliedOrigins[origin], c.Newest[b.Proposer] = true, b.Incarnation
 	c.checkShipNote(b.Note)
 	if b.Raise > c.format {
 		c.format = b.Raise
@@ -194,7 +196,7 @@ func (c *Checks) handleRaftEntry(e node.LogEntry) {
 		c.removed.Proposed(e.Index, b.Proposer, c.Rosters.RemovedBy(b.Proposer))
 		// An undetected old copy may use the number again, for a batch that then has no effect.
 		if b.Origin != (statemachine.Origin{}) {
-			c.applied[b.Origin] = true
+			c.appliedOrigins[b.Origin] = true
 		}
 		if b.Change != nil && b.Change.Kind == statemachine.Replace {
 			c.Changes.Removes(b.Change.Member.Replaces, e.Index)
@@ -202,7 +204,8 @@ func (c *Checks) handleRaftEntry(e node.LogEntry) {
 	}
 }
 
-// handleCorruptAlarm tracks the active CORRUPT alarms.
+// handleCorruptAlarm tracks the active CORRUPT alarms. The caller passes only those of the whole
+// cluster.
 func (c *Checks) handleCorruptAlarm(a *pb.AlarmRequest) {
 	others := slices.DeleteFunc(c.corruptAlarms, func(id uint64) bool { return id == a.GetMemberID() })
 	switch a.GetAction() {
@@ -246,10 +249,11 @@ func (c *Checks) handleElected(ps *processState, term uint64) {
 const TenureGap = int64(time.Second)
 
 // recordTenure records that a leader applies an entry of its term, which shows that it is working.
-// A commit would not show that: the others can commit without a leader whose disk is slow, and it
-// learns of a lease only later.
+// A commit would not show that: the followers can commit without a leader whose disk is slow, and
+// that leader learns of a lease only later.
 //
-// Neither does an entry that was queued for long: the leader's new entries wait behind that queue.
+// An entry that waited long in the send queue does not count either: the leader's new entries wait
+// behind that queue.
 func (c *Checks) recordTenure(e node.LogEntry) {
 	now, term := c.Now(), e.Term
 	if term < c.leaderTerm {
@@ -263,8 +267,8 @@ func (c *Checks) recordTenure(e node.LogEntry) {
 	}
 }
 
-// ExtendTenure records that the leader of a term can commit now. Where nothing is written, only
-// the absence of faults shows that.
+// ExtendTenure records that the leader of a term can commit now. In an idle cluster, only the
+// absence of faults shows that.
 func (c *Checks) ExtendTenure(term uint64) {
 	if len(c.corruptAlarms) > 0 || term != c.leaderTerm {
 		return // no lease can expire in a corrupt store

@@ -14,8 +14,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// A member may remove a value file only if nothing references it. The check finds the roots
-// independently, at the removal, because the read that would fail may never happen.
+// A member may remove a value file only if nothing references it. The check finds the references
+// (roots) independently, at the time of the removal, because the read that would fail may never
+// happen.
 
 const invariantRoots = "no file goes that something leads to"
 
@@ -61,20 +62,20 @@ func (d checkedDisk) Remove(name string) error {
 	return d.Disk.Remove(name)
 }
 
-// Rename implements port.Disk. A finished snapshot must reference no removed file. That covers
-// states that were being received, and values that were being written.
+// Rename implements port.Disk. A finished snapshot must reference no removed file. That detects the
+// removal of a file that a snapshot transfer or a pending write of values still needed.
 func (d checkedDisk) Rename(from, to string) error {
 	ps := d.owner
 	if err := d.Disk.Rename(from, to); err != nil || !strings.HasPrefix(to, "snap-") {
 		return err
 	}
 	ps.roots.snapshotFiles = nil // it may have replaced another snapshot
-	now, _ := ps.Seat.Host.Disk("snap").Peek()
-	for _, snap := range listSnapshots(now) {
+	current, _ := ps.Seat.Host.Disk("snap").Peek()
+	for _, snap := range listSnapshots(current) {
 		if snap.Name != to {
 			continue
 		}
-		files, _ := snapshot.Files(now, snap.Index, snap.Term, format.Newest) // see referencedFiles
+		files, _ := snapshot.Files(current, snap.Index, snap.Term, format.Newest) // see referencedFiles
 		if i := slices.IndexFunc(files, func(n uint32) bool { return ps.roots.removed[n] }); i >= 0 {
 			ps.checks.Failf(invariantRoots, "%s has removed %s, but %s references it", ps.Seat.Name, values.Name(files[i]), to)
 		}
@@ -105,9 +106,9 @@ func (ps *processState) findRoot(number uint32) string {
 	if slow := ps.roots.slowView; slow != nil && len(slow.Pieces(number)) > 0 {
 		return "a view in use"
 	}
-	now, durable := ps.Seat.Host.Disk("snap").Peek()
-	for _, snap := range listSnapshots(now) {
-		if slices.Contains(ps.referencedFiles(now, snap), number) {
+	current, durable := ps.Seat.Host.Disk("snap").Peek()
+	for _, snap := range listSnapshots(current) {
+		if slices.Contains(ps.referencedFiles(current, snap), number) {
 			return snap.Name
 		}
 	}

@@ -14,25 +14,28 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// An old copy must not vote if a peer can expose it. So a peer that has a request of its member
-// must send that evidence before each election message, and the old copy must exit on it.
+// A member that runs on an old copy of its disks must not vote if a peer can expose the copy. The
+// evidence is a request from that member in the peer's log. The peer must send it before each
+// election message, and the member must exit on receiving it.
 
 const invariantExposed = "peers expose an old copy before it votes"
 
 var markEvidence = mark.Rare("an old copy receives evidence of a lost incarnation")
 
-// evidenceIndex is an index at or before which the log has a request from an old copy's member, or
-// 0.
+// evidenceIndex is an index at or before which the log has a request from a member whose disks were
+// reverted, or 0.
 type evidenceIndex uint64
 
 // evidenceState is the per-process state of these checks.
 type evidenceState struct {
-	// lastRunTo is the receiver of its last message, if that was evidence.
-	lastRunTo port.MemberID
-	// incarnation is set if it runs on an old copy. With hadLeader, it may have made requests.
+	// evidenceSentTo is the receiver of the process's last message, if that message was evidence.
+	evidenceSentTo port.MemberID
+	// incarnation is set if the process runs on an old copy. Once it has had a leader (hadLeader),
+	// it may have made requests itself.
 	incarnation uint64
 	hadLeader   bool
-	// exposed reports that it has received evidence against itself in this turn.
+	// exposed is set once the process has received evidence against itself. It must exit in that
+	// turn.
 	exposed bool
 }
 
@@ -52,8 +55,8 @@ func addEvidenceChecks(in *Injector) {
 		}
 	})
 	in.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
-		w := cluster.Local[evidenceState](p)
-		w.hadLeader = w.hadLeader || s.Leader != 0
+		state := cluster.Local[evidenceState](p)
+		state.hadLeader = state.hadLeader || s.Leader != 0
 	})
 	in.On.Sending.Add(func(m cluster.Message) bool {
 		checkSendsEvidence(in, m)
@@ -84,11 +87,11 @@ func (s *evidenceState) handleLastRun(payload []byte) {
 }
 
 func checkSendsEvidence(in *Injector, m cluster.Message) {
-	w := cluster.Local[evidenceState](m.From)
-	preceded := w.lastRunTo == m.To
-	w.lastRunTo = 0
+	state := cluster.Local[evidenceState](m.From)
+	preceded := state.evidenceSentTo == m.To
+	state.evidenceSentTo = 0
 	if node.MessageKind(m.Payload) == "last-run" {
-		w.lastRunTo = m.To
+		state.evidenceSentTo = m.To
 	}
 	election := check.RaftOf(m.Payload, raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgVote,
 		raftpb.MsgVoteResp)
@@ -100,7 +103,7 @@ func checkSendsEvidence(in *Injector, m cluster.Message) {
 		if s.Peer.ID != m.To || s.Behind == 0 || s.Removed { // a removal drops its session
 			continue
 		}
-		if at := uint64(*cluster.Local[evidenceIndex](s)); at != 0 && in.checks.Reached(m.From) >= at {
+		if index := uint64(*cluster.Local[evidenceIndex](s)); index != 0 && in.checks.Reached(m.From) >= index {
 			in.Failf(invariantExposed, "%s has applied a request of %s, and sends it a %v without "+
 				"that evidence", m.From.Seat.Name, s.Name, election.GetType())
 		}

@@ -14,7 +14,8 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// HarmKind is a kind of damage to a stopped member's disks.
+// HarmKind is a kind of damage to a stopped member's disks. "Log" in a name means the WAL, and
+// "Beside" the snapshot directory.
 type HarmKind int
 
 const (
@@ -43,12 +44,12 @@ var harmTexts = [...]string{
 	BesideGone: "its snapshot directory is emptied",
 }
 
-// Harm is damage to apply before a member's next start.
+// Harm is damage to apply before a member's next start. Chance is its random source.
 type Harm struct {
 	Kind      HarmKind
 	powerLoss bool
 	olderWAL  *world.Image // an earlier state of the WAL, or nil
-	Owed      *walSummary  // the durable WAL when the member crashed
+	Owed      *walSummary  // the durable WAL at the crash, which a successful start must recover
 	Chance    *prng.Source
 }
 
@@ -86,13 +87,14 @@ func Damage(s *cluster.Seat, h *Harm, powerLoss bool) {
 }
 
 // RestAfter returns the time without writes after which a member must have made its WAL's watermark
-// durable: half a second and two ticks on a slow clock, plus three disk jobs.
+// durable: half a second and two ticks on a slow clock, plus three jobs that each wait for the
+// disk.
 func RestAfter(c *cluster.Cluster) time.Duration {
 	return (500*time.Millisecond+2*c.Setup.Node.TickInterval)*11/10 + 3*11*c.Setup.DiskMost
 }
 
-// applyHarm damages a seat's disks just before its member starts. It reports whether there was
-// anything to damage.
+// applyHarm damages a member's disks just before it starts. It reports whether there was anything
+// to damage.
 func applyHarm(s *cluster.Seat, h *Harm) bool {
 	walDisk, snapDisk, rng := s.Host.Disk("wal"), s.Host.Disk("snap"), h.Chance
 	switch h.Kind {
@@ -120,22 +122,22 @@ func applyHarm(s *cluster.Seat, h *Harm) bool {
 // DamageLog damages a random record of a WAL, and reports whether it did.
 func (h *Harm) DamageLog(log *world.Disk) bool {
 	records := walRecords(log)
-	last := slices.DeleteFunc(slices.Clone(records), func(record wal.Record) bool {
+	lastBatch := slices.DeleteFunc(slices.Clone(records), func(record wal.Record) bool {
 		return h.Owed == nil || record.Batch != h.Owed.batch || record.Kind == "header"
 	})
 	if len(records) == 0 {
 		return false
 	}
-	if h.Kind == FlipLast && len(last) > 0 || h.Chance.Permille(300) && len(last) > 0 {
-		records = last
+	if h.Kind == FlipLast && len(lastBatch) > 0 || h.Chance.Permille(300) && len(lastBatch) > 0 {
+		records = lastBatch
 	}
 	record := records[h.Chance.Intn(len(records))]
-	at := record.Offset + h.Chance.Between(0, record.Bytes-1)
+	offset := record.Offset + h.Chance.Between(0, record.Bytes-1)
 	switch h.Kind {
 	case CutShort:
-		return log.Truncate(record.File, at)
+		return log.Truncate(record.File, offset)
 	case Zeroed:
-		return log.Overwrite(record.File, at, make([]byte, 1<<20))
+		return log.Overwrite(record.File, offset, make([]byte, 1<<20))
 	case Garbled:
 		garbage := make([]byte, h.Chance.Between(1, 4<<10))
 		if h.Chance.Permille(500) {
@@ -144,9 +146,9 @@ func (h *Harm) DamageLog(log *world.Disk) bool {
 		for i := range garbage {
 			garbage[i] = byte(h.Chance.Intn(256))
 		}
-		return log.Overwrite(record.File, at, garbage)
+		return log.Overwrite(record.File, offset, garbage)
 	}
-	return log.Corrupt(record.File, at, 1<<h.Chance.Intn(8))
+	return log.Corrupt(record.File, offset, 1<<h.Chance.Intn(8))
 }
 
 // DamageFatally damages the disks of a stopped member so that it cannot start. If the first damage
@@ -157,8 +159,8 @@ func DamageFatally(s *cluster.Seat, rng *prng.Source) (undo func(), damaged bool
 	restore := s.Host.Save()
 	applyHarm(s, h)
 	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
-	if held, err := offline.Read(s.Config(), disks, false); err == nil {
-		held.Close()
+	if data, err := offline.Read(s.Config(), disks, false); err == nil {
+		data.Close()
 		s.Host.Disk("wal").Clear()
 	}
 	s.Cluster.Story.Highlight("%s is stopped, and %s", s.Name, harmTexts[h.Kind])

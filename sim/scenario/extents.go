@@ -23,7 +23,8 @@ import (
 
 // Extents of value files are corrupted, and files are truncated or deleted, possibly on all members
 // at once. Only a value that is damaged on every member may be lost. Reads of all others must
-// succeed at the first attempt, and a member that finds one damaged value must repair all.
+// succeed at the first attempt, and a member that finds one damaged value must repair all of its
+// own.
 
 const invariantValueLoss = "only a value that is hit on every member is lost"
 
@@ -39,9 +40,9 @@ type extentLoss struct {
 	pendingReads int
 }
 
-// LosesStretches corrupts extents of value files, on any number of members.
+// LosesStretches corrupts extents (byte ranges) of value files, on any number of members.
 func LosesStretches(r *Run) {
-	c := &extentLoss{run: r, rng: r.World.Stream("stretches"), damaged: map[*cluster.Seat][]statemachine.Stored{}}
+	l := &extentLoss{run: r, rng: r.World.Stream("stretches"), damaged: map[*cluster.Seat][]statemachine.Stored{}}
 	if !r.begin(slices.ContainsFunc(r.Present(), hasValueFiles)) || !awaitStableLeader(r) {
 		return
 	}
@@ -54,13 +55,13 @@ func LosesStretches(r *Run) {
 	}
 	present := r.Present()
 	r.Story.Highlight("value files are corrupted, truncated or deleted")
-	c.inject(present)
-	r.sleep(c.repairTime(present))
+	l.inject(present)
+	r.sleep(l.repairTime(present))
 	for more := true; more; { // thousands of values take longer, but must not stall
 		files := r.Counts.Scrubbed
 		more = r.Advance(r.World.Now()+valueRepairTimeout, func() bool { return r.Counts.Scrubbed > files })
 	}
-	c.verify(present)
+	l.verify(present)
 	r.destroyed = true
 	r.awaitConvergence()
 }
@@ -173,8 +174,8 @@ func (l *extentLoss) checkValueError(s *cluster.Seat, description string, err er
 		return
 	}
 	for _, o := range l.run.Present() {
-		_, hit := slices.BinarySearchFunc(l.damaged[o], valueErr.Revision, func(version statemachine.Stored, at statemachine.Revision) int {
-			return version.Compare(at)
+		_, hit := slices.BinarySearchFunc(l.damaged[o], valueErr.Revision, func(version statemachine.Stored, revision statemachine.Revision) int {
+			return version.Compare(revision)
 		})
 		if !hit && o != l.lostFiles && !hasCompacted(o, valueErr) {
 			l.run.Failf(invariantValueLoss, "at %s, %s: %v. %s has that value", s.Name, description, err, o.Name)

@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// These invariants hold while two cluster histories are connected. A foreign entry would fail the
-// ledger too, but only if it is applied, which needs matching terms and indexes. So any response is
-// a violation.
+// These invariants hold while two cluster histories are connected. An entry from the other history
+// would also fail the checks of the committed log, but only if it is applied, which needs matching
+// terms and indexes. So any response to the other history is a violation.
 
 const (
 	invariantIsolation       = "members of different histories ignore each other"
@@ -76,7 +76,7 @@ const (
 func (b *splitBrain) awaitReports(damaged bool) {
 	var silent *cluster.Seat
 	reported := func() bool {
-		silent = b.firstUnreported(damaged)
+		silent = b.firstMissingReport(damaged)
 		return silent == nil
 	}
 	for until := b.World.Now() + client.ServeWithin; b.Failure == nil && !reported(); {
@@ -87,9 +87,9 @@ func (b *splitBrain) awaitReports(damaged bool) {
 	}
 }
 
-// firstUnreported returns a member whose report is missing, or nil. The second history's leader
+// firstMissingReport returns a member whose report is missing, or nil. The second history's leader
 // receives the survivors' campaigns, and sends heartbeats to those that are initial members.
-func (b *splitBrain) firstUnreported(damaged bool) *cluster.Seat {
+func (b *splitBrain) firstMissingReport(damaged bool) *cluster.Seat {
 	leader := b.rival.Leader()
 	if leader == nil {
 		return b.rival.Seats[0]

@@ -33,16 +33,17 @@ type Run struct {
 	Actors  *actor.Actors
 	Faults  *fault.Injector
 
-	// check names the current scenario.
-	check            verdict.Check
+	// current names the current scenario. started is set if its precondition holds, and skipped if
+	// an exemption applies to it.
+	current          verdict.Check
 	started, skipped bool
 	// destroyed is set once a disaster has left no cluster for other scenarios.
 	destroyed bool
 	electedAt time.Duration
 }
 
-// New returns a run whose initial members have seats, and have not started. withStory enables the
-// story.
+// New returns a run whose initial members exist, but have not started. withStory enables the story,
+// the readable log of the run.
 func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 	r := &Run{Cluster: cluster.New(s, tracer)}
 	if withStory {
@@ -60,12 +61,12 @@ func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 
 // Play runs a scenario, counts its verdict, and reports whether its precondition held.
 func (r *Run) Play(name string, scenario func(*Run)) bool {
-	r.check = verdict.Check(name)
+	r.current = verdict.Check(name)
 	r.started = false
 	r.skipped = false
 	scenario(r)
 	if r.started && !r.skipped {
-		r.check.Pass(&r.Counts)
+		r.current.Pass(&r.Counts)
 	}
 	return r.started
 }
@@ -78,7 +79,7 @@ func (r *Run) begin(precondition bool) bool {
 
 // skipIf skips the scenario's verdict if an exemption applies.
 func (r *Run) skipIf(applies bool, e verdict.Exemption) bool {
-	r.skipped = r.skipped || r.check.SkipIf(&r.Counts, applies, e)
+	r.skipped = r.skipped || r.current.SkipIf(&r.Counts, applies, e)
 	return applies
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // feed implements port.Feed. It polls one process of the source, and buffers the events until the
-// shadow requests them. A partitioned member yields none.
+// shadow requests them. A member that is cut off from its peers has no new events.
 type feed struct {
 	sourcePort
 	seat    *cluster.Seat
@@ -73,7 +73,7 @@ func (f *feed) poll() {
 	switch {
 	case f.err != nil || f.member.Seat.Process != f.member:
 		return
-	case f.partitioned || f.severed:
+	case f.partitioned || f.sourceUnreachable:
 		f.after(0, time.Second, f.poll)
 		return
 	}

@@ -36,16 +36,16 @@ type conn struct {
 
 // connect starts a handshake, and sends its result to accepted.
 func (h *Host) connect(member *cluster.Seat, accepted chan<- bool) *conn {
-	n := &conn{host: h, member: member, readable: sync.NewCond(&h.cluster.mu)}
-	h.conns = append(h.conns, n)
-	n.transmit(&n.lastToMember, nil, func() {
-		ok := accepts(member) && !n.aborted && !h.cluster.closing
+	co := &conn{host: h, member: member, readable: sync.NewCond(&h.cluster.mu)}
+	h.conns = append(h.conns, co)
+	co.transmit(&co.lastToMember, nil, func() {
+		ok := accepts(member) && !co.aborted && !h.cluster.closing
 		if ok {
-			n.session = serverOf(member.Process).accept(n)
+			co.session = serverOf(member.Process).accept(co)
 		}
-		n.transmit(&n.lastToClient, nil, func() { accepted <- ok })
+		co.transmit(&co.lastToClient, nil, func() { accepted <- ok })
 	})
-	return n
+	return co
 }
 
 // transmit calls arrive when a packet reaches the other end. last selects the direction.
@@ -82,8 +82,8 @@ const abortGap = 101 * time.Nanosecond
 
 // abort closes both ends, and drops the data in flight.
 //
-// The client finds out at an instant of its own, when it has finished all other work. If it opened
-// a stream just then, gRPC would retry that while holding a mutex, and stop a bubble's clock.
+// The client sees the abort at a separate instant, after all its other work. If it opened a stream
+// at the same instant, gRPC would retry while holding a mutex, and stop a bubble's clock.
 func (co *conn) abort() {
 	if co.aborted {
 		return

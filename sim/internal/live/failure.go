@@ -61,8 +61,8 @@ var (
 	}
 )
 
-// rejects decides whether a flaky host's call fails before it starts.
-func (l *link) rejects(request proto.Message) bool {
+// maybeReject decides whether a flaky host's call fails before it starts.
+func (l *link) maybeReject(request proto.Message) bool {
 	txn, _ := request.(*pb.TxnRequest)
 	if slices.Contains(writeMethods, l.method.Path) || txnWrites(txn) {
 		l.maybeFail(rejections)
@@ -70,7 +70,7 @@ func (l *link) rejects(request proto.Message) bool {
 	return l.failure.err != nil
 }
 
-// txnWrites reports whether etcd would propose a transaction: unless it has only ranges.
+// txnWrites reports whether etcd would propose a transaction: one with more than ranges.
 func txnWrites(txn *pb.TxnRequest) bool {
 	return slices.ContainsFunc(slices.Concat(txn.GetSuccess(), txn.GetFailure()),
 		func(op *pb.RequestOp) bool { return op.GetRequestRange() == nil })
@@ -81,8 +81,8 @@ func (l *link) wrote() bool {
 	return l.Call.Writes() || slices.Contains(composedWrites, l.method.Path)
 }
 
-// withholds decides whether a flaky host's unary call loses its response.
-func (l *link) withholds() bool {
+// maybeFailResponse decides whether a flaky host's unary call loses its response.
+func (l *link) maybeFailResponse() bool {
 	switch {
 	case l.wrote():
 		l.maybeFail(unknownOutcomes)

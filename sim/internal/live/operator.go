@@ -19,7 +19,8 @@ import (
 const (
 	// fillerKey is written and deleted before a compaction. It sorts after the usual prefixes.
 	fillerKey = "~detcdtest"
-	// fillerTTL is that of the key's lease, in seconds. It removes the key if a fault intervenes.
+	// fillerTTL is that of the key's lease, in seconds. Its expiry removes the key if a fault
+	// intervenes.
 	fillerTTL = 2
 )
 
@@ -41,9 +42,9 @@ func (c *Cluster) compact(ctx context.Context) error {
 		return err
 	}
 	compaction := &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: revision}}
-	// The line comes first, as the proposal may take effect after ctx has ended the wait for it.
+	// The event comes first, as the proposal may take effect after ctx has ended the wait.
 	c.do(func() { c.emit(FaultEvent, "compact to revision %d", revision) })
-	return c.propose(ctx, is(rpctypes.ErrGRPCCompacted), compaction)
+	return c.propose(ctx, errorIs(rpctypes.ErrGRPCCompacted), compaction)
 }
 
 // revokeLeases revokes all leases. To their holders, that looks like an expiry.
@@ -61,10 +62,10 @@ func (c *Cluster) revokeLeases(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.propose(ctx, is(rpctypes.ErrGRPCLeaseNotFound), revocations...)
+	return c.propose(ctx, errorIs(rpctypes.ErrGRPCLeaseNotFound), revocations...)
 }
 
-func is(target error) func(error) bool {
+func errorIs(target error) func(error) bool {
 	return func(err error) bool { return errors.Is(err, target) }
 }
 
@@ -108,22 +109,22 @@ func (c *Cluster) propose(
 // leader changes first, it starts over at the new one.
 func (c *Cluster) atLeader(
 	ctx context.Context, results int, submit func(m call.Replica, done func(error)),
-) (failed error) {
+) (resultErr error) {
 	type attempt struct {
-		at      *cluster.Process
+		leader  *cluster.Process
 		pending int
 		err     error
 	}
 	current := &attempt{pending: results}
 	err := c.await(ctx, noLeader, func() bool {
 		if current.pending == 0 {
-			failed = current.err
+			resultErr = current.err
 			return true
 		}
-		if leader := c.leader(); leader != nil && leader.Process != current.at {
-			a := &attempt{at: leader.Process, pending: results}
+		if leader := c.leader(); leader != nil && leader.Process != current.leader {
+			a := &attempt{leader: leader.Process, pending: results}
 			current = a
-			serverOf(a.at).Turn(func(m call.Replica) {
+			serverOf(a.leader).Turn(func(m call.Replica) {
 				submit(m, func(err error) {
 					a.pending--
 					if a.err == nil {
@@ -137,5 +138,5 @@ func (c *Cluster) atLeader(
 	if err != nil {
 		return err
 	}
-	return failed
+	return resultErr
 }

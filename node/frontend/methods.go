@@ -61,12 +61,12 @@ func Find(path string) (_ *rpc.Method, notFoundMsg string) {
 // Unknown returns grpc-go's error text for a path that names no method.
 func Unknown(path string, served func(service string) bool) string {
 	name, hasSlash := strings.CutPrefix(path, "/")
-	switch at := strings.LastIndexByte(name, '/'); {
-	case !hasSlash || at < 0:
+	switch lastSlash := strings.LastIndexByte(name, '/'); {
+	case !hasSlash || lastSlash < 0:
 		return fmt.Sprintf("malformed method name: %q", path)
-	case !served(name[:at]):
-		return fmt.Sprintf("unknown service %v", name[:at])
+	case !served(name[:lastSlash]):
+		return fmt.Sprintf("unknown service %v", name[:lastSlash])
 	default:
-		return fmt.Sprintf("unknown method %v for service %v", name[at+1:], name[:at])
+		return fmt.Sprintf("unknown method %v for service %v", name[lastSlash+1:], name[:lastSlash])
 	}
 }

@@ -217,9 +217,9 @@ func (s *Stream) Finish(st *status.Status) {
 	s.inbox = nil
 	s.recvErr = io.EOF
 	c.remove(s)
-	last := c.closed && len(c.streams) == 0
+	wasLastCall := c.closed && len(c.streams) == 0
 	c.transport.Unlock()
-	if last {
+	if wasLastCall {
 		s.Flush() // the transport may be waiting for this
 	}
 }

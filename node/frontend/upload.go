@@ -35,8 +35,8 @@ type gatherer Conn
 
 // Gather implements rpc.Gatherer.
 func (g *gatherer) Gather(r *rpc.Request, received, size int) (reserved bool, _ *status.Status) {
-	u, known := r.Owner.(*upload)
-	if !known {
+	u, exists := r.Owner.(*upload)
+	if !exists {
 		u = &upload{conn: (*Conn)(g), request: r}
 		r.Owner, u.element = u, g.uploads.PushBack(u)
 		if !u.reserve(int64(size)) {

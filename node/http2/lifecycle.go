@@ -79,14 +79,14 @@ func (c *Conn) sendFinalGoAway() {
 
 // Wake returns the deadline for the next call of Receive, which may pass no bytes.
 func (c *Conn) Wake() port.Instant {
-	at := c.keepalive.lastRead.Add(c.config.PingAfter)
+	deadline := c.keepalive.lastRead.Add(c.config.PingAfter)
 	if c.keepalive.pingOutstanding {
-		at = c.keepalive.pingSentAt.Add(c.config.PingTimeout)
+		deadline = c.keepalive.pingSentAt.Add(c.config.PingTimeout)
 	}
 	if c.shutdown.started && !c.shutdown.finalSent {
-		at = min(at, c.shutdown.deadline)
+		deadline = min(deadline, c.shutdown.deadline)
 	}
-	return at
+	return deadline
 }
 
 // checkKeepalive pings an idle client, and fails the connection after PingTimeout.

@@ -15,7 +15,7 @@ type recvFlow struct {
 func (c *Conn) replenishStreamWindow(s *stream) {
 	recv := &s.recv
 	n := recv.consumed + c.config.StreamWindow - recv.window
-	if n > 0 && !recv.paused && !s.requestEnded && !s.closed() {
+	if n > 0 && !recv.paused && !s.requestEnded && !s.abortedOrEnded() {
 		*recv = recvFlow{available: recv.available + n, window: c.config.StreamWindow}
 		c.out.buf = appendUint32Frame(c.out.buf, frameWindowUpdate, s.ID, uint32(n))
 	}
@@ -166,7 +166,7 @@ func (c *Conn) readDataFrame(b []byte) []byte {
 
 func (c *Conn) deliver(data []byte, end bool) {
 	s := c.streams.get(c.dataFrame.stream)
-	if s == nil || s.closed() {
+	if s == nil || s.abortedOrEnded() {
 		c.Consumed(Stream{}, len(data))
 		return
 	}

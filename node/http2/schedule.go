@@ -15,7 +15,7 @@ const (
 // hold that back. If Room is 0, see Await.
 func (c *Conn) Room(id Stream) int {
 	s := c.streams.get(id)
-	if s == nil || s.closed() || s.queuedLen() > 0 {
+	if s == nil || s.abortedOrEnded() || s.queuedLen() > 0 {
 		return 0
 	}
 	available := min(s.sendWindow, c.sendCapacity())
@@ -42,7 +42,7 @@ func (c *Conn) Await(id Stream) {
 	if s == nil || s.awaiting {
 		return
 	}
-	if s.closed() {
+	if s.abortedOrEnded() {
 		c.markWritable(s)
 		return
 	}

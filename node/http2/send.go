@@ -53,7 +53,7 @@ func (c *Conn) Open() int { return len(c.streams.open) }
 // Answerable reports whether the client still waits for a response to the request.
 func (c *Conn) Answerable(id Stream) bool {
 	s := c.streams.get(id)
-	return s != nil && !s.closed()
+	return s != nil && !s.abortedOrEnded()
 }
 
 // responseStream returns the stream, or nil if its response is to be dropped. If end is set, it
@@ -249,7 +249,7 @@ func (c *Conn) Reset(id Stream, code Code) {
 // request keeps its slot until the owner ends it, and responses to it are dropped.
 func (c *Conn) GiveUp(id Stream, code Code) {
 	s := c.streams.get(id)
-	if s == nil || s.closed() {
+	if s == nil || s.abortedOrEnded() {
 		return
 	}
 	c.sendReset(s.ID, code)

@@ -34,8 +34,8 @@ type stream struct {
 
 func (s *stream) queuedLen() int { return len(s.queued) - s.queuedOffset }
 
-// closed reports whether the owner wants no more of the request.
-func (s *stream) closed() bool { return s.aborted || s.responseEnded }
+// abortedOrEnded reports whether the owner wants no more of the request.
+func (s *stream) abortedOrEnded() bool { return s.aborted || s.responseEnded }
 
 // countBody counts n body bytes, and reports whether they agree with content-length.
 func (s *stream) countBody(n int, end bool) bool {

@@ -199,7 +199,7 @@ func (k *talk) look() {
 	}
 	for _, r := range k.open {
 		s := k.c.streams.get(r.Stream)
-		if r.waits && s != nil && !s.closed() && s.queuedLen() == 0 && min(s.sendWindow, k.c.sendCapacity()) > 0 && !k.c.out.schedulePingPending {
+		if r.waits && s != nil && !s.abortedOrEnded() && s.queuedLen() == 0 && min(s.sendWindow, k.c.sendCapacity()) > 0 && !k.c.out.schedulePingPending {
 			k.Fatalf("the owner of stream %d waits though there is room, and no ping brings its turn", r.ID)
 		}
 	}

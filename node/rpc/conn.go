@@ -16,7 +16,7 @@ type Config struct {
 	MaxMessage int
 	// Find returns the method of a path, or nil and grpc-go's error text. If Find is nil, gRPC
 	// requests are treated as plain HTTP.
-	Find func(path string) (m *Method, missing string)
+	Find func(path string) (m *Method, notFoundMsg string)
 	// Plain enables requests that are not gRPC.
 	Plain bool
 	// Gatherer accounts for the memory of single messages that arrive in chunks. Nil means no
@@ -34,7 +34,7 @@ type Config struct {
 type Gatherer interface {
 	// Gather is called before each chunk, with the message's received and total size. Until
 	// reserved is true, no memory is preallocated. A refusal ends the call.
-	Gather(r *Request, have, size int) (reserved bool, refusal *status.Status)
+	Gather(r *Request, received, size int) (reserved bool, refusal *status.Status)
 	// Forget is called when a request ends for which Gather was called.
 	Forget(r *Request)
 }

@@ -119,7 +119,7 @@ func (s *Single) wait(ctx context.Context) error {
 }
 
 // Wait fakes the driver's method. It satisfies the need immediately.
-func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
+func (s *Single) Wait(ctx context.Context, need call.Need) (res call.Result) {
 	if err := s.wait(ctx); err != nil {
 		return call.Result{Err: err}
 	}
@@ -135,12 +135,12 @@ func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
 	case call.Propose:
 		s.InTurn(func() {
 			result := s.ApplyInTurn(need.Request)
-			got = call.Result{Applied: node.Applied{Response: result.Response, Index: s.index, Term: 2}, Err: result.Err}
+			res = call.Result{Applied: node.Applied{Response: result.Response, Index: s.index, Term: 2}, Err: result.Err}
 		})
-		return got
+		return res
 	}
-	s.InTurn(func() { call.NewQuestion(func(r call.Result) { got = r }).Ask(replica{s}, need) })
-	return got
+	s.InTurn(func() { call.NewQuestion(func(r call.Result) { res = r }).Ask(replica{s}, need) })
+	return res
 }
 
 // Errands fakes the driver's method. It does nothing, as turns here are synchronous.

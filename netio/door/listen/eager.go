@@ -49,11 +49,11 @@ func EagerBelow(c net.Conn) *Eager {
 // rawConnOf returns the socket under a plaintext connection, or nil.
 func rawConnOf(c net.Conn) syscall.RawConn {
 	for {
-		l, ok := c.(connWrapper)
+		wrapper, ok := c.(connWrapper)
 		if !ok {
 			break
 		}
-		c = l.unwrap()
+		c = wrapper.unwrap()
 	}
 	socket, ok := c.(syscall.Conn)
 	if !ok {

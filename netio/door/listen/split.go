@@ -134,8 +134,8 @@ func (s *Splitter) dispatch(c net.Conn) {
 	}
 	// Once c is queued, it may be served before this goroutine runs again. So Close must not close
 	// c from here on.
-	stopped := stopClose()
-	if !stopped && err == nil {
+	stillOpen := stopClose()
+	if !stillOpen && err == nil {
 		err = net.ErrClosed
 	}
 	if err != nil {
@@ -262,11 +262,11 @@ type connWrapper interface{ unwrap() net.Conn }
 // TLS returns the TLS layer of a Splitter's connection, or nil for plaintext.
 func TLS(c net.Conn) *tls.Conn {
 	for {
-		l, ok := c.(connWrapper)
+		wrapper, ok := c.(connWrapper)
 		if !ok {
 			tlsConn, _ := c.(*tls.Conn)
 			return tlsConn
 		}
-		c = l.unwrap()
+		c = wrapper.unwrap()
 	}
 }

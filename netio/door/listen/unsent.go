@@ -31,25 +31,25 @@ func Unsent(c net.Conn) {
 
 // Bare returns the socket under a plaintext connection, and the bytes already read from it. The
 // socket is nil if there is none.
-func Bare(c net.Conn) (early []byte, socket syscall.Conn) {
+func Bare(c net.Conn) (prefix []byte, socket syscall.Conn) {
 	var replays []*replayConn
 	for {
 		if r, ok := c.(*replayConn); ok {
 			replays = append(replays, r)
 		}
-		l, ok := c.(connWrapper)
+		wrapper, ok := c.(connWrapper)
 		if !ok {
 			break
 		}
-		c = l.unwrap()
+		c = wrapper.unwrap()
 	}
 	socket, ok := c.(syscall.Conn)
 	if !ok {
 		return nil, nil
 	}
 	for _, r := range replays {
-		early = append(early, r.prefix...)
+		prefix = append(prefix, r.prefix...)
 		r.prefix = nil
 	}
-	return early, socket
+	return prefix, socket
 }

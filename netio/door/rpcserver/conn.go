@@ -48,10 +48,10 @@ type conn struct {
 	front *frontend.Conn
 	rpc   *rpc.Conn // front.RPC
 	// writing is set while a goroutine is in writeLoop, and will see new output.
-	writing bool
-	broken  bool      // nothing more can be written
-	spare   []byte    // the next output buffer
-	drained sync.Cond // signaled when the output shrinks, or broken is set
+	writing    bool
+	broken     bool      // nothing more can be written
+	nextOutput []byte    // the next output buffer
+	drained    sync.Cond // signaled when the output shrinks, or broken is set
 
 	timer    *time.Timer
 	wakeAt   port.Instant // when timer fires
@@ -193,16 +193,16 @@ func (c *conn) Flush()            { c.flush(false) }
 
 // armTimer sets the timer to the connection's next deadline.
 func (c *conn) armTimer() {
-	at := min(c.rpc.Wake(), c.lastRead.Add(idleTimeout))
+	deadline := min(c.rpc.Wake(), c.lastRead.Add(idleTimeout))
 	switch {
 	case c.timer == nil:
-		c.timer = time.AfterFunc(time.Duration(at-c.server.now()), c.handleTimer)
-	case at < c.wakeAt || c.wakeAt == 0:
-		c.timer.Reset(time.Duration(at - c.server.now()))
+		c.timer = time.AfterFunc(time.Duration(deadline-c.server.now()), c.handleTimer)
+	case deadline < c.wakeAt || c.wakeAt == 0:
+		c.timer.Reset(time.Duration(deadline - c.server.now()))
 	default:
 		return // it fires earlier, and is rearmed then
 	}
-	c.wakeAt = at
+	c.wakeAt = deadline
 }
 
 // handleTimer handles deadlines and pings, and frees an idle connection's buffers.
@@ -218,15 +218,15 @@ func (c *conn) handleTimer() {
 	}
 	if idle && c.rpc.Pending() == 0 && !c.writing {
 		c.front.Trim()
-		c.spare = nil
+		c.nextOutput = nil
 	}
 	if c.rpc.Err() == nil && !c.broken {
-		at := c.rpc.Wake()
+		deadline := c.rpc.Wake()
 		if !idle {
-			at = min(at, c.lastRead.Add(idleTimeout))
+			deadline = min(deadline, c.lastRead.Add(idleTimeout))
 		}
-		c.wakeAt = at
-		c.timer.Reset(max(time.Duration(at-now), time.Millisecond))
+		c.wakeAt = deadline
+		c.timer.Reset(max(time.Duration(deadline-now), time.Millisecond))
 	}
 	// A client that does not read cannot receive the GOAWAY.
 	stuck := c.writing && c.rpc.Err() != nil && c.rpc.Err() != http2.ErrShutdown

@@ -39,20 +39,20 @@ type httpExchange struct {
 }
 
 // newExchange is called under the connection's lock. ended is set if the request has no body.
-func (c *conn) newExchange(r *rpc.Request, ended bool) *httpExchange {
-	x := &httpExchange{conn: c, request: r}
-	x.body.x = x
-	x.response.x = x
-	x.body.readable = make(chan struct{}, 1)
-	x.body.ended = ended
-	x.response.writable = make(chan struct{}, 1)
-	x.large = r.Head.Length < 0 || r.Head.Length > int64(c.rpc.InitialWindow())
-	r.Owner = x
-	x.paused = c.server.config.Budget != nil
-	if x.paused {
+func (c *conn) newExchange(r *rpc.Request, noBody bool) *httpExchange {
+	h := &httpExchange{conn: c, request: r}
+	h.body.exchange = h
+	h.response.exchange = h
+	h.body.readable = make(chan struct{}, 1)
+	h.body.eof = noBody
+	h.response.writable = make(chan struct{}, 1)
+	h.large = r.Head.Length < 0 || r.Head.Length > int64(c.rpc.InitialWindow())
+	r.Owner = h
+	h.paused = c.server.config.Budget != nil
+	if h.paused {
 		c.rpc.Pause(r.Stream, true)
 	}
-	return x
+	return h
 }
 
 // start runs the handler in a goroutine. The caller holds the connection's lock.
@@ -132,7 +132,7 @@ func (h *httpExchange) newHTTPRequest() (*http.Request, error) {
 	r := &http.Request{Method: head.Method, Proto: "HTTP/2.0", ProtoMajor: 2, Header: header, Host: host,
 		RequestURI: head.Path, RemoteAddr: h.conn.peer.Addr.String(), ContentLength: head.Length, Body: &h.body,
 		Trailer: trailers}
-	if h.body.ended {
+	if h.body.eof {
 		r.ContentLength = 0
 	}
 	if h.conn.peer.TLS != nil {
@@ -182,23 +182,23 @@ var errAborted = errors.New("http2: the client canceled the request")
 // requestBody buffers a request's body. The stream's window bounds it, and reads replenish the
 // window.
 type requestBody struct {
-	x             *httpExchange
+	exchange      *httpExchange
 	needsContinue bool          // the client waits for "100 Continue"
 	readable      chan struct{} // capacity 1
 
-	mu            sync.Mutex
-	data          bytes.Buffer
-	ended, closed bool
-	timedOut      bool
-	trailers      []hpack.HeaderField
-	deadline      *time.Timer
+	mu          sync.Mutex
+	data        bytes.Buffer
+	eof, closed bool
+	timedOut    bool
+	trailers    []hpack.HeaderField
+	deadline    *time.Timer
 }
 
 func (b *requestBody) add(e *rpc.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.data.Write(e.Data)
-	b.ended = b.ended || e.End
+	b.eof = b.eof || e.End
 	for _, f := range e.Trailers {
 		b.trailers = append(b.trailers, hpack.HeaderField{Name: http.CanonicalHeaderKey(f.Name), Value: f.Value})
 	}
@@ -216,7 +216,7 @@ func (b *requestBody) signal() {
 func (b *requestBody) Read(p []byte) (int, error) {
 	if b.needsContinue {
 		b.needsContinue = false
-		b.x.response.sendContinue()
+		b.exchange.response.sendContinue()
 	}
 	for {
 		b.mu.Lock()
@@ -224,16 +224,16 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		if b.data.Len() == 0 {
 			b.data = bytes.Buffer{} // a waiting request holds no buffer
 		}
-		ended, closed, timedOut := b.ended, b.closed, b.timedOut
+		eof, closed, timedOut := b.eof, b.closed, b.timedOut
 		b.mu.Unlock()
 		switch {
 		case closed:
-			b.x.consumed(n)
+			b.exchange.consumed(n)
 			return 0, http.ErrBodyReadAfterClose
 		case n > 0 || len(p) == 0:
-			b.x.consumed(n)
+			b.exchange.consumed(n)
 			return n, nil
-		case ended:
+		case eof:
 			b.copyTrailers()
 			return 0, io.EOF
 		case timedOut:
@@ -241,7 +241,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 		}
 		select {
 		case <-b.readable:
-		case <-b.x.httpRequest.Context().Done():
+		case <-b.exchange.httpRequest.Context().Done():
 			return 0, errAborted
 		}
 	}
@@ -249,13 +249,13 @@ func (b *requestBody) Read(p []byte) (int, error) {
 
 // UploadProgress counts the bytes that the connection's large bodies move. The gateway uses it to
 // distinguish a stalled client from one that is busy with other streams. It takes no lock.
-func (b *requestBody) UploadProgress() int64 { return b.x.conn.uploadProgress.Load() }
+func (b *requestBody) UploadProgress() int64 { return b.exchange.conn.uploadProgress.Load() }
 
 // copyTrailers copies the declared trailers to http.Request.Trailer.
 func (b *requestBody) copyTrailers() {
 	for _, f := range b.trailers {
-		if _, declared := b.x.httpRequest.Trailer[f.Name]; declared {
-			b.x.httpRequest.Trailer[f.Name] = append(b.x.httpRequest.Trailer[f.Name], f.Value)
+		if _, declared := b.exchange.httpRequest.Trailer[f.Name]; declared {
+			b.exchange.httpRequest.Trailer[f.Name] = append(b.exchange.httpRequest.Trailer[f.Name], f.Value)
 		}
 	}
 	b.trailers = nil
@@ -270,14 +270,14 @@ func (b *requestBody) Close() error {
 }
 
 // setDeadline sets the read deadline. An expired deadline cannot be extended.
-func (b *requestBody) setDeadline(at time.Time) {
+func (b *requestBody) setDeadline(deadline time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.deadline != nil {
 		b.deadline.Stop()
 	}
-	if !at.IsZero() {
-		b.deadline = time.AfterFunc(time.Until(at), func() {
+	if !deadline.IsZero() {
+		b.deadline = time.AfterFunc(time.Until(deadline), func() {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			b.timedOut = true

@@ -152,7 +152,7 @@ func TestIdleConnections_CostLittleMemory(t *testing.T) {
 			server.mu.Lock()
 			for c := range server.conns {
 				c.mu.Lock()
-				if c.spare != nil {
+				if c.nextOutput != nil {
 					t.Error("an idle connection keeps a buffer")
 				}
 				c.mu.Unlock()

@@ -38,7 +38,7 @@ func (c *conn) recycleBuffer(b []byte) {
 	switch {
 	case cap(b) == sharedOutputSize:
 		sharedOutputs.Put((*[sharedOutputSize]byte)(b[:sharedOutputSize]))
-	case cap(b) > cap(c.spare) && cap(b) <= 2*maxOwnOutputSize:
-		c.spare = b[:0]
+	case cap(b) > cap(c.nextOutput) && cap(b) <= 2*maxOwnOutputSize:
+		c.nextOutput = b[:0]
 	}
 }

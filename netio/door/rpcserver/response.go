@@ -18,7 +18,7 @@ import (
 
 // responseWriter is the http.ResponseWriter of an httpExchange. Only the handler uses it.
 type responseWriter struct {
-	x             *httpExchange
+	exchange      *httpExchange
 	header        http.Header // the handler's map, including trailers
 	status        int         // 0 until WriteHeader; set under the connection's lock
 	snapHeader    http.Header // copy of header at WriteHeader
@@ -57,11 +57,11 @@ func (w *responseWriter) WriteHeader(status int) {
 		h := w.header.Clone()
 		h.Del("Content-Length")
 		w.sendHeaders(appendHeader(http2.AppendField(nil, ":status", strconv.Itoa(status)), h), false)
-		w.x.conn.write()
+		w.exchange.conn.write()
 	default:
-		w.x.conn.mu.Lock()
+		w.exchange.conn.mu.Lock()
 		w.status = status
-		w.x.conn.mu.Unlock()
+		w.exchange.conn.mu.Unlock()
 		w.snapHeader = w.header.Clone()
 		w.contentLength = -1
 		if length := w.snapHeader.Get("Content-Length"); length != "" {
@@ -78,10 +78,10 @@ func (w *responseWriter) WriteHeader(status int) {
 // sendContinue sends "100 Continue". The body's reader calls it, which may be a goroutine that runs
 // concurrently with the handler, or outlives it.
 func (w *responseWriter) sendContinue() {
-	c := w.x.conn
+	c := w.exchange.conn
 	c.mu.Lock()
-	if w.status == 0 && w.x.request != nil {
-		c.rpc.Headers(w.x.request.Stream, http2.AppendField(nil, ":status", "100"), false)
+	if w.status == 0 && w.exchange.request != nil {
+		c.rpc.Headers(w.exchange.request.Stream, http2.AppendField(nil, ":status", "100"), false)
 	}
 	c.mu.Unlock()
 	c.write()
@@ -135,18 +135,18 @@ func (w *responseWriter) FlushError() error {
 func (w *responseWriter) EnableFullDuplex() error { return nil }
 
 // SetReadDeadline is for http.ResponseController.
-func (w *responseWriter) SetReadDeadline(at time.Time) error {
-	w.x.body.setDeadline(at)
+func (w *responseWriter) SetReadDeadline(deadline time.Time) error {
+	w.exchange.body.setDeadline(deadline)
 	return nil
 }
 
 // SetWriteDeadline is for http.ResponseController. A response that is incomplete by then is reset.
-func (w *responseWriter) SetWriteDeadline(at time.Time) error {
+func (w *responseWriter) SetWriteDeadline(deadline time.Time) error {
 	if w.deadline != nil {
 		w.deadline.Stop()
 	}
-	if !at.IsZero() {
-		w.deadline = time.AfterFunc(time.Until(at), w.x.abort)
+	if !deadline.IsZero() {
+		w.deadline = time.AfterFunc(time.Until(deadline), w.exchange.abort)
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func (w *responseWriter) writeChunk(b []byte) error {
 	if w.status == 0 {
 		w.WriteHeader(http.StatusOK)
 	}
-	isHead := w.x.httpRequest.Method == http.MethodHead
+	isHead := w.exchange.httpRequest.Method == http.MethodHead
 	if !w.headerSent {
 		w.headerSent = true
 		w.addDefaultHeaders(b, isHead)
@@ -227,7 +227,7 @@ func (w *responseWriter) addDefaultHeaders(b []byte, isHead bool) {
 	}
 	w.trailerNames = parseTrailerNames(h["Trailer"])
 	if h.Get("Connection") == "close" {
-		w.x.conn.shutdown()
+		w.exchange.conn.shutdown()
 	}
 }
 
@@ -264,15 +264,15 @@ func (w *responseWriter) trailerFields() http.Header {
 func (w *responseWriter) hasTrailers() bool { return len(w.trailerFields()) > 0 }
 
 func (w *responseWriter) sendHeaders(block []byte, end bool) {
-	c := w.x.conn
+	c := w.exchange.conn
 	c.mu.Lock()
-	c.rpc.Headers(w.x.request.Stream, block, end)
+	c.rpc.Headers(w.exchange.request.Stream, block, end)
 	c.mu.Unlock()
 }
 
 // sendData sends a part of the body, blocking on flow control.
 func (w *responseWriter) sendData(b []byte, end bool) error {
-	c, id := w.x.conn, w.x.request.Stream
+	c, id := w.exchange.conn, w.exchange.request.Stream
 	for {
 		c.mu.Lock()
 		if c.ctx.Err() != nil || !c.rpc.Answerable(id) {
@@ -286,8 +286,8 @@ func (w *responseWriter) sendData(b []byte, end bool) error {
 		last := n == len(b)
 		c.rpc.Data(id, end && last, b[:n])
 		b = b[n:]
-		full := !last && c.rpc.Room(id) == 0
-		if full {
+		blocked := !last && c.rpc.Room(id) == 0
+		if blocked {
 			c.front.Await(id, signal(w.writable))
 		}
 		c.mu.Unlock()
@@ -298,10 +298,10 @@ func (w *responseWriter) sendData(b []byte, end bool) error {
 		if last {
 			return nil
 		}
-		if full {
+		if blocked {
 			select {
 			case <-w.writable:
-			case <-w.x.httpRequest.Context().Done():
+			case <-w.exchange.httpRequest.Context().Done():
 			}
 		}
 	}

@@ -90,15 +90,15 @@ func New(c Config) *Server {
 func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	info := &grpc.ServiceInfo{Metadata: d.Metadata}
 	s.services[d.ServiceName] = info
-	add := func(m *method, name string, client, server bool) {
+	add := func(m *method, name string, clientStreams, serverStreams bool) {
 		m.Path = "/" + d.ServiceName + "/" + name
-		m.Single = !client
+		m.Single = !clientStreams
 		m.Owner = m
 		m.service = service
-		m.Unary = !client && !server
-		m.info = &grpc.StreamServerInfo{FullMethod: m.Path, IsClientStream: client, IsServerStream: server}
+		m.Unary = !clientStreams && !serverStreams
+		m.info = &grpc.StreamServerInfo{FullMethod: m.Path, IsClientStream: clientStreams, IsServerStream: serverStreams}
 		s.methods[m.Path] = m
-		info.Methods = append(info.Methods, grpc.MethodInfo{Name: name, IsClientStream: client, IsServerStream: server})
+		info.Methods = append(info.Methods, grpc.MethodInfo{Name: name, IsClientStream: clientStreams, IsServerStream: serverStreams})
 	}
 	for i := range d.Methods {
 		add(&method{unary: d.Methods[i].Handler}, d.Methods[i].MethodName, false, false)

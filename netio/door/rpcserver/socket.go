@@ -47,11 +47,11 @@ func newSocket(c net.Conn) *socket {
 			s.eager.Begin()
 		}
 	}
-	if early, inner := listen.Bare(c); inner != nil && canPoll {
+	if prefix, inner := listen.Bare(c); inner != nil && canPoll {
 		s.halfCloser, _ = inner.(halfCloser)
 		if raw, err := inner.SyscallConn(); err == nil {
 			s.raw = raw
-			s.fd.early = early
+			s.fd.prefix = prefix
 			s.fd.init()
 		}
 	}

@@ -10,7 +10,7 @@ import (
 const canPoll = false
 
 // rawSocket is not used here.
-type rawSocket struct{ early []byte }
+type rawSocket struct{ prefix []byte }
 
 func (*rawSocket) init() {}
 

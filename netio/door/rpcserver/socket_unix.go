@@ -13,7 +13,7 @@ const canPoll = true
 // rawSocket does I/O through a syscall.RawConn. Its callbacks are created once, as a closure per
 // call would allocate.
 type rawSocket struct {
-	early []byte // already read by the listener
+	prefix []byte // already read by the listener
 
 	readBuf   *readBuffer
 	readN     int
@@ -31,12 +31,12 @@ func (s *rawSocket) init() {
 }
 
 func (s *rawSocket) readFrom(raw syscall.RawConn) (*readBuffer, int, error) {
-	if len(s.early) > 0 {
+	if len(s.prefix) > 0 {
 		rb := readBuffers.get()
-		n := copy(rb.buf[:], s.early)
-		s.early = s.early[n:]
-		if len(s.early) == 0 {
-			s.early = nil
+		n := copy(rb.buf[:], s.prefix)
+		s.prefix = s.prefix[n:]
+		if len(s.prefix) == 0 {
+			s.prefix = nil
 		}
 		return rb, n, nil
 	}

@@ -49,8 +49,8 @@ func (c *conn) startHandler(call *Call) {
 	s := &serverStream{call: call, readable: make(signal, 1), writable: make(signal, 1)}
 	ctx := metadata.NewIncomingContext(c.ctx, call.Metadata())
 	ctx = grpc.NewContextWithServerTransportStream(ctx, transportStream{s})
-	if at := call.Request().Deadline; at != 0 && at != port.Instant(1<<63-1) {
-		s.ctx, s.cancel = context.WithDeadline(ctx, c.server.startTime.Add(time.Duration(at)))
+	if deadline := call.Request().Deadline; deadline != 0 && deadline != port.Instant(1<<63-1) {
+		s.ctx, s.cancel = context.WithDeadline(ctx, c.server.startTime.Add(time.Duration(deadline)))
 	} else {
 		s.ctx, s.cancel = context.WithCancel(ctx)
 	}

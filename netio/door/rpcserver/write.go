@@ -40,11 +40,11 @@ func (c *conn) writeLoop(mayBlock bool) {
 			go c.write()
 			return
 		}
-		if c.spare == nil {
-			c.spare = make([]byte, 0, initialOutputSize)
+		if c.nextOutput == nil {
+			c.nextOutput = make([]byte, 0, initialOutputSize)
 		}
-		b := c.front.Output(c.spare)
-		c.spare = nil
+		b := c.front.Output(c.nextOutput)
+		c.nextOutput = nil
 		c.drained.Broadcast()
 		c.mu.Unlock()
 		done, err := c.socket.write(b)
@@ -90,8 +90,8 @@ func (c *conn) drain(b []byte) {
 type taskQueue struct {
 	mu      sync.Mutex
 	pending []Task
-	// spare is an empty slice that replaces pending.
-	spare []Task
+	// recycled is an empty slice that replaces pending.
+	recycled []Task
 	// scheduled is the priority at which runTasks is already due, or 0.
 	scheduled priority
 }
@@ -127,15 +127,15 @@ func (t *taskQueue) take(done []Task) []Task {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if cap(done) > 0 && cap(done) <= maxRetainedTasks {
-		t.spare = done[:0]
+		t.recycled = done[:0]
 	}
 	if len(t.pending) == 0 {
 		t.scheduled = 0
 		return nil
 	}
 	pending := t.pending
-	t.pending = t.spare
-	t.spare = nil
+	t.pending = t.recycled
+	t.recycled = nil
 	return pending
 }
 

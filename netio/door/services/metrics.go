@@ -75,26 +75,26 @@ func newMethodTable(extensive bool) *methodTable {
 // add registers the methods of services.
 func (m *methodTable) add(services map[string]grpc.ServiceInfo) {
 	for service, info := range services {
-		for _, i := range info.Methods {
+		for _, methodInfo := range info.Methods {
 			kind := unaryKind
 			switch {
-			case i.IsClientStream && i.IsServerStream:
+			case methodInfo.IsClientStream && methodInfo.IsServerStream:
 				kind = bidiKind
-			case i.IsServerStream:
+			case methodInfo.IsServerStream:
 				kind = serverStreamKind
-			case i.IsClientStream:
+			case methodInfo.IsClientStream:
 				kind = "client_stream"
 			}
-			n := &methodMetrics{service: service, name: i.Name, kind: kind,
-				finite: kind == unaryKind || kind == serverStreamKind && strings.HasPrefix(service, "etcdserverpb."), waitsForClients: i.Name == "Lock" || i.Name == "Campaign"}
+			method := &methodMetrics{service: service, name: methodInfo.Name, kind: kind,
+				finite: kind == unaryKind || kind == serverStreamKind && strings.HasPrefix(service, "etcdserverpb."), waitsForClients: methodInfo.Name == "Lock" || methodInfo.Name == "Campaign"}
 			if m.histogram != nil {
-				n.duration = m.histogram.WithLabelValues(n.name, n.service, n.kind).(prometheus.Histogram)
+				method.duration = m.histogram.WithLabelValues(method.name, method.service, method.kind).(prometheus.Histogram)
 			}
-			if kind, ok := requestKinds[n.name]; ok && strings.HasPrefix(service, "etcdserverpb.") {
-				n.succeeded, n.failed = m.requests.WithLabelValues(kind, "true"), m.requests.WithLabelValues(kind, "false")
+			if kind, ok := requestKinds[method.name]; ok && strings.HasPrefix(service, "etcdserverpb.") {
+				method.succeeded, method.failed = m.requests.WithLabelValues(kind, "true"), m.requests.WithLabelValues(kind, "false")
 			}
-			m.all = append(m.all, n)
-			m.byName["/"+service+"/"+i.Name] = n
+			m.all = append(m.all, method)
+			m.byName["/"+service+"/"+methodInfo.Name] = method
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (p *pipe) contextErr() error {
 	if p.delivery != nil && p.responseInUse.Load() {
 		return cmp.Or(p.delivery.Context().Err(), p.srv.inside.ctx.Err())
 	}
-	if at, ok := p.ctx.Deadline(); ok && !time.Now().Before(at) {
+	if deadline, ok := p.ctx.Deadline(); ok && !time.Now().Before(deadline) {
 		return context.DeadlineExceeded // its timer may be late
 	}
 	return cmp.Or(p.ctx.Err(), p.srv.inside.ctx.Err())

@@ -174,14 +174,14 @@ func (srv *Server) tickLoop(ctx context.Context) {
 // apply to both (2 h and 20 s), as in etcd. So an interval alone does not disconnect a client that
 // acks late.
 func http2Config(c *config.Member) http2.Config {
-	l := frontend.Windows()
-	l.MaxStreams = c.MaxConcurrentStreams
-	l.MinPing = c.KeepAliveMinTime
+	limits := frontend.Windows()
+	limits.MaxStreams = c.MaxConcurrentStreams
+	limits.MinPing = c.KeepAliveMinTime
 	if c.KeepAliveInterval > 0 && c.KeepAliveTimeout > 0 {
-		l.PingAfter = c.KeepAliveInterval
-		l.PingTimeout = c.KeepAliveTimeout
+		limits.PingAfter = c.KeepAliveInterval
+		limits.PingTimeout = c.KeepAliveTimeout
 	}
-	return l
+	return limits
 }
 
 // initRPCServer creates the gRPC server, and registers all services.

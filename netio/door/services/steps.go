@@ -70,13 +70,13 @@ type step struct {
 //	work       reading keys, or hashing a password
 //	answer     the remainder
 func (srv *Server) steps(start, end time.Time, l *waitLog) (all []step) {
-	at := start
+	prevEnd := start
 	addStep := func(name string, t time.Time, entry uint64) {
-		if t.Before(at) {
-			t = at // events on two members may be out of order
+		if t.Before(prevEnd) {
+			t = prevEnd // events on two members may be out of order
 		}
-		all = append(all, step{name, at, t, entry})
-		at = t
+		all = append(all, step{name, prevEnd, t, entry})
+		prevEnd = t
 	}
 	for i := range l.waits[:l.n] {
 		w := &l.waits[i]

@@ -20,13 +20,13 @@ const (
 // prepareUsage keeps the size totals current until ctx ends, so that even the first du is fast. It
 // uses at most 1 % of a CPU.
 func (srv *Server) prepareUsage(ctx context.Context) {
-	next := time.NewTimer(usageInterval)
-	defer next.Stop()
+	timer := time.NewTimer(usageInterval)
+	defer timer.Stop()
 	for events := int64(0); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-next.C:
+		case <-timer.C:
 		}
 		start := time.Now()
 		if s := srv.backend.Status(); s.Lately.Revision > 0 { // the member has started
@@ -38,6 +38,6 @@ func (srv *Server) prepareUsage(ctx context.Context) {
 			events = v.EventCount()
 			v.Release()
 		}
-		next.Reset(max(usageInterval, usagePauseFactor*time.Since(start)))
+		timer.Reset(max(usageInterval, usagePauseFactor*time.Since(start)))
 	}
 }

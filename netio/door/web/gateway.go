@@ -76,16 +76,16 @@ func NewGateway(conn GRPC, messageBytes int) (http.Handler, error) {
 // tokenMetadata extracts the token from `Authorization: TOKEN` or `Authorization: Bearer TOKEN`.
 // The library also forwards the header itself, but the services prefer this field.
 func tokenMetadata(r *http.Request) metadata.MD {
-	t := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
-	for _, c := range []byte(t) {
+	token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+	for _, c := range []byte(token) {
 		if c < ' ' || c > '~' { // gRPC would refuse the whole call
 			return nil
 		}
 	}
-	if t == "" {
+	if token == "" {
 		return nil
 	}
-	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, t)
+	return metadata.Pairs(rpctypes.TokenFieldNameGRPC, token)
 }
 
 // withBodyLimits limits the size, memory and stall time of requests. See requestBody.

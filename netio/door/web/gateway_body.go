@@ -139,7 +139,7 @@ func (b *requestBody) tooLarge() error {
 
 // setReadDeadline may be called only by the handler's goroutine, as net/http also sets deadlines
 // after the handler returns. For a websocket it fails, which is harmless.
-func (b *requestBody) setReadDeadline(at time.Time) { _ = b.control.SetReadDeadline(at) }
+func (b *requestBody) setReadDeadline(deadline time.Time) { _ = b.control.SetReadDeadline(deadline) }
 
 // Close implements io.Closer.
 func (b *requestBody) Close() error { return b.body.Close() }

@@ -150,9 +150,9 @@ func (s *Server) unhealthyReason(ctx context.Context, serializable bool, exclude
 	if corrupt := pb.AlarmType_CORRUPT.String(); s.member.Status().Corrupt && !slices.Contains(excluded, corrupt) {
 		return "ALARM " + corrupt
 	}
-	stuck := s.checkLocalRead(ctx)
-	if stuck != nil {
-		return fmt.Sprintf("RANGE ERROR:%s", stuck)
+	localErr := s.checkLocalRead(ctx)
+	if localErr != nil {
+		return fmt.Sprintf("RANGE ERROR:%s", localErr)
 	}
 	if serializable {
 		return ""

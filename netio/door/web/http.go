@@ -24,10 +24,10 @@ const headerTimeout = 30 * time.Second
 
 // newHTTPServer returns a server for a Splitter's HTTP/1 connections.
 func newHTTPServer(h http.Handler) *http.Server {
-	versions := new(http.Protocols)
-	versions.SetHTTP1(true)
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true)
 	return &http.Server{
-		Handler: withTLS(h), Protocols: versions, ReadHeaderTimeout: headerTimeout, ErrorLog: log.New(io.Discard, "", 0),
+		Handler: withTLS(h), Protocols: protocols, ReadHeaderTimeout: headerTimeout, ErrorLog: log.New(io.Discard, "", 0),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			ctx = WithConn(ctx, c)
 			if tlsConn := listen.TLS(c); tlsConn != nil {

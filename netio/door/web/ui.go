@@ -16,15 +16,15 @@ const uiDisabledText = "404 page not found\n\nThis is a detcd member. To serve t
 // root. Other clients get 404 at the root, as in etcd.
 func (s *Server) handleUI(mux *http.ServeMux) {
 	handler := ui.Handler()
-	redirect := func(w http.ResponseWriter, _ *http.Request) {
+	serveRoot := func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Location", "."+ui.Path) // a proxy may serve the member below a path
 		w.WriteHeader(http.StatusFound)
 	}
 	if !s.config.UI || !s.config.Gateway {
-		redirect = func(w http.ResponseWriter, _ *http.Request) {
+		serveRoot = func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, uiDisabledText, http.StatusNotFound)
 		}
-		handler = http.HandlerFunc(redirect)
+		handler = http.HandlerFunc(serveRoot)
 		mux.Handle(strings.TrimSuffix(ui.Path, "/"), handler) // avoids a redirect to a missing page
 	}
 	mux.Handle(ui.Path, handler)
@@ -33,6 +33,6 @@ func (s *Server) handleUI(mux *http.ServeMux) {
 			http.NotFound(w, r)
 			return
 		}
-		redirect(w, r)
+		serveRoot(w, r)
 	})
 }

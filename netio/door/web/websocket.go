@@ -79,8 +79,8 @@ func (s *Server) serveSocket(conn *websocket.Conn, r *http.Request, next http.Ha
 
 // receiveFrames copies messages until the connection ends. Unless streaming is set, it ends the
 // body after one message, so that the call starts.
-func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, streaming bool) {
-	defer to.Close()
+func receiveFrames(conn *websocket.Conn, body *io.PipeWriter, streaming bool) {
+	defer body.Close()
 	for {
 		_, message, err := conn.NextReader()
 		if err != nil {
@@ -89,31 +89,31 @@ func receiveFrames(conn *websocket.Conn, to *io.PipeWriter, streaming bool) {
 		// Writes fail once the handler is done or has its one message, but reading continues until
 		// the client disconnects. Messages are copied in chunks, so that the handler can reserve
 		// memory first.
-		_, err = io.Copy(to, io.MultiReader(message, strings.NewReader("\n")))
+		_, err = io.Copy(body, io.MultiReader(message, strings.NewReader("\n")))
 		if err == nil && !streaming {
-			to.Close()
+			body.Close()
 		}
 	}
 }
 
 // socketRequest converts an upgrade request to a gateway request.
 func socketRequest(r *http.Request, body io.ReadCloser) *http.Request {
-	n := r.Clone(r.Context())
-	n.Method = http.MethodPost
-	n.Body = body
-	n.ContentLength = -1
-	for name := range n.Header {
+	req := r.Clone(r.Context())
+	req.Method = http.MethodPost
+	req.Body = body
+	req.ContentLength = -1
+	for name := range req.Header {
 		if name == "Connection" || name == "Upgrade" || strings.HasPrefix(name, "Sec-Websocket-") {
-			delete(n.Header, name)
+			delete(req.Header, name)
 		}
 	}
-	if _, t, ok := strings.Cut(strings.Join(r.Header.Values("Sec-WebSocket-Protocol"), ","), "Bearer,"); ok {
-		n.Header.Set("Authorization", "Bearer "+strings.TrimSpace(t))
+	if _, token, ok := strings.Cut(strings.Join(r.Header.Values("Sec-WebSocket-Protocol"), ","), "Bearer,"); ok {
+		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(token))
 	}
 	if c, err := r.Cookie("token"); err == nil {
-		n.Header.Set("Authorization", "Bearer "+c.Value)
+		req.Header.Set("Authorization", "Bearer "+c.Value)
 	}
-	return n
+	return req
 }
 
 // websocketWriter sends each write of a handler, which is one line, as a frame.
@@ -129,8 +129,8 @@ func (w *websocketWriter) Header() http.Header { return w.header }
 func (w *websocketWriter) WriteHeader(int) {}
 
 // SetWriteDeadline is for http.ResponseController. Any goroutine may call it.
-func (w *websocketWriter) SetWriteDeadline(at time.Time) error {
-	return w.conn.NetConn().SetWriteDeadline(at)
+func (w *websocketWriter) SetWriteDeadline(deadline time.Time) error {
+	return w.conn.NetConn().SetWriteDeadline(deadline)
 }
 
 // Flush implements http.Flusher. Frames are not buffered.

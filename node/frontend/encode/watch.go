@@ -22,9 +22,9 @@ type WatchEncoder struct {
 // Encode encodes a WatchResponse. The next call overwrites the result, so the sender must have
 // copied it by then. detcd's gRPC server does; grpc-go's would not.
 func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
-	bare := *r
-	bare.Events = nil
-	e.prefix = bare.Append(e.prefix[:0], e.headerAt(h, r.Revision))
+	withoutEvents := *r
+	withoutEvents.Events = nil
+	e.prefix = withoutEvents.Append(e.prefix[:0], e.headerAt(h, r.Revision))
 	if r.Large != nil {
 		return lazyWatch(e.prefix, r.Large)
 	}
@@ -61,10 +61,10 @@ func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, responses []watch.Respons
 	prefix := rpc.Prefix(0, false)
 	encoded := encodePooled(size, func(b []byte) []byte {
 		for i := range responses[:n] {
-			at := len(b)
+			start := len(b)
 			b = responses[i].Append(append(b, prefix[:]...), e.headerAt(h, responses[i].Revision))
-			prefix = rpc.Prefix(len(b)-at-len(prefix), false)
-			copy(b[at:], prefix[:])
+			prefix = rpc.Prefix(len(b)-start-len(prefix), false)
+			copy(b[start:], prefix[:])
 		}
 		return b
 	})

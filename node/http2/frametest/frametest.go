@@ -130,8 +130,8 @@ func (c *Client) Begin(id uint32, end bool, path string, fields ...string) {
 		{"content-type", "application/grpc"}, {"te", "trailers"}}
 	numDefaults := len(all)
 	for f := range slices.Chunk(fields, 2) {
-		if at := slices.IndexFunc(all[:numDefaults], func(u []string) bool { return u[0] == f[0] }); at >= 0 {
-			all[at] = f
+		if i := slices.IndexFunc(all[:numDefaults], func(u []string) bool { return u[0] == f[0] }); i >= 0 {
+			all[i] = f
 		} else {
 			all = append(all, f)
 		}

@@ -67,7 +67,7 @@ func (s *Stream) Method() *rpc.Method { return s.method }
 // Request returns the request, which is valid until Finish.
 func (s *Stream) Request() *rpc.Request { return s.request }
 
-// Retain copies a single message, so that it outlives the bytes given to Conn.Receive.
+// Retain copies a Single method's message, so that it outlives the bytes given to Conn.Receive.
 func (s *Stream) Retain() { s.single.data = bytes.Clone(s.single.data) }
 
 // Own sets the owner, which Wake notifies.
@@ -89,8 +89,8 @@ func (s *Stream) Field(name string) string {
 	return v
 }
 
-// Copies returns call.Caller.Copies. A compressed response is buffered whole, and its buffer grows
-// by doubling.
+// Copies returns how many extra copies of a response the stream holds (call.Caller.Copies). A
+// compressed response is buffered whole, and its buffer grows by doubling.
 func (s *Stream) Copies() int64 {
 	if s.compressor != nil {
 		return 2
@@ -101,7 +101,8 @@ func (s *Stream) Copies() int64 {
 // Soon schedules a task. Those of watches come last, as thousands may follow one write.
 func (s *Stream) Soon(t Task) { s.conn.transport.Soon(t, s.method.Single) }
 
-// Ended implements node.Patience. It reads the clock, as timers are late after a pause.
+// Ended returns an error once the call is canceled or has timed out. It implements node.Patience.
+// It reads the clock, as timers are late after a pause.
 func (s *Stream) Ended() error {
 	switch {
 	case s.deadline != 0 && s.deadline <= s.conn.transport.Now():

@@ -85,7 +85,7 @@ func (u *upload) Evict() {
 	u.Wake()
 }
 
-// Run implements Task. It acts on a grant or an eviction.
+// Run implements Task. It runs when the pending reservation is granted, or after Evict.
 func (u *upload) Run() {
 	c := u.conn
 	c.transport.Lock()

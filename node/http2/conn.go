@@ -28,8 +28,8 @@ type Config struct {
 	// replenished on receipt, so an unconsumed body blocks no other stream, until 8 times
 	// ConnWindow is unconsumed. Default: 4 MiB.
 	ConnWindow int
-	// MaxOutput is the output size at which DATA is queued. Other frames are not. At 16 times this
-	// size, reading should pause (Conn.Full). Default: 256 KiB.
+	// MaxOutput is the output size from which further DATA is queued. Other frames are never
+	// queued. At 16 times this size, reading should pause (Conn.Full). Default: 256 KiB.
 	MaxOutput int
 	// MaxWaiting limits the bytes buffered for a slow client. With this much DATA queued, new
 	// requests are refused; an owner that respects Room queues none. If the output exceeds

@@ -20,16 +20,17 @@
 // allocates nothing, and an idle one needs no buffer. Config.Grower lets connections share large
 // buffers.
 //
-// Data queues its bytes and returns false if the client's window is too small or the writer is
-// behind. The caller should then wait until Writable returns the stream. An owner avoids that copy
-// by sending at most Room bytes and then calling Await. Such streams are served round-robin. A
-// response is never reset for waiting.
+// If the client's window is too small or the writer is behind, Data copies its bytes to a queue and
+// returns false. The caller should then wait until Writable returns the stream. An owner avoids the
+// queue by sending at most Room bytes and then calling Await. Such streams are served round-robin.
+// A response is never reset for waiting.
 //
 // # Every request is ended once
 //
 // A request keeps its slot until the owner ends it, by completing the response or by Reset. This
 // also holds after a client's reset: the owner stops its work, and then calls Reset. Responses to
-// such a request are dropped. Up to 50,000 such requests do not count toward Config.MaxStreams.
+// such a request are dropped. Up to 50,000 such requests do not count toward Config.MaxStreams, so
+// slow cancellation does not cause new requests to be refused.
 //
 // # Protection against hostile clients
 //

@@ -262,7 +262,8 @@ func (c *Conn) refuse(id uint32, code Code) {
 	c.sendReset(id, code)
 }
 
-// setPseudoHeader returns false if the field is unknown, repeated or empty (RFC 9113, section 8.3).
+// setPseudoHeader sets a pseudo-header (RFC 9113, section 8.3). It returns false if the field is
+// unknown, already has a value, or is empty. Only :authority may be empty.
 func (r *Request) setPseudoHeader(f hpack.HeaderField) bool {
 	var field *string
 	switch f.Name {
@@ -285,8 +286,8 @@ func (r *Request) setPseudoHeader(f hpack.HeaderField) bool {
 	return true
 }
 
-// hasRequiredPseudoHeaders reports whether the method's pseudo-headers are present. A missing
-// :scheme is left to the caller.
+// hasRequiredPseudoHeaders reports whether the method's pseudo-headers are present. It does not
+// require :scheme, which Conn.malformed checks.
 func (r *Request) hasRequiredPseudoHeaders() bool {
 	if r.Method == "CONNECT" {
 		return r.Authority != "" && r.Scheme == "" && r.Path == ""

@@ -11,8 +11,8 @@ const (
 )
 
 // Room returns the send capacity of a stream in bytes, at most MaxOutput. While other streams wait,
-// it is limited to the rest of the stream's quantum. Data copies any excess, so an owner should
-// hold that back. If Room is 0, see Await.
+// it is limited to the rest of the stream's quantum. Data would copy any excess to a queue, so an
+// owner should send no more. If Room is 0, see Await.
 func (c *Conn) Room(id Stream) int {
 	s := c.streams.get(id)
 	if s == nil || s.abortedOrEnded() || s.queuedLen() > 0 {

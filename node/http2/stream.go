@@ -34,7 +34,8 @@ type stream struct {
 
 func (s *stream) queuedLen() int { return len(s.queued) - s.queuedOffset }
 
-// abortedOrEnded reports whether the owner wants no more of the request.
+// abortedOrEnded reports whether the request was reset by either side, or ended by the owner. Its
+// further input is discarded.
 func (s *stream) abortedOrEnded() bool { return s.aborted || s.responseEnded }
 
 // countBody counts n body bytes, and reports whether they agree with content-length.

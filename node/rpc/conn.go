@@ -19,8 +19,8 @@ type Config struct {
 	Find func(path string) (m *Method, notFoundMsg string)
 	// Plain enables requests that are not gRPC.
 	Plain bool
-	// Gatherer accounts for the memory of single messages that arrive in chunks. Nil means no
-	// limit.
+	// Gatherer accounts for the memory of messages to Single methods that arrive in chunks. Nil
+	// means no limit.
 	Gatherer Gatherer
 	// Refusal, if not nil, is called whenever such a message grows, with the total memory of all of
 	// them. A non-nil status ends the call.
@@ -29,8 +29,8 @@ type Config struct {
 	Refusal func(gathered int) *status.Status
 }
 
-// A Gatherer reserves memory for single messages that arrive in chunks. Its methods may be called
-// within Receive, and must not end a request.
+// A Gatherer reserves memory to reassemble the message of a Single method from chunks. Its methods
+// may be called within Receive, and must not end a request.
 type Gatherer interface {
 	// Gather is called before each chunk, with the message's received and total size. Until
 	// reserved is true, no memory is preallocated. A refusal ends the call.

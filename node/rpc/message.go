@@ -25,7 +25,7 @@ type messageReader struct {
 	held         int
 	countedBytes int // share of Conn.gatheredBytes
 	unconsumed   int // bytes of delivered messages that the owner has not consumed
-	// awaitingEnd is set if a single message is complete, but the body has not ended.
+	// awaitingEnd is set if a Single method's message is complete, but the body has not ended.
 	awaitingEnd, compressed bool
 	done                    bool // further input is discarded
 	gathered                bool // Gatherer.Gather was called
@@ -144,7 +144,7 @@ func (c *Conn) completeMessage(r *Request, message []byte, trailing int, end boo
 	}
 }
 
-// emitCall delivers a request with a single message.
+// emitCall delivers a request to a Single method.
 func (c *Conn) emitCall(r *Request, message []byte) {
 	c.consumeHeld(r)
 	c.trackGathered(r, 0)

@@ -40,7 +40,7 @@ type Single struct {
 	OnLinearize func()
 	// Stopped makes every call that waits for the member fail with node.ErrStopped.
 	Stopped bool
-	// Full simulates a full read queue: reads are refused, unless they are Owed.
+	// Full simulates a full read queue: reads are refused, unless call.Need.Owed exempts them.
 	Full bool
 
 	mu       sync.Mutex
@@ -149,7 +149,7 @@ func (s *Single) Errands(func(), func(func() bool)) {}
 // Ask fakes the driver's method. A blocked wait does not delay the others.
 func (s *Single) Ask(waits []call.Wait) {
 	for _, w := range waits {
-		// these may complete in a later turn
+		// These may complete in a later turn.
 		if k := w.Need.Kind; !s.Stopped && (k == call.InTurns || k == call.Renew) {
 			s.InTurn(func() { call.NewQuestion(w.For.Resumed).Ask(replica{s}, w.Need) })
 			continue

@@ -86,7 +86,7 @@ type limitedConn struct {
 	once  sync.Once
 }
 
-// unwrap implements layer.
+// unwrap implements connWrapper.
 func (c *limitedConn) unwrap() net.Conn { return c.Conn }
 
 // Close implements net.Conn.

@@ -253,7 +253,7 @@ func (r *replayConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// unwrap implements layer.
+// unwrap implements connWrapper.
 func (r *replayConn) unwrap() net.Conn { return r.Conn }
 
 // connWrapper is a connection that this package has wrapped around another.

@@ -16,8 +16,8 @@ import (
 const lingerTimeout = time.Second
 
 // socket holds no read buffer while idle, and writes without blocking, where the OS allows it.
-// Elsewhere reads block with a buffer, and all writes are left to drain. With TLS, only reads do
-// so.
+// Elsewhere a read blocks with a buffer, and all writes are left to drain. With TLS, a read always
+// blocks with a buffer, but writes need not block.
 type socket struct {
 	net.Conn
 	raw        syscall.RawConn // nil with TLS, or if unsupported

@@ -100,7 +100,7 @@ type taskQueue struct {
 type priority uint8
 
 const (
-	// lowPriority is for streams, as thousands may watch one client's write.
+	// lowPriority is for client-streaming calls, as one write may notify thousands of watches.
 	lowPriority priority = 1 + iota
 	highPriority
 )

@@ -21,7 +21,8 @@ const (
 	defaultElectionTimeout  = time.Second
 	defaultProgressInterval = 10 * time.Minute
 	minProgressInterval     = 100 * time.Millisecond
-	// defaultLargePinned is serve.Config.LargePinned.
+	// defaultLargePinned is how long a large revision is protected from compaction while it is sent
+	// (serve.Config.LargePinned).
 	defaultLargePinned = time.Minute
 )
 

@@ -94,7 +94,7 @@ func (p *pipe) Ended() error {
 }
 
 func (p *pipe) contextErr() error {
-	// the gateway keeps writing after the call's deadline
+	// The gateway keeps writing after the call's deadline.
 	if p.delivery != nil && p.responseInUse.Load() {
 		return cmp.Or(p.delivery.Context().Err(), p.srv.inside.ctx.Err())
 	}

@@ -138,7 +138,8 @@ func (srv *Server) Unready() { srv.frontend.SetServing(false) }
 // Ready makes gRPC health checks report that the member serves clients.
 func (srv *Server) Ready() { srv.frontend.SetServing(true) }
 
-// EndStreams ends all current and future long-lived streams. It must precede Close.
+// EndStreams sends GOAWAY, and ends all current and future long-lived streams. It must precede
+// Close.
 func (srv *Server) EndStreams() {
 	srv.rpcServer.Goodbye()
 	srv.cancel()
@@ -156,7 +157,7 @@ func (srv *Server) Close(ctx context.Context) (finished bool) {
 	return finished
 }
 
-// tickLoop drives the frontend, and follows the memory limit and the data size, until ctx ends.
+// tickLoop ticks the frontend and resizes the memory budget, until ctx ends.
 func (srv *Server) tickLoop(ctx context.Context) {
 	for election, resize := time.Tick(srv.config.ElectionTimeout), time.Tick(resizeInterval); ; {
 		select {

@@ -17,8 +17,8 @@ const (
 	usageMaxChanges = 16 << 10
 )
 
-// prepareUsage keeps the size totals current until ctx ends, so that even the first du is fast. It
-// uses at most 1 % of a CPU.
+// prepareUsage keeps the size totals of the keys current until ctx ends, so that even the first
+// Usage call (du) is fast. It uses at most 1 % of a CPU.
 func (srv *Server) prepareUsage(ctx context.Context) {
 	timer := time.NewTimer(usageInterval)
 	defer timer.Stop()

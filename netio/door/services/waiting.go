@@ -9,7 +9,8 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Causes of waits in package serve: a permit for long-running work, or memory.
+// Causes of waits in package serve: a permit for long-running work, or memory. The strings are
+// values of a metric label.
 const causePermit, causeMemory node.Cause = "turn", "memory"
 
 const (

@@ -18,8 +18,8 @@ import (
 )
 
 // jsonSizeFactor is how much larger a request may be as JSON than as protobuf: base64 adds a third,
-// plus names and whitespace. A smaller request may still be too large as protobuf, and then gets
-// gRPC's error.
+// plus names and whitespace. A larger request is rejected here. A smaller one may still be too
+// large as protobuf, and then gets gRPC's error.
 const jsonSizeFactor = 3
 
 // bodyTimeout is how long the body of a single-message request may stall. Only tests change it.

@@ -40,7 +40,7 @@ type bodyMemory struct {
 	// reading is set while the handler waits for the client. An eviction at another time is
 	// ignored: the member itself is slow.
 	reading bool
-	// lastProgress is the progress when the stall timer started.
+	// timerRunning is set while the stall timer runs. lastProgress is the progress at its start.
 	timerRunning bool
 	lastProgress int64
 }
@@ -205,8 +205,8 @@ func (w meteredWriter) Write(p []byte) (written int, err error) {
 	}
 }
 
-// minOpsLimit leaves transactions that are cheap to decode to the gate, which preserves its order
-// of errors.
+// minOpsLimit is the lowest limit of an opCounter. A smaller transaction is cheap to decode. The
+// gate checks it, so that its errors come in the usual order.
 const minOpsLimit = 10_000
 
 // opCounter finds an overlong array in JSON text. Decoded, each "{}," would take a hundred bytes.

@@ -27,7 +27,7 @@ import (
 // Checked is the member as health and version checks see it. It is safe for concurrent use.
 type Checked interface {
 	call.Local
-	// Wait blocks until a call's need is met.
+	// Wait performs a call's blocking step, such as a linearizable read, and returns the result.
 	Wait(context.Context, call.Need) call.Result
 }
 

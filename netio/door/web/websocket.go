@@ -14,7 +14,8 @@ import (
 const (
 	// websocketHandshakeTimeout limits the write of the upgrade response.
 	websocketHandshakeTimeout = 10 * time.Second
-	// websocketCloseTimeout is how long a websocket may take to send its last messages.
+	// websocketCloseTimeout is how long a websocket may take to send its close frame, or its last
+	// messages at shutdown.
 	websocketCloseTimeout = 500 * time.Millisecond
 )
 

@@ -83,7 +83,7 @@ type Stream struct {
 	sendWindow    int
 	recvWindow    int
 
-	// The response so far.
+	// The response so far. Heads are its header blocks.
 	Heads [][]hpack.HeaderField
 	Body  []byte
 	Over  bool // the response is complete

@@ -73,9 +73,9 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.wal = &FileDisk{dir: d.LogPath(), noSync: o.NoSync, observeSync: o.ObserveWALSync, observeShortage: o.ObserveShortage}
+	d.wal = &FileDisk{dir: d.LogPath(), noSync: o.NoSync, observeSync: o.ObserveWALSync, onWait: o.ObserveShortage}
 	d.wal.fixedSizes = true
-	d.snapshots = &FileDisk{dir: d.SnapshotPath(), noSync: o.NoSync, observeSync: o.ObserveSnapshotSync, observeShortage: o.ObserveShortage}
+	d.snapshots = &FileDisk{dir: d.SnapshotPath(), noSync: o.NoSync, observeSync: o.ObserveSnapshotSync, onWait: o.ObserveShortage}
 	return d, nil
 }
 

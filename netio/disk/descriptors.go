@@ -16,8 +16,8 @@ func (d *FileDisk) retryOnFDExhaustion(path string, op func() error) error {
 		if err == nil || !isFDExhausted(err) || time.Since(start) > fdWaitTimeout {
 			return err
 		}
-		if !notified && d.observeShortage != nil {
-			d.observeShortage(path, err)
+		if !notified && d.onWait != nil {
+			d.onWait(path, err)
 		}
 		time.Sleep(fdRetryInterval)
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestFileDisk_WaitsForADescriptor(t *testing.T) {
 	told := 0
-	d := &FileDisk{dir: t.TempDir(), observeShortage: func(path string, err error) {
+	d := &FileDisk{dir: t.TempDir(), onWait: func(path string, err error) {
 		if told++; path != "p" || !errors.Is(err, syscall.EMFILE) {
 			t.Errorf("told of %s: %v", path, err)
 		}

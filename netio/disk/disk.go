@@ -23,14 +23,14 @@ import (
 
 // FileDisk implements port.Disk on one directory.
 type FileDisk struct {
-	dir             string
-	readOnly        bool // see ReadOnly
-	noSync          bool // see DirOptions
-	fixedSizes      bool // its files are WAL segments: see truncated.go
-	observeSync     func(time.Duration)
-	observeShortage func(path string, err error)
-	remover         remover
-	monitor         dirMonitor
+	dir         string
+	readOnly    bool // see ReadOnly
+	noSync      bool // see DirOptions
+	fixedSizes  bool // its files are WAL segments: see truncated.go
+	observeSync func(time.Duration)
+	onWait      func(path string, err error)
+	remover     remover
+	monitor     dirMonitor
 }
 
 var _ port.Disk = (*FileDisk)(nil)
@@ -50,7 +50,7 @@ func Open(dir string, o Options) (*FileDisk, error) {
 	if err := makeDirs(dir); err != nil {
 		return nil, err
 	}
-	return &FileDisk{dir: dir, observeSync: o.ObserveSync, observeShortage: o.ObserveShortage}, nil
+	return &FileDisk{dir: dir, observeSync: o.ObserveSync, onWait: o.ObserveShortage}, nil
 }
 
 // Dir returns the directory's path.

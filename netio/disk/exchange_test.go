@@ -22,7 +22,7 @@ func write(t *testing.T, path, text string) {
 
 // An exchange is cut off at each of its steps. Who opens the directory then finds the new data, whole, and the old data is kept.
 func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
-	defer func() { rename = os.Rename }()
+	defer func() { renamePath = os.Rename }()
 	const segment = "wal-0000000000000001.log"
 	for _, place := range []struct{ name, log, kept, notes string }{
 		{"inside", "data/member/wal", "data/old/member/wal", "member"},
@@ -58,7 +58,7 @@ func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
 				write(t, filepath.Join(fresh.Log, segment), "new")
 				left := step
 				cut := errors.New("cut off")
-				rename = func(from, to string) error {
+				renamePath = func(from, to string) error {
 					if left--; left < 0 {
 						return cut
 					}
@@ -68,7 +68,7 @@ func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
 				if done = err == nil; !done && !errors.Is(err, cut) {
 					t.Fatal(err)
 				}
-				rename = os.Rename
+				renamePath = os.Rename
 				if err := d.Close(); err != nil {
 					t.Fatal(err)
 				}

@@ -173,7 +173,7 @@ func earlierBuildFinds(path string) error {
 // that is cut off, this build finds all of them, and the earlier one finds them or refuses the
 // directory.
 func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
-	defer func() { replace, remove = os.Rename, os.Remove }()
+	defer func() { renameTmpFile, removePath = os.Rename, os.Remove }()
 	cut := errors.New("cut off")
 	for step, done := 0, false; !done; step++ {
 		path := disktest.DataDir(t, disktest.Users)
@@ -183,13 +183,13 @@ func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
 			t.Fatalf("before: %v", err)
 		}
 		left := step
-		replace = func(from, to string) error {
+		renameTmpFile = func(from, to string) error {
 			if left--; left < 0 {
 				return cut
 			}
 			return os.Rename(from, to)
 		}
-		remove = func(path string) error {
+		removePath = func(path string) error {
 			if left--; left < 0 {
 				return cut
 			}
@@ -199,7 +199,7 @@ func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
 		if done = err == nil; !done && !errors.Is(err, cut) {
 			t.Fatal(err)
 		}
-		replace, remove = os.Rename, os.Remove
+		renameTmpFile, removePath = os.Rename, os.Remove
 		if err := d.Close(); err != nil {
 			t.Fatal(err)
 		}

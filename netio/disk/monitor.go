@@ -146,8 +146,8 @@ func (d *FileDisk) waitForDir() error {
 		if closed {
 			return &Error{Op: "write to", Path: d.dir, Err: err}
 		}
-		if !notified && d.observeShortage != nil {
-			d.observeShortage(d.dir, err)
+		if !notified && d.onWait != nil {
+			d.onWait(d.dir, err)
 		}
 	}
 }
@@ -157,8 +157,8 @@ func (d *FileDisk) waitForDir() error {
 // member's files exist.
 func (d *Dir) Keep() {
 	for _, path := range d.Kept() {
-		if p := openDirHandle(path); p != nil {
-			d.monitored = append(d.monitored, p)
+		if handle := openDirHandle(path); handle != nil {
+			d.monitored = append(d.monitored, handle)
 		}
 	}
 	keep := func(state *datadir.Home) { state.Keep(d.monitored) }
@@ -196,8 +196,8 @@ func (d *Dir) stopMonitoring() {
 	d.snapshots.monitor.withLock(collectErr)
 	d.wal.monitor.withLock(closeState)
 	d.snapshots.monitor.withLock(closeState)
-	for _, p := range d.monitored {
-		p.Close()
+	for _, handle := range d.monitored {
+		handle.Close()
 	}
 	d.monitored = nil
 }

@@ -31,16 +31,16 @@ func OpenReadOnly(path, walDir string) (_ *ReadOnly, err error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &ReadOnly{Lived: found.Lived, WAL: &FileDisk{dir: found.Log, readOnly: true}, Snapshots: &FileDisk{dir: found.Snapshots, readOnly: true}}
+	ro := &ReadOnly{Lived: found.Lived, WAL: &FileDisk{dir: found.Log, readOnly: true}, Snapshots: &FileDisk{dir: found.Snapshots, readOnly: true}}
 	for _, dir := range []string{path, filepath.Join(path, datadir.MemberName), walDir} {
 		if dir == "" {
 			continue
 		}
-		if err := l.lock(dir); err != nil {
-			return nil, errors.Join(err, l.Close())
+		if err := ro.lock(dir); err != nil {
+			return nil, errors.Join(err, ro.Close())
 		}
 	}
-	return l, nil
+	return ro, nil
 }
 
 // lock takes a shared lock, which excludes members but not other readers. A copied directory may

@@ -20,10 +20,10 @@ var _ datadir.Files = System
 
 // Tests replace these to interrupt an operation.
 var (
-	replace = os.Rename // for Write
-	remove  = os.Remove
-	rename  = os.Rename // for Move
-	swap    = swapNames
+	renameTmpFile = os.Rename // for Write
+	removePath    = os.Remove
+	renamePath    = os.Rename // for Move
+	swap          = swapNames
 )
 
 // List implements datadir.Files.
@@ -78,7 +78,7 @@ func (system) Write(path, text string) error {
 		err = closeErr
 	}
 	if err == nil {
-		err = replace(path+".tmp", path)
+		err = renameTmpFile(path+".tmp", path)
 	}
 	if err != nil {
 		return &Error{Op: "write", Path: path, Err: err}
@@ -94,7 +94,7 @@ func (system) Move(from, to string) error {
 	if err := makeDirs(filepath.Dir(to)); err != nil {
 		return err
 	}
-	if err := rename(from, to); err != nil {
+	if err := renamePath(from, to); err != nil {
 		return &Error{Op: "move to " + to, Path: from, Err: err}
 	}
 	return errors.Join(syncDir(filepath.Dir(to)), syncDir(filepath.Dir(from)))
@@ -113,7 +113,7 @@ func (system) Swap(a, b string) error {
 
 // Remove implements datadir.Files.
 func (system) Remove(path string) error {
-	if err := remove(path); err != nil {
+	if err := removePath(path); err != nil {
 		return &Error{Op: "remove", Path: path, Err: err}
 	}
 	return syncDir(filepath.Dir(path))

@@ -22,7 +22,7 @@ type clock struct {
 }
 
 type timer struct {
-	at       port.Instant
+	deadline port.Instant
 	sequence uint64
 	fn       func()
 }
@@ -47,7 +47,7 @@ func (c *clock) Now() port.Instant {
 // After implements port.Clock.
 func (c *clock) After(d time.Duration, fn func()) {
 	c.sequence++
-	c.timers = append(c.timers, timer{at: c.Now().Add(d), sequence: c.sequence, fn: fn})
+	c.timers = append(c.timers, timer{deadline: c.Now().Add(d), sequence: c.sequence, fn: fn})
 	c.siftUp(len(c.timers) - 1)
 }
 
@@ -63,7 +63,7 @@ func (c *clock) beginTurn() {
 // meanwhile wait for another turn.
 func (c *clock) fire() int {
 	n := 0
-	for last := c.sequence; len(c.timers) > 0 && c.timers[0].at <= c.now && c.timers[0].sequence <= last; n++ {
+	for lastSequence := c.sequence; len(c.timers) > 0 && c.timers[0].deadline <= c.now && c.timers[0].sequence <= lastSequence; n++ {
 		fn := c.timers[0].fn
 		c.pop()
 		fn()
@@ -76,7 +76,7 @@ func (c *clock) overdue() time.Duration {
 	if len(c.timers) == 0 {
 		return 0
 	}
-	return max(c.now.Sub(c.timers[0].at), 0)
+	return max(c.now.Sub(c.timers[0].deadline), 0)
 }
 
 // untilNext returns the time until the next timer, if there is one.
@@ -84,17 +84,17 @@ func (c *clock) untilNext() (time.Duration, bool) {
 	if len(c.timers) == 0 {
 		return 0, false
 	}
-	return c.timers[0].at.Sub(c.read()), true
+	return c.timers[0].deadline.Sub(c.read()), true
 }
 
 // armWakeTimer returns a channel that delivers within d. An earlier deadline is kept, so a loop
 // that wakes often between ticks does not touch the runtime's timers.
 func (c *clock) armWakeTimer(d time.Duration) <-chan time.Time {
-	at := c.timers[0].at
-	if !c.armed || c.wakeAt > at {
+	deadline := c.timers[0].deadline
+	if !c.armed || c.wakeAt > deadline {
 		c.wakeTimer.Reset(d)
 		c.armed = true
-		c.wakeAt = at
+		c.wakeAt = deadline
 	}
 	return c.wakeTimer.C
 }
@@ -105,7 +105,7 @@ func (c *clock) disarm() { c.armed = false }
 
 // needsRearm reports whether wakeTimer would miss a timer.
 func (c *clock) needsRearm() bool {
-	return len(c.timers) > 0 && (!c.armed || c.timers[0].at < c.wakeAt)
+	return len(c.timers) > 0 && (!c.armed || c.timers[0].deadline < c.wakeAt)
 }
 
 // markFired records that wakeTimer has fired.
@@ -113,7 +113,7 @@ func (c *clock) markFired() { c.armed = false }
 
 func (c *clock) less(i, j int) bool {
 	a, b := &c.timers[i], &c.timers[j]
-	return a.at < b.at || a.at == b.at && a.sequence < b.sequence
+	return a.deadline < b.deadline || a.deadline == b.deadline && a.sequence < b.sequence
 }
 
 func (c *clock) siftUp(i int) {

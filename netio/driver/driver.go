@@ -317,8 +317,8 @@ func rejectCalls(items []item) {
 	}
 }
 
-// maxSpareItems is the capacity of the largest item slice that is reused.
-const maxSpareItems = 1 << 14
+// maxRecycledItems is the capacity of the largest item slice that is reused.
+const maxRecycledItems = 1 << 14
 
 // turn runs one iteration of the event loop. Messages come before timers: after a pause, a queued
 // heartbeat must be handled before the timer that would miss it.

@@ -56,7 +56,7 @@ type inbox struct {
 	// underLoad is set if the last turn had several items or calls.
 	underLoad bool
 	// spare, if not nil, is an empty slice to fill next.
-	spare []item
+	recycled []item
 
 	maxBytes, maxMessages int
 }
@@ -129,7 +129,7 @@ func (i *inbox) unlockAndDispatch() (ranTurn bool) {
 		i.yield()
 		i.mu.Lock()
 	}
-	items := i.takeLocked(i.spare)
+	items := i.takeLocked(i.recycled)
 	i.mu.Unlock()
 	wakeLoop := i.inlineTurn(items)
 	i.recycle(items)
@@ -185,7 +185,7 @@ func (i *inbox) take(c *clock) (items []item, open bool) {
 			return nil, false
 		}
 		if len(i.items) > 0 {
-			items = i.takeLocked(i.spare)
+			items = i.takeLocked(i.recycled)
 			i.mu.Unlock()
 			return items, true
 		}
@@ -212,13 +212,13 @@ func (i *inbox) take(c *clock) (items []item, open bool) {
 }
 
 // takeLocked takes all items and leaves spare to be filled next.
-func (i *inbox) takeLocked(spare []item) []item {
+func (i *inbox) takeLocked(next []item) []item {
 	items := i.items
 	i.underLoad = len(items) > 1 || len(items) == 1 && items[0].call != nil && items[0].call.nextInGroup != nil
-	i.items = spare
+	i.items = next
 	i.bytes = 0
 	i.messages = 0
-	i.spare = nil
+	i.recycled = nil
 	if i.blockedSenders > 0 {
 		i.notFull.Broadcast()
 	}
@@ -228,9 +228,9 @@ func (i *inbox) takeLocked(spare []item) []item {
 // recycle keeps a slice from take for reuse.
 func (i *inbox) recycle(items []item) {
 	clear(items)
-	if cap(items) <= maxSpareItems {
+	if cap(items) <= maxRecycledItems {
 		i.mu.Lock()
-		i.spare = items[:0]
+		i.recycled = items[:0]
 		i.mu.Unlock()
 	}
 }

@@ -11,7 +11,7 @@ import (
 // Observer is notified of each turn, on the turn's goroutine, so its methods must be fast.
 type Observer interface {
 	// TurnBegins receives the turn's load, and how late the member's first timer is.
-	TurnBegins(at time.Time, late time.Duration, load Load)
+	TurnBegins(start time.Time, late time.Duration, load Load)
 	// TurnEnded receives the number of timers fired, and the member's new status. The status is
 	// shared, and must not be modified.
 	TurnEnded(took time.Duration, timers int, s *Status)

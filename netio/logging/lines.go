@@ -128,8 +128,8 @@ func redactField(f *zapcore.Field) string {
 		zapcore.Uint64Type, zapcore.Uint32Type, zapcore.Uint16Type, zapcore.Uint8Type:
 		e := zapcore.NewMapObjectEncoder()
 		f.AddTo(e)
-		if at, ok := e.Fields[f.Key].(time.Time); ok {
-			return at.UTC().Format("2006-01-02T15:04:05.000Z")
+		if t, ok := e.Fields[f.Key].(time.Time); ok {
+			return t.UTC().Format("2006-01-02T15:04:05.000Z")
 		}
 		return fmt.Sprint(e.Fields[f.Key])
 	case zapcore.StringType:
@@ -156,9 +156,9 @@ var safeErrors = []error{
 // errorKind describes an error without request or stored data, as error texts can name keys, users
 // and files.
 func errorKind(err error) string {
-	for _, k := range safeErrors {
-		if errors.Is(err, k) {
-			return fmt.Sprintf("%q", k)
+	for _, safe := range safeErrors {
+		if errors.Is(err, safe) {
+			return fmt.Sprintf("%q", safe)
 		}
 	}
 	if errno := syscall.Errno(0); errors.As(err, &errno) {

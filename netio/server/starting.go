@@ -21,20 +21,20 @@ const diagnosticsElectionTimeouts = 3
 // first. If no leader appears, it opens the client listeners for diagnostics meanwhile.
 func (s *Server) awaitJoined() bool {
 	timeout := cmp.Or(s.config.ElectionTimeout, DefaultConfig().ElectionTimeout)
-	check := time.NewTicker(diagnosticsElectionTimeouts * timeout)
-	defer check.Stop()
+	ticker := time.NewTicker(diagnosticsElectionTimeouts * timeout)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-s.joined:
 			return true
 		case <-s.ctx.Done():
 			return false
-		case <-check.C:
+		case <-ticker.C:
 		}
 		if s.driver.Status().Leader != 0 {
 			continue
 		}
-		check.Stop()
+		ticker.Stop()
 		s.apiServer.HoldClients()
 		for i := range s.listeners {
 			if s.listeners[i].traffic != door.Metrics {

@@ -103,35 +103,35 @@ func Open(c Config, log port.Logger) (*Credentials, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	s := &Credentials{config: c, log: log, expiredLogLimiter: logging.NewRarely(expiredLogInterval)}
+	cr := &Credentials{config: c, log: log, expiredLogLimiter: logging.NewRarely(expiredLogInterval)}
 	var err error
 	if c.CertFile != "" {
-		s.serverCert, err = newReloader(log, parseCertificate, c.CertFile, c.KeyFile)
+		cr.serverCert, err = newReloader(log, parseCertificate, c.CertFile, c.KeyFile)
 		if err != nil {
 			return nil, err
 		}
-		s.clientCert = s.serverCert
-		s.currentCert(s.serverCert)
+		cr.clientCert = cr.serverCert
+		cr.currentCert(cr.serverCert)
 	}
 	if c.DialCertFile != "" {
-		s.clientCert, err = newReloader(log, parseCertificate, c.DialCertFile, c.DialKeyFile)
+		cr.clientCert, err = newReloader(log, parseCertificate, c.DialCertFile, c.DialKeyFile)
 		if err != nil {
 			return nil, err
 		}
 	}
 	if c.TrustedCAFile != "" {
-		s.trusted, err = newReloader(log, parseCAPools, c.TrustedCAFile)
+		cr.trusted, err = newReloader(log, parseCAPools, c.TrustedCAFile)
 		if err != nil {
 			return nil, err
 		}
 	}
 	if c.CRLFile != "" && c.CanListen() { // etcd also ignores the file otherwise
-		s.revoked, err = newReloader(log, parseRevocations, c.CRLFile)
+		cr.revoked, err = newReloader(log, parseRevocations, c.CRLFile)
 		if err != nil {
 			return nil, err
 		}
 	}
-	return s, nil
+	return cr, nil
 }
 
 // Server wraps an accepted connection. The caller starts the handshake. protocols are the ALPN
@@ -223,11 +223,11 @@ func (cr *Credentials) Client(ctx context.Context, conn net.Conn, host string, p
 	// This applies before SelfSign too: a pod queries its peers before writing its data directory.
 	c.InsecureSkipVerify = cr.config.Auto && cr.config.CertFile == "" && cr.trusted == nil
 	c.VerifyConnection = cr.verify
-	secure := tls.Client(conn, c)
-	if err := secure.HandshakeContext(ctx); err != nil {
+	tlsConn := tls.Client(conn, c)
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		return nil, stableError(err)
 	}
-	return secure, nil
+	return tlsConn, nil
 }
 
 // currentCert returns a local certificate and its generation. It warns if the certificate has

@@ -31,17 +31,17 @@ type reloader[T interface{ logFields() []any }] struct {
 
 // newReloader loads the files. Unlike a later reload, it returns any error.
 func newReloader[T interface{ logFields() []any }](log port.Logger, parse func(contents [][]byte) (T, error), files ...string) (*reloader[T], error) {
-	k := &reloader[T]{files: files, parse: parse, log: log}
+	r := &reloader[T]{files: files, parse: parse, log: log}
 	var err error
-	k.contents, err = k.read()
+	r.contents, err = r.read()
 	if err != nil {
 		return nil, err
 	}
-	k.value, err = parse(k.contents)
+	r.value, err = parse(r.contents)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", strings.Join(files, ", "), err)
 	}
-	return k, nil
+	return r, nil
 }
 
 // get returns the files' current contents, or the last valid ones.
@@ -120,7 +120,7 @@ type caPools struct {
 }
 
 func parseCAPools(contents [][]byte) (caPools, error) {
-	a := caPools{clients: x509.NewCertPool(), servers: x509.NewCertPool()}
+	pools := caPools{clients: x509.NewCertPool(), servers: x509.NewCertPool()}
 	err := eachBlock(contents[0], func(der []byte, kind string) error {
 		var trust trustData
 		switch kind {
@@ -139,20 +139,20 @@ func parseCAPools(contents [][]byte) (caPools, error) {
 		}
 		clients, servers := trust.allows(clientAuth), trust.allows(serverAuth)
 		if clients {
-			a.clients.AddCert(c)
+			pools.clients.AddCert(c)
 		}
 		if servers {
-			a.servers.AddCert(c)
+			pools.servers.AddCert(c)
 		}
 		if clients || servers {
-			a.count++
+			pools.count++
 		}
 		return nil
 	})
-	if err == nil && a.count == 0 {
+	if err == nil && pools.count == 0 {
 		err = errors.New("no CA certificate found")
 	}
-	return a, err
+	return pools, err
 }
 
 func (p caPools) logFields() []any { return []any{"authorities", p.count} }

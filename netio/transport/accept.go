@@ -43,27 +43,27 @@ func (t *Transport) accept(l net.Listener) {
 		if tlsConn != nil {
 			stage = &t.tlsHandshakes
 		}
-		n := stage.enter(t.closing, conn)
-		if n == nil {
+		pc := stage.enter(t.closing, conn)
+		if pc == nil {
 			_ = conn.Close()
 			return
 		}
-		t.workers.Go(func() { t.handleConn(n, tlsConn) })
+		t.workers.Go(func() { t.handleConn(pc, tlsConn) })
 	}
 }
 
 // handleConn runs the handshakes on an inbound connection, and then reads its messages.
-func (t *Transport) handleConn(n *pendingConn, tlsConn *tls.Conn) {
-	conn := n.Conn
+func (t *Transport) handleConn(pc *pendingConn, tlsConn *tls.Conn) {
+	conn := pc.Conn
 	defer func() { _ = conn.Close() }()
 	stop := context.AfterFunc(t.closing, func() { _ = conn.Close() })
 	if tlsConn != nil {
-		n = t.acceptTLS(n, tlsConn)
+		pc = t.acceptTLS(pc, tlsConn)
 	}
 	var p *peer
 	var hello links.Greeting
-	if n != nil {
-		p, hello = t.identify(n)
+	if pc != nil {
+		p, hello = t.identify(pc)
 	}
 	stop()
 	if p != nil {
@@ -73,16 +73,16 @@ func (t *Transport) handleConn(n *pendingConn, tlsConn *tls.Conn) {
 
 // acceptTLS runs the TLS handshake, and moves the connection to peerHandshakes. It returns nil on
 // failure.
-func (t *Transport) acceptTLS(n *pendingConn, tlsConn *tls.Conn) *pendingConn {
-	if err := t.handshakeTLS(n, tlsConn); err != nil {
-		if !t.tlsHandshakes.leave(n) && t.closing.Err() == nil {
+func (t *Transport) acceptTLS(pc *pendingConn, tlsConn *tls.Conn) *pendingConn {
+	if err := t.handshakeTLS(pc, tlsConn); err != nil {
+		if !t.tlsHandshakes.leave(pc) && t.closing.Err() == nil {
 			t.tlsRejections.Note(tlsConn, err)
 		}
 		return nil
 	}
 	// Keep the TLS slot until the next one is acquired, so that the total stays bounded.
-	next := t.peerHandshakes.enter(t.closing, n.Conn)
-	if t.tlsHandshakes.leave(n) && next != nil {
+	next := t.peerHandshakes.enter(t.closing, pc.Conn)
+	if t.tlsHandshakes.leave(pc) && next != nil {
 		t.peerHandshakes.leave(next)
 		return nil
 	}
@@ -91,34 +91,34 @@ func (t *Transport) acceptTLS(n *pendingConn, tlsConn *tls.Conn) *pendingConn {
 
 // identify runs the peer handshake, and logs a rejection. It returns nil if the dialer is not an
 // accepted peer.
-func (t *Transport) identify(n *pendingConn) (*peer, links.Greeting) {
-	p, hello, err := t.acceptHandshake(n.Conn)
-	evicted := t.peerHandshakes.leave(n)
+func (t *Transport) identify(pc *pendingConn) (*peer, links.Greeting) {
+	p, hello, err := t.acceptHandshake(pc.Conn)
+	evicted := t.peerHandshakes.leave(pc)
 	// A connection that closes without data is a port check, which is not logged.
 	if err == nil || evicted || errors.Is(err, io.EOF) {
 		return p, hello
 	}
-	isNew := t.rejected.add(rejectionKey(n.Conn, err))
+	isNew := t.rejected.add(rejectionKey(pc.Conn, err))
 	if isNew {
-		t.log(port.Warn, "rejected a peer connection", "remote-addr", n.Conn.RemoteAddr(), "error", err)
+		t.log(port.Warn, "rejected a peer connection", "remote-addr", pc.Conn.RemoteAddr(), "error", err)
 	}
 	return p, hello
 }
 
 // handshakeTLS runs the TLS handshake within DialTimeout.
-func (t *Transport) handshakeTLS(n *pendingConn, tlsConn *tls.Conn) error {
+func (t *Transport) handshakeTLS(pc *pendingConn, tlsConn *tls.Conn) error {
 	if err := tlsConn.SetDeadline(time.Now().Add(t.config.DialTimeout)); err != nil {
 		return err
 	}
-	return tlsConn.HandshakeContext(tls.OnHello(t.closing, func() { t.tlsHandshakes.markTLSStarted(n) }))
+	return tlsConn.HandshakeContext(tls.OnHello(t.closing, func() { t.tlsHandshakes.markTLSStarted(pc) }))
 }
 
 // logEviction logs that a pending connection was evicted.
-func (t *Transport) logEviction(n *pendingConn) {
-	if suppressed, ok := t.logLimiter.Allow("thrown " + n.Host); ok {
+func (t *Transport) logEviction(pc *pendingConn) {
+	if suppressed, ok := t.logLimiter.Allow("evicted " + pc.Host); ok {
 		t.log(port.Warn, "closed a peer connection: its handshake was too slow, and other "+
-			"connections are waiting", "remote-addr", n.Conn.RemoteAddr(),
-			"connected-for", t.instant().Sub(n.Since).Round(time.Millisecond), "left-out", suppressed)
+			"connections are waiting", "remote-addr", pc.Conn.RemoteAddr(),
+			"connected-for", t.instant().Sub(pc.Since).Round(time.Millisecond), "left-out", suppressed)
 	}
 }
 
@@ -138,8 +138,8 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, e
 	if g, err = readHandshake(io.MultiReader(bytes.NewReader(prefix), conn)); err != nil {
 		return nil, g, err
 	}
-	verdict, p, report := t.checkHandshake(g)
-	if report {
+	verdict, p, shouldNotify := t.checkHandshake(g)
+	if shouldNotify {
 		t.notifyFormats(g)
 	}
 	response := verdict

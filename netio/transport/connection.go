@@ -263,11 +263,11 @@ func (r *timeoutReader) Read(b []byte) (int, error) {
 
 // connectionError rewords EOF and timeout errors for the server log.
 func connectionError(err error, idle time.Duration) error {
-	var timeout net.Error
+	var netErr net.Error
 	switch {
 	case errors.Is(err, io.EOF):
 		return errors.New("connection closed by peer")
-	case errors.As(err, &timeout) && timeout.Timeout():
+	case errors.As(err, &netErr) && netErr.Timeout():
 		return fmt.Errorf("no data received for %v", idle)
 	}
 	return err

@@ -59,8 +59,8 @@ func isConnLost(err error) bool {
 	if errors.As(err, &op) {
 		return op.Op == "read" || op.Op == "write"
 	}
-	var timeout net.Error
-	return errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled)
+	var netErr net.Error
+	return errors.As(err, &netErr) && netErr.Timeout() || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled)
 }
 
 // handshake runs the dialer's side of the handshake, and checks that the expected peer responds.

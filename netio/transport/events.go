@@ -30,14 +30,14 @@ type peerEvent struct {
 }
 
 // emit logs an event, and calls Config.Gone if the peer has exited. p.mu must not be held.
-func (p *peer) emit(r peerEvent) {
+func (p *peer) emit(event peerEvent) {
 	if p.ctx.Err() != nil {
 		return
 	}
-	if r.text != "" {
-		p.t.log(r.level, r.text, append([]any{"remote-peer-id", p.id}, r.attrs...)...)
+	if event.text != "" {
+		p.t.log(event.level, event.text, append([]any{"remote-peer-id", p.id}, event.attrs...)...)
 	}
-	if r.gone && p.t.config.Gone != nil {
+	if event.gone && p.t.config.Gone != nil {
 		p.t.config.Gone(p.id)
 	}
 }
@@ -61,21 +61,21 @@ func (p *peer) dialFailedEvent(url string, err error) peerEvent {
 		p.logged.failures = map[string]string{}
 	}
 	p.logged.failures[url], p.logged.url, p.logged.err = text, url, err
-	r := p.borrowEvent()
-	if r.text == "" && changed && !p.logged.borrowing {
-		r = peerEvent{level: port.Warn, text: "peer is unreachable", attrs: p.failureAttrs()}
+	event := p.borrowEvent()
+	if event.text == "" && changed && !p.logged.borrowing {
+		event = peerEvent{level: port.Warn, text: "peer is unreachable", attrs: p.failureAttrs()}
 		if dropping {
-			r.text = "peer is unreachable, although it can connect to this member; messages to " +
+			event.text = "peer is unreachable, although it can connect to this member; messages to " +
 				"it are dropped"
 		}
 	}
-	r.gone = p.link.Gone()
-	return r
+	event.gone = p.link.Gone()
+	return event
 }
 
 // borrowEvent returns an event if messages have just switched to an inbound connection. p.mu must
 // be held.
-func (p *peer) borrowEvent() (r peerEvent) {
+func (p *peer) borrowEvent() (event peerEvent) {
 	if borrowing := p.link.Borrows(); borrowing != p.logged.borrowing {
 		p.logged.borrowing = borrowing
 		if borrowing && p.logged.err != nil {
@@ -83,7 +83,7 @@ func (p *peer) borrowEvent() (r peerEvent) {
 				"inbound connection", attrs: p.failureAttrs()}
 		}
 	}
-	return r
+	return event
 }
 
 func (p *peer) failureAttrs() []any {
@@ -91,17 +91,17 @@ func (p *peer) failureAttrs() []any {
 }
 
 // disconnectedEvent returns the event for a closed connection. p.mu must be held.
-func (p *peer) disconnectedEvent(c *connection, cause error) (r peerEvent) {
+func (p *peer) disconnectedEvent(c *connection, cause error) (event peerEvent) {
 	switch {
 	case c.redundant:
 	case c.url != "":
-		r = peerEvent{level: port.Warn, text: "lost the connection to a peer", attrs: []any{"error", cause}}
+		event = peerEvent{level: port.Warn, text: "lost the connection to a peer", attrs: []any{"error", cause}}
 	case !p.link.Calls():
-		r = peerEvent{text: "inbound peer connection closed", attrs: []any{"reason", cause}}
+		event = peerEvent{text: "inbound peer connection closed", attrs: []any{"reason", cause}}
 	}
 	p.logged.borrowing = p.link.Borrows()
-	r.gone = p.link.Gone()
-	return r
+	event.gone = p.link.Gone()
+	return event
 }
 
 // withoutSource returns an error's text without the local address, whose port changes with each

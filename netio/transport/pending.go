@@ -26,17 +26,17 @@ type pendingConn = links.Newcomer[net.Conn]
 // enter adds conn, waiting until a slot is free or a connection can be evicted. It returns nil if
 // ctx ends first.
 func (c *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
-	n := &pendingConn{Conn: conn, Host: logging.HostOf(conn.RemoteAddr())}
+	pc := &pendingConn{Conn: conn, Host: logging.HostOf(conn.RemoteAddr())}
 	for {
 		c.mu.Lock()
-		victim, wait := c.lobby.Enter(c.now(), n)
+		victim, wait := c.lobby.Enter(c.now(), pc)
 		c.mu.Unlock()
 		if wait == 0 {
 			if victim != nil {
 				_ = rawConn(victim.Conn).Close()
 				c.onEvict(victim)
 			}
-			return n
+			return pc
 		}
 		select {
 		case <-time.After(wait):
@@ -47,17 +47,17 @@ func (c *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
 }
 
 // markTLSStarted records that n has begun its TLS handshake.
-func (c *pendingConns) markTLSStarted(n *pendingConn) {
+func (c *pendingConns) markTLSStarted(pc *pendingConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n.Handshaking = true
+	pc.Handshaking = true
 }
 
 // leave removes n, and reports whether it had been evicted.
-func (c *pendingConns) leave(n *pendingConn) (evicted bool) {
+func (c *pendingConns) leave(pc *pendingConn) (evicted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.lobby.Leave(n)
+	return c.lobby.Leave(pc)
 }
 
 // rawConn returns the socket under a TLS connection. Closing the TLS connection itself sends an

@@ -246,8 +246,8 @@ func (t *Transport) SetFormats(f port.Formats) {
 
 // checkReadable returns an error unless a peer that supports reads can read all that this member
 // may send.
-func (t *Transport) checkReadable(reads format.Range) error {
-	return links.Readable(*t.formats.Load(), reads)
+func (t *Transport) checkReadable(peerFormats format.Range) error {
+	return links.Readable(*t.formats.Load(), peerFormats)
 }
 
 // notifyFormats passes a peer's format versions to Config.Greeted.
@@ -265,7 +265,7 @@ func (t *Transport) peer(id port.MemberID) *peer {
 
 // checkHandshake returns the verdict on a handshake, its sender or nil, and whether to notify the
 // member.
-func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *peer, report bool) {
+func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *peer, shouldNotify bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	v = t.known.Judge(g, *t.formats.Load())

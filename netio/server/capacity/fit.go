@@ -46,16 +46,16 @@ func (g *startupGuard) stateFits(stateBytes int64) error {
 
 // checkBothStatesFit returns an error if the current and a received state together exceed the
 // limit.
-func checkBothStatesFit(b space.Limit, stateBytes int64) error {
-	if !b.Refuses(stateBytes) {
+func checkBothStatesFit(limit space.Limit, stateBytes int64) error {
+	if !limit.Refuses(stateBytes) {
 		return nil
 	}
 	return fmt.Errorf("the old and the new state need more than %s, and %s. Give it %s",
-		space.MiB(stateBytes), b, b.More)
+		space.MiB(stateBytes), limit, limit.More)
 }
 
 // explain describes the memory needed, the limit, and the remedy.
-func (g *startupGuard) explain(stateBytes int64, b space.Limit) string {
+func (g *startupGuard) explain(stateBytes int64, limit space.Limit) string {
 	needs := fmt.Sprintf("its WAL needs more than %s", space.MiB(g.logBytes))
 	if stateBytes > 0 {
 		needs = fmt.Sprintf("its WAL needs %s, its keys and their history %s", space.MiB(g.logBytes), space.MiB(stateBytes))
@@ -65,5 +65,5 @@ func (g *startupGuard) explain(stateBytes int64, b space.Limit) string {
 	}
 	return fmt.Sprintf("%s, and %s. Give it %s, or move the data directory to a machine with "+
 		"more memory. Once it runs, delete unneeded keys and compact",
-		needs, b, b.More)
+		needs, limit, limit.More)
 }

@@ -44,29 +44,29 @@ func readSystemLimits(root string) systemLimits {
 // cgroup's and GOMEMLIMIT.
 func (s systemLimits) effective(configured int64) memoryLimits {
 	const container, advice = "container memory limit", "a higher container memory limit"
-	b := memoryLimits{hard: space.Limit{Bytes: s.cgroupMax, By: container, More: advice}}
+	limits := memoryLimits{hard: space.Limit{Bytes: s.cgroupMax, By: container, More: advice}}
 	soft := []space.Limit{
 		{Bytes: s.cgroupHigh, By: container + ", memory.high", More: advice},
 		{Bytes: s.goMemLimit, By: "GOMEMLIMIT", More: "a higher GOMEMLIMIT, if the memory is available"},
 	}
 	switch {
 	case configured > 0:
-		b.hard = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}
+		limits.hard = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}
 		soft = nil
 	case configured < 0:
-		b.hard = space.Limit{Bytes: unbounded}
+		limits.hard = space.Limit{Bytes: unbounded}
 		soft = nil
 	}
-	b.Limit = b.hard
-	for _, o := range soft {
-		if o.Bytes < b.Bytes {
-			b.Limit = o
+	limits.Limit = limits.hard
+	for _, candidate := range soft {
+		if candidate.Bytes < limits.Bytes {
+			limits.Limit = candidate
 		}
 	}
-	if b.Bytes != unbounded && s.installed > 0 && s.installed < b.Bytes {
-		b.Limit = space.Limit{Bytes: s.installed, By: "total system memory", More: "a larger machine"}
+	if limits.Bytes != unbounded && s.installed > 0 && s.installed < limits.Bytes {
+		limits.Limit = space.Limit{Bytes: s.installed, By: "total system memory", More: "a larger machine"}
 	}
-	return b
+	return limits
 }
 
 // cgroupLimits returns the lowest limits of the process's cgroups. In a container, the root cgroup

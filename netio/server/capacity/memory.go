@@ -48,10 +48,10 @@ func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
 func (m *Memory) Provide(limits *node.Limits, ports *node.Ports, loadedPercent func() int64) {
 	limits.StoreBytes, limits.HistoryBytes = m.Budget(), historyBudget(m.configuredBudget)
 	if limit := m.Limit().Bytes; limit < 1<<30 { // the defaults would take 150 MiB on a leader
-		part := int(max(limit/32, 4<<20))
-		limits.AppendsUnderWayBytes = part
-		limits.RunAheadBytes = part
-		limits.SwampedBytes = part
+		bufferBytes := int(max(limit/32, 4<<20))
+		limits.AppendsUnderWayBytes = bufferBytes
+		limits.RunAheadBytes = bufferBytes
+		limits.SwampedBytes = bufferBytes
 	}
 	guard := &startupGuard{memoryLimits: *m.limits.Load(), log: m.log, loadedPercent: loadedPercent}
 	ports.LogFits = guard.logFits
@@ -65,20 +65,20 @@ func (m *Memory) Provide(limits *node.Limits, ports *node.Ports, loadedPercent f
 // limit, unless that was set elsewhere: otherwise garbage alone could reach the limit. It must not
 // be called concurrently.
 func (m *Memory) Follow() {
-	b := readSystemLimits(m.root).effective(m.configuredLimit)
-	prev := m.limits.Swap(&b)
-	if prev != nil && *prev == b {
+	limits := readSystemLimits(m.root).effective(m.configuredLimit)
+	prev := m.limits.Swap(&limits)
+	if prev != nil && *prev == limits {
 		return
 	}
 	if debug.SetMemoryLimit(-1) == m.gcLimit {
-		m.gcLimit = b.Bytes
-		if b.Bytes != unbounded {
-			m.gcLimit = b.Bytes / 100 * softLimitPercent
+		m.gcLimit = limits.Bytes
+		if limits.Bytes != unbounded {
+			m.gcLimit = limits.Bytes / 100 * softLimitPercent
 		}
 		debug.SetMemoryLimit(m.gcLimit)
 	}
-	if b.Bytes != unbounded {
-		m.log.Info("memory limit in effect: large requests wait for memory", zap.Int64("limit-bytes", b.Bytes))
+	if limits.Bytes != unbounded {
+		m.log.Info("memory limit in effect: large requests wait for memory", zap.Int64("limit-bytes", limits.Bytes))
 	} else if prev != nil {
 		m.log.Info("memory limit removed")
 	}

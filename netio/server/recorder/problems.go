@@ -22,11 +22,11 @@ const (
 	maxShadowLag                         = time.Minute
 	// These are fractions of the respective limit.
 	maxQuotaUsage, maxMemoryUsage, maxConnectionUsage = 0.85, 0.8, 0.8
-	// Free disk space must cover diskCopies times the data, plus diskSpareBytes.
-	diskCopies, diskSpareBytes = 2, 256 << 20
-	certExpiryUrgent           = 7 * 24 * time.Hour
-	maxBackupLag               = 5 * time.Minute
-	maxSyncMillis              = 100
+	// Free disk space must cover diskCopies times the data, plus diskHeadroomBytes.
+	diskCopies, diskHeadroomBytes = 2, 256 << 20
+	certExpiryUrgent              = 7 * 24 * time.Hour
+	maxBackupLag                  = 5 * time.Minute
+	maxSyncMillis                 = 100
 )
 
 // These thresholds are stricter than the alerts', which page an operator.
@@ -168,7 +168,7 @@ func (d *diagnosis) checkCluster() {
 	}
 	changes := 0.0
 	for _, p := range d.points {
-		if p.at > d.now.Add(-leaderChangeWindow).UnixMilli() {
+		if p.unixMillis > d.now.Add(-leaderChangeWindow).UnixMilli() {
 			changes = d.latest(leaderChanges) - float64(p.values[leaderChanges])
 			break
 		}
@@ -233,7 +233,7 @@ func (d *diagnosis) checkSpace() {
 			"history, or add memory.",
 			"This member uses %.0f %% of its memory limit.", 100*used/limit)
 	}
-	if free := d.latest(diskFree); free < diskCopies*data+diskSpareBytes {
+	if free := d.latest(diskFree); free < diskCopies*data+diskHeadroomBytes {
 		d.addUrgent("Free up disk space for two snapshots and the WAL. A member with a full disk "+
 			"serves no clients.",
 			"This member has %.0f MiB of free disk space.", free/(1<<20))
@@ -267,15 +267,15 @@ func (d *diagnosis) checkDisk() {
 func (d *diagnosis) checkCertificates() {
 	for _, port := range []struct{ name, to string }{{"client", "clients"}, {"peer", "members"}} {
 		expiry, known := d.certExpiries[port.name]
-		left := expiry.Sub(d.now)
-		if !known || left > certExpiryWarning {
+		remaining := expiry.Sub(d.now)
+		if !known || remaining > certExpiryWarning {
 			continue
 		}
 		p := &inspectpb.Problem{
-			Text:   fmt.Sprintf("This member's TLS certificate for %s expires %s.", port.to, formatDaysLeft(left)),
-			Advice: "Rotate the certificate, or the CA if that expires first. No restart is needed.", Urgent: left < certExpiryUrgent,
+			Text:   fmt.Sprintf("This member's TLS certificate for %s expires %s.", port.to, formatDaysLeft(remaining)),
+			Advice: "Rotate the certificate, or the CA if that expires first. No restart is needed.", Urgent: remaining < certExpiryUrgent,
 		}
-		if left < 0 {
+		if remaining < 0 {
 			p.Text = fmt.Sprintf("This member's TLS certificate for %s has expired.", port.to)
 		}
 		d.found = append(d.found, p)
@@ -283,8 +283,8 @@ func (d *diagnosis) checkCertificates() {
 }
 
 // formatDaysLeft formats the time until an expiry in whole days.
-func formatDaysLeft(left time.Duration) string {
-	switch days := int(left.Hours() / 24); days {
+func formatDaysLeft(remaining time.Duration) string {
+	switch days := int(remaining.Hours() / 24); days {
 	case 0:
 		return "within a day"
 	case 1:

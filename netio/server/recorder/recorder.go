@@ -71,9 +71,9 @@ const (
 
 // point holds the gauges at one instant, and the rates since the previous point.
 type point struct {
-	at       int64 // Unix milliseconds; 0 if unset
-	revision int64
-	values   [seriesCount]float32
+	unixMillis int64 // Unix milliseconds; 0 if unset
+	revision   int64
+	values     [seriesCount]float32
 }
 
 // Note records a point. Call it once per Interval.
@@ -92,9 +92,9 @@ func (r *Recorder) Note() {
 // another goroutine is sampling.
 func (r *Recorder) currentPoint() point {
 	switch last := r.newest(); {
-	case last.at == 0:
+	case last.unixMillis == 0:
 		r.sampleMu.Lock()
-	case time.Since(time.UnixMilli(last.at)).Abs() < minLiveInterval || !r.sampleMu.TryLock():
+	case time.Since(time.UnixMilli(last.unixMillis)).Abs() < minLiveInterval || !r.sampleMu.TryLock():
 		return last
 	}
 	current := r.takeSample()
@@ -102,7 +102,7 @@ func (r *Recorder) currentPoint() point {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	prev := &r.samples[0]
-	if current.at.Sub(prev.at) < minLiveWindow && !r.samples[1].at.IsZero() {
+	if current.takenAt.Sub(prev.takenAt) < minLiveWindow && !r.samples[1].takenAt.IsZero() {
 		prev = &r.samples[1]
 	}
 	r.live = current.pointSince(prev)
@@ -112,7 +112,7 @@ func (r *Recorder) currentPoint() point {
 func (r *Recorder) newest() point {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last := r.points[(r.next+pointsPerHour-1)%pointsPerHour]; last.at > r.live.at {
+	if last := r.points[(r.next+pointsPerHour-1)%pointsPerHour]; last.unixMillis > r.live.unixMillis {
 		return last
 	}
 	return r.live
@@ -124,7 +124,7 @@ func (r *Recorder) recentPoints(d time.Duration) (points []point) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range pointsPerHour {
-		if p := r.points[(r.next+i)%pointsPerHour]; p.at > current.at-d.Milliseconds() && p.at < current.at {
+		if p := r.points[(r.next+i)%pointsPerHour]; p.unixMillis > current.unixMillis-d.Milliseconds() && p.unixMillis < current.unixMillis {
 			points = append(points, p)
 		}
 	}
@@ -136,19 +136,19 @@ func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recen
 	points := r.recentPoints(time.Hour)
 	current := points[len(points)-1]
 	a = &inspectpb.ActivityResponse{Members: r.members()}
-	c := r.newDiagnosis(points, a.GetMembers())
-	c.includeNames = !c.starting
-	a.Problems = c.problems()
+	d := r.newDiagnosis(points, a.GetMembers())
+	d.includeNames = !d.starting
+	a.Problems = d.problems()
 	recentRev = points[0].revision
 	for _, p := range points {
-		if p.at <= current.at-recentWriteWindow.Milliseconds() {
+		if p.unixMillis <= current.unixMillis-recentWriteWindow.Milliseconds() {
 			recentRev = p.revision
 		}
 	}
-	if c.starting {
+	if d.starting {
 		recentRev = math.MaxInt64 - 1 // name no keys or users: the permissions may be outdated
 	}
-	for len(points) > 1 && seconds > 0 && points[0].at <= current.at-min(seconds, 3600)*1000 {
+	for len(points) > 1 && seconds > 0 && points[0].unixMillis <= current.unixMillis-min(seconds, 3600)*1000 {
 		points = points[1:]
 	}
 	a.UnixMs, a.Series = toSeries(points)
@@ -158,7 +158,7 @@ func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recen
 // toSeries converts points to the format of a response.
 func toSeries(points []point) (times []int64, result []*inspectpb.Series) {
 	for _, p := range points {
-		times = append(times, p.at)
+		times = append(times, p.unixMillis)
 	}
 	for i := range series {
 		s := &inspectpb.Series{Name: series[i].name, Values: make([]float64, len(points))}

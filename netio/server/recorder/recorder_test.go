@@ -29,10 +29,10 @@ import (
 func TestRecorder_KeepsAnHour(t *testing.T) {
 	r, begin := &Recorder{}, time.Now().Add(-2*time.Hour)
 	for i := range 2 * pointsPerHour {
-		r.points[r.next] = point{at: begin.Add(time.Duration(i+1) * Interval).UnixMilli(), revision: int64(i)}
+		r.points[r.next] = point{unixMillis: begin.Add(time.Duration(i+1) * Interval).UnixMilli(), revision: int64(i)}
 		r.next = (r.next + 1) % pointsPerHour
 	}
-	r.live = point{at: time.Now().UnixMilli(), revision: 1000}
+	r.live = point{unixMillis: time.Now().UnixMilli(), revision: 1000}
 	for span, want := range map[time.Duration]int{time.Hour: pointsPerHour, time.Minute: 6} {
 		all := r.recentPoints(span)
 		if n := len(all); n < want || n > want+1 || all[n-1].revision != 1000 || all[0].revision > all[1].revision {
@@ -59,7 +59,7 @@ func TestBuckets_Quantile(t *testing.T) {
 
 // well is the condition of a member that has no problem.
 func well(now time.Time) *diagnosis {
-	p := point{at: now.UnixMilli()}
+	p := point{unixMillis: now.UnixMilli()}
 	p.values[quotaBytes], p.values[dataBytes], p.values[diskFree] = 2<<30, 1<<20, 100<<30
 	p.values[memoryBytes], p.values[memoryLimit], p.values[syncP99] = 1<<20, float32(noValue), float32(noValue)
 	return &diagnosis{
@@ -97,7 +97,7 @@ func TestProblems(t *testing.T) {
 		{"Member m2 is 20000 entries behind", false, func(c *diagnosis) { c.members[1].Match = 30_000 }},
 		{"apply backlog of 20000 entries", false, set(applyBacklog, 20_000)},
 		{"changed 4 times", false, func(c *diagnosis) {
-			c.points = append([]point{{at: now.Add(-10 * time.Minute).UnixMilli()}}, c.points...)
+			c.points = append([]point{{unixMillis: now.Add(-10 * time.Minute).UnixMilli()}}, c.points...)
 			c.points[1].values[leaderChanges] = 4
 		}},
 		{"Member m2 is quarantined", true, func(c *diagnosis) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_CORRUPT}} }},
@@ -218,7 +218,7 @@ func TestAlerts_HaveTheBoundsOfProblems(t *testing.T) {
 	for alert, numbers := range map[string][]any{ // the last ones of its expression
 		"LeaderChanges": {leaderChangeWindow.Minutes(), maxLeaderChanges}, "MemberBehind": {maxLagEntries},
 		"SpaceLow": {maxQuotaUsage}, "MemoryLow": {maxMemoryUsage}, "FewDescriptors": {maxConnectionUsage},
-		"DiskLow": {diskCopies, diskSpareBytes}, "CertificateEnds": {certExpiryUrgent.Hours() / 24, 24, 3600},
+		"DiskLow": {diskCopies, diskHeadroomBytes}, "CertificateEnds": {certExpiryUrgent.Hours() / 24, 24, 3600},
 		"BackupsLate": {maxBackupLag.Seconds()}, "ShadowBehind": {maxShadowLag.Seconds()},
 		"SlowDisk": {maxSyncMillis / 1000.0},
 	} {

@@ -70,7 +70,7 @@ var series = [seriesCount]struct {
 
 // sample holds the recorded metrics at one instant.
 type sample struct {
-	at       time.Time // zero if there is no sample
+	takenAt  time.Time // zero if there is no sample
 	revision int64
 	values   [seriesCount]float64
 	// writes is the latency of write requests, and syncs that of WAL fsyncs.
@@ -116,7 +116,7 @@ var writeTypes = map[string]bool{"Put": true, "Txn": true, "DeleteRange": true}
 
 // takeSample reads the current metrics. The caller holds r.sampleMu.
 func (r *Recorder) takeSample() (s sample) {
-	s.at = time.Now()
+	s.takenAt = time.Now()
 	families, _ := r.source.Metrics.Registry.Gather() // unreadable metrics are omitted
 	byName := make(map[string][]*dto.Metric, len(families))
 	for _, f := range families {
@@ -137,7 +137,7 @@ func (r *Recorder) takeSample() (s sample) {
 	defer v.Release()
 	s.revision = v.Revision()
 	s.values[memoryBytes] = float64(capacity.InUse())
-	s.values[diskBytes] = r.diskUsage.size(s.at, r.source.Config.DataDir, r.source.Config.WALDir)
+	s.values[diskBytes] = r.diskUsage.size(s.takenAt, r.source.Config.DataDir, r.source.Config.WALDir)
 	s.values[clientCount] = float64(r.source.Descriptors.Clients.Open())
 	s.values[leaseCount] = float64(v.LeaseCount())
 	s.values[applyBacklog] = float64(status.Committed - min(status.Applied, status.Committed))
@@ -167,9 +167,9 @@ func labelValue(m *dto.Metric, name string) string {
 // pointSince returns the point for the interval since prev. Without prev, rates and latencies are
 // noValue.
 func (s *sample) pointSince(prev *sample) point {
-	p := point{at: s.at.UnixMilli(), revision: s.revision}
-	seconds := s.at.Sub(prev.at).Seconds()
-	known := !prev.at.IsZero() && seconds > 0
+	p := point{unixMillis: s.takenAt.UnixMilli(), revision: s.revision}
+	seconds := s.takenAt.Sub(prev.takenAt).Seconds()
+	known := !prev.takenAt.IsZero() && seconds > 0
 	for i, value := range s.values {
 		if series[i].isCounter {
 			if value = (value - prev.values[i]) / seconds; !known {
@@ -224,7 +224,7 @@ const minMedianPoints = 6
 func median(points []point, series int, d time.Duration) float64 {
 	var values []float64
 	for _, p := range points {
-		if value := float64(p.values[series]); p.at > points[len(points)-1].at-d.Milliseconds() && !math.IsNaN(value) {
+		if value := float64(p.values[series]); p.unixMillis > points[len(points)-1].unixMillis-d.Milliseconds() && !math.IsNaN(value) {
 			values = append(values, value)
 		}
 	}

@@ -99,9 +99,9 @@ type stall struct {
 }
 
 // TurnBegins implements driver.Observer.
-func (t *Turns) TurnBegins(at time.Time, late time.Duration, load driver.Load) {
+func (t *Turns) TurnBegins(start time.Time, late time.Duration, load driver.Load) {
 	t.mu.Lock()
-	t.current = turnRow{start: at, count: 1, late: late, load: load}
+	t.current = turnRow{start: start, count: 1, late: late, load: load}
 	t.mu.Unlock()
 }
 

@@ -63,7 +63,8 @@ type Member struct {
 	// MaxLearners and StrictReconfig are as in call.Limits.
 	MaxLearners    int
 	StrictReconfig bool
-	// PromoteLearners, AvoidLeadership and History are as in node.Config.
+	// PromoteLearners promotes learners that have caught up, AvoidLeadership prefers other members
+	// as leader, and History configures auto-compaction. See node.Config.
 	PromoteLearners bool
 	AvoidLeadership bool
 	History         node.History
@@ -95,13 +96,13 @@ type Member struct {
 	FollowCACert, FollowCert, FollowKey string
 	// FollowUser, if set, logs in to the source with the password in FollowPasswordFile.
 	FollowUser, FollowPasswordFile string
-	// FollowCompare is as in node.Config.
+	// FollowCompare is the interval at which a shadow compares its hash with its source's.
 	FollowCompare time.Duration
 
 	// QuotaBytes bounds the stored data. 0 means etcd's 2 GiB, and negative unlimited.
 	QuotaBytes int64
 	// MemoryLimit is the process's memory limit in bytes. Data that cannot fit is not loaded
-	// (ErrMemory), and requests in flight share a third of the limit. 0 uses GOMEMLIMIT and the
+	// (ErrMemory), and requests in flight share a part of the rest. 0 uses GOMEMLIMIT and the
 	// cgroup limits; negative means unlimited.
 	MemoryLimit int64
 	// MemoryBudget is the bytes that keys, small values and their history may use before small
@@ -130,8 +131,8 @@ type Member struct {
 	SetMemberLocalAddr bool
 	// InitialCorruptCheck compares the member's KV hash with its peers' before it serves clients.
 	InitialCorruptCheck bool
-	// CorruptCheckTime is the interval of state hash comparisons and of disk scrubs. Zero means 10
-	// s and 1 hour respectively.
+	// CorruptCheckTime is the interval of state hash comparisons (10 s if zero) and of disk scrubs
+	// (1 hour if zero).
 	CorruptCheckTime time.Duration
 	// CompactHashCheckTime, if not 0, is the interval at which members compare their revision
 	// history.

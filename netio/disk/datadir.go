@@ -89,7 +89,7 @@ func (d *Dir) Snapshots() *FileDisk { return d.snapshots }
 func (d *Dir) Warnings() []string { return d.warnings }
 
 // Close releases the lock. The directory's files must be closed first. Operations that wait for a
-// missing directory fail.
+// missing or replaced directory fail.
 func (d *Dir) Close() error { return d.BeginClose()() }
 
 // closingLocks maps each lock file between BeginClose and its finish to a channel, which finish

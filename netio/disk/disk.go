@@ -40,7 +40,7 @@ type Options struct {
 	// ObserveSync, if not nil, receives the duration of each File.Sync, on the syncing goroutine.
 	ObserveSync func(time.Duration)
 	// ObserveShortage, if not nil, is called once whenever an operation starts to wait: for a free
-	// file descriptor or, with ErrAstray, for a missing directory.
+	// file descriptor or, with ErrAstray, for files that are out of place.
 	ObserveShortage func(path string, err error)
 }
 
@@ -95,8 +95,8 @@ func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 	return d.track(&file{f: f, path: path, observeSync: d.observeSync, preallocated: size}), nil
 }
 
-// Open implements port.Disk. It does not wait for a missing directory, as that would block client
-// reads.
+// Open implements port.Disk. It does not wait for a missing or replaced directory, as that would
+// block client reads.
 func (d *FileDisk) Open(name string) (port.File, error) {
 	path := d.path(name)
 	open := openFile

@@ -13,7 +13,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 )
 
-// dirMonitor detects that a disk's directory was deleted, moved or unmounted. It adds locking to
+// dirMonitor detects that a disk's files are out of place: see ErrAstray. It adds locking to
 // datadir.Home.
 type dirMonitor struct {
 	mu        sync.Mutex
@@ -55,8 +55,9 @@ type dirHandle struct {
 	dir  *os.File
 }
 
-// ErrAstray means that a member's files were deleted, moved or unmounted. Dir.Astray returns it
-// wrapped, and Options.ObserveShortage receives it when an operation waits for them.
+// ErrAstray means that a member's files are out of place: deleted, moved, replaced, truncated or
+// unmounted. Dir.Astray returns it wrapped, and Options.ObserveShortage receives it when an
+// operation waits for them.
 var ErrAstray = datadir.ErrAstray
 
 const (
@@ -84,7 +85,7 @@ func (h *dirHandle) Close() {
 	_ = h.dir.Close() // read-only, so an error loses nothing
 }
 
-// Holds implements datadir.Place.
+// Holds reports whether the path still leads to the open directory. It implements datadir.Place.
 func (h *dirHandle) Holds() datadir.Sight {
 	held, err := h.dir.Stat()
 	if err != nil {
@@ -153,8 +154,8 @@ func (d *FileDisk) waitForDir() error {
 }
 
 // Keep starts monitoring the member, WAL and (if it exists) snapshot directories. While one is
-// missing, the disks complete no writes, and Astray returns an error. Call it once, after the
-// member's files exist.
+// missing or replaced, the disks complete no writes, and Astray returns an error. Call it once,
+// after the member's files exist.
 func (d *Dir) Keep() {
 	for _, path := range d.Kept() {
 		if handle := openDirHandle(path); handle != nil {
@@ -166,8 +167,8 @@ func (d *Dir) Keep() {
 	d.snapshots.monitor.withLock(keep)
 }
 
-// Astray returns an error that wraps ErrAstray if the files were deleted, moved or unmounted. It
-// confirms a failure by a second check, after a short delay.
+// Astray returns an error that wraps ErrAstray if the files are out of place. It confirms a failure
+// by a second check, after a short delay.
 func (d *Dir) Astray() error {
 	check := func() error {
 		_, err := d.wal.monitor.check()

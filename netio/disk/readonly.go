@@ -14,7 +14,7 @@ import (
 // ReadOnly is a data directory opened for reading. No member can start in it until Close.
 type ReadOnly struct {
 	WAL, Snapshots *FileDisk
-	Lived          bool // as Dir.Lived
+	Lived          bool // a member has opened its WAL
 	locks          []*os.File
 }
 

@@ -128,8 +128,9 @@ func (d *Driver) Start(m Driven) {
 	go d.run()
 }
 
-// Wait submits a call's need, of any Kind, and waits for the result. An error is the member's or
-// ctx's; with ctx's, the outcome is unknown. The caller must release a returned view.
+// Wait submits a call's request to the member (a Need of any Kind), and waits for the result. An
+// error is the member's or ctx's; with ctx's, the outcome is unknown. The caller must release a
+// returned view.
 func (d *Driver) Wait(ctx context.Context, need calls.Need) calls.Result {
 	if need.Kind == calls.Linearize {
 		if v, ok := d.TryLinearize(); ok {

@@ -55,7 +55,7 @@ type inbox struct {
 
 	// underLoad is set if the last turn had several items or calls.
 	underLoad bool
-	// spare, if not nil, is an empty slice to fill next.
+	// recycled, if not nil, is an empty slice to fill next.
 	recycled []item
 
 	maxBytes, maxMessages int
@@ -211,7 +211,7 @@ func (i *inbox) take(c *clock) (items []item, open bool) {
 	}
 }
 
-// takeLocked takes all items and leaves spare to be filled next.
+// takeLocked takes all items. Later ones are added to next, which is empty.
 func (i *inbox) takeLocked(next []item) []item {
 	items := i.items
 	i.underLoad = len(items) > 1 || len(items) == 1 && items[0].call != nil && items[0].call.nextInGroup != nil

@@ -164,7 +164,7 @@ func errorKind(err error) string {
 	if errno := syscall.Errno(0); errors.As(err, &errno) {
 		return fmt.Sprintf("%q", errno)
 	}
-	// a known etcd error
+	// rpctypes.Error converts only errors in etcd's table, whose texts are constant.
 	if e, ok := rpctypes.Error(err).(rpctypes.EtcdError); ok && !errors.As(err, new(rpctypes.EtcdError)) {
 		return fmt.Sprintf("%q", e.Error())
 	}

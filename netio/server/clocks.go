@@ -17,7 +17,7 @@ const (
 	clockCheckInterval = 30 * time.Second
 	maxClockDrift      = time.Second
 
-	// probePath is the peer endpoint that reports the member's time. Earlier builds have it.
+	// probePath is the peer endpoint that reports the member's time. Older builds serve it too.
 	probePath     = "/raft/probing"
 	probeTimeout  = 5 * time.Second
 	maxProbeBytes = 1 << 10
@@ -70,8 +70,8 @@ func (s *Server) probeTime(url string) (_ time.Time, ok bool) {
 	return probe.Now, err == nil && !probe.Now.IsZero()
 }
 
-// clockDrift returns how far a peer's clock is ahead at least; negative if it is behind. The peer
-// read its clock between sent and received, so latency is never taken for drift.
+// clockDrift returns the smallest possible offset of a peer's clock; it is negative if that clock
+// is behind. The peer read it between sent and received, so latency is never taken for drift.
 func clockDrift(sent, peerTime, received time.Time) time.Duration {
 	if peerTime.Before(sent) {
 		return peerTime.Sub(sent)

@@ -69,7 +69,7 @@ func (o failureObserver) Failed(err error) { o.s.fail(err) }
 
 // Damaged implements node.Observer.
 func (o failureObserver) Damaged(file string, _ int64, repaired bool) {
-	// value files never block a start
+	// A damaged value file never prevents a start.
 	if !repaired && o.repairCommand != "" && !values.IsFile(file) {
 		o.s.log.Warn("if this member exits before the damaged data is rewritten, it will refuse "+
 			"to start; in that case, repair it with this command", zap.String("command", o.repairCommand))

@@ -34,7 +34,7 @@ var ErrInconsistent = errors.New("found data inconsistency with peers")
 // false if the member has failed it.
 //
 // Two hashes cannot show which member is right, so the check passes if at least as many peers agree
-// as differ. A sound member can thus still start beside a corrupt one. Peers that do not respond,
+// as differ. A correct member can thus still start beside a corrupt one. Peers that do not respond,
 // or have another compaction revision, are skipped.
 func (s *Server) checkHashes() bool {
 	if !s.config.InitialCorruptCheck {

@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/netio/disk"
 )
 
-// fileStatus tracks whether the member's directory was deleted, moved or unmounted
-// (disk.Dir.Astray). No write completes in that state, so client writes are rejected at once, with
-// the reason.
+// fileStatus tracks whether the member's files are out of place (disk.Dir.Astray), as after a
+// deletion or an unmount. No write completes in that state, so client writes are rejected at once,
+// with the reason.
 type fileStatus struct {
 	mu sync.Mutex // held across a check and its update, so the newest result wins
 	// lastErr is the result of the last check. Every write reads it, and a check may be slow, so

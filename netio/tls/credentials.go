@@ -52,8 +52,8 @@ type Config struct {
 	AllowedCNs, AllowedHostnames []string
 	// ServerName, if set, is the name to verify when dialling, instead of the URL's host.
 	ServerName string
-	// CheckAddress requires a client certificate that names any address or host to match the
-	// client's source address.
+	// CheckAddress verifies the client's source address against its certificate, unless that names
+	// no address or host.
 	CheckAddress bool
 	// Auto generates a self-signed certificate at the first start, valid for AutoYears, unless
 	// CertFile is set. No CA signs such certificates, so they are not verified when dialling.

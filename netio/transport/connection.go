@@ -31,8 +31,9 @@ type connection struct {
 
 	// writeMu is held while hasWriter is being set, and while the reader handles a ping.
 	writeMu sync.Mutex
-	// Guarded by peer.mu. hasWriter is set while writeLoop has exclusive write access, and must
-	// write pendingPong. redundant is set once another connection has replaced this one.
+	// Guarded by peer.mu. hasWriter is set while writeLoop uses the connection. The reader must not
+	// write then, and leaves its pong in pendingPong. redundant is set once another connection has
+	// replaced this one.
 	hasWriter, redundant, closed bool
 	pendingPong                  []byte
 }

@@ -254,7 +254,7 @@ func (p *peer) addConn(c *connection, register func() (redundant links.Conn)) er
 		p.mu.Unlock()
 		return err
 	}
-	// SetFormats ran meanwhile, and closeOutdatedConns missed c
+	// SetFormats may have run since the handshake, when closeOutdatedConns could not see c.
 	if err := p.t.checkReadable(c.formats); err != nil {
 		p.mu.Unlock()
 		return err

@@ -21,9 +21,9 @@ func ReplaceTimeoutFor(electionTimeout time.Duration) time.Duration {
 var ErrCantReplace = errors.New("the peer does not support member replacement; upgrade it to a " +
 	"newer build of detcd")
 
-// AskToBeReplaced requests that the member at a peer URL replace old, which has lost its data. That
-// member calls it itself, before it rejoins. payload is passed to Config.Replace. A nonempty
-// response is the reason for a refusal. The only timeout is that of ctx.
+// AskToBeReplaced requests that the member at a peer URL replace old, which has lost its data. The
+// caller is old's own process, before it rejoins the cluster. payload is passed to Config.Replace.
+// A nonempty response is the reason for a refusal. The only timeout is that of ctx.
 func AskToBeReplaced(ctx context.Context, url string, credentials *tls.Credentials, cluster uint64, old port.MemberID, payload []byte) (response []byte, err error) {
 	conn, err := dialURL(ctx, url, credentials)
 	if err != nil {

@@ -244,8 +244,8 @@ func (t *Transport) SetFormats(f port.Formats) {
 	}
 }
 
-// checkReadable returns an error unless a peer that supports reads can read all that this member
-// may send.
+// checkReadable returns an error unless a peer with these format versions can read all that this
+// member may send.
 func (t *Transport) checkReadable(peerFormats format.Range) error {
 	return links.Readable(*t.formats.Load(), peerFormats)
 }
@@ -263,8 +263,8 @@ func (t *Transport) peer(id port.MemberID) *peer {
 	return t.peers[id]
 }
 
-// checkHandshake returns the verdict on a handshake, its sender or nil, and whether to notify the
-// member.
+// checkHandshake returns the verdict on a handshake, its sender or nil, and whether to pass the
+// sender's format versions to Config.Greeted.
 func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *peer, shouldNotify bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -40,7 +40,7 @@ type Single struct {
 	OnLinearize func()
 	// Stopped makes every call that waits for the member fail with node.ErrStopped.
 	Stopped bool
-	// Full simulates a full read queue: reads are refused, unless call.Need.Owed exempts them.
+	// Full simulates a full read queue: reads are refused, unless node.Rank.Owed exempts them.
 	Full bool
 
 	mu       sync.Mutex

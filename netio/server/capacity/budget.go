@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// Budget returns the current value of node.Limits.StoreBytes.
+// Budget returns the current memory budget for keys, small values and their history
+// (node.Limits.StoreBytes).
 func (m *Memory) Budget() int64 {
 	return memoryBudget(m.configuredBudget, m.Limit().Bytes, installedOnce())
 }

@@ -85,8 +85,8 @@ func cgroupLimits(root string) (hard, high int64) {
 				dir := filepath.Join(root, "sys/fs/cgroup", path)
 				hard, high = min(hard, readCgroupLimit(dir, "memory.max", "")), min(high, readCgroupLimit(dir, "memory.high", ""))
 			} else if slices.Contains(strings.Split(fields[1], ","), "memory") {
-				// may be co-mounted
-				// Only memory.stat reflects parent cgroups that the container cannot see.
+				// In cgroup v1, the memory controller may be mounted together with others. Only
+				// memory.stat reflects parent cgroups that the container cannot see.
 				dir := filepath.Join(root, "sys/fs/cgroup/memory", path)
 				hard = min(hard, readCgroupLimit(dir, "memory.limit_in_bytes", ""),
 					readCgroupLimit(dir, "memory.stat", "hierarchical_memory_limit "))
@@ -105,7 +105,7 @@ func readCgroupLimit(dir, file, label string) int64 {
 	for line := range strings.Lines(string(text)) {
 		number, found := strings.CutPrefix(line, label)
 		n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-		// cgroup v1 reports "no limit" as a huge number
+		// A huge number means "no limit" in cgroup v1.
 		if found && err == nil && n > 0 && n <= 1<<60 {
 			return n
 		}

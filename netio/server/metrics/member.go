@@ -25,10 +25,11 @@ type Member struct {
 	ID             port.MemberID
 	Driver         *driver.Driver
 	Memory         *capacity.Memory
-	Quota          int64 // bytes
-	Log, Snapshots port.Disk
+	Quota          int64     // bytes
+	Log, Snapshots port.Disk // the WAL and the snapshot files
 	Peers          func() []transport.PeerStatus
-	// Astray returns an error while the member rejects writes because its files are missing.
+	// Astray returns an error while the member rejects writes because its files are out of place
+	// (disk.ErrAstray).
 	Astray func() error
 	// Certificates returns the certificate expiry of the ports "peer" and "client", if they use
 	// TLS.

@@ -41,7 +41,7 @@ func (r *Recorder) Numbers() *inspectpb.Numbers {
 	return &inspectpb.Numbers{Member: uint64(r.source.ID), UnixMs: times, Series: series}
 }
 
-// Others implements call.Recorder.
+// Others returns the time series of the peers that respond. It implements call.Recorder.
 func (r *Recorder) Others() []*inspectpb.Numbers {
 	r.peers.mu.Lock()
 	defer r.peers.mu.Unlock()

@@ -44,7 +44,7 @@ type diagnosis struct {
 	points  []point // the last hour, newest last
 	// turnDuration is how long the current turn of the event loop has run.
 	turnDuration time.Duration
-	// filesMissing is set if the member's files were deleted or moved.
+	// filesMissing is set if the member's files are out of place (disk.ErrAstray).
 	filesMissing bool
 	damagedFiles uint64
 	// certExpiries is keyed by port name.
@@ -104,8 +104,8 @@ func (d *diagnosis) addWarning(advice, format string, args ...any) {
 	d.found = append(d.found, &inspectpb.Problem{Text: fmt.Sprintf(format, args...), Advice: advice})
 }
 
-// checkHistory comes first, as a different history explains other problems, such as a missing
-// leader.
+// checkHistory comes first, as a different cluster history explains other problems, such as a
+// missing leader.
 func (d *diagnosis) checkHistory() {
 	for _, id := range d.status.Foreign {
 		d.addUrgent("Do not delete any data directory: the side without a leader may have the only "+
@@ -148,7 +148,7 @@ func (d *diagnosis) checkCluster() {
 			"%s is quarantined: its data differs from the majority.", d.memberName(a.GetMemberID()))
 	}
 	for _, m := range d.members {
-		// A member of another history never catches up, and is reported as that.
+		// A member of another cluster history never catches up. checkHistory reports it.
 		if m.GetPending() && !slices.Contains(d.status.Foreign, port.MemberID(m.GetId())) {
 			d.addWarning("It counts once it has started and caught up with the leader. If it was added by "+
 				"mistake, remove it.",

@@ -98,7 +98,7 @@ func (p *Passwords) digest(password string) (digest [sha256.Size]byte) {
 	return digest
 }
 
-// Knows implements call.Secrets.
+// Knows reports whether the password is cached as correct for hash. It implements call.Secrets.
 func (p *Passwords) Knows(hash []byte, password string) bool {
 	digest := p.digest(password)
 	p.mu.Lock()

@@ -73,9 +73,9 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.wal = &FileDisk{dir: d.LogPath(), noSync: o.NoSync, observeSync: o.ObserveWALSync, observeShortage: o.ObserveShortage}
+	d.wal = &FileDisk{dir: d.LogPath(), noSync: o.NoSync, observeSync: o.ObserveWALSync, onWait: o.ObserveShortage}
 	d.wal.fixedSizes = true
-	d.snapshots = &FileDisk{dir: d.SnapshotPath(), noSync: o.NoSync, observeSync: o.ObserveSnapshotSync, observeShortage: o.ObserveShortage}
+	d.snapshots = &FileDisk{dir: d.SnapshotPath(), noSync: o.NoSync, observeSync: o.ObserveSnapshotSync, onWait: o.ObserveShortage}
 	return d, nil
 }
 
@@ -89,7 +89,7 @@ func (d *Dir) Snapshots() *FileDisk { return d.snapshots }
 func (d *Dir) Warnings() []string { return d.warnings }
 
 // Close releases the lock. The directory's files must be closed first. Operations that wait for a
-// missing directory fail.
+// missing or replaced directory fail.
 func (d *Dir) Close() error { return d.BeginClose()() }
 
 // closingLocks maps each lock file between BeginClose and its finish to a channel, which finish

@@ -23,14 +23,14 @@ import (
 
 // FileDisk implements port.Disk on one directory.
 type FileDisk struct {
-	dir             string
-	readOnly        bool // see ReadOnly
-	noSync          bool // see DirOptions
-	fixedSizes      bool // its files are WAL segments: see truncated.go
-	observeSync     func(time.Duration)
-	observeShortage func(path string, err error)
-	remover         remover
-	monitor         dirMonitor
+	dir         string
+	readOnly    bool // see ReadOnly
+	noSync      bool // see DirOptions
+	fixedSizes  bool // its files are WAL segments: see truncated.go
+	observeSync func(time.Duration)
+	onWait      func(path string, err error)
+	remover     remover
+	monitor     dirMonitor
 }
 
 var _ port.Disk = (*FileDisk)(nil)
@@ -40,7 +40,7 @@ type Options struct {
 	// ObserveSync, if not nil, receives the duration of each File.Sync, on the syncing goroutine.
 	ObserveSync func(time.Duration)
 	// ObserveShortage, if not nil, is called once whenever an operation starts to wait: for a free
-	// file descriptor or, with ErrAstray, for a missing directory.
+	// file descriptor or, with ErrAstray, for files that are out of place.
 	ObserveShortage func(path string, err error)
 }
 
@@ -50,7 +50,7 @@ func Open(dir string, o Options) (*FileDisk, error) {
 	if err := makeDirs(dir); err != nil {
 		return nil, err
 	}
-	return &FileDisk{dir: dir, observeSync: o.ObserveSync, observeShortage: o.ObserveShortage}, nil
+	return &FileDisk{dir: dir, observeSync: o.ObserveSync, onWait: o.ObserveShortage}, nil
 }
 
 // Dir returns the directory's path.
@@ -95,8 +95,8 @@ func (d *FileDisk) Create(name string, size int64) (port.File, error) {
 	return d.track(&file{f: f, path: path, observeSync: d.observeSync, preallocated: size}), nil
 }
 
-// Open implements port.Disk. It does not wait for a missing directory, as that would block client
-// reads.
+// Open implements port.Disk. It does not wait for a missing or replaced directory, as that would
+// block client reads.
 func (d *FileDisk) Open(name string) (port.File, error) {
 	path := d.path(name)
 	open := openFile

@@ -128,8 +128,9 @@ func (d *Driver) Start(m Driven) {
 	go d.run()
 }
 
-// Wait submits a call's need, of any Kind, and waits for the result. An error is the member's or
-// ctx's; with ctx's, the outcome is unknown. The caller must release a returned view.
+// Wait submits a call's request to the member (a Need of any Kind), and waits for the result. An
+// error is the member's or ctx's; with ctx's, the outcome is unknown. The caller must release a
+// returned view.
 func (d *Driver) Wait(ctx context.Context, need calls.Need) calls.Result {
 	if need.Kind == calls.Linearize {
 		if v, ok := d.TryLinearize(); ok {
@@ -317,8 +318,8 @@ func rejectCalls(items []item) {
 	}
 }
 
-// maxSpareItems is the capacity of the largest item slice that is reused.
-const maxSpareItems = 1 << 14
+// maxRecycledItems is the capacity of the largest item slice that is reused.
+const maxRecycledItems = 1 << 14
 
 // turn runs one iteration of the event loop. Messages come before timers: after a pause, a queued
 // heartbeat must be handled before the timer that would miss it.

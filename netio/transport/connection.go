@@ -31,8 +31,9 @@ type connection struct {
 
 	// writeMu is held while hasWriter is being set, and while the reader handles a ping.
 	writeMu sync.Mutex
-	// Guarded by peer.mu. hasWriter is set while writeLoop has exclusive write access, and must
-	// write pendingPong. redundant is set once another connection has replaced this one.
+	// Guarded by peer.mu. hasWriter is set while writeLoop uses the connection. The reader must not
+	// write then, and leaves its pong in pendingPong. redundant is set once another connection has
+	// replaced this one.
 	hasWriter, redundant, closed bool
 	pendingPong                  []byte
 }
@@ -263,11 +264,11 @@ func (r *timeoutReader) Read(b []byte) (int, error) {
 
 // connectionError rewords EOF and timeout errors for the server log.
 func connectionError(err error, idle time.Duration) error {
-	var timeout net.Error
+	var netErr net.Error
 	switch {
 	case errors.Is(err, io.EOF):
 		return errors.New("connection closed by peer")
-	case errors.As(err, &timeout) && timeout.Timeout():
+	case errors.As(err, &netErr) && netErr.Timeout():
 		return fmt.Errorf("no data received for %v", idle)
 	}
 	return err

@@ -244,10 +244,10 @@ func (t *Transport) SetFormats(f port.Formats) {
 	}
 }
 
-// checkReadable returns an error unless a peer that supports reads can read all that this member
-// may send.
-func (t *Transport) checkReadable(reads format.Range) error {
-	return links.Readable(*t.formats.Load(), reads)
+// checkReadable returns an error unless a peer with these format versions can read all that this
+// member may send.
+func (t *Transport) checkReadable(peerFormats format.Range) error {
+	return links.Readable(*t.formats.Load(), peerFormats)
 }
 
 // notifyFormats passes a peer's format versions to Config.Greeted.
@@ -263,9 +263,9 @@ func (t *Transport) peer(id port.MemberID) *peer {
 	return t.peers[id]
 }
 
-// checkHandshake returns the verdict on a handshake, its sender or nil, and whether to notify the
-// member.
-func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *peer, report bool) {
+// checkHandshake returns the verdict on a handshake, its sender or nil, and whether to pass the
+// sender's format versions to Config.Greeted.
+func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *peer, shouldNotify bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	v = t.known.Judge(g, *t.formats.Load())

@@ -35,8 +35,8 @@ type gatherer Conn
 
 // Gather implements rpc.Gatherer.
 func (g *gatherer) Gather(r *rpc.Request, received, size int) (reserved bool, _ *status.Status) {
-	u, known := r.Owner.(*upload)
-	if !known {
+	u, exists := r.Owner.(*upload)
+	if !exists {
 		u = &upload{conn: (*Conn)(g), request: r}
 		r.Owner, u.element = u, g.uploads.PushBack(u)
 		if !u.reserve(int64(size)) {
@@ -85,7 +85,7 @@ func (u *upload) Evict() {
 	u.Wake()
 }
 
-// Run implements Task. It acts on a grant or an eviction.
+// Run implements Task. It runs when the pending reservation is granted, or after Evict.
 func (u *upload) Run() {
 	c := u.conn
 	c.transport.Lock()

@@ -40,7 +40,7 @@ type Single struct {
 	OnLinearize func()
 	// Stopped makes every call that waits for the member fail with node.ErrStopped.
 	Stopped bool
-	// Full simulates a full read queue: reads are refused, unless they are Owed.
+	// Full simulates a full read queue: reads are refused, unless node.Rank.Owed exempts them.
 	Full bool
 
 	mu       sync.Mutex
@@ -119,7 +119,7 @@ func (s *Single) wait(ctx context.Context) error {
 }
 
 // Wait fakes the driver's method. It satisfies the need immediately.
-func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
+func (s *Single) Wait(ctx context.Context, need call.Need) (res call.Result) {
 	if err := s.wait(ctx); err != nil {
 		return call.Result{Err: err}
 	}
@@ -135,12 +135,12 @@ func (s *Single) Wait(ctx context.Context, need call.Need) (got call.Result) {
 	case call.Propose:
 		s.InTurn(func() {
 			result := s.ApplyInTurn(need.Request)
-			got = call.Result{Applied: node.Applied{Response: result.Response, Index: s.index, Term: 2}, Err: result.Err}
+			res = call.Result{Applied: node.Applied{Response: result.Response, Index: s.index, Term: 2}, Err: result.Err}
 		})
-		return got
+		return res
 	}
-	s.InTurn(func() { call.NewQuestion(func(r call.Result) { got = r }).Ask(replica{s}, need) })
-	return got
+	s.InTurn(func() { call.NewQuestion(func(r call.Result) { res = r }).Ask(replica{s}, need) })
+	return res
 }
 
 // Errands fakes the driver's method. It does nothing, as turns here are synchronous.
@@ -149,7 +149,7 @@ func (s *Single) Errands(func(), func(func() bool)) {}
 // Ask fakes the driver's method. A blocked wait does not delay the others.
 func (s *Single) Ask(waits []call.Wait) {
 	for _, w := range waits {
-		// these may complete in a later turn
+		// These may complete in a later turn.
 		if k := w.Need.Kind; !s.Stopped && (k == call.InTurns || k == call.Renew) {
 			s.InTurn(func() { call.NewQuestion(w.For.Resumed).Ask(replica{s}, w.Need) })
 			continue

@@ -45,8 +45,9 @@ type Config struct {
 	Stream grpc.StreamServerInterceptor
 	// Start, if not nil, starts the calls of frontend.Methods from one read.
 	Start func([]*frontend.Stream, *Peer)
-	// Begin starts calls of the methods passed to Divert. It must not block. A single request
-	// message is valid only until Begin returns, unless the call Compresses.
+	// Begin starts calls of the methods passed to Divert. It must not block. If a method has no
+	// client streaming, its request message is valid only until Begin returns, unless the call
+	// Compresses.
 	Begin func([]*Call)
 	// ConnContext, if not nil, modifies the context of Scope.Plain requests, as in http.Server.
 	ConnContext func(context.Context, net.Conn) context.Context
@@ -90,15 +91,15 @@ func New(c Config) *Server {
 func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	info := &grpc.ServiceInfo{Metadata: d.Metadata}
 	s.services[d.ServiceName] = info
-	add := func(m *method, name string, client, server bool) {
+	add := func(m *method, name string, clientStreams, serverStreams bool) {
 		m.Path = "/" + d.ServiceName + "/" + name
-		m.Single = !client
+		m.Single = !clientStreams
 		m.Owner = m
 		m.service = service
-		m.Unary = !client && !server
-		m.info = &grpc.StreamServerInfo{FullMethod: m.Path, IsClientStream: client, IsServerStream: server}
+		m.Unary = !clientStreams && !serverStreams
+		m.info = &grpc.StreamServerInfo{FullMethod: m.Path, IsClientStream: clientStreams, IsServerStream: serverStreams}
 		s.methods[m.Path] = m
-		info.Methods = append(info.Methods, grpc.MethodInfo{Name: name, IsClientStream: client, IsServerStream: server})
+		info.Methods = append(info.Methods, grpc.MethodInfo{Name: name, IsClientStream: clientStreams, IsServerStream: serverStreams})
 	}
 	for i := range d.Methods {
 		add(&method{unary: d.Methods[i].Handler}, d.Methods[i].MethodName, false, false)

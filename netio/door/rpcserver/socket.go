@@ -16,8 +16,8 @@ import (
 const lingerTimeout = time.Second
 
 // socket holds no read buffer while idle, and writes without blocking, where the OS allows it.
-// Elsewhere reads block with a buffer, and all writes are left to drain. With TLS, only reads do
-// so.
+// Elsewhere a read blocks with a buffer, and all writes are left to drain. With TLS, a read always
+// blocks with a buffer, but writes need not block.
 type socket struct {
 	net.Conn
 	raw        syscall.RawConn // nil with TLS, or if unsupported
@@ -47,11 +47,11 @@ func newSocket(c net.Conn) *socket {
 			s.eager.Begin()
 		}
 	}
-	if early, inner := listen.Bare(c); inner != nil && canPoll {
+	if prefix, inner := listen.Bare(c); inner != nil && canPoll {
 		s.halfCloser, _ = inner.(halfCloser)
 		if raw, err := inner.SyscallConn(); err == nil {
 			s.raw = raw
-			s.fd.early = early
+			s.fd.prefix = prefix
 			s.fd.init()
 		}
 	}

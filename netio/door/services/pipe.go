@@ -94,11 +94,11 @@ func (p *pipe) Ended() error {
 }
 
 func (p *pipe) contextErr() error {
-	// the gateway keeps writing after the call's deadline
+	// The gateway keeps writing after the call's deadline.
 	if p.delivery != nil && p.responseInUse.Load() {
 		return cmp.Or(p.delivery.Context().Err(), p.srv.inside.ctx.Err())
 	}
-	if at, ok := p.ctx.Deadline(); ok && !time.Now().Before(at) {
+	if deadline, ok := p.ctx.Deadline(); ok && !time.Now().Before(deadline) {
 		return context.DeadlineExceeded // its timer may be late
 	}
 	return cmp.Or(p.ctx.Err(), p.srv.inside.ctx.Err())

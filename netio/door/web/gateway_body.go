@@ -18,8 +18,8 @@ import (
 )
 
 // jsonSizeFactor is how much larger a request may be as JSON than as protobuf: base64 adds a third,
-// plus names and whitespace. A smaller request may still be too large as protobuf, and then gets
-// gRPC's error.
+// plus names and whitespace. A larger request is rejected here. A smaller one may still be too
+// large as protobuf, and then gets gRPC's error.
 const jsonSizeFactor = 3
 
 // bodyTimeout is how long the body of a single-message request may stall. Only tests change it.
@@ -139,7 +139,7 @@ func (b *requestBody) tooLarge() error {
 
 // setReadDeadline may be called only by the handler's goroutine, as net/http also sets deadlines
 // after the handler returns. For a websocket it fails, which is harmless.
-func (b *requestBody) setReadDeadline(at time.Time) { _ = b.control.SetReadDeadline(at) }
+func (b *requestBody) setReadDeadline(deadline time.Time) { _ = b.control.SetReadDeadline(deadline) }
 
 // Close implements io.Closer.
 func (b *requestBody) Close() error { return b.body.Close() }

@@ -44,29 +44,29 @@ func readSystemLimits(root string) systemLimits {
 // cgroup's and GOMEMLIMIT.
 func (s systemLimits) effective(configured int64) memoryLimits {
 	const container, advice = "container memory limit", "a higher container memory limit"
-	b := memoryLimits{hard: space.Limit{Bytes: s.cgroupMax, By: container, More: advice}}
+	limits := memoryLimits{hard: space.Limit{Bytes: s.cgroupMax, By: container, More: advice}}
 	soft := []space.Limit{
 		{Bytes: s.cgroupHigh, By: container + ", memory.high", More: advice},
 		{Bytes: s.goMemLimit, By: "GOMEMLIMIT", More: "a higher GOMEMLIMIT, if the memory is available"},
 	}
 	switch {
 	case configured > 0:
-		b.hard = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}
+		limits.hard = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}
 		soft = nil
 	case configured < 0:
-		b.hard = space.Limit{Bytes: unbounded}
+		limits.hard = space.Limit{Bytes: unbounded}
 		soft = nil
 	}
-	b.Limit = b.hard
-	for _, o := range soft {
-		if o.Bytes < b.Bytes {
-			b.Limit = o
+	limits.Limit = limits.hard
+	for _, candidate := range soft {
+		if candidate.Bytes < limits.Bytes {
+			limits.Limit = candidate
 		}
 	}
-	if b.Bytes != unbounded && s.installed > 0 && s.installed < b.Bytes {
-		b.Limit = space.Limit{Bytes: s.installed, By: "total system memory", More: "a larger machine"}
+	if limits.Bytes != unbounded && s.installed > 0 && s.installed < limits.Bytes {
+		limits.Limit = space.Limit{Bytes: s.installed, By: "total system memory", More: "a larger machine"}
 	}
-	return b
+	return limits
 }
 
 // cgroupLimits returns the lowest limits of the process's cgroups. In a container, the root cgroup
@@ -85,8 +85,8 @@ func cgroupLimits(root string) (hard, high int64) {
 				dir := filepath.Join(root, "sys/fs/cgroup", path)
 				hard, high = min(hard, readCgroupLimit(dir, "memory.max", "")), min(high, readCgroupLimit(dir, "memory.high", ""))
 			} else if slices.Contains(strings.Split(fields[1], ","), "memory") {
-				// may be co-mounted
-				// Only memory.stat reflects parent cgroups that the container cannot see.
+				// In cgroup v1, the memory controller may be mounted together with others. Only
+				// memory.stat reflects parent cgroups that the container cannot see.
 				dir := filepath.Join(root, "sys/fs/cgroup/memory", path)
 				hard = min(hard, readCgroupLimit(dir, "memory.limit_in_bytes", ""),
 					readCgroupLimit(dir, "memory.stat", "hierarchical_memory_limit "))
@@ -105,7 +105,7 @@ func readCgroupLimit(dir, file, label string) int64 {
 	for line := range strings.Lines(string(text)) {
 		number, found := strings.CutPrefix(line, label)
 		n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-		// cgroup v1 reports "no limit" as a huge number
+		// A huge number means "no limit" in cgroup v1.
 		if found && err == nil && n > 0 && n <= 1<<60 {
 			return n
 		}

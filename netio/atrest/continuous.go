@@ -11,9 +11,9 @@ import (
 // RestoreShipped is RestoreBackup for a point in time of a continuous backup. It also returns the
 // point in the old cluster that was restored.
 func RestoreShipped(opts Restoration, from *offline.Shipped,
-	at offline.Moment) (result Restored, point archive.Point, err error) {
+	moment offline.Moment) (result Restored, point archive.Point, err error) {
 	opts.State = func(beginning offline.Beginning) (machine *statemachine.Machine, err error) {
-		machine, point, err = from.Begin(at, beginning)
+		machine, point, err = from.Begin(moment, beginning)
 		return machine, err
 	}
 	result, err = RestoreBackup(opts)

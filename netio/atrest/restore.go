@@ -91,7 +91,7 @@ func RestoreBackup(opts Restoration) (result Restored, err error) {
 // cleanUp removes the files that a failed restore has created.
 func (opts *Restoration) cleanUp(existing []os.DirEntry) {
 	for _, name := range []string{datadir.MemberName, datadir.FormatName, datadir.LockName} {
-		existed := slices.ContainsFunc(existing, func(b os.DirEntry) bool { return b.Name() == name })
+		existed := slices.ContainsFunc(existing, func(entry os.DirEntry) bool { return entry.Name() == name })
 		if name == datadir.MemberName || !existed {
 			_ = os.RemoveAll(filepath.Join(opts.DataDir, name)) // the earlier error matters more
 		}

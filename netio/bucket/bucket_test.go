@@ -306,7 +306,7 @@ func TestDirectory_KeepsDatabasesAsTheyAreAndCleansUp(t *testing.T) {
 	b := open(t, dirURL(dir), Options{})
 	check(t, b.Check())
 	for name, idle := range map[string]time.Duration{"crashed.zst": 2 * time.Hour, "busy.zst": 0} {
-		path := filepath.Join(dir, uploadsFolder, name)
+		path := filepath.Join(dir, uploadsDir, name)
 		check(t, os.WriteFile(path, nil, 0o600))
 		check(t, os.Chtimes(path, time.Time{}, time.Now().Add(-idle)))
 	}
@@ -318,7 +318,7 @@ func TestDirectory_KeepsDatabasesAsTheyAreAndCleansUp(t *testing.T) {
 	if got, err := os.ReadFile(filepath.Join(dir, "h", "a.db")); string(got) != "content" {
 		t.Errorf("the file holds %q, %v", got, err)
 	}
-	left, err := os.ReadDir(filepath.Join(dir, uploadsFolder))
+	left, err := os.ReadDir(filepath.Join(dir, uploadsDir))
 	if len(left) != 1 || left[0].Name() != "busy.zst" {
 		t.Errorf("uploads: %v, %v", left, err)
 	}

@@ -29,8 +29,8 @@ type dirStore struct {
 	policy  DirPolicy // may be nil
 	timeout time.Duration
 	permits chan struct{} // semaphore for callFS
-	// seriesFolders has the keys of the backup series' folders that listings have seen.
-	seriesFolders sync.Map
+	// seriesDirs has the keys of the backup series' folders that listings have seen.
+	seriesDirs sync.Map
 }
 
 func newDirStore(ctx context.Context, root string, timeout time.Duration) *dirStore {
@@ -51,8 +51,8 @@ func (d *dirStore) rootMissing() (bool, error) {
 	return missing, nil
 }
 
-// makeFolder creates a directory under the root, and the root itself if the policy allows it.
-func (d *dirStore) makeFolder(path string) error {
+// makeDir creates a directory under the root, and the root itself if the policy allows it.
+func (d *dirStore) makeDir(path string) error {
 	missing, err := d.rootMissing()
 	if err == nil {
 		err = mkdirAllSync(path)

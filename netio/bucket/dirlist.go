@@ -16,15 +16,15 @@ import (
 // size.
 const initialScanKeys = 4096
 
-// backupFolder matches the folders that detcd creates.
-var backupFolder = regexp.MustCompile(`^[0-9a-f]{16}/([a-z]+/)?$`)
+// backupDirPattern matches the folders that detcd creates.
+var backupDirPattern = regexp.MustCompile(`^[0-9a-f]{16}/([a-z]+/)?$`)
 
 // dirListing is one call of dirStore.list. The key of a folder ends with a slash.
 type dirListing struct {
 	*dirStore
 	prefix, after string
 	visit         func(key string, size int64) bool
-	batch         int
+	initialLimit  int
 }
 
 func (d *dirStore) list(prefix, after string, visit func(key string, size int64) bool) error {
@@ -37,36 +37,36 @@ func (d *dirStore) list(prefix, after string, visit func(key string, size int64)
 	if err != nil {
 		return err
 	}
-	return l.checkSeriesFolders()
+	return l.checkSeriesDirs()
 }
 
-// checkSeriesFolders detects a lost mount, which would look like the end of the log: detcd never
+// checkSeriesDirs detects a lost mount, which would look like the end of the log: detcd never
 // removes a folder. The loss is reported once, so that backups resume in a directory that was
 // emptied on purpose. The error is permanent, as a retry would return an empty listing.
-func (l dirListing) checkSeriesFolders() (lost error) {
-	for key := range l.seriesFolders.Range {
-		folder := key.(string)
-		if !l.matches(folder) {
+func (l dirListing) checkSeriesDirs() (missingErr error) {
+	for key := range l.seriesDirs.Range {
+		dirKey := key.(string)
+		if !l.matches(dirKey) {
 			continue
 		}
-		_, err := callFS(l.ctx, l.dirStore, func() (fs.FileInfo, error) { return os.Stat(l.path(folder)) })
+		_, err := callFS(l.ctx, l.dirStore, func() (fs.FileInfo, error) { return os.Stat(l.path(dirKey)) })
 		if errors.Is(err, fs.ErrNotExist) {
-			l.seriesFolders.Delete(key)
-			lost = permanent(fmt.Errorf("%s has disappeared; check that its file system is mounted",
-				l.path(folder)))
-		} else if err != nil && lost == nil {
+			l.seriesDirs.Delete(key)
+			missingErr = permanent(fmt.Errorf("%s has disappeared; check that its file system is mounted",
+				l.path(dirKey)))
+		} else if err != nil && missingErr == nil {
 			return err
 		}
 	}
-	return lost
+	return missingErr
 }
 
-func (l dirListing) walk(folder string) (more bool, err error) {
+func (l dirListing) walk(dirKey string) (more bool, err error) {
 	cursor := ""
-	for limit := l.batch; ; limit *= 4 {
-		keys, err := l.scan(folder, cursor, limit)
+	for limit := l.initialLimit; ; limit *= 4 {
+		keys, err := l.scan(dirKey, cursor, limit)
 		if err != nil {
-			return l.handleError(folder, err)
+			return l.handleError(dirKey, err)
 		}
 		for _, key := range keys {
 			more, err = l.visitKey(key)
@@ -83,8 +83,8 @@ func (l dirListing) walk(folder string) (more bool, err error) {
 
 func (l dirListing) visitKey(key string) (more bool, err error) {
 	if strings.HasSuffix(key, "/") {
-		if strings.Count(key, "/") == 1 && backupFolder.MatchString(key) {
-			l.seriesFolders.Store(key, nil)
+		if strings.Count(key, "/") == 1 && backupDirPattern.MatchString(key) {
+			l.seriesDirs.Store(key, nil)
 		}
 		return l.walk(key)
 	}
@@ -98,18 +98,18 @@ func (l dirListing) visitKey(key string) (more bool, err error) {
 
 // handleError skips a concurrently removed entry, and an unreadable folder of other software, such
 // as a NAS's #recycle. Skipping backups would make an older state look the newest.
-func (l dirListing) handleError(folder string, cause error) (more bool, err error) {
-	foreign := !strings.HasPrefix(l.prefix, folder) && !backupFolder.MatchString(folder)
+func (l dirListing) handleError(dirKey string, cause error) (more bool, err error) {
+	foreign := !strings.HasPrefix(l.prefix, dirKey) && !backupDirPattern.MatchString(dirKey)
 	if errors.Is(cause, fs.ErrNotExist) || foreign && errors.Is(cause, fs.ErrPermission) {
-		err = l.checkSeriesFolders()
+		err = l.checkSeriesDirs()
 		return err == nil, err
 	}
 	return false, cause
 }
 
 // scan returns a folder's first matching keys after the cursor, in order.
-func (l dirListing) scan(folder, cursor string, limit int) ([]string, error) {
-	f, err := callFS(l.ctx, l.dirStore, func() (*os.File, error) { return os.Open(l.path(folder)) })
+func (l dirListing) scan(dirKey, cursor string, limit int) ([]string, error) {
+	f, err := callFS(l.ctx, l.dirStore, func() (*os.File, error) { return os.Open(l.path(dirKey)) })
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (l dirListing) scan(folder, cursor string, limit int) ([]string, error) {
 			return nil, err
 		}
 		for _, e := range entries {
-			key := folder + e.Name()
+			key := dirKey + e.Name()
 			if e.IsDir() {
 				key += "/"
 			}
@@ -142,7 +142,7 @@ func (l dirListing) scan(folder, cursor string, limit int) ([]string, error) {
 }
 
 func (l dirListing) matches(key string) bool {
-	isFolder := strings.HasSuffix(key, "/")
-	return (strings.HasPrefix(key, l.prefix) || isFolder && strings.HasPrefix(l.prefix, key)) &&
-		(key > l.after || isFolder && strings.HasPrefix(l.after, key))
+	isDir := strings.HasSuffix(key, "/")
+	return (strings.HasPrefix(key, l.prefix) || isDir && strings.HasPrefix(l.prefix, key)) &&
+		(key > l.after || isDir && strings.HasPrefix(l.after, key))
 }

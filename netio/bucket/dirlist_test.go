@@ -15,11 +15,11 @@ func TestDirectory_ListsInBatches(t *testing.T) {
 		all = append(all, fmt.Sprintf("%04d", i))
 		check(t, os.WriteFile(d.path(all[i]), nil, 0o600))
 	}
-	l := dirListing{dirStore: d, after: all[9], batch: 3, visit: func(key string, _ int64) bool {
+	l := dirListing{dirStore: d, after: all[9], initialLimit: 3, visit: func(key string, _ int64) bool {
 		got = append(got, key)
 		return true
 	}}
-	first, err := l.scan("", "", l.batch)
+	first, err := l.scan("", "", l.initialLimit)
 	if err != nil || !slices.Equal(first, all[10:13]) {
 		t.Errorf("the first batch: %v, %v", first, err)
 	}

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// uploadsFolder holds incomplete files.
-	uploadsFolder = ".uploads"
-	// abandonedAfter is how long a file in uploadsFolder must be unmodified before it is removed.
+	// uploadsDir holds incomplete files.
+	uploadsDir = ".uploads"
+	// abandonedAfter is how long a file in uploadsDir must be unmodified before it is removed.
 	// It may belong to another member.
 	abandonedAfter = time.Hour
 	// syncBytes is the amount written between fsyncs, which keeps each one short.
@@ -60,7 +60,7 @@ func (u *dirUpload) commit() error {
 		if err := errors.Join(u.file.Sync(), u.file.Close()); err != nil {
 			return err
 		}
-		if err := u.store.makeFolder(filepath.Dir(u.path)); err != nil {
+		if err := u.store.makeDir(filepath.Dir(u.path)); err != nil {
 			return err
 		}
 		if err := os.Rename(u.file.Name(), u.path); err != nil {
@@ -78,8 +78,8 @@ func (u *dirUpload) abort() {
 
 // createTemp creates a file for an upload, and removes abandoned ones.
 func (d *dirStore) createTemp() (*os.File, error) {
-	dir := d.path(uploadsFolder)
-	if err := d.makeFolder(dir); err != nil {
+	dir := d.path(uploadsDir)
+	if err := d.makeDir(dir); err != nil {
 		return nil, err
 	}
 	entries, _ := os.ReadDir(dir) // the next upload retries

@@ -36,10 +36,10 @@ func parseKey(key string) (name string, ok bool) {
 	return name, validName(name) && formatOf(name, encrypted).key(name) == key
 }
 
-// validName reports whether a name stays inside the root and outside uploadsFolder.
+// validName reports whether a name stays inside the root and outside uploadsDir.
 func validName(name string) bool {
-	for part := range strings.SplitSeq(name, "/") {
-		if part == "" || part[0] == '.' || strings.ContainsAny(part, `\:`) {
+	for element := range strings.SplitSeq(name, "/") {
+		if element == "" || element[0] == '.' || strings.ContainsAny(element, `\:`) {
 			return false
 		}
 	}

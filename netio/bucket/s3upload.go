@@ -172,10 +172,10 @@ func (u *s3Upload) abort() {
 
 // abortAbandoned aborts the multipart uploads that crashes have left in a folder. Their parts are
 // billed, but not listed as objects. The permission for this is optional.
-func (s *s3Store) abortAbandoned(folder string) {
+func (s *s3Store) abortAbandoned(dirPrefix string) {
 	const minAge, maxUploads = 24 * time.Hour, 100
 	_ = s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) error {
-		found, err := c.ListMultipartUploads(ctx, s.bucket, folder, "", "", "/", maxUploads)
+		found, err := c.ListMultipartUploads(ctx, s.bucket, dirPrefix, "", "", "/", maxUploads)
 		for _, u := range found.Uploads {
 			if err == nil && !u.Initiated.IsZero() && time.Since(u.Initiated) > minAge {
 				err = c.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID)

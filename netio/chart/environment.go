@@ -67,8 +67,8 @@ var fileVariables = []string{
 // Guards reports whether a variable looks like a security setting. A member must not start if it
 // cannot apply one.
 func Guards(variable string) bool {
-	return slices.ContainsFunc([]string{"AUTH", "PASSWORD", "CERT", "KEY_FILE", "CA_FILE", "CRL", "TLS", "CIPHER", "ALLOW", "TRUST"}, func(part string) bool {
-		return strings.Contains(variable, part)
+	return slices.ContainsFunc([]string{"AUTH", "PASSWORD", "CERT", "KEY_FILE", "CA_FILE", "CRL", "TLS", "CIPHER", "ALLOW", "TRUST"}, func(keyword string) bool {
+		return strings.Contains(variable, keyword)
 	})
 }
 

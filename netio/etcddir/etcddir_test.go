@@ -321,7 +321,7 @@ func TestOpen_NeedsADirectoryOfEtcds(t *testing.T) {
 
 func TestWrite_AfterAnInterruptionOnANewVolume(t *testing.T) {
 	dir := t.TempDir()
-	part := filepath.Join(dir, partName)
+	part := filepath.Join(dir, partialDirName)
 	err := errors.Join(os.Mkdir(part, 0o700), os.Mkdir(filepath.Join(dir, "lost+found"), 0o700))
 	if err != nil {
 		t.Fatal(err)

@@ -84,9 +84,9 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 	}
 	d.Stored = summary.Index
 	d.members = summary.Members
-	for _, m := range snapshots {
-		if m.GetIndex() <= d.Stored {
-			d.startSnapshot = m
+	for _, snapshot := range snapshots {
+		if snapshot.GetIndex() <= d.Stored {
+			d.startSnapshot = snapshot
 		}
 	}
 	if err := d.readWAL(); err != nil {
@@ -196,12 +196,12 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 	initial := m.Published()
 	index, term := initial.Applied()
 	members, confState := initial.Members(), initial.ConfState()
-	t := newReplayer(m, members[0].ID, tokenKey)
+	re := newReplayer(m, members[0].ID, tokenKey)
 	if err := d.log.visitEntries(d.Stored, func(e *raftpb.Entry) error {
 		if e.GetType() != raftpb.EntryNormal {
 			return nil
 		}
-		if err := t.apply(e); err != nil {
+		if err := re.apply(e); err != nil {
 			return fmt.Errorf("only etcd can apply entry %d of its WAL, because %w. Restart "+
 				"etcd, and migrate with a snapshot: see docs/migration.md",
 				e.GetIndex(), err)

@@ -26,9 +26,9 @@ type replayer struct {
 // earlier builds import the same state. Also, from format.Findings on, entries carry their
 // proposer's read set, which etcd's lack. proposer is any member.
 func newReplayer(m *statemachine.Machine, proposer uint64, tokenKey func(*statemachine.View) string) *replayer {
-	t := &replayer{machine: m, tokenKey: tokenKey, origin: statemachine.Origin{Proposer: proposer, Incarnation: 1}}
-	t.propose(&statemachine.Envelope{Raise: format.Authors})
-	return t
+	re := &replayer{machine: m, tokenKey: tokenKey, origin: statemachine.Origin{Proposer: proposer, Incarnation: 1}}
+	re.propose(&statemachine.Envelope{Raise: format.Authors})
+	return re
 }
 
 // propose applies an envelope as the next entry.

@@ -21,9 +21,9 @@ func (d *Dir) hasV2Keys() (has bool, err error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // later versions need none
 			return false, err
 		}
-		type folder struct{ Children map[string]json.RawMessage }
+		type dirNode struct{ Children map[string]json.RawMessage }
 		var store struct {
-			Root struct{ Children map[string]folder }
+			Root struct{ Children map[string]dirNode }
 		}
 		_ = json.Unmarshal(snapshot.GetData(), &store) // without a v2 store there are no keys
 		has = len(store.Root.Children["1"].Children) > 0

@@ -32,14 +32,14 @@ type etcdWAL struct {
 }
 
 // openWAL scans the WAL once, and also returns its metadata record.
-func openWAL(dir string, start *walpb.Snapshot) (l *etcdWAL, metadata []byte, err error) {
-	l = &etcdWAL{startIndex: start.GetIndex()}
-	l.end = detcdwal.LogEnd{Index: start.GetIndex(), Term: start.GetTerm()}
-	l.paths, err = segmentsAfter(dir, l.startIndex)
+func openWAL(dir string, start *walpb.Snapshot) (w *etcdWAL, metadata []byte, err error) {
+	w = &etcdWAL{startIndex: start.GetIndex()}
+	w.end = detcdwal.LogEnd{Index: start.GetIndex(), Term: start.GetTerm()}
+	w.paths, err = segmentsAfter(dir, w.startIndex)
 	if err != nil {
 		return nil, nil, err
 	}
-	err = l.visitRecords(func(number int, r *walpb.Record) error {
+	err = w.visitRecords(func(number int, r *walpb.Record) error {
 		switch r.GetType() {
 		case wal.MetadataType:
 			if metadata != nil && !bytes.Equal(metadata, r.GetData()) {
@@ -48,18 +48,18 @@ func openWAL(dir string, start *walpb.Snapshot) (l *etcdWAL, metadata []byte, er
 			metadata = r.GetData()
 		case wal.EntryType:
 			e := &raftpb.Entry{}
-			if err := proto.Unmarshal(r.GetData(), e); err != nil || e.GetIndex() <= l.startIndex {
+			if err := proto.Unmarshal(r.GetData(), e); err != nil || e.GetIndex() <= w.startIndex {
 				return err
 			}
-			if e.GetIndex() > l.end.Index+1 {
-				return fmt.Errorf("unexpected entry %d after entry %d", e.GetIndex(), l.end.Index)
+			if e.GetIndex() > w.end.Index+1 {
+				return fmt.Errorf("unexpected entry %d after entry %d", e.GetIndex(), w.end.Index)
 			}
-			l.liveRecords = append(l.liveRecords[:e.GetIndex()-l.startIndex-1], number)
-			l.end = detcdwal.LogEnd{Index: e.GetIndex(), Term: e.GetTerm()}
+			w.liveRecords = append(w.liveRecords[:e.GetIndex()-w.startIndex-1], number)
+			w.end = detcdwal.LogEnd{Index: e.GetIndex(), Term: e.GetTerm()}
 		case wal.StateType:
 			state := &raftpb.HardState{}
 			err := proto.Unmarshal(r.GetData(), state)
-			l.committed = state.GetCommit()
+			w.committed = state.GetCommit()
 			return err
 		case wal.SnapshotType:
 		default:
@@ -67,7 +67,7 @@ func openWAL(dir string, start *walpb.Snapshot) (l *etcdWAL, metadata []byte, er
 		}
 		return nil
 	})
-	return l, metadata, err
+	return w, metadata, err
 }
 
 // segmentsAfter returns the segments with the entries after index.

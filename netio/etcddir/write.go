@@ -22,8 +22,8 @@ import (
 // ErrNotEmpty is returned by Write for a directory that is not empty.
 var ErrNotEmpty = errors.New("the directory is not empty")
 
-// partName is the name of member/ until it is complete.
-const partName = "member.part"
+// partialDirName is the name of member/ until it is complete.
+const partialDirName = "member.part"
 
 // writeChunkBytes is the size of one database write.
 const writeChunkBytes = 1 << 20
@@ -44,40 +44,40 @@ func Write(dataDir string, state *statemachine.View, clusterID, clientTerm uint6
 	for _, entry := range entries {
 		switch entry.Name() {
 		case "lost+found": // the root of a new volume
-		case partName:
+		case partialDirName:
 			return fmt.Errorf("%s: %w: another export is running or was interrupted. If none is "+
-				"running, remove %s and retry", dataDir, ErrNotEmpty, filepath.Join(dataDir, partName))
+				"running, remove %s and retry", dataDir, ErrNotEmpty, filepath.Join(dataDir, partialDirName))
 		default:
 			return fmt.Errorf("%s: %w: it contains %s. Check that this path is exactly etcd's "+
 				"--data-dir, move the old data aside, and retry", dataDir, ErrNotEmpty, entry.Name())
 		}
 	}
 	// member/ appears atomically, so that etcd never finds an incomplete one after an interruption.
-	part, member := filepath.Join(dataDir, partName), filepath.Join(dataDir, "member")
+	partialDir, member := filepath.Join(dataDir, partialDirName), filepath.Join(dataDir, "member")
 	defer func() {
 		if err != nil { // the first error is the one that matters
-			_ = os.RemoveAll(part)
+			_ = os.RemoveAll(partialDir)
 			_ = os.RemoveAll(member)
 		}
 	}()
-	if err := disk.System.MakeDir(part); err != nil {
+	if err := disk.System.MakeDir(partialDir); err != nil {
 		return err
 	}
-	database := filepath.Join(part, "db")
+	database := filepath.Join(partialDir, "db")
 	if err := writeDatabase(database, state); err != nil {
 		return fmt.Errorf("write the database: %w", err)
 	}
-	if err := writeWAL(filepath.Join(part, "wal"), state, clusterID, clientTerm); err != nil {
+	if err := writeWAL(filepath.Join(partialDir, "wal"), state, clusterID, clientTerm); err != nil {
 		return fmt.Errorf("write the WAL: %w", err)
 	}
 	// Move makes the names durable, too.
-	if err := disk.System.Move(database, filepath.Join(part, "snap", "db")); err != nil {
+	if err := disk.System.Move(database, filepath.Join(partialDir, "snap", "db")); err != nil {
 		return err
 	}
-	if err := writeSnapshot(filepath.Join(part, "snap"), state); err != nil {
+	if err := writeSnapshot(filepath.Join(partialDir, "snap"), state); err != nil {
 		return fmt.Errorf("write the Raft snapshot: %w", err)
 	}
-	return disk.System.Move(part, member)
+	return disk.System.Move(partialDir, member)
 }
 
 func writeDatabase(path string, state *statemachine.View) error {

@@ -42,10 +42,10 @@ var (
 const maxUnfragmentedBytes = 256 << 20
 
 // Watch implements port.Source.
-func (s *Source) Watch(url string, from int64) port.Feed {
+func (s *Source) Watch(url string, startRevision int64) port.Feed {
 	ctx, cancel := context.WithCancel(s.ctx)
 	f := &feed{runInLoop: s.config.InTurn, cancel: cancel, spool: newSpool(s.spoolLimits, s.config.Scratch),
-		nextRevision: from}
+		nextRevision: startRevision}
 	context.AfterFunc(ctx, func() { f.spool.discard(errFeedClosed) })
 	watch := func(fragment bool, maxBytes int) error {
 		return s.call(ctx, url, func(ctx context.Context, conn *grpc.ClientConn) error {

@@ -162,8 +162,8 @@ func readPassword(file string) (string, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		// Omit the path, which may be the password itself by mistake.
-		if path, ok := err.(*os.PathError); ok {
-			err = path.Err
+		if pathErr, ok := err.(*os.PathError); ok {
+			err = pathErr.Err
 		}
 		return "", fmt.Errorf("can't read --follow-password-file: %w", err)
 	}

@@ -80,7 +80,7 @@ func (s *Source) checkAddresses(e *endpoint) error {
 	_, portNumber, _ := net.SplitHostPort(e.addr)
 	for _, host := range slices.Sorted(slices.Values(hosts)) {
 		addr := net.JoinHostPort(host, portNumber)
-		if at, ok := s.reachedAt.Load(addr); ok && time.Since(at.(time.Time)) < recheckInterval {
+		if reachedAt, ok := s.reachedAt.Load(addr); ok && time.Since(reachedAt.(time.Time)) < recheckInterval {
 			continue
 		}
 		err := s.probeDial(ctx, "tcp", addr)

@@ -138,49 +138,51 @@ func (r *Request) ID() (id statemachine.TraceID) {
 }
 
 // Step records a child span.
-func (r *Request) Step(name string, from, to time.Time) { r.tracer.recordSpan(r.ctx, name, from, to) }
+func (r *Request) Step(name string, start, end time.Time) {
+	r.tracer.recordSpan(r.ctx, name, start, end)
+}
 
 // Raft records the span that lasts until the request's entry is applied. All members' spans for
 // that entry are its children.
-func (r *Request) Raft(entry uint64, from, to time.Time) {
-	ctx := context.WithValue(r.ctx, spanIDKey{}, raftSpanID(r.ID(), entry))
-	r.tracer.recordSpan(ctx, "raft", from, to, attribute.Int64("entry", int64(entry)))
+func (r *Request) Raft(index uint64, start, end time.Time) {
+	ctx := context.WithValue(r.ctx, spanIDKey{}, raftSpanID(r.ID(), index))
+	r.tracer.recordSpan(ctx, "raft", start, end, attribute.Int64("entry", int64(index)))
 }
 
 // End ends the request's span. err is the error returned to the client. By OpenTelemetry's
 // conventions only server faults mark the span as failed; a missing lease is the client's mistake.
 // The former attribute names (rpc.system, rpc.grpc.status_code) stay beside the new ones, for
 // existing queries.
-func (r *Request) End(at time.Time, err error) {
+func (r *Request) End(end time.Time, err error) {
 	st := status.Convert(err)
 	r.span.SetAttributes(attribute.String("rpc.response.status_code", code.Code(st.Code()).String()), attribute.Int64("rpc.grpc.status_code", int64(st.Code())))
 	switch st.Code() {
 	case grpccodes.Unknown, grpccodes.DeadlineExceeded, grpccodes.Unimplemented, grpccodes.Internal, grpccodes.Unavailable, grpccodes.DataLoss:
 		r.span.SetStatus(codes.Error, st.Message())
 	}
-	r.span.End(trace.WithTimestamp(at))
+	r.span.End(trace.WithTimestamp(end))
 }
 
 // Entry records this member's sync and apply spans for a Raft entry.
-func (t *Tracer) Entry(id statemachine.TraceID, entry uint64, written, durable, committed, applied time.Time) {
+func (t *Tracer) Entry(id statemachine.TraceID, index uint64, written, durable, committed, applied time.Time) {
 	ctx := trace.ContextWithRemoteSpanContext(context.Background(), trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: trace.TraceID(id), SpanID: raftSpanID(id, entry), TraceFlags: trace.FlagsSampled, Remote: true,
+		TraceID: trace.TraceID(id), SpanID: raftSpanID(id, index), TraceFlags: trace.FlagsSampled, Remote: true,
 	}))
-	attr := attribute.Int64("entry", int64(entry))
+	attr := attribute.Int64("entry", int64(index))
 	if !durable.IsZero() {
 		t.recordSpan(ctx, "sync", written, durable, attr)
 	}
 	t.recordSpan(ctx, "apply", committed, applied, attr)
 }
 
-func (t *Tracer) recordSpan(ctx context.Context, name string, from, to time.Time, attrs ...attribute.KeyValue) {
-	_, span := t.tracer.Start(ctx, name, trace.WithTimestamp(from), trace.WithAttributes(attrs...))
-	span.End(trace.WithTimestamp(to))
+func (t *Tracer) recordSpan(ctx context.Context, name string, start, end time.Time, attrs ...attribute.KeyValue) {
+	_, span := t.tracer.Start(ctx, name, trace.WithTimestamp(start), trace.WithAttributes(attrs...))
+	span.End(trace.WithTimestamp(end))
 }
 
 // raftSpanID returns the id of an entry's "raft" span. It is the same on every member.
-func raftSpanID(id statemachine.TraceID, entry uint64) (span trace.SpanID) {
-	binary.BigEndian.PutUint64(span[:], binary.BigEndian.Uint64(id[8:])^entry)
+func raftSpanID(id statemachine.TraceID, index uint64) (span trace.SpanID) {
+	binary.BigEndian.PutUint64(span[:], binary.BigEndian.Uint64(id[8:])^index)
 	if !span.IsValid() {
 		span[0] = 1
 	}

@@ -28,14 +28,14 @@ func startWeed(t testing.TB, weed string) string {
 		"-s3.port.iceberg=0", "-s3.iam=false",
 		"-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock",
 		"-volume.max=100", "-master.volumeSizeLimitMB=1024", "-volume.minFreeSpace=100MiB"}
-	parts := []string{"s3", "master", "volume", "filer"}
-	addresses := processtest.Addresses(t, 2*len(parts))
+	components := []string{"s3", "master", "volume", "filer"}
+	addresses := processtest.Addresses(t, 2*len(components))
 	for i, address := range addresses {
 		_, port, _ := net.SplitHostPort(address)
 		flag := []string{"port", "port.grpc"}[i%2]
-		args = append(args, fmt.Sprintf("-%s.%s=%s", parts[i/2], flag, port))
+		args = append(args, fmt.Sprintf("-%s.%s=%s", components[i/2], flag, port))
 		if flag == "port.grpc" { // this path is fixed, and survives a kill
-			socket := fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%s.sock", parts[i/2], port)
+			socket := fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%s.sock", components[i/2], port)
 			t.Cleanup(func() { _ = os.Remove(socket) })
 		}
 	}

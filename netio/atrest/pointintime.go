@@ -26,8 +26,8 @@ type WindingBack struct {
 	DataDir string
 	// PeerURLs, if set, are the member's new peer URLs.
 	PeerURLs []string
-	// RevisionBump, if not 0, is added to the revision, and all history is compacted. Clients that
-	// have seen later revisions then start over.
+	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
+	// Clients that have seen later revisions then start over.
 	RevisionBump uint64
 	// DropLost omits lost values instead of failing.
 	DropLost bool

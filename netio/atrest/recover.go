@@ -27,7 +27,7 @@ type Recovery struct {
 	// DropLost omits lost values instead of failing.
 	DropLost bool
 	Logger   *zap.Logger
-	// RevisionBump, if not 0, is added to the revision, and all history is compacted.
+	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
 	RevisionBump uint64
 }
 

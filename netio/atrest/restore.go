@@ -23,15 +23,15 @@ import (
 // Restoration holds the options of a restore: a backup, and the new cluster's bootstrap flags.
 type Restoration struct {
 	Path string // of the backup
-	// State, if not nil, builds the state instead of that file.
+	// State, if not nil, builds the state, and Path is not read.
 	State func(offline.Beginning) (*statemachine.Machine, error)
 	// These are as in config.Member. DataDir must have no member yet, and WALDir must not exist.
 	Name, DataDir, WALDir               string
 	InitialCluster, InitialClusterToken string
 	AdvertisePeerURLs                   []url.URL
 	SkipHashCheck                       bool
-	// RevisionBump, if not 0, is added to the revision, and all history is compacted. Clients that
-	// have seen later revisions than the backup's then start over.
+	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
+	// Clients that have seen later revisions than the backup's then start over.
 	RevisionBump uint64
 }
 

@@ -27,7 +27,7 @@ type Options struct {
 	IdentityFiles []string
 	// MetadataCredentials allows fetching credentials from the cloud metadata service.
 	MetadataCredentials bool
-	// Dir handles a file URL's missing directory. If nil, the first upload creates it.
+	// Dir decides whether a file URL's missing directory may be created. If Dir is nil, it may.
 	Dir DirPolicy
 
 	// timeout bounds each wait for the store. Tests shorten it.
@@ -215,7 +215,7 @@ func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 	return stored, nil
 }
 
-// List implements port.Bucket. It skips foreign keys.
+// List implements port.Bucket. It skips keys that are not in an object's format (see parseKey).
 func (b *Bucket) List(prefix, after string, visit func(name string, stored int64) bool) error {
 	names := nameSorter{prefix: prefix, after: after, visit: visit}
 	if err := b.store.list(prefix, after, names.add); err != nil {

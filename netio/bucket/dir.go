@@ -22,14 +22,15 @@ const (
 	chunkBytes = 256 << 10
 )
 
-// dirStore stores each object in a file. The first upload creates the directory.
+// dirStore stores each object in a file. The first upload creates the root, if the policy allows
+// it.
 type dirStore struct {
 	ctx     context.Context
 	root    string
 	policy  DirPolicy // may be nil
 	timeout time.Duration
 	permits chan struct{} // semaphore for callFS
-	// seriesDirs has the keys of the backup series' folders that listings have seen.
+	// seriesDirs has the keys of the backup series' directories that listings have seen.
 	seriesDirs sync.Map
 }
 

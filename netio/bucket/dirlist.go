@@ -11,15 +11,15 @@ import (
 	"strings"
 )
 
-// initialScanKeys is the number of keys that the first scan of a folder keeps. Each further scan
-// keeps four times as many, so memory depends on how far the caller reads, not on the folder's
+// initialScanKeys is the number of keys that the first scan of a directory keeps. Each further scan
+// keeps four times as many, so memory depends on how far the caller reads, not on the directory's
 // size.
 const initialScanKeys = 4096
 
-// backupDirPattern matches the folders that detcd creates.
+// backupDirPattern matches the keys of the directories that detcd creates.
 var backupDirPattern = regexp.MustCompile(`^[0-9a-f]{16}/([a-z]+/)?$`)
 
-// dirListing is one call of dirStore.list. The key of a folder ends with a slash.
+// dirListing is one call of dirStore.list. The key of a directory ends with a slash.
 type dirListing struct {
 	*dirStore
 	prefix, after string
@@ -32,7 +32,7 @@ func (d *dirStore) list(prefix, after string, visit func(key string, size int64)
 	if _, err := l.walk(""); err != nil {
 		return err
 	}
-	// An empty listing of a lost root would make the cluster forget that it has uploaded.
+	// An empty listing of a lost root would make the cluster forget that it has uploaded backups.
 	_, err := callFS(d.ctx, d, d.rootMissing)
 	if err != nil {
 		return err
@@ -40,9 +40,9 @@ func (d *dirStore) list(prefix, after string, visit func(key string, size int64)
 	return l.checkSeriesDirs()
 }
 
-// checkSeriesDirs detects a lost mount, which would look like the end of the log: detcd never
-// removes a folder. The loss is reported once, so that backups resume in a directory that was
-// emptied on purpose. The error is permanent, as a retry would return an empty listing.
+// checkSeriesDirs detects a lost mount, which would look like the end of a backup series: detcd
+// never removes a series' directory. The loss is reported once, so that backups resume in a root
+// that was emptied on purpose. The error is permanent, as a retry would return an empty listing.
 func (l dirListing) checkSeriesDirs() (missingErr error) {
 	for key := range l.seriesDirs.Range {
 		dirKey := key.(string)
@@ -96,8 +96,9 @@ func (l dirListing) visitKey(key string) (more bool, err error) {
 	return l.visit(key, info.Size()), nil
 }
 
-// handleError skips a concurrently removed entry, and an unreadable folder of other software, such
-// as a NAS's #recycle. Skipping backups would make an older state look the newest.
+// handleError skips a concurrently removed entry, and an unreadable directory of other software,
+// such as a NAS's #recycle. Other errors end the listing: skipping backups would make an older
+// state look the newest.
 func (l dirListing) handleError(dirKey string, cause error) (more bool, err error) {
 	foreign := !strings.HasPrefix(l.prefix, dirKey) && !backupDirPattern.MatchString(dirKey)
 	if errors.Is(cause, fs.ErrNotExist) || foreign && errors.Is(cause, fs.ErrPermission) {
@@ -107,7 +108,7 @@ func (l dirListing) handleError(dirKey string, cause error) (more bool, err erro
 	return false, cause
 }
 
-// scan returns a folder's first matching keys after the cursor, in order.
+// scan returns up to limit matching keys of a directory that follow the cursor, in order.
 func (l dirListing) scan(dirKey, cursor string, limit int) ([]string, error) {
 	f, err := callFS(l.ctx, l.dirStore, func() (*os.File, error) { return os.Open(l.path(dirKey)) })
 	if err != nil {

@@ -129,7 +129,7 @@ func (k keyring) missingKeyError() error {
 		if x, ok := identity.(*age.X25519Identity); ok {
 			publicKeys = append(publicKeys, x.Recipient().String())
 		} else {
-			// its public key is too long
+			// Such a public key is too long to print.
 			publicKeys = append(publicKeys, "an SSH or post-quantum key")
 		}
 	}

@@ -29,7 +29,8 @@ func (f objectFormat) key(name string) string {
 	return name
 }
 
-// parseKey returns a key's object name. ok is false for foreign keys.
+// parseKey returns a key's object name. ok is false if Put would not use the key, as for other
+// programs' files.
 func parseKey(key string) (name string, ok bool) {
 	name, encrypted := strings.CutSuffix(key, encryptedSuffix)
 	name = strings.TrimSuffix(name, compressedSuffix)

@@ -28,7 +28,8 @@ func (s *s3Store) list(prefix, after string, visit func(key string, size int64) 
 	page, err := s.listPage(prefix, start, "")
 	for err == nil {
 		for _, object := range page.Contents {
-			// Pruning depends on the order within a folder. Servers differ in that of folders.
+			// Pruning depends on the order within a directory. Servers order directories
+			// differently.
 			if object.Key <= last && path.Dir(object.Key) == path.Dir(last) {
 				return errListOrder
 			}
@@ -59,7 +60,7 @@ func (s *s3Store) list(prefix, after string, visit func(key string, size int64) 
 
 func (s *s3Store) listPage(prefix, start, token string) (page minio.ListBucketV2Result, err error) {
 	err = s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) error {
-		// This call takes no context. Its requests end with ctx, but its pauses don't.
+		// This call takes no context. Its requests end with ctx, but its retry delays don't.
 		var result minio.ListBucketV2Result
 		done := make(chan error, 1)
 		go func() {
@@ -106,7 +107,7 @@ func (s *s3Store) variants(plain string) ([]string, error) {
 	return keys, err
 }
 
-// listedKeys caches recently listed keys, which saves pruning a listing for each object.
+// listedKeys caches recently listed keys, so that pruning needs no extra listing for each object.
 type listedKeys struct {
 	mu   sync.Mutex
 	keys map[string]bool

@@ -48,7 +48,7 @@ type s3Upload struct {
 }
 
 func (s *s3Store) create(key string) upload {
-	s.listed.take(key) // outdated from now on
+	s.listed.take(key) // the cached variants become outdated
 	return &s3Upload{store: s, key: s.prefix + key}
 }
 
@@ -170,8 +170,8 @@ func (u *s3Upload) abort() {
 	})
 }
 
-// abortAbandoned aborts the multipart uploads that crashes have left in a folder. Their parts are
-// billed, but not listed as objects. The permission for this is optional.
+// abortAbandoned aborts the multipart uploads that crashes have left under dirPrefix. Their parts
+// are billed, but not listed as objects. The permission for this is optional.
 func (s *s3Store) abortAbandoned(dirPrefix string) {
 	const minAge, maxUploads = 24 * time.Hour, 100
 	_ = s.request(s.ctx, 0, func(ctx context.Context, c *minio.Core) error {

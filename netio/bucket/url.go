@@ -106,7 +106,7 @@ func parseS3(u *url.URL) (location, error) {
 	if !strings.EqualFold(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
 		endpoint = cmp.Or(endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
 	}
-	if endpoint == "" && query.Has("endpoint") { // it was not meant for Amazon
+	if endpoint == "" && query.Has("endpoint") { // probably an unset variable: do not use Amazon
 		return loc, errors.New("?endpoint= is empty: give HOST:PORT, or remove it for Amazon S3")
 	}
 	loc.displayURL = u.String()

@@ -28,13 +28,13 @@ import (
 )
 
 const (
-	// requestTimeout bounds a request to the other pods, and retryInterval separates two.
+	// requestTimeout bounds a request to the other pods. retryInterval is the delay before a retry.
 	requestTimeout = 3 * time.Second
 	retryInterval  = time.Second
 	// clusterLostTimeout is how long all pods of an existing cluster must be unreachable before its
 	// data counts as lost.
 	clusterLostTimeout = 30 * time.Second
-	// pollInterval is short enough for a pod to take part in the bootstrap pod's bootstrap.
+	// pollInterval is short enough for a pod to bootstrap together with its bootstrapPod.
 	pollInterval = 250 * time.Millisecond
 	// warnInterval separates the warnings of a waiting pod.
 	warnInterval = 10 * time.Second
@@ -81,7 +81,8 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 // awaitCluster waits until this pod can join a cluster (true), or may bootstrap one (false).
 //
 // Unreachable peers do not prove that there is no cluster: after a scale-up, the new pods can be a
-// quorum by themselves. So only the bootstrap pod decides that, and the others follow it.
+// quorum by themselves. So only the first pod (see bootstrapPod) bootstraps if no peer responds,
+// and the others follow it.
 func (e *Environment) awaitCluster(ctx context.Context, c *server.Config, canRestore bool,
 	snapshotErr error) (bool, error) {
 	if len(e.otherPods(c)) == 0 {
@@ -175,8 +176,8 @@ func restore(snapshot string, c *server.Config) error {
 var errClusterExists = errors.New("a cluster exists, but has not added this pod")
 
 // join adds this pod to the cluster, and configures the member to join it. peerMembers is the
-// member list from a peer URL, or nil. The error wraps errClusterExists if any response proves
-// that.
+// member list from a peer URL, or nil. The error wraps errClusterExists if any response proves that
+// a cluster exists.
 func (e *Environment) join(ctx context.Context, c *server.Config, peerMembers []*pb.Member,
 	canRestore bool) error {
 	ownURLs := sortedPeerURLs(c)
@@ -187,8 +188,8 @@ func (e *Environment) join(ctx context.Context, c *server.Config, peerMembers []
 	switch {
 	case err == nil:
 	case self >= 0 && (authFailed || !canRestore || !hasStarted(peerMembers[self])):
-		// A listed member needs no login. But one that has lost its volume would record that, and
-		// never restore the snapshot. So it waits here while the cluster may be lost.
+		// A listed member needs no login. But one that has lost its volume would be marked stale,
+		// and never restore the snapshot. So it waits here while the cluster may be lost.
 		members = peerMembers
 	case errors.Is(err, errClusterExists):
 		return err
@@ -281,7 +282,7 @@ func (e *Environment) newClient(ctx context.Context, c *server.Config, endpoints
 	}
 	if c.AdvertiseClientURLs[0].Scheme == "https" {
 		tlsInfo := transport.TLSInfo{CertFile: c.ClientTLS.CertFile, KeyFile: c.ClientTLS.KeyFile, TrustedCAFile: c.ClientTLS.TrustedCAFile}
-		// auto TLS is self-signed
+		// The certificates of auto TLS are self-signed.
 		tlsInfo.InsecureSkipVerify = c.ClientTLS.Auto && tlsInfo.CertFile == ""
 		var err error
 		config.TLS, err = tlsInfo.ClientConfig()

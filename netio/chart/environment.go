@@ -27,7 +27,7 @@ var configFiles = []string{"/opt/bitnami/etcd/conf/etcd.yaml", "/opt/bitnami/etc
 
 // Environment holds the chart's variables. It is nil if none is set.
 type Environment struct {
-	// password is root's password. If empty, authentication is not enabled.
+	// password is root's password. If it is empty, the member does not enable authentication.
 	password string
 	// onKubernetes is set if the member is a StatefulSet's pod. Pods are reached at NAME.domain.
 	onKubernetes             bool
@@ -35,7 +35,8 @@ type Environment struct {
 	// initSnapshot is a file from which a new cluster is restored. The newest snapshot in
 	// snapshotDir takes precedence. Both may be empty.
 	initSnapshot, snapshotDir string
-	// useImageDefaults is set if one of the two variables that the chart's image requires is set.
+	// useImageDefaults is set if there is a root password or ALLOW_NONE_AUTHENTICATION. The chart's
+	// image requires one of the two.
 	useImageDefaults bool
 	// configFile may be empty. settings maps ETCD_CFG_* variables to their values.
 	configFile string
@@ -104,7 +105,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 			ignored = append(ignored, name)
 		default:
 			rest = append(rest, entry)
-			// too common to identify the chart
+			// These names are too common to identify the chart by themselves.
 			if strings.HasPrefix(name, "MY_") || name == "ETCD_INITIAL_CLUSTER" {
 				values[name] = value
 			}
@@ -130,7 +131,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 		e.configFile = configFiles[i]
 	}
 	if cluster := values["ETCD_INITIAL_CLUSTER"]; cluster != "" && (e.configFile != "" || settings[settingPrefix+"INITIAL_CLUSTER"] != "") {
-		// it overrides the file, as in the image
+		// As in the image, the variable overrides the configuration file.
 		settings[settingPrefix+"INITIAL_CLUSTER"] = cluster
 	}
 	allowNoAuth := values["ALLOW_NONE_AUTHENTICATION"]
@@ -210,7 +211,8 @@ func valueOr(value, fallback string) string {
 type Defaults struct {
 	// Flags maps flag names to values. Environment variables override them.
 	Flags map[string]string
-	// File, unless empty, is a configuration file. It overrides the environment.
+	// File, unless empty, is a configuration file. It overrides the environment, which still sets
+	// the flags that the file omits.
 	File string
 	// Settings maps ETCD_CFG_* variables to values. They override the file.
 	Settings map[string]string

@@ -41,9 +41,9 @@ func (e *Environment) Protector(c *server.Config) *Protector {
 	return p
 }
 
-// Run sets root's password and enables authentication. If that is enabled already, the password
-// stays. Call it once the member serves clients; all members may do so concurrently. It retries
-// until it succeeds or ctx is canceled.
+// Run sets root's password and enables authentication. If authentication is already enabled, it
+// changes nothing. Call it once the member serves clients; all members may do so concurrently. It
+// retries until it succeeds or ctx is canceled.
 func (p *Protector) Run(ctx context.Context) {
 	if p == nil {
 		return

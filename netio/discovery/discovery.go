@@ -101,8 +101,8 @@ func renumber(members []string, name string) string {
 }
 
 // Register registers this member, and waits until the cluster size is reached or ctx is canceled.
-// It returns the members in --initial-cluster format. id is the member's id under the registry's
-// token.
+// It returns the members in --initial-cluster format. id is the member id that results from using
+// the registry's token as the cluster token.
 func (c *Config) Register(ctx context.Context, id uint64, name string, advertised []string, log *zap.Logger) (string, error) {
 	self := make([]string, len(advertised))
 	for i, u := range advertised {

@@ -186,8 +186,8 @@ func (d *Dir) importDatabase(change func(*statemachine.Imported) error) (*statem
 // authentication.
 //
 // All entries are applied, even those not marked as committed. etcd records the commit index
-// shortly after it acknowledges a write, so they may be acknowledged. Otherwise their clients do
-// not know the outcome.
+// shortly after it acknowledges a write, so they may have been acknowledged. The others belong to
+// requests whose clients do not know the outcome.
 func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*statemachine.View) string) (*statemachine.Machine, error) {
 	m, err := d.importDatabase(change)
 	if err != nil {

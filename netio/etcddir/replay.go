@@ -22,9 +22,9 @@ type replayer struct {
 	origin   statemachine.Origin
 }
 
-// newReplayer upgrades to the lowest format version in which every request has an effect. So
-// earlier builds import the same state. Also, from format.Findings on, entries carry their
-// proposer's read set, which etcd's lack. proposer is any member.
+// newReplayer upgrades m to the lowest format version in which every request has an effect. It goes
+// no further, so that earlier builds import the same state, and because format.Findings expects
+// entries to carry their proposer's read set, which etcd's lack. proposer is any member.
 func newReplayer(m *statemachine.Machine, proposer uint64, tokenKey func(*statemachine.View) string) *replayer {
 	re := &replayer{machine: m, tokenKey: tokenKey, origin: statemachine.Origin{Proposer: proposer, Incarnation: 1}}
 	re.propose(&statemachine.Envelope{Raise: format.Authors})
@@ -39,8 +39,8 @@ func (re *replayer) propose(e *statemachine.Envelope) {
 	re.machine.Apply(index+1, term, e, false)
 }
 
-// apply applies one entry, and rejects the requests that etcd rejected. It returns an error if the
-// entry's effect in etcd is unknown.
+// apply applies one entry. A request that etcd rejected has no effect here either. apply returns an
+// error if the entry's effect in etcd is unknown.
 func (re *replayer) apply(e *raftpb.Entry) error {
 	if len(e.GetData()) == 0 || isV2Request(e.GetData()) {
 		return nil
@@ -85,8 +85,8 @@ func (re *replayer) apply(e *raftpb.Entry) error {
 }
 
 // dependsOnVersion reports whether only later etcd versions reject a transaction. Earlier ones
-// check neither permissions nor space in nested transactions, and authorize a put by its key alone.
-// A directory does not record the patch release that wrote it.
+// check neither permissions nor the NOSPACE alarm in nested transactions, and authorize a put by
+// its key alone. A directory does not record the patch release that wrote it.
 func dependsOnVersion(v *statemachine.View, caller statemachine.Caller, r *pb.TxnRequest) bool {
 	alwaysChecked := &pb.TxnRequest{Compare: r.Compare} // the part that all versions check
 	hasPut := false

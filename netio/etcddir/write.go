@@ -89,7 +89,7 @@ func writeDatabase(path string, state *statemachine.View) error {
 	if err != nil {
 		return err
 	}
-	for w.Remaining() > 0 && err == nil { // only snapshot files have the trailing hash
+	for w.Remaining() > 0 && err == nil { // omits the trailing hash, which only backups have
 		chunk := w.Next(writeChunkBytes)
 		if err = w.Err(); err == nil {
 			_, err = f.Write(chunk)

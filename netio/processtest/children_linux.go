@@ -26,7 +26,7 @@ func killOnParentExit(c *exec.Cmd) {
 
 // adoptOrphans makes this process the parent of its orphaned descendants.
 func adoptOrphans() {
-	// on failure, only `make test` finds them
+	// If this fails, only `make test` finds leaked orphans.
 	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 }
 

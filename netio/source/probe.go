@@ -59,8 +59,9 @@ func (s *Source) CheckProbe(url string, done func(error)) {
 	}()
 }
 
-// recheckInterval is how long an address counts as reachable. The preflight runs each second, and
-// etcd logs a warning for each connection that ends without a TLS handshake.
+// recheckInterval is how long an address counts as reachable. The promotion's preflight check calls
+// CheckProbe each second, and etcd logs a warning for each connection that ends without a TLS
+// handshake.
 const recheckInterval = time.Minute
 
 func (s *Source) checkAddresses(e *endpoint) error {

@@ -184,7 +184,7 @@ func methodOf(request proto.Message) (method string, response proto.Message, nee
 	case *pb.LeaseTimeToLiveRequest:
 		return pb.Lease_LeaseTimeToLive_FullMethodName, &pb.LeaseTimeToLiveResponse{}, true
 	case *pb.LeaseRevokeRequest:
-		if r.GetID() == 0 { // no lease has this id
+		if r.GetID() == 0 { // no lease has this id, so the source stays unchanged
 			return pb.Lease_LeaseRevoke_FullMethodName, &pb.LeaseRevokeResponse{}, true
 		}
 	case *pb.AuthenticateRequest:

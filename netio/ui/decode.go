@@ -66,6 +66,6 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false) // escaping can grow the response sixfold
 	if err := encoder.Encode(stored); err != nil {
-		http.Error(w, "the value is nested too deeply", http.StatusBadRequest) // or disconnected
+		http.Error(w, "the value is nested too deeply", http.StatusBadRequest) // or the client left
 	}
 }

@@ -1,6 +1,6 @@
-// Package ui serves the web UI. It serves the files in dist, which are built from the sources in
-// page, and decodes posted values. The web UI gets all its data from the JSON gateway at the same
-// address, so it has no permissions of its own.
+// Package ui serves the web UI's files, and decodes the values that it posts. The files in
+// directory dist are built from the sources in directory page. The web UI gets all its data from
+// the JSON gateway at the same address, so it has no permissions of its own.
 //
 // Concurrency: a handler serves requests concurrently.
 package ui
@@ -19,7 +19,7 @@ import (
 	"sync"
 )
 
-// Path is the web UI's URL path. It expects the API one level above.
+// Path is the web UI's URL path. The web UI expects the API one level above.
 const Path = "/ui/"
 
 //go:embed dist

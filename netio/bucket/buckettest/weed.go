@@ -34,7 +34,7 @@ func startWeed(t testing.TB, weed string) string {
 		_, port, _ := net.SplitHostPort(address)
 		flag := []string{"port", "port.grpc"}[i%2]
 		args = append(args, fmt.Sprintf("-%s.%s=%s", components[i/2], flag, port))
-		if flag == "port.grpc" { // this path is fixed, and survives a kill
+		if flag == "port.grpc" { // no flag moves this socket, and a killed process leaves it
 			socket := fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%s.sock", components[i/2], port)
 			t.Cleanup(func() { _ = os.Remove(socket) })
 		}

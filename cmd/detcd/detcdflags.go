@@ -40,7 +40,7 @@ func (s *spec) protectsData() bool {
 	return false
 }
 
-// offValues are the values that "off" stands for. For other kinds it is the empty one.
+// offValues are the values that "off" stands for. For other kinds it stands for "".
 var offValues = map[kind]string{kindBool: "false", kindSize: "-1", kindBytes: "-1", kindPeriod: "0"}
 
 // meansOff reports whether v disables a detcd-specific setting. An override file cannot remove a

@@ -369,8 +369,6 @@ func (o *option) isDefault() bool {
 	return o.value == o.def || o.value == "" // empty counts as unset
 }
 
-// The getters ignore parse errors, as check has validated the values.
-
 // fillConfig sets the fields of cfg that flagTable names.
 func (o options) fillConfig(cfg *server.Config) {
 	fields := reflect.ValueOf(cfg).Elem()
@@ -404,6 +402,8 @@ func (o options) fillConfig(cfg *server.Config) {
 		}
 	}
 }
+
+// The getters ignore parse errors, as check has validated the values.
 
 func (o options) getString(name string) string { return o[name].value }
 

@@ -28,9 +28,9 @@ const (
 	minReleaseBytes = 16 << 20
 )
 
-// gcPercent returns GOGC for a heap of live bytes, of which pointers bytes contain pointers.
-// allocated is the bytes allocated per cycleInterval. A cycle is slow if many bytes contain
-// pointers, as with many leases, so the garbage may reach twice those too.
+// gcPercent returns GOGC for a heap of liveBytes, of which pointerBytes contain pointers.
+// allocatedBytes is the allocation per cycleInterval. A cycle is slow if many bytes contain
+// pointers, as with many leases, so the garbage may also reach twice pointerBytes.
 func gcPercent(live, pointers, allocated uint64) int {
 	live = max(live, 1)
 	headroom := min(max(allocated, 2*pointers, minGarbageBytes), maxGarbageBytes)
@@ -125,7 +125,7 @@ func (d *idleDetector) shouldRelease(allocated uint64) bool {
 }
 
 // releaseStartupMemory releases free memory to the OS if it exceeds the live heap. It is for
-// members with large values, which move to disk. Others keep it for later reads.
+// members with large values, which move to disk. Other members keep the memory for later reads.
 func releaseStartupMemory() {
 	runtime.GC()
 	if readMetric("/memory/classes/heap/free:bytes") > readMetric("/gc/heap/live:bytes") {

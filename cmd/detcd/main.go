@@ -153,7 +153,7 @@ func configure(o options, argErr error, args, environ []string, interactive bool
 	for _, n := range notes {
 		logger.Info(n, zap.String("data-dir", cfg.DataDir))
 	}
-	_ = logger.Sync() // loading the data may get the process killed
+	_ = logger.Sync() // flush now, as loading the data may get the process killed
 	return cfg, logger, nil
 }
 
@@ -234,7 +234,7 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 	defer stop()
 	go paceGC(runCtx)
 	if !cfg.Profiles {
-		runtime.MemProfileRate = 0 // the samples would take a megabyte, unused
+		runtime.MemProfileRate = 0 // without pprof, the samples would waste a megabyte
 	}
 	protector := chartEnv.Protector(&cfg)
 	var s *server.Server
@@ -279,7 +279,7 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 		if errors.Is(err, node.ErrRemoved) {
 			logger.Error("the member has been permanently removed from the cluster; shutting "+
 				"down. To rejoin, add it as a new member with an empty data directory",
-				// the error shows whether the disk was lost
+				// The error shows whether the disk was lost.
 				zap.String("data-dir", cfg.DataDir), zap.Error(err))
 			break
 		}

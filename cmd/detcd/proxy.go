@@ -39,7 +39,7 @@ func findProxy() (string, error) {
 		if resolved, err := filepath.EvalSymlinks(exe); err == nil {
 			exe = resolved
 		}
-		// adds .exe
+		// LookPath adds .exe on Windows.
 		if path, err := exec.LookPath(filepath.Join(filepath.Dir(exe), proxyProgram)); err == nil {
 			return path, nil
 		}

@@ -43,8 +43,8 @@ func serve(cfg server.Config, chartEnv *chart.Environment, logger *zap.Logger) i
 }
 
 // mayBeRemoved reports whether the startup failed because a peer found the disk wiped. Such a
-// member never runs, so it cannot learn of its removal. Rejoin checks, and fails if it is still
-// listed.
+// member never runs, so it cannot learn of its removal. Rejoin checks the member list, and fails if
+// the member is still in it.
 func mayBeRemoved(startErr error, dataDir string) bool {
 	_, known, _ := boot.IdentityIn(disk.System, dataDir)
 	return known && errors.Is(startErr, node.ErrBootstrapped)

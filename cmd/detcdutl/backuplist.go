@@ -55,10 +55,10 @@ type seriesListing struct {
 	History string       `json:"history"`
 	Objects int          `json:"objects"`
 	Bytes   int64        `json:"bytes"`
-	Spans   []listedSpan `json:"spans"`
-	// Gaps has an element after each span but the last.
+	Spans   []listedSpan `json:"spans"` // the restorable intervals
+	// Gaps has the interval after each of Spans but the last.
 	Gaps []interval `json:"gaps"`
-	// Beyond describes the objects after the last span.
+	// Beyond describes the objects after the last restorable interval.
 	Beyond    *unrestorableTail `json:"beyond,omitempty"`
 	EtcdFiles []listedFile      `json:"etcdFiles"`
 }
@@ -83,7 +83,7 @@ type interval struct {
 
 type listedSpan struct {
 	interval
-	Bases int `json:"bases"`
+	Bases int `json:"bases"` // the number of full backups
 }
 
 // unrestorableTail describes the objects that end after the last restorable interval.

@@ -69,7 +69,7 @@ func (w *syncWriter) mute() {
 
 func (p *progressBucket) startObject(o archive.Object) {
 	p.current = o
-	p.objects = p.objects + 1
+	p.objects++
 	if o.Kind == archive.Base {
 		p.report()
 	}

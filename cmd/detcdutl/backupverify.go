@@ -78,7 +78,8 @@ const repairAdvice = "If the cluster is running, move any corrupt objects out of
 	"restart the leader. It makes the latest state restorable again. " +
 	"See docs/backup-restore.md#verify-backups"
 
-// verifyResult is the result for one backup series. Its spans exclude the Bad objects.
+// verifyResult is the result for one backup series. Its restorable intervals exclude the corrupt
+// objects, which are in Bad.
 type verifyResult struct {
 	seriesListing
 	Hashes int         `json:"hashes"`

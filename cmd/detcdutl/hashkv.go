@@ -30,7 +30,7 @@ In a data directory, only entries known to be committed are hashed. Corrupt valu
 stderr. The hash covers them as originally written, so it still matches the other members'.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			// stdout is machine-read
+			// Warnings go to stderr, as programs parse stdout.
 			state, err := readState(args[0], walDir, drop, c.ErrOrStderr())
 			if err != nil {
 				return err
@@ -38,7 +38,7 @@ stderr. The hash covers them as originally written, so it still matches the othe
 			h := show.FileHash{HashRevision: revision}
 			h.Hash, h.CompactRevision, err = state.HashKV(revision)
 			if err != nil {
-				// etcdutl's text
+				// The text matches etcdutl's.
 				return errors.New(strings.TrimPrefix(rpctypes.ErrorDesc(err), "etcdserver: "))
 			}
 			if revision <= 0 {

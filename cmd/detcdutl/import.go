@@ -91,7 +91,7 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 		"this member's peer URLs (default: its URLs in etcd)")
 	f.StringVar(&opts.InitialCluster, "initial-cluster", "", "all members of the new cluster, as NAME=URL,... (default: this one alone; required if etcd had several)")
 	f.StringVar(&opts.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token that distinguishes the new cluster from others with the same members")
-	// the flags exist
+	// These calls fail only for unknown flags.
 	_ = errors.Join(c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("from"), c.MarkFlagDirname("data-dir"))
 	return c
 }

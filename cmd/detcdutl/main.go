@@ -54,7 +54,7 @@ func exitCode(err error) int {
 	return exitError
 }
 
-// output prints results in the format of --write-out.
+// printer prints results in the format of --write-out.
 type output struct {
 	out    io.Writer
 	format string
@@ -86,7 +86,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 	flags.StringVarP(&p.format, "write-out", "w", "simple", "set the output format (fields, json, protobuf, simple, table)")
 	flags.Duration("timeout", 0, "ignored (etcdutl compatibility); a locked directory fails "+
 		"immediately")
-	// the flag exists
+	// This fails only for an unknown flag.
 	_ = root.RegisterFlagCompletionFunc("write-out", cobra.FixedCompletions(show.Formats, cobra.ShellCompDirectiveDefault))
 	root.AddCommand(
 		verifyCommand(p), walCommand(p), hashKVCommand(p), recoverCommand(out), restoreCommand(out), snapshotCommand(p),

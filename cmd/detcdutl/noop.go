@@ -88,6 +88,6 @@ func checkTarget(target string) error {
 
 func addDataDirFlag(c *cobra.Command, dataDir *string) {
 	c.Flags().StringVar(dataDir, "data-dir", "", "data directory of a stopped member, or a copy")
-	// the flag exists
+	// These calls fail only for unknown flags.
 	_ = errors.Join(c.MarkFlagRequired("data-dir"), c.MarkFlagDirname("data-dir"))
 }

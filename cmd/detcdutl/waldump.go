@@ -342,7 +342,8 @@ func prefixEnd(prefix []byte) []byte {
 	return []byte{0}
 }
 
-// touchesRange reports whether a request, or a part of one, accesses a range, given as in requests.
+// touchesRange reports whether a request, or a part of one, accesses a range. key and end have the
+// meaning that they have in a RangeRequest.
 func touchesRange(m proto.Message, key, end []byte) bool {
 	if ranged, ok := m.(interface {
 		GetKey() []byte
@@ -398,7 +399,7 @@ func (d *walDump) printRecord(s *dumpRecord, text string) error {
 func (d *walDump) reportDamage(c *wal.CorruptError, _ bool) {
 	d.damages++
 	if d.json != nil {
-		// the next write fails too
+		// After an error, the next write fails too, and reports it.
 		_ = d.json.Encode(dumpRecord{File: c.File, Offset: c.Offset, Type: "damaged", Text: c.Reason})
 		return
 	}

@@ -8,7 +8,7 @@ import (
 // timerSlack is how late timers may be; defaultSlack is Linux's default.
 const timerSlack, defaultSlack = uintptr(500 * time.Microsecond), uintptr(50 * time.Microsecond)
 
-// Allow sets the timer slack of all threads (prctl(2)), as setting only the monitor's needs
+// Allow sets the timer slack of all threads (prctl(2)), because setting it for sysmon alone needs
 // privileges. It keeps a non-default slack, such as systemd's TimerSlackNSec.
 //
 // It does nothing in a cgo binary, where Go cannot reach all threads.

@@ -74,7 +74,7 @@ func anyNode(tree any, depth int, match func(node any, depth int) bool) bool {
 	}
 	switch tree := tree.(type) {
 	case []any:
-		return slices.ContainsFunc(tree, func(p any) bool { return anyNode(p, depth+1, match) })
+		return slices.ContainsFunc(tree, func(item any) bool { return anyNode(item, depth+1, match) })
 	case map[string]any:
 		for _, node := range tree {
 			if anyNode(node, depth+1, match) {

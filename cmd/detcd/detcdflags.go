@@ -126,18 +126,18 @@ func (o options) parseFileWithDetcdFlags(path string, environ []string) (warning
 		return nil, err
 	}
 	for _, s := range flagTable {
-		outer := flagsAndEnv[s.name]
+		flagOrEnv := flagsAndEnv[s.name]
 		switch {
 		case s.isDetcdSpecific() && o[s.name].source == fromDefault:
-			*o[s.name] = *outer
-		case o.sameValue(flagsAndEnv, s.name) && (outer.parseErr == nil || o[s.name].parseErr != nil):
-		case s.isDetcdSpecific() && outer.source != fromDefault:
+			*o[s.name] = *flagOrEnv
+		case o.sameValue(flagsAndEnv, s.name) && (flagOrEnv.parseErr == nil || o[s.name].parseErr != nil):
+		case s.isDetcdSpecific() && flagOrEnv.source != fromDefault:
 			return nil, fmt.Errorf("%s has one value in %s, and another in a flag or variable: "+
 				"remove one of them", s.name, path)
 		// The chart copies etcd's ETCD_INITIAL_CLUSTER to ETCD_CFG_*, and a file overrides that.
-		case outer.chartVariable != "" && s.name != "initial-cluster":
+		case flagOrEnv.chartVariable != "" && s.name != "initial-cluster":
 			return nil, fmt.Errorf("%s has no effect beside --config-file: move the setting to %s",
-				outer.chartVariable, path)
+				flagOrEnv.chartVariable, path)
 		}
 	}
 	return append(warnings, unknown...), nil

@@ -176,8 +176,8 @@ func (k kind) check(v string) error {
 }
 
 func oneOf(v string, valid ...string) error {
-	for _, w := range valid {
-		if v == w {
+	for _, candidate := range valid {
+		if v == candidate {
 			return nil
 		}
 	}
@@ -440,9 +440,9 @@ func (o options) getList(name string) []string {
 	if items != nil {
 		return items
 	}
-	for _, w := range strings.Split(o[name].value, ",") {
-		if w = strings.TrimSpace(w); w != "" {
-			items = append(items, w)
+	for _, item := range strings.Split(o[name].value, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
 		}
 	}
 	return items

@@ -31,11 +31,11 @@ const (
 // gcPercent returns GOGC for a heap of liveBytes, of which pointerBytes contain pointers.
 // allocatedBytes is the allocation per cycleInterval. A cycle is slow if many bytes contain
 // pointers, as with many leases, so the garbage may also reach twice pointerBytes.
-func gcPercent(live, pointers, allocated uint64) int {
-	live = max(live, 1)
-	headroom := min(max(allocated, 2*pointers, minGarbageBytes), maxGarbageBytes)
-	headroom = max(min(headroom, live), live/garbageDivisor) // a small heap stays small
-	return int(max(1, 100*headroom/live))
+func gcPercent(liveBytes, pointerBytes, allocatedBytes uint64) int {
+	liveBytes = max(liveBytes, 1)
+	headroom := min(max(allocatedBytes, 2*pointerBytes, minGarbageBytes), maxGarbageBytes)
+	headroom = max(min(headroom, liveBytes), liveBytes/garbageDivisor) // a small heap stays small
+	return int(max(1, 100*headroom/liveBytes))
 }
 
 // allocationRate measures the bytes allocated per cycleInterval.
@@ -60,8 +60,8 @@ func paceGC(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	idle, percent, tick := idleDetector{}, 100, time.NewTicker(idleCheckInterval)
-	defer tick.Stop()
+	idle, percent, ticker := idleDetector{}, 100, time.NewTicker(idleCheckInterval)
+	defer ticker.Stop()
 	allocations := allocationRate{since: time.Now()}
 	for collected := nextGC(); ; {
 		select {
@@ -69,17 +69,17 @@ func paceGC(ctx context.Context) {
 			return
 		case <-collected: // not on a timer: startup can double the heap several times a second
 			collected = nextGC()
-		case <-tick.C:
+		case <-ticker.C:
 			if idle.shouldRelease(readMetric("/gc/heap/allocs:bytes")) {
 				runtime.GC() // a sync.Pool's unused buffers need two cycles
 				debug.FreeOSMemory()
 			}
 		}
 		rate := allocations.update(time.Now(), readMetric("/gc/heap/allocs:bytes"))
-		p := gcPercent(readMetric("/gc/heap/live:bytes"), readMetric("/gc/scan/heap:bytes"), rate)
-		if shouldSetGCPercent(percent, p) {
-			percent = p
-			debug.SetGCPercent(p)
+		target := gcPercent(readMetric("/gc/heap/live:bytes"), readMetric("/gc/scan/heap:bytes"), rate)
+		if shouldSetGCPercent(percent, target) {
+			percent = target
+			debug.SetGCPercent(target)
 		}
 	}
 }

@@ -49,8 +49,8 @@ func hasDifferentWord(name, setting string) bool {
 	const lettersPerTypo = 3
 	for i, word := range want {
 		typos := len(word) / lettersPerTypo
-		transposed := typos == 0 && strings.Trim(got[i], word+"0") == "" // OT, TOO, T0
-		if !transposed && !withinEdits(got[i], word, typos) {
+		sameLetters := typos == 0 && strings.Trim(got[i], word+"0") == "" // OT, TOO, T0
+		if !sameLetters && !withinEdits(got[i], word, typos) {
 			return true
 		}
 	}

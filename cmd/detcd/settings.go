@@ -107,8 +107,8 @@ func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 // initialCluster returns the --initial-cluster of this member alone. Changed peer URLs require an
 // explicit cluster: with the default name, the default cluster stays, and the mismatch fails the
 // startup, as in etcd.
-func initialCluster(name string, advertised []url.URL, changed bool) string {
-	if name == "default" && changed {
+func initialCluster(name string, advertised []url.URL, peerURLsSet bool) string {
+	if name == "default" && peerURLsSet {
 		return "default=http://localhost:2380"
 	}
 	members := make([]string, len(advertised))
@@ -140,19 +140,19 @@ func (o options) validate() error {
 	if err := o.validateDiscovery(); err != nil {
 		return err
 	}
-	tick, election := o.getUint("heartbeat-interval"), o.getUint("election-timeout")
+	heartbeat, election := o.getUint("heartbeat-interval"), o.getUint("election-timeout")
 	switch {
 	case len(o.getString("name")) > maxNameBytes:
 		return fmt.Errorf("--name is %d bytes long; the maximum is %d",
 			len(o.getString("name")), maxNameBytes)
-	case tick == 0:
-		return fmt.Errorf("--heartbeat-interval must be >0 (set to %dms)", tick)
+	case heartbeat == 0:
+		return fmt.Errorf("--heartbeat-interval must be >0 (set to %dms)", heartbeat)
 	case election == 0:
 		return fmt.Errorf("--election-timeout must be >0 (set to %dms)", election)
 	case election > maxElectionMs:
 		return fmt.Errorf("--election-timeout[%vms] is too long, and should be set less than %vms", election, maxElectionMs)
-	case 5*tick > election:
-		return fmt.Errorf("--election-timeout[%vms] should be at least as 5 times as --heartbeat-interval[%vms]", election, tick)
+	case 5*heartbeat > election:
+		return fmt.Errorf("--election-timeout[%vms] should be at least as 5 times as --heartbeat-interval[%vms]", election, heartbeat)
 	}
 	listenSource := o["listen-client-urls"].source
 	if (listenSource == fromCommandLine || listenSource == fromEnvironment) && o["advertise-client-urls"].source == fromDefault {
@@ -215,14 +215,14 @@ func (o options) compactionRetention() (time.Duration, error) {
 
 // compactionPolicy returns the auto-compaction retention. A zero or negative one disables
 // auto-compaction.
-func (o options) compactionPolicy() (h node.History) {
-	keep, _ := o.compactionRetention() // already validated
-	if keep = max(keep, 0); o.getString("auto-compaction-mode") == "revision" {
-		h.Revisions = int64(keep)
+func (o options) compactionPolicy() (policy node.History) {
+	retention, _ := o.compactionRetention() // already validated
+	if retention = max(retention, 0); o.getString("auto-compaction-mode") == "revision" {
+		policy.Revisions = int64(retention)
 	} else {
-		h.Time = keep
+		policy.Time = retention
 	}
-	return h
+	return policy
 }
 
 func isUnix(u url.URL) bool { return u.Scheme == "unix" || u.Scheme == "unixs" }
@@ -248,9 +248,9 @@ func (o options) setDefaultAdvertiseHost(cfg *server.Config) []string {
 		}
 		return ok
 	}
-	peer := replace(cfg.AdvertisePeerURLs, cfg.ListenPeerURLs, "initial-advertise-peer-urls")
-	client := replace(cfg.AdvertiseClientURLs, cfg.ListenClientURLs, "advertise-client-urls")
-	if peer || client {
+	peerChanged := replace(cfg.AdvertisePeerURLs, cfg.ListenPeerURLs, "initial-advertise-peer-urls")
+	clientChanged := replace(cfg.AdvertiseClientURLs, cfg.ListenClientURLs, "advertise-client-urls")
+	if peerChanged || clientChanged {
 		return []string{"detected default host for advertise"}
 	}
 	return nil

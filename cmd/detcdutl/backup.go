@@ -20,7 +20,7 @@ import (
 )
 
 // backupCommand groups the commands for continuous backups.
-func backupCommand(p *output) *cobra.Command {
+func backupCommand(p *printer) *cobra.Command {
 	c := &cobra.Command{Use: "backup <subcommand>", Short: "List or verify the backups in a bucket"}
 	c.AddCommand(backupListCommand(p), backupVerifyCommand(p))
 	return c
@@ -59,7 +59,7 @@ type retryingBucket struct {
 
 // withCatalogs opens a bucket and calls use with the selected backup series, oldest first. Each is
 // listed from the given Raft index, as by archive.ListFrom.
-func (s *bucketSource) withCatalogs(url string, from uint64, stderr io.Writer,
+func (s *bucketSource) withCatalogs(url string, fromIndex uint64, stderr io.Writer,
 	use func(retryingBucket, []*archive.Catalog) error) error {
 	raw, err := bucket.Open(url, s.options)
 	if err != nil {
@@ -72,21 +72,21 @@ func (s *bucketSource) withCatalogs(url string, from uint64, stderr io.Writer,
 	defer stderrWriter.mute()
 	b := retryingBucket{Stringer: raw, stderr: stderrWriter, Bucket: &fetch.Retrier{
 		Bucket: raw, Context: ctx, Timeout: s.retryTimeout, OnRetry: stderrWriter.reportRetry}}
-	catalogs, err := s.catalogs(b, from)
+	catalogs, err := s.catalogs(b, fromIndex)
 	if err != nil {
 		return err
 	}
 	return use(b, catalogs)
 }
 
-func (s *bucketSource) catalogs(b retryingBucket, from uint64) ([]*archive.Catalog, error) {
+func (s *bucketSource) catalogs(b retryingBucket, fromIndex uint64) ([]*archive.Catalog, error) {
 	if s.history != "" {
-		c, err := archive.ListFrom(b, s.history, from)
+		c, err := archive.ListFrom(b, s.history, fromIndex)
 		if err != nil || newestPoint(c).Index > 0 {
 			return []*archive.Catalog{c}, err
 		}
 	}
-	catalogs, err := allCatalogs(b, from)
+	catalogs, err := allCatalogs(b, fromIndex)
 	switch {
 	case err != nil || s.history == "":
 		return catalogs, err
@@ -96,14 +96,14 @@ func (s *bucketSource) catalogs(b retryingBucket, from uint64) ([]*archive.Catal
 	return nil, fmt.Errorf("%s has no history %q. It has:%s", b, s.history, formatChoices(catalogs))
 }
 
-func allCatalogs(b port.Bucket, from uint64) ([]*archive.Catalog, error) {
+func allCatalogs(b port.Bucket, fromIndex uint64) ([]*archive.Catalog, error) {
 	names, err := archive.Histories(b)
 	if err != nil {
 		return nil, err
 	}
 	catalogs := make([]*archive.Catalog, len(names))
 	for i, name := range names {
-		catalogs[i], err = archive.ListFrom(b, name, from)
+		catalogs[i], err = archive.ListFrom(b, name, fromIndex)
 		if err != nil {
 			return nil, err
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 // backupListCommand lists the restorable intervals, from object names alone.
-func backupListCommand(p *output) *cobra.Command {
+func backupListCommand(p *printer) *cobra.Command {
 	var src bucketSource
 	c := &cobra.Command{
 		Use:   "list URL",

@@ -19,14 +19,14 @@ import (
 type bucketRestore struct {
 	bucketSource
 	restoration atrest.Restoration
-	entry       uint64
+	toIndex     uint64
 }
 
 // flags returns the flags that are invalid with a data directory.
 func (r *bucketRestore) flags() *pflag.FlagSet {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	r.addReadFlags(f)
-	f.Uint64Var(&r.entry, "to-entry", 0, "target Raft `index`")
+	f.Uint64Var(&r.toIndex, "to-entry", 0, "target Raft `index`")
 	f.StringVar(&r.restoration.Name, "name", "default", "this member's name")
 	f.StringVar(&r.restoration.InitialCluster, "initial-cluster", "",
 		"all members of the new cluster, as NAME=URL,... (default: this one alone)")
@@ -45,7 +45,7 @@ func (r *bucketRestore) parseFlags(f *pflag.FlagSet, opts atrest.WindingBack,
 	if dirFlags := changedFlags(f, "from-wal-dir", "compare-with", "drop-lost-keys"); len(dirFlags) > 0 {
 		return target, fmt.Errorf("--%s is for a data directory, and --from is a URL", dirFlags[0])
 	}
-	target = offline.Moment{Revision: opts.To.Revision, Index: r.entry}
+	target = offline.Moment{Revision: opts.To.Revision, Index: r.toIndex}
 	if f.Changed("to-time") {
 		target.Time, err = parseTime(toTime, stderr)
 		if err != nil {
@@ -84,11 +84,11 @@ func changedFlags(f *pflag.FlagSet, names ...string) (found []string) {
 // run creates one member's data directory, and prints the flags that give the others the same
 // state.
 func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Writer) error {
-	from := cmp.Or(target.Index, math.MaxUint64)
+	fromIndex := cmp.Or(target.Index, math.MaxUint64)
 	if target.Revision != 0 || !target.Time.IsZero() {
-		from = fromOldestBackup // only the whole log shows whether a leader's clock or revision went back
+		fromIndex = fromOldestBackup // only the whole log shows whether a leader's clock or revision went back
 	}
-	return r.withCatalogs(url, from, stderr, func(b retryingBucket, catalogs []*archive.Catalog) error {
+	return r.withCatalogs(url, fromIndex, stderr, func(b retryingBucket, catalogs []*archive.Catalog) error {
 		if len(catalogs) == 0 {
 			return errNoBackups(b)
 		}
@@ -96,20 +96,20 @@ func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Wr
 			return fmt.Errorf("%s has %d histories: choose one. The last may belong to a cluster "+
 				"that was wiped and started empty.%s", b, len(catalogs), formatChoices(catalogs))
 		}
-		history := catalogs[0]
+		series := catalogs[0]
 		if target == (offline.Moment{}) {
-			target.Index = newestPoint(history).Index
+			target.Index = newestPoint(series).Index
 		}
 		if target.Time.IsZero() {
 			fmt.Fprintf(b.stderr, "To restore other members in parallel, use: %s\n",
-				r.sameStateFlags(history, target.Revision, target.Index))
+				r.sameStateFlags(series, target.Revision, target.Index))
 		}
-		err := r.restore(b, history, target, out)
+		err := r.restore(b, series, target, out)
 		if !errors.As(err, new(*offline.UnreachableError)) && !errors.As(err, new(*offline.ObjectError)) {
 			return err
 		}
-		full, listErr := archive.ListFrom(b, history.History, fromOldestBackup)
-		if listErr != nil || len(full.Bases) <= len(history.Bases) {
+		full, listErr := archive.ListFrom(b, series.History, fromOldestBackup)
+		if listErr != nil || len(full.Bases) <= len(series.Bases) {
 			return errors.Join(err, listErr)
 		}
 		fmt.Fprintln(b.stderr, "An object is corrupt or missing. Retrying with older full backups.")
@@ -120,32 +120,32 @@ func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Wr
 // fromOldestBackup makes archive.ListFrom start with the oldest full backup.
 const fromOldestBackup = 1
 
-func (r *bucketRestore) restore(b retryingBucket, history *archive.Catalog, target offline.Moment,
+func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, target offline.Moment,
 	out io.Writer) error {
-	shipped, stop := withProgress(b, history)
+	shipped, stop := withProgress(b, series)
 	result, reached, err := atrest.RestoreShipped(r.restoration, shipped, target)
 	stop()
 	if err != nil {
 		return err
 	}
 	warnIfFrozen(b.stderr, result)
-	if target.Revision != 0 && reached.Index < history.End().Index {
+	if target.Revision != 0 && reached.Index < series.End().Index {
 		fmt.Fprintf(b.stderr, "Note: changes to users, roles, authentication and leases have no "+
 			"revision. Any made after the write of revision %d are not restored.\n", target.Revision)
 	}
 	fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has history %s up to %v.\n",
-		r.restoration.DataDir, uint64(result.Member), result.Cluster, history.History, reached)
+		r.restoration.DataDir, uint64(result.Member), result.Cluster, series.History, reached)
 	if r.restoration.RevisionBump > 0 {
 		printBumped(out, result.Revision)
 	}
 	_, err = fmt.Fprintf(out, "Other members get the same state with: %s\n",
-		r.sameStateFlags(history, target.Revision, reached.Index))
+		r.sameStateFlags(series, target.Revision, reached.Index))
 	return err
 }
 
 // sameStateFlags returns the flags that pin the restored state, even if the bucket still grows.
-func (r *bucketRestore) sameStateFlags(c *archive.Catalog, revision int64, entry uint64) string {
-	flags := fmt.Sprint("--to-entry ", entry)
+func (r *bucketRestore) sameStateFlags(c *archive.Catalog, revision int64, index uint64) string {
+	flags := fmt.Sprint("--to-entry ", index)
 	if revision != 0 { // the revision may be in the middle of an entry
 		flags = fmt.Sprint("--to-revision ", revision)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // backupVerifyCommand reads and replays all backups in a bucket.
-func backupVerifyCommand(p *output) *cobra.Command {
+func backupVerifyCommand(p *printer) *cobra.Command {
 	var src bucketSource
 	c := &cobra.Command{
 		Use:   "verify URL",
@@ -32,7 +32,7 @@ Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			// Reject an unsupported output format before the work, which may take hours.
-			if err := (&output{io.Discard, p.format}).print(show.Told("", nil)); err != nil {
+			if err := (&printer{io.Discard, p.format}).print(show.Told("", nil)); err != nil {
 				return err
 			}
 			return src.withCatalogs(args[0], 0, c.ErrOrStderr(), func(b retryingBucket, catalogs []*archive.Catalog) error {
@@ -40,12 +40,12 @@ Output formats: simple, json.`,
 					return errNoBackups(b)
 				}
 				var results []verifyResult
-				for _, history := range catalogs {
-					shipped, stop := withProgress(b, history)
+				for _, series := range catalogs {
+					shipped, stop := withProgress(b, series)
 					replayed, err := atrest.VerifyShipped(shipped)
 					stop()
-					warnIfOverdue(b.stderr, history)
-					results = append(results, newVerifyResult(history, replayed, err))
+					warnIfOverdue(b.stderr, series)
+					results = append(results, newVerifyResult(series, replayed, err))
 				}
 				return printVerifyResults(p, b, results)
 			})
@@ -62,11 +62,11 @@ func warnIfOverdue(stderr io.Writer, c *archive.Catalog) {
 		return
 	}
 	base := c.Bases[len(c.Bases)-1]
-	log := c.Chain(base.Index)
-	due := slices.IndexFunc(log, func(o archive.Object) bool {
+	segments := c.Chain(base.Index)
+	due := slices.IndexFunc(segments, func(o archive.Object) bool {
 		return o.Time().Sub(base.Time()) > interval
 	})
-	if due >= 0 && c.End().Time().Sub(log[due].Time()) > grace {
+	if due >= 0 && c.End().Time().Sub(segments[due].Time()) > grace {
 		fmt.Fprintf(stderr, "Warning: history %s has had no full backup since %v. "+
 			"The leader's server log says why.\n", c.History, base.Point)
 	}
@@ -120,7 +120,7 @@ func (v *verifyResult) problems() (lines []string) {
 }
 
 // printVerifyResults prints the restorable intervals, and returns the problems as an error.
-func printVerifyResults(p *output, b retryingBucket, results []verifyResult) error {
+func printVerifyResults(p *printer, b retryingBucket, results []verifyResult) error {
 	var text strings.Builder
 	var problems []string
 	for _, v := range results {

@@ -16,10 +16,10 @@ import (
 )
 
 // hashKVCommand computes etcd's KV hash of a data directory or snapshot.
-func hashKVCommand(p *output) *cobra.Command {
+func hashKVCommand(p *printer) *cobra.Command {
 	var walDir string
 	var revision int64
-	var drop bool
+	var dropLost bool
 	c := &cobra.Command{
 		Use:   "hashkv DIR|FILE",
 		Short: "Print the KV history hash of a data directory or snapshot file",
@@ -31,7 +31,7 @@ stderr. The hash covers them as originally written, so it still matches the othe
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			// Warnings go to stderr, as programs parse stdout.
-			state, err := readState(args[0], walDir, drop, c.ErrOrStderr())
+			state, err := readState(args[0], walDir, dropLost, c.ErrOrStderr())
 			if err != nil {
 				return err
 			}
@@ -49,12 +49,12 @@ stderr. The hash covers them as originally written, so it still matches the othe
 	}
 	c.Flags().Int64Var(&revision, "rev", 0, "maximum revision to hash (default: latest revision)")
 	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
-	addDropFlag(c.Flags(), &drop)
+	addDropFlag(c.Flags(), &dropLost)
 	return c
 }
 
 // readState reads a snapshot file or a data directory, and writes any problems to warnings.
-func readState(path, walDir string, drop bool, warnings io.Writer) (*statemachine.View, error) {
+func readState(path, walDir string, dropLost bool, warnings io.Writer) (*statemachine.View, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		return atrest.ReadBackup(path)
 	}
@@ -69,7 +69,7 @@ func readState(path, walDir string, drop bool, warnings io.Writer) (*statemachin
 	if data.Corrupt != nil {
 		fmt.Fprintln(warnings, data.Corrupt)
 	}
-	if drop {
+	if dropLost {
 		if err := data.Whole(true); err != nil {
 			return nil, err
 		}

@@ -151,8 +151,8 @@ func printCompared(out io.Writer, compared []offline.Versus, uncompared string) 
 
 // exportCommand converts a data directory for etcd.
 func exportCommand(out io.Writer) *cobra.Command {
-	var dataDir, walDir, to string
-	var drop bool
+	var dataDir, walDir, destDir string
+	var dropLost bool
 	var others []string
 	c := &cobra.Command{
 		Use:   "export --data-dir DIR --to ETCDDIR",
@@ -167,7 +167,7 @@ The result is a single-member cluster. Export on one machine only, and add the o
 empty directories. See docs/migration.md#roll-back-by-export.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			data, err := atrest.ReadToExport(dataDir, walDir, to, drop, others...)
+			data, err := atrest.ReadToExport(dataDir, walDir, destDir, dropLost, others...)
 			if err != nil {
 				return err
 			}
@@ -179,7 +179,7 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 			if err != nil {
 				return err
 			}
-			if err := etcddir.Write(to, state, data.Identity.Cluster, term); err != nil {
+			if err := etcddir.Write(destDir, state, data.Identity.Cluster, term); err != nil {
 				return err
 			}
 			printCompared(out, data.Compared, offline.Uncompared(data.Members, self, data.Compared))
@@ -188,15 +188,15 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 				fmt.Fprintf(out, "%s.\n", data.Early)
 			}
 			fmt.Fprintf(out, "%s holds the data of member %x, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%[1]s. It is a single-member cluster.\n",
-				to, self, data.Index, data.Term, state.Revision(), state.Members()[0].Name)
+				destDir, self, data.Index, data.Term, state.Revision(), state.Members()[0].Name)
 			return nil
 		},
 	}
 	addDataDirFlag(c, &dataDir)
 	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
-	c.Flags().StringVar(&to, "to", "", "etcd's --data-dir (Debian: /var/lib/etcd/default); must be empty or absent")
+	c.Flags().StringVar(&destDir, "to", "", "etcd's --data-dir (Debian: /var/lib/etcd/default); must be empty or absent")
 	addCompareFlag(c.Flags(), &others)
-	addDropFlag(c.Flags(), &drop)
+	addDropFlag(c.Flags(), &dropLost)
 	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // the flag exists
 	return c
 }

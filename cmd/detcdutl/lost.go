@@ -10,8 +10,8 @@ import (
 )
 
 // addDropFlag adds --drop-lost-keys, which lets a command continue despite lost values.
-func addDropFlag(f *pflag.FlagSet, drop *bool) {
-	f.BoolVar(drop, "drop-lost-keys", false,
+func addDropFlag(f *pflag.FlagSet, dropLost *bool) {
+	f.BoolVar(dropLost, "drop-lost-keys", false,
 		"delete keys whose values are corrupt, and compact the affected history")
 }
 

@@ -48,24 +48,24 @@ func main() {
 }
 
 func exitCode(err error) int {
-	if f := (exitCodeError{}); errors.As(err, &f) {
-		return f.code
+	if codeErr := (exitCodeError{}); errors.As(err, &codeErr) {
+		return codeErr.code
 	}
 	return exitError
 }
 
 // printer prints results in the format of --write-out.
-type output struct {
+type printer struct {
 	out    io.Writer
 	format string
 }
 
-func (o *output) print(a show.Answer) error {
-	printer, ok := show.New(o.out, show.Options{Format: o.format})
+func (p *printer) print(a show.Answer) error {
+	formatter, ok := show.New(p.out, show.Options{Format: p.format})
 	if !ok {
 		return exitCodeError{exitBadFeature, errors.New("unsupported output format")}
 	}
-	err := printer.Print(a)
+	err := formatter.Print(a)
 	if formatErr := (show.ErrFormat{}); errors.As(err, &formatErr) {
 		return exitCodeError{exitBadFeature, err}
 	}
@@ -81,7 +81,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	p := &output{out: out}
+	p := &printer{out: out}
 	flags := root.PersistentFlags()
 	flags.StringVarP(&p.format, "write-out", "w", "simple", "set the output format (fields, json, protobuf, simple, table)")
 	flags.Duration("timeout", 0, "ignored (etcdutl compatibility); a locked directory fails "+

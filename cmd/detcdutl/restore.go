@@ -49,12 +49,12 @@ Clients may have seen later revisions. --bump-revision N --mark-compacted advanc
 by N and compacts the history, so that watchers reload. Always use both for Kubernetes.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if backups, found := backupLocation(opts.From); found {
+			if location, found := backupLocation(opts.From); found {
 				target, err := fromBucket.parseFlags(c.Flags(), opts, toTime, c.ErrOrStderr())
 				if err = cmp.Or(err, checkBump(opts.RevisionBump, markCompacted)); err != nil {
 					return err
 				}
-				return fromBucket.run(backups, target, out, c.ErrOrStderr())
+				return fromBucket.run(location, target, out, c.ErrOrStderr())
 			}
 			if err := rejectBucketFlags(bucketFlags); err != nil {
 				return err

@@ -13,13 +13,13 @@ import (
 	"github.com/detcd/detcd/netio/atrest"
 )
 
-func snapshotCommand(p *output) *cobra.Command {
+func snapshotCommand(p *printer) *cobra.Command {
 	c := &cobra.Command{Use: "snapshot <subcommand>", Short: "Inspect or restore snapshot files"}
 	c.AddCommand(snapshotStatusCommand(p), snapshotRestoreCommand(p))
 	return c
 }
 
-func snapshotStatusCommand(p *output) *cobra.Command {
+func snapshotStatusCommand(p *printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status FILE",
 		Short: "Verify a snapshot file and print its status",
@@ -40,7 +40,7 @@ It is not modified.`,
 	}
 }
 
-func snapshotRestoreCommand(p *output) *cobra.Command {
+func snapshotRestoreCommand(p *printer) *cobra.Command {
 	var opts atrest.Restoration
 	var peerURLs string
 	var markCompacted bool

@@ -12,7 +12,7 @@ import (
 )
 
 // verifyCommand checks a whole data directory.
-func verifyCommand(p *output) *cobra.Command {
+func verifyCommand(p *printer) *cobra.Command {
 	var dataDir, walDir string
 	c := &cobra.Command{
 		Use:   "verify --data-dir DIR",
@@ -91,7 +91,7 @@ func verifiedJSON(v *offline.Verified) any {
 		Term  uint64 `json:"term"`
 		Bytes int64  `json:"bytes"`
 	}
-	type lost struct {
+	type lostValue struct {
 		Key      []byte `json:"key"`
 		Revision int64  `json:"revision"`
 		Present  bool   `json:"present"`
@@ -108,7 +108,7 @@ func verifiedJSON(v *offline.Verified) any {
 		TornBytes int64            `json:"tornBytes"`
 		Snapshots []snapshot       `json:"snapshots"`
 		Damages   []offline.Damage `json:"damages"`
-		Lost      []lost           `json:"lost,omitempty"`
+		Lost      []lostValue      `json:"lost,omitempty"`
 	}{OK: len(v.Damages) == 0, Member: v.Identity.Member, Cluster: v.Identity.Cluster, Snapshots: []snapshot{}, Damages: append([]offline.Damage{}, v.Damages...)}
 	out.History = v.History
 	if l := v.Log; l != nil {
@@ -120,7 +120,7 @@ func verifiedJSON(v *offline.Verified) any {
 		out.Snapshots = append(out.Snapshots, snapshot{s.Name, s.Index, s.Term, s.Bytes})
 	}
 	for _, l := range v.Loss.Values {
-		out.Lost = append(out.Lost, lost{l.Key, l.Revision.Main, l.Present})
+		out.Lost = append(out.Lost, lostValue{l.Key, l.Revision.Main, l.Present})
 	}
 	if s := v.State; s != nil {
 		out.Revision, out.Keys = s.Revision, s.State.Keys()

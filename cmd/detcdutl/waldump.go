@@ -23,14 +23,14 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-func walCommand(p *output) *cobra.Command {
+func walCommand(p *printer) *cobra.Command {
 	c := &cobra.Command{Use: "wal", Short: "Inspect the write-ahead log (WAL)"}
 	c.AddCommand(walDumpCommand(p))
 	return c
 }
 
-func walDumpCommand(p *output) *cobra.Command {
-	d := &walDump{output: p}
+func walDumpCommand(p *printer) *cobra.Command {
+	d := &walDump{printer: p}
 	var dataDir, walDir string
 	c := &cobra.Command{
 		Use:   "dump --data-dir DIR",
@@ -75,7 +75,7 @@ The directory is not modified. The exit code is 2 if the WAL is corrupt.`,
 
 // walDump prints WAL records.
 type walDump struct {
-	*output
+	*printer
 	from, to    uint64
 	types       []string
 	key, prefix string
@@ -153,90 +153,90 @@ type dumpRecord struct {
 }
 
 func (d *walDump) visitRecord(r wal.Record) error {
-	s := dumpRecord{File: r.File, Offset: r.Offset, Type: r.Kind, Text: r.Text}
+	rec := dumpRecord{File: r.File, Offset: r.Offset, Type: r.Kind, Text: r.Text}
 	if r.Entry == nil {
 		if d.hasEntryFilter() || !d.includesType(r.Kind) {
 			return nil
 		}
-		return d.printRecord(&s, s.Text)
+		return d.printRecord(&rec, rec.Text)
 	}
-	s.Index, s.Term = r.Entry.GetIndex(), r.Entry.GetTerm()
-	if s.Index < d.from || d.to > 0 && s.Index > d.to {
+	rec.Index, rec.Term = r.Entry.GetIndex(), r.Entry.GetTerm()
+	if rec.Index < d.from || d.to > 0 && rec.Index > d.to {
 		return nil
 	}
 	e, err := node.DecodeEntry(r.Entry, format.Newest)
-	s.Text = ""
+	rec.Text = ""
 	switch {
 	case err != nil:
-		s.Type, s.Text = "unreadable", err.Error()
-		return d.printRecord(&s, s.Text)
+		rec.Type, rec.Text = "unreadable", err.Error()
+		return d.printRecord(&rec, rec.Text)
 	case e == nil:
-		s.Type = typeEmpty
-		return d.printNonKeyEntry(&s, "no-op: a new leader's first entry, or a dropped change")
+		rec.Type = typeEmpty
+		return d.printNonKeyEntry(&rec, "no-op: a new leader's first entry, or a dropped change")
 	}
-	s.Proposer = fmt.Sprintf("%x", e.Proposer)
-	s.Incarnation = e.Incarnation
-	s.Sequence = e.Sequence
+	rec.Proposer = fmt.Sprintf("%x", e.Proposer)
+	rec.Incarnation = e.Incarnation
+	rec.Sequence = e.Sequence
 	switch {
 	case e.Raise != 0:
-		s.Type = typeRaise
-		return d.printNonKeyEntry(&s, fmt.Sprintf("raise the format version to %d", e.Raise))
+		rec.Type = typeRaise
+		return d.printNonKeyEntry(&rec, fmt.Sprintf("raise the format version to %d", e.Raise))
 	case e.Note != nil:
-		s.Type = typeBackup
-		return d.printNonKeyEntry(&s, e.Note.String())
+		rec.Type = typeBackup
+		return d.printNonKeyEntry(&rec, e.Note.String())
 	case e.Change != nil:
-		s.Type = typeMember
-		return d.printNonKeyEntry(&s, changeText(e.Change))
+		rec.Type = typeMember
+		return d.printNonKeyEntry(&rec, changeText(e.Change))
 	}
-	return d.printRequests(&s, e)
+	return d.printRequests(&rec, e)
 }
 
 // printNonKeyEntry prints an entry that accesses no key.
-func (d *walDump) printNonKeyEntry(s *dumpRecord, text string) error {
-	if d.key != "" || d.prefix != "" || !d.includesType(s.Type) {
+func (d *walDump) printNonKeyEntry(rec *dumpRecord, text string) error {
+	if d.key != "" || d.prefix != "" || !d.includesType(rec.Type) {
 		return nil
 	}
-	s.Text = text
-	return d.printRecord(s, text)
+	rec.Text = text
+	return d.printRecord(rec, text)
 }
 
 // printRequests prints the requests of a batch.
-func (d *walDump) printRequests(s *dumpRecord, e *statemachine.Envelope) error {
+func (d *walDump) printRequests(rec *dumpRecord, e *statemachine.Envelope) error {
 	callers := e.Callers
-	used := uint64(0)
+	callerRequests := uint64(0)
 	for _, r := range e.Requests {
-		s.User = ""
+		rec.User = ""
 		if len(callers) > 0 {
-			s.User = callers[0].User
-			used++
-			if used == callers[0].Requests {
-				callers, used = callers[1:], 0
+			rec.User = callers[0].User
+			callerRequests++
+			if callerRequests == callers[0].Requests {
+				callers, callerRequests = callers[1:], 0
 			}
 		}
 		if f := statemachine.FollowOf(r); f != nil {
-			if err := d.printFollow(*s, f); err != nil {
+			if err := d.printFollow(*rec, f); err != nil {
 				return err
 			}
 			continue
 		}
 		name, msg := requestOperation(r)
-		s.Type = name
+		rec.Type = name
 		if msg == nil || !d.includesType(name) || !d.matchesKeyFilter(msg) {
 			continue
 		}
 		msg = redact(msg)
 		if d.json != nil {
 			var err error
-			s.Request, err = (protojson.MarshalOptions{UseProtoNames: true}).Marshal(msg)
+			rec.Request, err = (protojson.MarshalOptions{UseProtoNames: true}).Marshal(msg)
 			if err != nil {
 				return err
 			}
 		}
 		text := linearizability.Text(msg)
-		if s.User != "" {
-			text += " (by " + s.User + ")"
+		if rec.User != "" {
+			text += " (by " + rec.User + ")"
 		}
-		if err := d.printRecord(s, text); err != nil {
+		if err := d.printRecord(rec, text); err != nil {
 			return err
 		}
 	}
@@ -244,7 +244,7 @@ func (d *walDump) printRequests(s *dumpRecord, e *statemachine.Envelope) error {
 }
 
 // printFollow prints a shadow's request. Key filters match the keys that it changes.
-func (d *walDump) printFollow(s dumpRecord, f *statemachine.Follow) error {
+func (d *walDump) printFollow(rec dumpRecord, f *statemachine.Follow) error {
 	matches := d.key == "" && d.prefix == "" ||
 		slices.ContainsFunc(f.Changes.List, func(c statemachine.Followed) bool {
 			return d.matchesKeyFilter(&pb.PutRequest{Key: c.Key})
@@ -252,11 +252,11 @@ func (d *walDump) printFollow(s dumpRecord, f *statemachine.Follow) error {
 	if !matches || !d.includesType(typeFollow) {
 		return nil
 	}
-	s.Type, s.Request, s.Text = typeFollow, nil, show.Plain(f.String())
-	if s.User != "" {
-		return d.printRecord(&s, s.Text+" (by "+s.User+")")
+	rec.Type, rec.Request, rec.Text = typeFollow, nil, show.Plain(f.String())
+	if rec.User != "" {
+		return d.printRecord(&rec, rec.Text+" (by "+rec.User+")")
 	}
-	return d.printRecord(&s, s.Text)
+	return d.printRecord(&rec, rec.Text)
 }
 
 // requestOperation returns the type and message of a request's operation.
@@ -370,27 +370,27 @@ func touchesRange(m proto.Message, key, end []byte) bool {
 func overlap(a, aEnd, b, bEnd []byte) bool { return !endsBefore(a, aEnd, b) && !endsBefore(b, bEnd, a) }
 
 // endsBefore reports whether a range ends before key.
-func endsBefore(from, end, key []byte) bool {
+func endsBefore(start, end, key []byte) bool {
 	switch {
 	case len(end) == 0:
-		return bytes.Compare(from, key) < 0
+		return bytes.Compare(start, key) < 0
 	case len(end) == 1 && end[0] == 0:
 		return false
 	}
 	return bytes.Compare(end, key) <= 0
 }
 
-func (d *walDump) printRecord(s *dumpRecord, text string) error {
+func (d *walDump) printRecord(rec *dumpRecord, text string) error {
 	if d.json != nil {
-		return d.json.Encode(s)
+		return d.json.Encode(rec)
 	}
-	if s.File != d.lastFile {
-		d.lastFile = s.File
-		fmt.Fprintf(d.out, "%s\n", s.File)
+	if rec.File != d.lastFile {
+		d.lastFile = rec.File
+		fmt.Fprintf(d.out, "%s\n", rec.File)
 	}
-	position := s.Type
-	if s.Index > 0 {
-		position = fmt.Sprintf("%d/%d", s.Index, s.Term)
+	position := rec.Type
+	if rec.Index > 0 {
+		position = fmt.Sprintf("%d/%d", rec.Index, rec.Term)
 	}
 	_, err := fmt.Fprintf(d.out, "  %-12s %s\n", position, text)
 	return err

@@ -36,7 +36,7 @@ func TestWALDump_ShowsWhatAShadowDoes(t *testing.T) {
 	} {
 		for _, format := range []string{"simple", "json"} {
 			var out bytes.Buffer
-			c.dump.output = &output{out: &out, format: format}
+			c.dump.printer = &printer{out: &out, format: format}
 			if err := c.dump.prepare(); err != nil {
 				t.Fatal(err)
 			}

@@ -111,7 +111,7 @@ var completions = map[string][]string{
 func (a *app) addCompletions(c *cobra.Command) {
 	for name, values := range completions {
 		if c.Flags().Lookup(name) != nil || c.PersistentFlags().Lookup(name) != nil {
-			// fails if already registered
+			// This fails only if the flag already has a completion.
 			_ = c.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 		}
 	}

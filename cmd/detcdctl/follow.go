@@ -39,7 +39,7 @@ const followAbortHelp = `Abort a promotion, and wait until the source accepts wr
 
 The source must be running: start its members if you have stopped them.`
 
-// defaultRevisionBump exceeds the revisions that a source creates while its shadow lags.
+// defaultRevisionBump exceeds the number of revisions that a source creates while its shadow lags.
 const defaultRevisionBump = 1_000_000_000
 
 func (a *app) followCommand() *cobra.Command {

@@ -103,7 +103,7 @@ func (a *app) emptyHistoryHint(keys keyScan, compacted int64) string {
 	if keys.end == "" {
 		prefixed := keys
 		prefixed.end = clientv3.GetPrefixRangeEnd(keys.key)
-		// the user may lack permission
+		// An error is ignored, as the user may lack permission for the prefix.
 		if r, err := prefixed.countKeys(); err == nil && r.Count > 0 {
 			return fmt.Sprintf("Nothing found: there is no key %q, but other keys have this prefix. "+
 				"Try `%s history --prefix`.\n", keys.key, a.name)

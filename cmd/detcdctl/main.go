@@ -42,7 +42,7 @@ type app struct {
 	environ        []string // NAME=value
 	terminal       bool     // stdout and stderr are terminals
 	width          int      // columns of stdout; 0 if it is not a terminal
-	// log to stderr as etcdctl does, even without --debug
+	// clientLogs makes the client log to stderr, as etcdctl's does, even without --debug.
 	clientLogs bool
 	setGRPCLog func(w io.Writer, debug bool) // nil leaves gRPC's log unchanged
 

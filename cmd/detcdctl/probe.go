@@ -180,7 +180,7 @@ func (pr *prober) probe(ctx context.Context, member *probedMember) {
 	if err == nil {
 		err = pr.fetchStatus(ctx, member)
 	}
-	// Logging in second distinguishes a hung member from one without quorum.
+	// The login comes after the Status call, to distinguish a hung member from one without quorum.
 	if pr.needsLogin(member, err) {
 		if loginErr := pr.login(ctx, member); loginErr == nil {
 			err = pr.fetchStatus(ctx, member)

@@ -27,7 +27,7 @@ type promotion struct {
 
 	// sourceMayBeFrozen also covers a freeze by an earlier run.
 	sourceMayBeFrozen bool
-	// confirmedStep is the step that the operator has confirmed, or 0.
+	// confirmedStep is the step (ShadowStatus.Step) that the operator has confirmed, or 0.
 	confirmedStep uint64
 	// input receives the next line of stdin. It is nil if no read is pending.
 	input chan string
@@ -140,8 +140,8 @@ func (p *promotion) cancelledError() error {
 	return fmt.Errorf("the promotion was cancelled: %s.\n%s", p.status.GetCancelled(), next)
 }
 
-// confirm sends the operator's confirmation. It is valid for one step only: a source that has
-// restarted may restart again.
+// confirm sends the operator's confirmation. It is valid for one step only: if the source has come
+// back since, it may come back again.
 func (p *promotion) confirm(step uint64) (done bool, _ error) {
 	if p.confirmedStep != step {
 		err := p.prompt("Have all source processes exited, with automatic restarts " +
@@ -206,8 +206,8 @@ func (p *promotion) abort() error {
 	})
 }
 
-// pollUntilDone calls step after each status refresh, until step returns done. Other errors may be
-// transient, so it prints them, and the leader's errors too.
+// pollUntilDone calls step after each status refresh, until step returns done. An error without
+// done may be transient, so it is only printed, as are the leader's errors.
 func (p *promotion) pollUntilDone(step func() (done bool, _ error)) error {
 	for err := error(nil); ; err = p.refresh() {
 		done := errors.Is(err, errMultipleClusters)

@@ -25,7 +25,8 @@ func (p *promotion) stoppedIDs() (ids []uint64, _ error) {
 	return ids, nil
 }
 
-// attest declares the members of --stopped stopped, once.
+// attest declares to the cluster that the members in --stopped are stopped. After a success it is
+// not repeated.
 func (p *promotion) attest() (done bool, _ error) {
 	ids, err := p.stoppedIDs()
 	if err != nil {

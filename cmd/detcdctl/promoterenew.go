@@ -19,7 +19,7 @@ type renewal struct {
 func (r *renewal) renewing() bool { return !r.renewedAt.IsZero() }
 
 // lostContact reports whether renewals have failed for the whole deadline. The command must then
-// exit, or a recovered shadow would freeze the source.
+// exit: its retries would make a recovered shadow freeze the source.
 func (r *renewal) lostContact() bool { return r.renewing() && time.Since(r.renewedAt) > r.deadline }
 
 // renew sends a renewal if one is due. A refusal needs no action: either the promotion is over,

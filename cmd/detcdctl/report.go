@@ -92,7 +92,7 @@ func (a *app) writeReport(path string, r show.Report) error {
 	if err != nil {
 		return err
 	}
-	// setup has validated the format
+	// a.setup has validated the format.
 	printer, _ := show.New(io.Writer(f), show.Options{Format: a.printer.Format()})
 	if err := printer.Print(show.BugReport(r)); err != nil {
 		_ = f.Close()
@@ -147,7 +147,7 @@ func (pr *prober) memberReport(ctx context.Context, member *probedMember) (repor
 }
 
 // fetchMemberReport queries one member, whose status is s. It copies only selected fields, as
-// status errors name users, and an activity contains keys.
+// status errors name users, and an Activity response contains keys.
 func fetchMemberReport(
 	ctx context.Context, c *clientv3.Client, s *pb.StatusResponse,
 ) (m show.ReportMember, err error) {

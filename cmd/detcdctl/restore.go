@@ -58,7 +58,7 @@ func (a *app) restoreCommand() *cobra.Command {
 		Long:       restoreHelp,
 		SuggestFor: []string{"undo", "undelete", "revert", "rollback"},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// an unset shell variable, for example
+			// An empty pattern, as from an unset shell variable, would match every key.
 			if cmd.Flags().Changed("match") && f.match == "" {
 				return badArgs("--match needs a pattern")
 			}
@@ -347,7 +347,7 @@ func (r *restorer) planChange(c show.Change) error {
 	return nil
 }
 
-// isLeaseLive reports whether a lease still exists. Lease 0 always does.
+// isLeaseLive reports whether a lease still exists. It is true for 0, which means no lease.
 func (r *restorer) isLeaseLive(lease int64) (bool, error) {
 	if live, known := r.liveLeases[lease]; known || lease == 0 {
 		return live || lease == 0, nil
@@ -356,7 +356,7 @@ func (r *restorer) isLeaseLive(lease int64) (bool, error) {
 	defer cancel()
 	if r.liveLeases == nil {
 		r.liveLeases = map[int64]bool{}
-		// if listing is denied, query each lease
+		// If the listing fails, as for a user without permission, each lease is queried below.
 		if all, err := r.keys.client.Leases(ctx); err == nil {
 			r.leasesListed = true
 			for _, l := range all.Leases {
@@ -420,7 +420,7 @@ func (r *restorer) applyBatch(changes []show.Change) (revision int64, err error)
 	var writes, reads []clientv3.Op
 	for _, c := range changes {
 		key := string(c.Key())
-		// 0 if the key does not exist
+		// The revision is 0 if the key does not exist.
 		compares = append(compares, clientv3.Compare(clientv3.ModRevision(key), "=", c.Now.GetModRevision()))
 		reads = append(reads, clientv3.OpGet(key, clientv3.WithKeysOnly()))
 		if c.Then == nil {

@@ -174,8 +174,8 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 
 // needsStop reports whether controllers must be stopped. Creating, updating or deleting one object
 // is safe, as any API client could do it. Between several changes, controllers create their own
-// objects. If an object replaces another of the same name, they see no deletion, and leave its
-// dependents.
+// objects. If an object replaces another of the same name, controllers see no deletion, and leave
+// the old one's dependents.
 func (c *kubeCluster) needsStop() bool {
 	current, old := c.changes[0].Now, c.changes[0].Then
 	return len(c.changes) > 1 || current != nil && old != nil && current.CreateRevision != old.CreateRevision

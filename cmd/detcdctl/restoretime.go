@@ -140,8 +140,8 @@ func (w *writeTimes) lookup(kv *mvccpb.KeyValue) (time.Time, error) {
 	return time.Time{}, errors.New("the history was compacted during the read: retry the command")
 }
 
-// lookupCompacted returns when the compacted revision was written, to any key. A deletion there has
-// left no trace, so the next revision's time serves as an upper bound.
+// lookupCompacted returns when the compacted revision was written, whichever key it changed. A
+// deletion there has left no trace, so the next revision's time serves as an upper bound.
 func (w *writeTimes) lookupCompacted(compacted, newest int64) (time.Time, error) {
 	all := *w.keys
 	all.key = "\x00"

@@ -29,13 +29,13 @@ func (a *app) rootCommand() *cobra.Command {
 		Use: a.name,
 		Short: "Command-line client for detcd. All commands except top, du, find, blame, report " +
 			"and follow also work with etcd.",
-		// the arguments are valid; app.run prints later errors
+		// Cobra has accepted the arguments by now. app.run prints later errors.
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
 			cmd.SilenceUsage, cmd.Root().SilenceErrors = true, true
 		},
 	}
 	a.global.register(root.PersistentFlags())
-	// the options command lists them
+	// The options command lists the global flags instead.
 	root.PersistentFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 	root.Flags().BoolP("help", "h", false, "show this help")
 	root.Flags().Lookup("help").Hidden = true

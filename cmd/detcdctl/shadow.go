@@ -76,7 +76,7 @@ func shadowClient(member *probedMember) inspectpb.ShadowClient {
 	return inspectpb.NewShadowClient(member.client.ActiveConnection())
 }
 
-// mergeStatuses returns the newest status, after adding the obstacles of all at the same step.
+// mergeStatuses returns the newest status, after adding the obstacles of the others at its step.
 func mergeStatuses(statuses []*inspectpb.ShadowStatus) *inspectpb.ShadowStatus {
 	hasSource := func(s *inspectpb.ShadowStatus) int { return min(len(s.GetSourceEndpoints()), 1) }
 	newest := slices.MaxFunc(statuses, func(a, b *inspectpb.ShadowStatus) int {
@@ -104,8 +104,9 @@ func (s *shadow) updateStatus(st *inspectpb.ShadowStatus) {
 // help.
 type rejectedError struct{ error }
 
-// sendCommand tries the members that responded last, until one reports a result. Commands are
-// idempotent. After any error except a rejectedError, the command may have taken effect.
+// sendCommand tries the members that responded to the last refresh, until one reports a result.
+// Commands are idempotent. After any error except a rejectedError, the command may have taken
+// effect.
 func (s *shadow) sendCommand(c *inspectpb.ShadowCommand) error {
 	m := s.prober
 	lastErr, timeout := errors.New("no member responded"), m.app.global.commandTimeout

@@ -209,7 +209,7 @@ func (f *failoverConn) selectEndpoint(ctx context.Context) {
 			}
 			conn := f.clients[int(index+i)%len(f.clients)].ActiveConnection()
 			_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
-			// a rejection is a response too
+			// A rejection is a response too.
 			if ctx.Err() == nil && status.Code(err) != codes.Unavailable {
 				first.Do(func() { f.current.Store(index + i) })
 				cancel()

@@ -179,8 +179,8 @@ func unhealthyMembers(problems []show.TopProblem) (all []string) {
 
 func isSplit(p show.TopProblem) bool { return strings.HasSuffix(p.Text, differentHistorySuffix) }
 
-// pendingVoters returns the members that any response shows as pending. etcd's member list has them
-// as voters.
+// pendingVoters returns the members that any response shows as pending. They do not count toward
+// quorum yet, but etcd's member list has them as voters.
 func pendingVoters(all []memberResponse) (ids []uint64) {
 	for _, resp := range all {
 		for _, p := range resp.activity.GetMembers() {

@@ -43,7 +43,7 @@ const txnFormatHelp = "Compares, success requests and failure requests each end 
 func readSection[T any](in *bufio.Reader, name string, parse func(string) (T, error)) (all []T, err error) {
 	for {
 		line, err := in.ReadString('\n')
-		if errors.Is(err, io.EOF) { // the first line is etcdctl's, for scripts
+		if errors.Is(err, io.EOF) { // the error's first line is etcdctl's, for scripts
 			return nil, fmt.Errorf("%w\nThe empty line after the %s is missing, so nothing was done.\n%s", err, name, txnFormatHelp)
 		}
 		if line = strings.TrimSpace(line); err != nil || line == "" {
@@ -142,7 +142,7 @@ func ParseOp(line string) (*pb.RequestOp, error) {
 	case abbreviates("put"):
 		put.Register(flags)
 		build = func(args []string) (*pb.RequestOp, error) {
-			// stdin holds the transaction, not a value
+			// The value cannot come from stdin, which holds the transaction.
 			r, err := put.Request(args, strings.NewReader(""))
 			return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}, err
 		}

@@ -24,7 +24,7 @@ type Can struct {
 	Grants     []Grant  `json:"grants,omitempty"`      // the user's permissions that overlap Keys
 	Missing    []Keys   `json:"missing,omitempty"`     // parts of Keys that no role grants
 	OtherRoles []string `json:"other_roles,omitempty"` // roles that grant all of Missing
-	// authentication is disabled, so nothing is enforced
+	// AuthOff is set if authentication is disabled, so that no permission is enforced.
 	AuthOff bool `json:"auth_off,omitempty"`
 }
 

@@ -9,7 +9,7 @@ import (
 // secrets out of it.
 type Report struct {
 	Time    string         `json:"time"`
-	About   []Setting      `json:"about"`
+	About   []Setting      `json:"about"` // detcdctl's build and platform
 	Members []ReportMember `json:"members"`
 	// Problems are derived from probing the members.
 	Problems []TopProblem `json:"problems,omitempty"`
@@ -26,7 +26,7 @@ type ReportMember struct {
 	Problems []TopProblem `json:"problems,omitempty"`
 	Settings []Setting    `json:"settings,omitempty"`
 	Log      []string     `json:"log,omitempty"`
-	Turns    []string     `json:"turns,omitempty"` // the lines of a table
+	Turns    []string     `json:"turns,omitempty"` // a table of recent event loop iterations
 	// Hour has the series of the last hour, as text because values may be missing.
 	Hour    []Setting `json:"hour,omitempty"`
 	Metrics string    `json:"metrics,omitempty"`

@@ -10,13 +10,14 @@ import (
 // Restoration is a restore plan: the changes that return keys to an earlier revision.
 type Restoration struct {
 	Header        *pb.ResponseHeader `json:"header"`
-	Revision, Now int64              `json:"-"` // from Now back to Revision
+	Revision, Now int64              `json:"-"` // the target and the current revision
 	Changes       []Change           `json:"changes"`
 	// LeaseEnded are the keys that are skipped because their lease expired or was revoked.
 	LeaseEnded []*mvccpb.KeyValue `json:"lease_ended,omitempty"`
 }
 
-// Change is one key's change from Now to Then. Either is nil if the key is absent.
+// Change is one key's change from Now to Then. Either is nil if the key is absent. In a restore,
+// Now is the current version and Then the target. In a blame, Now is the earlier version.
 type Change struct {
 	Now  *mvccpb.KeyValue `json:"now,omitempty"`
 	Then *mvccpb.KeyValue `json:"then,omitempty"`

@@ -48,7 +48,7 @@ type Options struct {
 	Format    string // one of Formats
 	Hex       bool   // keys and values as \x00, ids in base 16
 	ValueOnly bool   // simple format: values without their keys
-	Width     int    // of the terminal, in columns; 0: there is none
+	Width     int    // of the terminal, in columns; 0 without a terminal
 	Terminal  bool   // output goes to a terminal, so its wording may differ from piped output
 }
 

@@ -43,8 +43,8 @@ type TopMember struct {
 	Numbers map[string]float64 `json:"numbers,omitempty"`
 }
 
-// TopProblem is a problem with advice. Members are those affected; if empty, it concerns the
-// cluster.
+// TopProblem is a problem with advice. Members names the affected members, and is empty for a
+// problem of the whole cluster.
 type TopProblem struct {
 	Text    string   `json:"text"`
 	Advice  string   `json:"advice"`

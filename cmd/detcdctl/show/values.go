@@ -73,7 +73,7 @@ func (v decodedValue) tree() any {
 	return v.decoded.Tree
 }
 
-// isKubernetes reports whether Kubernetes stored the value, whose raw bytes are then unreadable.
+// isKubernetes reports whether Kubernetes stored the value. Its raw bytes are then of little use.
 func (v decodedValue) isKubernetes() bool { return v.decoded.Kubernetes || v.decoded.Note != "" }
 
 // writeChange writes the diff of two values. addedMark marks the added lines.
@@ -105,7 +105,7 @@ func (w *valueWriter) writeDiff(before, after decodedValue, addedMark string, hi
 		w.writeDiff(decodedValue{}, after, addedMark, hide)
 	case present.decoded.Note != "":
 		w.writeLine(mark, fmt.Sprintf("(%d bytes, %s)", len(present.Value), present.decoded.Note))
-		// the secret is requested, but only its bytes can be shown
+		// The user wants to see the secret, but only its bytes can be shown.
 		if present.decoded.Secret && !hide {
 			w.writeTextDiff("", w.linesOf(before), w.linesOf(after), addedMark)
 		}

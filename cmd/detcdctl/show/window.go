@@ -2,7 +2,7 @@ package show
 
 import "github.com/pmezard/go-difflib/difflib"
 
-// windowLines is how many lines are compared at a time when the output is cut anyway. The diff
+// windowLines is how many lines are compared at a time if the output is truncated anyway. The diff
 // takes quadratic time.
 const windowLines = 500
 

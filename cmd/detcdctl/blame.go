@@ -44,8 +44,8 @@ func (a *app) blameCommand() *cobra.Command {
 			err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
 				history, err := fetchVersions(ctx, c, args[0], limit)
 				if err == nil && len(history.Versions) == 0 {
-					key := keyScan{client: c, key: args[0], timeout: a.global.commandTimeout}
-					hint = a.emptyHistoryHint(key, history.CompactRevision)
+					keys := keyScan{client: c, key: args[0], timeout: a.global.commandTimeout}
+					hint = a.emptyHistoryHint(keys, history.CompactRevision)
 				}
 				return show.Blame([]byte(args[0]), history, limit, a.view(view)), err
 			})

@@ -11,8 +11,8 @@ import (
 
 // requestCommand returns a command that parses its arguments into one request, sends it and prints
 // the response.
-func requestCommand[Q any](a *app, use, short string, parse func(args []string) (Q, error),
-	send func(context.Context, *clientv3.Client, Q) (show.Answer, error)) *cobra.Command {
+func requestCommand[Req any](a *app, use, short string, parse func(args []string) (Req, error),
+	send func(context.Context, *clientv3.Client, Req) (show.Answer, error)) *cobra.Command {
 	return &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -30,8 +30,8 @@ func requestCommand[Q any](a *app, use, short string, parse func(args []string) 
 
 // actionCommand is like requestCommand, but prints the line that do returns, regardless of the
 // output format.
-func actionCommand[Q any](a *app, use, short string, parse func(args []string) (Q, error),
-	do func(context.Context, *clientv3.Client, Q) (message string, err error)) *cobra.Command {
+func actionCommand[Req any](a *app, use, short string, parse func(args []string) (Req, error),
+	do func(context.Context, *clientv3.Client, Req) (message string, err error)) *cobra.Command {
 	return &cobra.Command{
 		Use:   use,
 		Short: short,

@@ -71,12 +71,12 @@ func descendUsage(ctx context.Context, inspect inspectpb.InspectClient, req *ins
 	separator := []byte(cmp.Or(string(req.GetSeparator()), "/"))
 	prefix := req.GetPrefix()
 	// A key may end with the separator too. It is then its own only child, of the same length.
-	isFolder := func(p *inspectpb.Part) bool {
+	isGroup := func(p *inspectpb.Part) bool {
 		return bytes.HasSuffix(p.GetPrefix(), separator) && len(p.GetPrefix()) > len(prefix)
 	}
 	for depth := 0; depth < maxDescendDepth && usage.PartsInAll == int64(len(usage.Parts)); depth++ {
-		i := slices.IndexFunc(usage.Parts, isFolder)
-		if i < 0 || slices.ContainsFunc(usage.Parts[i+1:], isFolder) {
+		i := slices.IndexFunc(usage.Parts, isGroup)
+		if i < 0 || slices.ContainsFunc(usage.Parts[i+1:], isGroup) {
 			break
 		}
 		prefix = usage.Parts[i].GetPrefix()

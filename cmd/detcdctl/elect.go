@@ -54,11 +54,11 @@ func (a *app) campaign(ctx context.Context, c *clientv3.Client, s *concurrency.S
 	if err != nil {
 		return err
 	}
-	key, err := c.Get(ctx, election.Key())
+	resp, err := c.Get(ctx, election.Key())
 	if err != nil {
 		return err
 	}
-	if err := a.print(showGet(key)); err != nil {
+	if err := a.print(showGet(resp)); err != nil {
 		return err
 	}
 	select {

@@ -95,7 +95,7 @@ func isTimeout(err error) bool {
 
 // tlsAdvice returns advice for the text of a TLS or HTTP handshake error, or "".
 func tlsAdvice(text string) string {
-	for _, c := range []struct{ words, advice string }{
+	for _, c := range []struct{ substring, advice string }{
 		{"first record does not look like a TLS handshake",
 			adviceDropTLS},
 		{"certificate signed by unknown authority",
@@ -114,7 +114,7 @@ func tlsAdvice(text string) string {
 			"The endpoint serves HTTP but not gRPC. Check --endpoints, and that any proxy forwards " +
 				"gRPC."},
 	} {
-		if strings.Contains(text, c.words) {
+		if strings.Contains(text, c.substring) {
 			return c.advice
 		}
 	}

@@ -111,17 +111,17 @@ func (a *app) withShadow(cmd *cobra.Command, run func(*shadow) error) error {
 }
 
 func (a *app) followStatus(s *shadow) error {
-	var stale error
+	var sourceErr error
 	if s.status.GetPhase() == "promoted" {
-		stale = s.checkFormerSource()
+		sourceErr = s.checkFormerSource()
 	}
-	if stale != nil {
-		s.status.Obstacles = append(s.status.Obstacles, stale.Error())
+	if sourceErr != nil {
+		s.status.Obstacles = append(s.status.Obstacles, sourceErr.Error())
 	}
 	if err := a.print(show.Shadow(s.status, time.Now())); err != nil {
 		return err
 	}
-	if s.status.GetStopped() != "" || stale != nil {
+	if s.status.GetStopped() != "" || sourceErr != nil {
 		return failure{code: exitError} // already reported
 	}
 	return nil

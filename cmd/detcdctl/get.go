@@ -42,9 +42,9 @@ func readRange(ctx context.Context, c *clientv3.Client, stream bool, key string,
 	if !stream {
 		return c.Get(ctx, key, options...)
 	}
-	parts, err := c.GetStream(ctx, key, options...)
+	chunks, err := c.GetStream(ctx, key, options...)
 	if err != nil {
 		return nil, err
 	}
-	return clientv3.GetStreamToGetResponse(parts)
+	return clientv3.GetStreamToGetResponse(chunks)
 }

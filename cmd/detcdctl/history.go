@@ -133,19 +133,19 @@ func (compactedError) Error() string { return rpctypes.ErrCompacted.Error() }
 
 // history returns all retained events of the keys, up to the current revision. A watch supplies
 // those after the compacted revision, and a range request the state at it.
-func (s *keyScan) history(values bool) (*pb.WatchResponse, error) {
-	newest, err := s.countKeys()
+func (s *keyScan) history(withValues bool) (*pb.WatchResponse, error) {
+	current, err := s.countKeys()
 	if err != nil {
 		return nil, err
 	}
-	history := &pb.WatchResponse{Header: newest.Header}
+	history := &pb.WatchResponse{Header: current.Header}
 	var options []clientv3.OpOption
-	if !values {
+	if !withValues {
 		options = append(options, clientv3.WithKeysOnly())
 	}
 	for from := int64(1); ; {
-		err := s.watchEvents(from, newest.Header.Revision, func(e *mvccpb.Event) {
-			if !values {
+		err := s.watchEvents(from, current.Header.Revision, func(e *mvccpb.Event) {
+			if !withValues {
 				e.Kv.Value = nil
 			}
 			history.Events = append(history.Events, e)

@@ -35,12 +35,12 @@ func leaseDuration(lease []byte) time.Duration {
 }
 
 // kubeField returns the field part.name of an object, or nil.
-func kubeField(value []byte, part, name string) any {
+func kubeField(value []byte, section, name string) any {
 	decoded := decode.Read(nil, value)
 	if !decoded.Kubernetes {
 		return nil
 	}
 	object, _ := decoded.Tree.(map[string]any)
-	fields, _ := object[part].(map[string]any)
+	fields, _ := object[section].(map[string]any)
 	return fields[name]
 }

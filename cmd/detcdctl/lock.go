@@ -70,14 +70,14 @@ func (a *app) lock(ctx context.Context, c *clientv3.Client, s *concurrency.Sessi
 	if len(command) > 0 {
 		return a.runLocked(mutex, command)
 	}
-	key, err := c.Get(ctx, mutex.Key())
+	resp, err := c.Get(ctx, mutex.Key())
 	switch {
 	case err != nil:
 		return err
-	case len(key.Kvs) == 0:
+	case len(resp.Kvs) == 0:
 		return errors.New("lock lost on init")
 	}
-	if err := a.print(showGet(key)); err != nil {
+	if err := a.print(showGet(resp)); err != nil {
 		return err
 	}
 	select {
@@ -96,9 +96,9 @@ func (a *app) runLocked(mutex *concurrency.Mutex, command []string) error {
 	c.Stderr = a.stderr
 	err := c.Run()
 	unlockErr := mutex.Unlock(context.Background())
-	var exited *exec.ExitError
-	if errors.As(err, &exited) {
-		return failure{exited.ExitCode(), err}
+	var exitErr *exec.ExitError
+	if errors.As(err, &exitErr) {
+		return failure{exitErr.ExitCode(), err}
 	}
 	if err != nil {
 		return err

@@ -92,7 +92,7 @@ func (a *app) moveLeaderCommand() *cobra.Command {
 }
 
 // moveLeader sends the request to the leader, as other members reject it.
-func (a *app) moveLeader(cmd *cobra.Command, to uint64) error {
+func (a *app) moveLeader(cmd *cobra.Command, transferee uint64) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
@@ -118,11 +118,11 @@ func (a *app) moveLeader(cmd *cobra.Command, to uint64) error {
 		if status.Leader != status.Header.GetMemberId() {
 			continue
 		}
-		response, err := c.MoveLeader(ctx, to)
+		response, err := c.MoveLeader(ctx, transferee)
 		if err != nil {
 			return failure{exitError, err}
 		}
-		return a.print(show.MoveLeader(status.Leader, to, (*pb.MoveLeaderResponse)(response)))
+		return a.print(show.MoveLeader(status.Leader, transferee, (*pb.MoveLeaderResponse)(response)))
 	}
 	return badArgs("no leader endpoint given at %v", endpoints)
 }

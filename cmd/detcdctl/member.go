@@ -95,26 +95,26 @@ func (a *app) printMemberEnv(name, peerURLs string, response *clientv3.MemberAdd
 
 func (a *app) memberRemoveCommand() *cobra.Command {
 	return requestCommand(a, "remove <memberID>", "Remove a member", request.MemberRemove,
-		func(ctx context.Context, c *clientv3.Client, q *pb.MemberRemoveRequest) (show.Answer, error) {
-			r, err := c.MemberRemove(ctx, q.GetID())
-			return show.MemberRemove(q.GetID(), (*pb.MemberRemoveResponse)(r)), err
+		func(ctx context.Context, c *clientv3.Client, req *pb.MemberRemoveRequest) (show.Answer, error) {
+			r, err := c.MemberRemove(ctx, req.GetID())
+			return show.MemberRemove(req.GetID(), (*pb.MemberRemoveResponse)(r)), err
 		})
 }
 
 func (a *app) memberPromoteCommand() *cobra.Command {
 	return requestCommand(a, "promote <memberID>", "Promote a learner to a voting member", request.MemberPromote,
-		func(ctx context.Context, c *clientv3.Client, q *pb.MemberPromoteRequest) (show.Answer, error) {
-			r, err := c.MemberPromote(ctx, q.GetID())
-			return show.MemberPromote(q.GetID(), (*pb.MemberPromoteResponse)(r)), err
+		func(ctx context.Context, c *clientv3.Client, req *pb.MemberPromoteRequest) (show.Answer, error) {
+			r, err := c.MemberPromote(ctx, req.GetID())
+			return show.MemberPromote(req.GetID(), (*pb.MemberPromoteResponse)(r)), err
 		})
 }
 
 func (a *app) memberUpdateCommand() *cobra.Command {
 	var f request.MemberUpdate
 	c := requestCommand(a, "update <memberID> [options]", "Update a member's peer URLs", f.Request,
-		func(ctx context.Context, c *clientv3.Client, q *pb.MemberUpdateRequest) (show.Answer, error) {
-			r, err := c.MemberUpdate(ctx, q.GetID(), q.GetPeerURLs())
-			return show.MemberUpdate(q.GetID(), (*pb.MemberUpdateResponse)(r)), err
+		func(ctx context.Context, c *clientv3.Client, req *pb.MemberUpdateRequest) (show.Answer, error) {
+			r, err := c.MemberUpdate(ctx, req.GetID(), req.GetPeerURLs())
+			return show.MemberUpdate(req.GetID(), (*pb.MemberUpdateResponse)(r)), err
 		})
 	f.Register(c.Flags())
 	return c

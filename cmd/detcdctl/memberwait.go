@@ -62,13 +62,13 @@ func (a *app) memberWait(ctx context.Context, id uint64, name string, promote bo
 		return err
 	}
 	defer c.Close()
-	n := &memberWaiter{app: a, client: c, config: config, id: id, name: name, promote: promote}
+	w := &memberWaiter{app: a, client: c, config: config, id: id, name: name, promote: promote}
 	var state atomic.Pointer[waitState]
 	state.Store(&waitState{summary: "waiting for " + name})
 	progress := a.startProgress(func() string { return state.Load().String() })
 	printed, printedAt := "", time.Time{}
 	for {
-		s, err := n.poll(ctx)
+		s, err := w.poll(ctx)
 		if err != nil || s.ready {
 			progress.stop()
 			if err != nil {

@@ -109,9 +109,9 @@ func (m memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityRes
 	}
 	revision, _ := m.value("etcd_debugging_mvcc_current_revision")
 	a := &inspectpb.ActivityResponse{Revision: int64(revision)}
-	for _, g := range seriesMetrics {
-		if value, known := m.value(g[1]); known {
-			a.Series = append(a.Series, &inspectpb.Series{Name: g[0], Values: []float64{value}})
+	for _, pair := range seriesMetrics {
+		if value, known := m.value(pair[1]); known {
+			a.Series = append(a.Series, &inspectpb.Series{Name: pair[0], Values: []float64{value}})
 		}
 	}
 	a.Members = []*inspectpb.Peer{{Id: m.memberID(), Learner: s.IsLearner, Reached: true}}

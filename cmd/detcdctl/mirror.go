@@ -62,17 +62,17 @@ func (a *app) makeMirror(cmd *cobra.Command, f *mirrorFlags, destination string)
 	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	to, err := a.dialDestination(f, destination)
+	dest, err := a.dialDestination(f, destination)
 	if err != nil {
 		return err
 	}
-	defer to.Close()
-	from, err := a.client()
+	defer dest.Close()
+	source, err := a.client()
 	if err != nil {
 		return err
 	}
-	defer from.Close()
-	m := &mirrorer{flags: f, from: from, to: to}
+	defer source.Close()
+	m := &mirrorer{flags: f, source: source, dest: dest}
 	go func() {
 		for range time.Tick(mirrorReportInterval) {
 			_ = a.printer.Printf("%d\n", m.total.Load())
@@ -101,16 +101,16 @@ func (a *app) dialDestination(f *mirrorFlags, endpoint string) (*clientv3.Client
 
 // A mirrorer copies keys from one cluster to another.
 type mirrorer struct {
-	flags *mirrorFlags
-	from  *clientv3.Client
-	to    clientv3.KV
-	total atomic.Int64 // keys put and deleted
+	flags  *mirrorFlags
+	source *clientv3.Client
+	dest   clientv3.KV
+	total  atomic.Int64 // keys put and deleted
 }
 
 // run returns only on an error.
 func (m *mirrorer) run(ctx context.Context) error {
 	// The syncer's revision is the last one that the copy has.
-	syncer := mirror.NewSyncer(m.from, m.flags.prefix, max(m.flags.rev-1, 0))
+	syncer := mirror.NewSyncer(m.source, m.flags.prefix, max(m.flags.rev-1, 0))
 	if m.flags.rev <= 1 {
 		if err := m.syncBase(ctx, syncer); err != nil {
 			return err
@@ -128,10 +128,10 @@ func (m *mirrorer) run(ctx context.Context) error {
 }
 
 func (m *mirrorer) syncBase(ctx context.Context, syncer mirror.Syncer) error {
-	parts, errc := syncer.SyncBase(ctx)
-	for part := range parts {
-		for _, kv := range part.Kvs {
-			if _, err := m.to.Put(ctx, m.destKey(string(kv.Key)), string(kv.Value)); err != nil {
+	pages, errc := syncer.SyncBase(ctx)
+	for page := range pages {
+		for _, kv := range page.Kvs {
+			if _, err := m.dest.Put(ctx, m.destKey(string(kv.Key)), string(kv.Value)); err != nil {
 				return err
 			}
 			m.total.Add(1)
@@ -144,17 +144,17 @@ func (m *mirrorer) syncBase(ctx context.Context, syncer mirror.Syncer) error {
 func (m *mirrorer) applyEvents(ctx context.Context, events []*clientv3.Event) error {
 	var ops []clientv3.Op
 	for i, e := range events {
-		name := m.destKey(string(e.Kv.Key))
+		key := m.destKey(string(e.Kv.Key))
 		if e.Type == clientv3.EventTypeDelete {
-			ops = append(ops, clientv3.OpDelete(name))
+			ops = append(ops, clientv3.OpDelete(key))
 		} else {
-			ops = append(ops, clientv3.OpPut(name, string(e.Kv.Value)))
+			ops = append(ops, clientv3.OpPut(key, string(e.Kv.Value)))
 		}
-		last := i == len(events)-1 || events[i+1].Kv.ModRevision != e.Kv.ModRevision
-		if !last && uint(len(ops)) < m.flags.maxTxnOps {
+		endsRevision := i == len(events)-1 || events[i+1].Kv.ModRevision != e.Kv.ModRevision
+		if !endsRevision && uint(len(ops)) < m.flags.maxTxnOps {
 			continue
 		}
-		if _, err := m.to.Txn(ctx).Then(ops...).Commit(); err != nil {
+		if _, err := m.dest.Txn(ctx).Then(ops...).Commit(); err != nil {
 			return err
 		}
 		m.total.Add(int64(len(ops)))

@@ -41,7 +41,7 @@ func event(revision int64, key, value string) *clientv3.Event {
 
 func TestMirror_ATransactionForEachRevision(t *testing.T) {
 	log := &txnLog{}
-	m := &mirrorer{flags: &mirrorFlags{maxTxnOps: 2, prefix: "a/", destPrefix: "b/"}, to: clientv3.NewKVFromKVClient(log, nil)}
+	m := &mirrorer{flags: &mirrorFlags{maxTxnOps: 2, prefix: "a/", destPrefix: "b/"}, dest: clientv3.NewKVFromKVClient(log, nil)}
 	err := m.applyEvents(context.Background(), []*clientv3.Event{
 		event(5, "a/1", "x"), event(6, "a/1", "y"), event(6, "a/2", ""), event(6, "a/3", "z"), event(7, "a/a/", "x"),
 	})

@@ -58,18 +58,18 @@ func (a *app) newProber(cmd *cobra.Command, cluster bool) (*prober, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &prober{app: a, config: config, needsDiscovery: cluster, timeout: defaultProbeTimeout}
+	pr := &prober{app: a, config: config, needsDiscovery: cluster, timeout: defaultProbeTimeout}
 	if a.isFlagSet(cmd, "command-timeout") {
-		m.timeout = a.global.commandTimeout
+		pr.timeout = a.global.commandTimeout
 	}
 	if a.isFlagSet(cmd, "dial-timeout") {
-		m.timeout = max(m.timeout, a.global.dialTimeout)
+		pr.timeout = max(pr.timeout, a.global.dialTimeout)
 	}
 	for _, e := range config.Endpoints {
-		m.members = append(m.members, &probedMember{endpoint: e})
+		pr.members = append(pr.members, &probedMember{endpoint: e})
 	}
-	m.ctx, m.cancel = context.WithCancel(context.Background())
-	return m, nil
+	pr.ctx, pr.cancel = context.WithCancel(context.Background())
+	return pr, nil
 }
 
 func (pr *prober) close() {
@@ -87,25 +87,25 @@ func (pr *prober) disconnect() {
 
 // queryAll probes all members concurrently, and returns the result of query for each, also for
 // those whose probe failed. query's context has the command timeout.
-func queryAll[T any](m *prober, query func(context.Context, *probedMember) T) []T {
+func queryAll[T any](pr *prober, query func(context.Context, *probedMember) T) []T {
 	probed := false
-	if m.needsDiscovery {
-		probed = !m.discover()
+	if pr.needsDiscovery {
+		probed = !pr.discover()
 	}
-	results := make([]T, len(m.members))
+	results := make([]T, len(pr.members))
 	var wg sync.WaitGroup
-	for i, member := range m.members {
+	for i, member := range pr.members {
 		wg.Go(func() {
 			if !probed {
-				m.probe(m.ctx, member)
+				pr.probe(pr.ctx, member)
 			}
-			ctx, cancel := context.WithTimeout(m.ctx, m.app.global.commandTimeout)
+			ctx, cancel := context.WithTimeout(pr.ctx, pr.app.global.commandTimeout)
 			defer cancel()
 			results[i] = query(member.withToken(ctx), member)
 		})
 	}
 	wg.Wait()
-	m.identify()
+	pr.identify()
 	return results
 }
 
@@ -186,10 +186,10 @@ func (pr *prober) probe(ctx context.Context, member *probedMember) {
 			err = pr.fetchStatus(ctx, member)
 		} else if !errors.Is(loginErr, rpctypes.ErrAuthNotEnabled) {
 			// Without quorum, a status obtained without a login is enough.
-			if reason := pr.explainLogin(loginErr); err != nil || !reason.loginUnavailable || pr.certHasNoUser(ctx, member) {
+			if explained := pr.explainLogin(loginErr); err != nil || !explained.loginUnavailable || pr.certHasNoUser(ctx, member) {
 				member.status = nil
 				member.memberList = nil
-				member.err = reason
+				member.err = explained
 				return
 			}
 		}

@@ -232,14 +232,14 @@ func (p *promotion) pollUntilDone(step func() (done bool, _ error)) error {
 }
 
 func (p *promotion) printWaitReason(err error) {
-	trouble := p.status.GetTrouble()
+	reason := p.status.GetTrouble()
 	if err != nil {
-		trouble = err.Error()
+		reason = err.Error()
 	}
-	if trouble != "" && trouble != p.printedWaitReason {
-		p.print("Waiting: " + trouble)
+	if reason != "" && reason != p.printedWaitReason {
+		p.print("Waiting: " + reason)
 	}
-	p.printedWaitReason = trouble
+	p.printedWaitReason = reason
 }
 
 // printStep describes the current phase, once per step.

@@ -112,19 +112,19 @@ func (pr *prober) report() (r show.Report, summary show.Top) {
 	r.Problems = pr.problems(nil)
 	summary.Problems = slices.Clone(r.Problems)
 	for i, member := range pr.members {
-		part := &r.Members[i]
-		if part.ID == "" && member.info != nil {
-			part.ID = fmt.Sprintf("%x", member.info.GetID())
+		section := &r.Members[i]
+		if section.ID == "" && member.info != nil {
+			section.ID = fmt.Sprintf("%x", member.info.GetID())
 		}
 		if member.err != nil {
-			part.Error = member.err.code.String()
-			part.Why = member.err.reason
+			section.Error = member.err.code.String()
+			section.Why = member.err.reason
 			row := topMember(memberResponse{endpoint: member.endpoint, err: member.err}, member.info)
 			summary.Members = append(summary.Members, row)
 		}
-		for _, p := range part.Problems {
+		for _, p := range section.Problems {
 			if p.Urgent {
-				summary.Problems = addProblem(summary.Problems, p, cmp.Or(member.info.GetName(), part.ID))
+				summary.Problems = addProblem(summary.Problems, p, cmp.Or(member.info.GetName(), section.ID))
 			}
 		}
 	}

@@ -277,12 +277,12 @@ func (a *app) applyPlan(r *restorer) (revision int64, skipped []error, err error
 
 // compare fills the plan by merging the current keys with those at the target revision.
 func (r *restorer) compare() error {
-	newest, err := r.keys.countKeys()
+	latest, err := r.keys.countKeys()
 	if err != nil {
 		return err
 	}
-	r.plan.Header = newest.Header
-	r.plan.Now = newest.Header.Revision
+	r.plan.Header = latest.Header
+	r.plan.Now = latest.Header.Revision
 	r.plan.Revision = r.revision
 	nextCurrent, stopCurrent := iter.Pull2(r.keys.keysAt(r.plan.Now))
 	defer stopCurrent()

@@ -137,9 +137,9 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 			continue
 		}
 		prefix := ""
-		for part := range strings.SplitAfterSeq(string(c.Key()), "/") {
-			prefix += part
-			if !strings.HasSuffix(part, "/") {
+		for segment := range strings.SplitAfterSeq(string(c.Key()), "/") {
+			prefix += segment
+			if !strings.HasSuffix(segment, "/") {
 				break
 			}
 			if _, known := byPrefix[prefix]; !known {

@@ -46,13 +46,13 @@ func (r *restorer) revisionAt(target time.Time) (int64, error) {
 		return !r.pattern.Fits(e.Kv.Key)
 	})
 	times := &writeTimes{keys: &r.keys, cache: map[int64]time.Time{}}
-	before, err := countWritesBefore(target, events, times.lookup)
+	count, err := countWritesBefore(target, events, times.lookup)
 	if err != nil {
 		return 0, err
 	}
 	last := int64(1) // the revision of an empty store
-	if before > 0 {
-		last = events[before-1].Kv.ModRevision
+	if count > 0 {
+		last = events[count-1].Kv.ModRevision
 	}
 	compacted := history.CompactRevision
 	if last >= compacted {
@@ -60,7 +60,7 @@ func (r *restorer) revisionAt(target time.Time) (int64, error) {
 	}
 	// A key deleted between target and the compacted revision has left no trace, so that revision
 	// must itself be older than target.
-	if before == len(events) || events[before].Kv.ModRevision > compacted {
+	if count == len(events) || events[count].Kv.ModRevision > compacted {
 		written, err := times.lookupCompacted(compacted, history.Header.Revision)
 		if err != nil {
 			return 0, fmt.Errorf("cannot determine whether the compaction at revision %d removed %s "+
@@ -80,26 +80,26 @@ const maxClockSkew = time.Minute
 // zero time for a write without a timestamp. Timestamps come from the member that received the
 // write, so they may be out of revision order. That is an error if it affects the result.
 func countWritesBefore(target time.Time, events []*mvccpb.Event,
-	timeOf func(*mvccpb.KeyValue) (time.Time, error)) (before int, err error) {
+	timeOf func(*mvccpb.KeyValue) (time.Time, error)) (count int, err error) {
 	for i, e := range slices.Backward(events) {
 		written, err := timeOf(e.Kv)
 		switch {
 		case err != nil:
 			return 0, err
-		case written.IsZero() && before == 0:
+		case written.IsZero() && count == 0:
 			return 0, fmt.Errorf("revision %d of %q has no timestamp, so it may be from before or "+
 				"after %s: use --to-revision", e.Kv.ModRevision, e.Kv.Key, formatTime(target))
 		case written.Before(target.Add(-maxClockSkew)):
-			return max(before, i+1), nil
+			return max(count, i+1), nil
 		case written.Before(target):
-			before = max(before, i+1)
-		case before > 0:
+			count = max(count, i+1)
+		case count > 0:
 			return 0, fmt.Errorf("no revision corresponds to %s because of clock skew: revision %d "+
 				"was written before that time, but the earlier revision %d was not: use --to-revision",
-				formatTime(target), events[before-1].Kv.ModRevision, e.Kv.ModRevision)
+				formatTime(target), events[count-1].Kv.ModRevision, e.Kv.ModRevision)
 		}
 	}
-	return before, nil
+	return count, nil
 }
 
 // writeTimes fetches and caches the timestamps of revisions.

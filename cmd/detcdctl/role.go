@@ -14,19 +14,19 @@ import (
 func (a *app) roleCommand() *cobra.Command {
 	return parentCommand("role <subcommand>", "Manage roles",
 		requestCommand(a, "add <role name>", "Add a role", request.RoleAdd,
-			func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleAddRequest) (show.Answer, error) {
-				r, err := c.RoleAdd(ctx, q.GetName())
-				return show.RoleAdd(q.GetName(), (*pb.AuthRoleAddResponse)(r)), err
+			func(ctx context.Context, c *clientv3.Client, req *pb.AuthRoleAddRequest) (show.Answer, error) {
+				r, err := c.RoleAdd(ctx, req.GetName())
+				return show.RoleAdd(req.GetName(), (*pb.AuthRoleAddResponse)(r)), err
 			}),
 		requestCommand(a, "delete <role name>", "Delete a role", request.RoleDelete,
-			func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleDeleteRequest) (show.Answer, error) {
-				r, err := c.RoleDelete(ctx, q.GetRole())
-				return show.RoleDelete(q.GetRole(), (*pb.AuthRoleDeleteResponse)(r)), err
+			func(ctx context.Context, c *clientv3.Client, req *pb.AuthRoleDeleteRequest) (show.Answer, error) {
+				r, err := c.RoleDelete(ctx, req.GetRole())
+				return show.RoleDelete(req.GetRole(), (*pb.AuthRoleDeleteResponse)(r)), err
 			}),
 		requestCommand(a, "get <role name>", "Show a role's permissions", request.RoleGet,
-			func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleGetRequest) (show.Answer, error) {
-				r, err := c.RoleGet(ctx, q.GetRole())
-				return show.RoleGet(q.GetRole(), (*pb.AuthRoleGetResponse)(r)), err
+			func(ctx context.Context, c *clientv3.Client, req *pb.AuthRoleGetRequest) (show.Answer, error) {
+				r, err := c.RoleGet(ctx, req.GetRole())
+				return show.RoleGet(req.GetRole(), (*pb.AuthRoleGetResponse)(r)), err
 			}),
 		requestCommand(a, "list", "List all roles", request.RoleList,
 			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthRoleListRequest) (show.Answer, error) {
@@ -40,11 +40,11 @@ func (a *app) roleGrantCommand() *cobra.Command {
 	var f request.RoleGrant
 	c := requestCommand(a, "grant-permission [options] <role name> <permission type> <key> [endkey]",
 		"Grant a role read, write or readwrite permission on a key or range", f.Request,
-		func(ctx context.Context, c *clientv3.Client, q *pb.AuthRoleGrantPermissionRequest) (show.Answer, error) {
-			p := q.GetPerm()
-			r, err := c.RoleGrantPermission(ctx, q.GetName(),
+		func(ctx context.Context, c *clientv3.Client, req *pb.AuthRoleGrantPermissionRequest) (show.Answer, error) {
+			p := req.GetPerm()
+			r, err := c.RoleGrantPermission(ctx, req.GetName(),
 				string(p.GetKey()), string(p.GetRangeEnd()), clientv3.PermissionType(p.GetPermType()))
-			return show.RoleGrantPermission(q.GetName(), (*pb.AuthRoleGrantPermissionResponse)(r)), err
+			return show.RoleGrantPermission(req.GetName(), (*pb.AuthRoleGrantPermissionResponse)(r)), err
 		})
 	f.Register(c.Flags())
 	return c
@@ -56,15 +56,15 @@ func (a *app) roleRevokeCommand() *cobra.Command {
 		Use:   "revoke-permission <role name> <key> [endkey]",
 		Short: "Revoke a role's permission on a key or range",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q, err := f.Request(args)
+			req, err := f.Request(args)
 			if err != nil {
 				return err
 			}
 			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
-				keyArg, end := args[1], string(q.GetRangeEnd())
-				r, err := c.RoleRevokePermission(ctx, q.GetRole(), string(q.GetKey()), end)
+				keyArg, end := args[1], string(req.GetRangeEnd())
+				r, err := c.RoleRevokePermission(ctx, req.GetRole(), string(req.GetKey()), end)
 				revoked := (*pb.AuthRoleRevokePermissionResponse)(r)
-				return show.RoleRevokePermission(q.GetRole(), keyArg, end, revoked), err
+				return show.RoleRevokePermission(req.GetRole(), keyArg, end, revoked), err
 			})
 		},
 	}

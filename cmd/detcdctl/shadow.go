@@ -35,23 +35,23 @@ var errMultipleClusters = errors.New("--endpoints belong to more than one cluste
 
 // refresh queries all members. It fails if none responds.
 func (s *shadow) refresh() error {
-	m := s.prober
-	all := queryAll(m, func(ctx context.Context, member *probedMember) *inspectpb.ShadowStatus {
+	pr := s.prober
+	all := queryAll(pr, func(ctx context.Context, member *probedMember) *inspectpb.ShadowStatus {
 		if member.err != nil {
 			return nil
 		}
-		ctx, cancel := context.WithTimeout(ctx, m.timeout)
+		ctx, cancel := context.WithTimeout(ctx, pr.timeout)
 		defer cancel()
 		resp, err := shadowClient(member).Status(ctx, &inspectpb.ShadowStatusRequest{})
 		if err != nil {
-			member.err = m.explain(err, m.timeout)
+			member.err = pr.explain(err, pr.timeout)
 		}
 		return resp
 	})
 	s.statuses = nil
 	s.responders = nil
 	s.memberErrors = nil
-	for i, member := range m.members {
+	for i, member := range pr.members {
 		if member.err != nil {
 			// deploy/systemd/cutover.sh matches "does not answer".
 			s.memberErrors = append(s.memberErrors, strings.TrimSpace(
@@ -108,10 +108,10 @@ type rejectedError struct{ error }
 // Commands are idempotent. After any error except a rejectedError, the command may have taken
 // effect.
 func (s *shadow) sendCommand(c *inspectpb.ShadowCommand) error {
-	m := s.prober
-	lastErr, timeout := errors.New("no member responded"), m.app.global.commandTimeout
+	pr := s.prober
+	lastErr, timeout := errors.New("no member responded"), pr.app.global.commandTimeout
 	for _, member := range s.responders {
-		ctx, cancel := context.WithTimeout(member.withToken(m.ctx), timeout)
+		ctx, cancel := context.WithTimeout(member.withToken(pr.ctx), timeout)
 		resp, err := shadowClient(member).Command(ctx, c)
 		cancel()
 		switch code := status.Code(err); {
@@ -119,14 +119,14 @@ func (s *shadow) sendCommand(c *inspectpb.ShadowCommand) error {
 			s.updateStatus(resp)
 			return nil
 		case errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner):
-			if len(m.members) == 1 {
+			if len(pr.members) == 1 {
 				return rejectedError{errors.New("this member is a learner: add a voter to --endpoints")}
 			}
 		case code == codes.FailedPrecondition, code == codes.InvalidArgument,
 			code == codes.PermissionDenied:
 			return rejectedError{errors.New(status.Convert(err).Message())}
 		}
-		lastErr = fmt.Errorf("%s: %w", member.endpoint, m.explain(err, timeout))
+		lastErr = fmt.Errorf("%s: %w", member.endpoint, pr.explain(err, timeout))
 	}
 	return lastErr
 }

@@ -63,8 +63,8 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
 }
 
 // savedSizeText describes the size of the temporary file that receives a snapshot.
-func savedSizeText(part string) string {
-	info, err := os.Stat(part)
+func savedSizeText(tempPath string) string {
+	info, err := os.Stat(tempPath)
 	if err != nil {
 		return ""
 	}

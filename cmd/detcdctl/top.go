@@ -63,15 +63,15 @@ func (a *app) top(cmd *cobra.Command, cluster bool, interval time.Duration) erro
 		return prober.runTopScreen(screen, interval)
 	}
 	progress := a.startProgress(func() string { return "querying the members" })
-	all := prober.top()
+	state := prober.top()
 	progress.stop()
-	if all.Verdict.Urgent && !a.terminal && a.printer.Simple() {
-		fmt.Fprintln(a.stderr, show.Plain(all.Verdict.Text)) // scripts expect the table first on stdout
+	if state.Verdict.Urgent && !a.terminal && a.printer.Simple() {
+		fmt.Fprintln(a.stderr, show.Plain(state.Verdict.Text)) // scripts expect the table first on stdout
 	}
-	if err := a.print(show.TopOnce(all)); err != nil {
+	if err := a.print(show.TopOnce(state)); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(all.Members, func(m show.TopMember) bool { return m.Error == "" }) {
+	if !slices.ContainsFunc(state.Members, func(m show.TopMember) bool { return m.Error == "" }) {
 		return failure{code: exitError} // already reported
 	}
 	return nil
@@ -104,8 +104,8 @@ func (pr *prober) top() (t show.Top) {
 		}
 	}
 	t.Problems = append(pr.problems(pendingVoters(all)), collectProblems(all)...)
-	slices.SortStableFunc(t.Problems, func(a, b show.TopProblem) int {
-		return -cmp.Compare(urgency(a), urgency(b))
+	slices.SortStableFunc(t.Problems, func(a, count show.TopProblem) int {
+		return -cmp.Compare(urgency(a), urgency(count))
 	})
 	verdict, rest := verdictOf(all, t)
 	t.Verdict = verdict
@@ -120,11 +120,11 @@ func (pr *prober) top() (t show.Top) {
 		}
 	}
 	// Every member applies all writes, so one response suffices.
-	for _, b := range newest.GetPrefixes() {
-		t.Written = append(t.Written, show.TopWritten{Name: b.GetName(), Writes: b.GetWrites()})
+	for _, count := range newest.GetPrefixes() {
+		t.Written = append(t.Written, show.TopWritten{Name: count.GetName(), Writes: count.GetWrites()})
 	}
-	for _, b := range newest.GetUsers() {
-		t.Writers = append(t.Writers, show.TopWritten{Name: b.GetName(), Writes: b.GetWrites()})
+	for _, count := range newest.GetUsers() {
+		t.Writers = append(t.Writers, show.TopWritten{Name: count.GetName(), Writes: count.GetWrites()})
 	}
 	t.Sort(0)
 	return t
@@ -158,19 +158,19 @@ func (pr *prober) fetchActivity(ctx context.Context, member *probedMember) membe
 }
 
 // topMember converts a response into a row. info is the member at the endpoint, or nil.
-func topMember(m memberResponse, info *pb.Member) show.TopMember {
-	if m.activity == nil {
+func topMember(resp memberResponse, info *pb.Member) show.TopMember {
+	if resp.activity == nil {
 		return show.TopMember{
-			Endpoint: m.endpoint, ID: info.GetID(), Name: info.GetName(),
-			Error: m.err.Error(), Advice: m.err.advice,
+			Endpoint: resp.endpoint, ID: info.GetID(), Name: info.GetName(),
+			Error: resp.err.Error(), Advice: resp.err.advice,
 		}
 	}
-	id := m.status.Header.GetMemberId()
+	id := resp.status.Header.GetMemberId()
 	row := show.TopMember{
-		Endpoint: m.endpoint, ID: id, Name: cmp.Or(info.GetName(), m.name()), Version: m.status.Version, Leader: m.status.Leader == id, Learner: m.status.IsLearner,
-		Revision: m.activity.GetRevision(), Numbers: map[string]float64{},
+		Endpoint: resp.endpoint, ID: id, Name: cmp.Or(info.GetName(), resp.name()), Version: resp.status.Version, Leader: resp.status.Leader == id, Learner: resp.status.IsLearner,
+		Revision: resp.activity.GetRevision(), Numbers: map[string]float64{},
 	}
-	for _, s := range m.activity.GetSeries() {
+	for _, s := range resp.activity.GetSeries() {
 		if n := len(s.GetValues()); n > 0 && !math.IsNaN(s.GetValues()[n-1]) {
 			row.Numbers[s.GetName()] = s.GetValues()[n-1]
 		}
@@ -196,16 +196,16 @@ const clockSkewThreshold = 5 * time.Second
 func collectProblems(all []memberResponse) (problems []show.TopProblem) {
 	var earliest, latest *memberResponse
 	for i := range all {
-		m := &all[i]
-		if m.err == nil && (earliest == nil || m.clockOffset < earliest.clockOffset) {
-			earliest = m
+		resp := &all[i]
+		if resp.err == nil && (earliest == nil || resp.clockOffset < earliest.clockOffset) {
+			earliest = resp
 		}
-		if m.err == nil && (latest == nil || m.clockOffset > latest.clockOffset) {
-			latest = m
+		if resp.err == nil && (latest == nil || resp.clockOffset > latest.clockOffset) {
+			latest = resp
 		}
-		for _, p := range m.activity.GetProblems() {
+		for _, p := range resp.activity.GetProblems() {
 			problem := show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()}
-			problems = addProblem(problems, problem, m.name())
+			problems = addProblem(problems, problem, resp.name())
 		}
 	}
 	if earliest != nil && latest.clockOffset-earliest.clockOffset > clockSkewThreshold {
@@ -221,7 +221,7 @@ func collectProblems(all []memberResponse) (problems []show.TopProblem) {
 // addProblem adds p unless it is a duplicate. If p concerns the reporting member, it records the
 // name.
 func addProblem(problems []show.TopProblem, p show.TopProblem, member string) []show.TopProblem {
-	i := slices.IndexFunc(problems, func(f show.TopProblem) bool { return f.Text == p.Text })
+	i := slices.IndexFunc(problems, func(existing show.TopProblem) bool { return existing.Text == p.Text })
 	if i < 0 {
 		i, problems = len(problems), append(problems, p)
 	}

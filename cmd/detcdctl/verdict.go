@@ -36,7 +36,7 @@ type memberSummary struct {
 }
 
 // summarizeMembers combines the responses. rows[i] belongs to all[i].
-func summarizeMembers(all []memberResponse, rows []show.TopMember) (c memberSummary) {
+func summarizeMembers(all []memberResponse, rows []show.TopMember) (summary memberSummary) {
 	var members []*inspectpb.Peer
 	var applied, term, leader uint64
 	alive := map[uint64]bool{}
@@ -49,7 +49,7 @@ func summarizeMembers(all []memberResponse, rows []show.TopMember) (c memberSumm
 		if resp.activity == nil {
 			continue
 		}
-		c.responding = append(c.responding, rows[i].Name)
+		summary.responding = append(summary.responding, rows[i].Name)
 		for _, p := range resp.activity.GetMembers() {
 			alive[p.GetId()] = alive[p.GetId()] || p.GetReached()
 		}
@@ -60,31 +60,31 @@ func summarizeMembers(all []memberResponse, rows []show.TopMember) (c memberSumm
 		if resp.status.GetLeader() != 0 && resp.status.GetRaftTerm() >= term {
 			term = resp.status.GetRaftTerm()
 			leader = resp.status.GetLeader()
-			c.leader = fmt.Sprintf("%x", leader)
+			summary.leader = fmt.Sprintf("%x", leader)
 		}
 	}
 	for _, p := range members {
 		name := cmp.Or(p.GetName(), fmt.Sprintf("%x", p.GetId()))
 		if p.GetId() == leader {
-			c.leader = name
+			summary.leader = name
 		}
 		votes := !p.GetLearner() && !p.GetPending()
 		if votes {
-			c.voters++
+			summary.voters++
 		}
 		if alive[p.GetId()] {
 			continue
 		}
-		c.missing = append(c.missing, name)
-		c.unqueried = c.unqueried || !queried[p.GetId()]
+		summary.missing = append(summary.missing, name)
+		summary.unqueried = summary.unqueried || !queried[p.GetId()]
 		if votes {
-			c.missingVoters++
+			summary.missingVoters++
 		}
 	}
-	slices.Sort(c.missing)
-	slices.Sort(c.responding)
-	c.responding = slices.Compact(c.responding)
-	return c
+	slices.Sort(summary.missing)
+	slices.Sort(summary.responding)
+	summary.responding = slices.Compact(summary.responding)
+	return summary
 }
 
 func (s *memberSummary) quorumLost() bool {
@@ -116,12 +116,12 @@ func (s *memberSummary) covers(p show.TopProblem) bool {
 
 // verdictOf sums up the cluster's health in one line, and returns the problems that it leaves out.
 func verdictOf(all []memberResponse, t show.Top) (v show.TopProblem, rest []show.TopProblem) {
-	c := summarizeMembers(all, t.Members)
-	rest = slices.DeleteFunc(slices.Clone(t.Problems), c.covers)
+	summary := summarizeMembers(all, t.Members)
+	rest = slices.DeleteFunc(slices.Clone(t.Problems), summary.covers)
 	unhealthy := unhealthyMembers(rest)
 	v.Urgent = true
 	switch {
-	case len(c.responding) == 0:
+	case len(summary.responding) == 0:
 		v.Text = "Unknown: no endpoint returned its status"
 	case slices.ContainsFunc(rest, isSplit): // one side may look healthy
 		v.Text = "Split: members have different histories"
@@ -131,20 +131,20 @@ func verdictOf(all []memberResponse, t show.Top) (v show.TopProblem, rest []show
 				rest[i].Advice = "" // the verdict has it
 			}
 		}
-	case c.quorumLost():
-		v.Text = "Quorum lost: " + c.missingText()
+	case summary.quorumLost():
+		v.Text = "Quorum lost: " + summary.missingText()
 		v.Advice = adviceRestoreQuorum
-		if c.unqueried {
+		if summary.unqueried {
 			v.Advice = "If they are running, they may have quorum among themselves. " + adviceRestoreQuorum
 		}
-	case c.leader == "":
+	case summary.leader == "":
 		v.Text = "No leader: writes and linearizable reads fail"
 		v.Advice = adviceRestoreQuorum
-		if len(c.missing) > 0 {
-			v.Text = "No leader: " + c.missingText()
+		if len(summary.missing) > 0 {
+			v.Text = "No leader: " + summary.missingText()
 		}
-	case len(c.missing) > 0:
-		v.Text = "Degraded: " + c.missingText()
+	case len(summary.missing) > 0:
+		v.Text = "Degraded: " + summary.missingText()
 		v.Advice = adviceStartMissing
 	case len(unhealthy) > 0:
 		v.Text = "Degraded: " + english.WordSeries(unhealthy, "and") +
@@ -155,7 +155,7 @@ func verdictOf(all []memberResponse, t show.Top) (v show.TopProblem, rest []show
 		v.Text = "Needs attention: " + english.Plural(len(rest), "problem", "")
 		v.Urgent = rest[0].Urgent // urgent problems come first
 	default:
-		v.Text = "Healthy: " + c.leader + " is the leader"
+		v.Text = "Healthy: " + summary.leader + " is the leader"
 		v.Urgent = false
 	}
 	return v, rest

@@ -15,7 +15,7 @@ import (
 
 func (a *app) watchCommand() *cobra.Command {
 	var interactive bool
-	var r request.Watch
+	var w request.Watch
 	c := &cobra.Command{
 		Use:   "watch [options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
 		Short: "Watch a key or range for changes",
@@ -31,13 +31,13 @@ func (a *app) watchCommand() *cobra.Command {
 			if interactive {
 				return a.watchInteractive(cmd, env)
 			}
-			if err := r.Arguments(args, cmd.ArgsLenAtDash(), env); err != nil {
+			if err := w.Arguments(args, cmd.ArgsLenAtDash(), env); err != nil {
 				return failure{exitBadArgs, err}
 			}
-			return a.watchOne(cmd, &r)
+			return a.watchOne(cmd, &w)
 		},
 	}
-	r.Flags.Register(c.Flags())
+	w.Flags.Register(c.Flags())
 	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "read watch commands from stdin")
 	return c
 }
@@ -51,8 +51,8 @@ func (a *app) getenv(name string) string {
 	return ""
 }
 
-func (a *app) watchOne(cmd *cobra.Command, r *request.Watch) error {
-	req, err := r.Request()
+func (a *app) watchOne(cmd *cobra.Command, w *request.Watch) error {
+	req, err := w.Request()
 	if err != nil {
 		return failure{exitBadArgs, err}
 	}
@@ -64,7 +64,7 @@ func (a *app) watchOne(cmd *cobra.Command, r *request.Watch) error {
 		return err
 	}
 	events := c.Watch(clientv3.WithRequireLeader(context.Background()), string(req.GetKey()), watchOptions(req)...)
-	if err := a.printWatchEvents(events, r.Command); err != nil {
+	if err := a.printWatchEvents(events, w.Command); err != nil {
 		return err
 	}
 	if err := c.Close(); err != nil {
@@ -151,18 +151,18 @@ func (a *app) watchLines(c *clientv3.Client, env request.WatchKeys, failed chan<
 		case len(args) < 2 && env.Key == "":
 			fmt.Fprintf(a.stderr, "Invalid command %s (command type or key is not provided)\n", line)
 		default:
-			r, err := request.ParseWatch(args[1:], env)
+			w, err := request.ParseWatch(args[1:], env)
 			if err != nil {
 				return failure{exitBadArgs, err}
 			}
-			req, err := r.Request()
+			req, err := w.Request()
 			if err != nil {
 				fmt.Fprintf(a.stderr, "Invalid command %s (%v)\n", line, err)
 				continue
 			}
 			responses := c.Watch(clientv3.WithRequireLeader(context.Background()), string(req.GetKey()), watchOptions(req)...)
 			go func() {
-				if err := a.printWatchEvents(responses, r.Command); err != nil {
+				if err := a.printWatchEvents(responses, w.Command); err != nil {
 					select {
 					case failed <- err:
 					default: // the process is about to end

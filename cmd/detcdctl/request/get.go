@@ -99,16 +99,16 @@ func (g *Get) setSort(r *pb.RangeRequest) error {
 // setRevisionFilters validates and sets the minimum and maximum revisions.
 func (g *Get) setRevisionFilters(r *pb.RangeRequest) error {
 	for _, b := range []struct {
-		name              string
-		least, most       int64
-		setLeast, setMost *int64
+		name               string
+		minRev, maxRev     int64
+		minField, maxField *int64
 	}{
 		{"Create", g.minCreateRev, g.maxCreateRev, &r.MinCreateRevision, &r.MaxCreateRevision},
 		{"Mod", g.minModRev, g.maxModRev, &r.MinModRevision, &r.MaxModRevision},
 	} {
-		*b.setLeast, *b.setMost = max(b.least, 0), max(b.most, 0)
-		if b.most > 0 && b.least > b.most {
-			return fail(BadFeature, "getMin%sRev(=%v) > getMax%sRev(=%v)", b.name, b.least, b.name, b.most)
+		*b.minField, *b.maxField = max(b.minRev, 0), max(b.maxRev, 0)
+		if b.maxRev > 0 && b.minRev > b.maxRev {
+			return fail(BadFeature, "getMin%sRev(=%v) > getMax%sRev(=%v)", b.name, b.minRev, b.name, b.maxRev)
 		}
 	}
 	return nil

@@ -63,15 +63,15 @@ func (w *Watch) Arguments(args []string, dash int, env WatchKeys) error {
 
 // ParseWatch parses the arguments after "watch" in a line of the interactive mode.
 func ParseWatch(args []string, env WatchKeys) (*Watch, error) {
-	r := &Watch{}
+	w := &Watch{}
 	fs := pflag.NewFlagSet("watch", pflag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.Usage = func() {}
-	r.Flags.Register(fs)
+	w.Flags.Register(fs)
 	if err := fs.Parse(args); err != nil {
 		return nil, err
 	}
-	return r, r.Arguments(fs.Args(), fs.ArgsLenAtDash(), env)
+	return w, w.Arguments(fs.Args(), fs.ArgsLenAtDash(), env)
 }
 
 // Request returns the request that creates the watch.

@@ -56,9 +56,9 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 		add("Behind:", lagText(s))
 	}
 	hashes := "not compared yet"
-	if at := time.UnixMilli(s.GetEqualUnixMs()); s.GetEqualRevision() > 0 {
+	if comparedAt := time.UnixMilli(s.GetEqualUnixMs()); s.GetEqualRevision() > 0 {
 		hashes = fmt.Sprintf("equal at revision %d, %s ago (%s)", s.GetEqualRevision(),
-			formatAge(max(now.Sub(at).Seconds(), 0)), at.UTC().Format(time.RFC3339))
+			formatAge(max(now.Sub(comparedAt).Seconds(), 0)), comparedAt.UTC().Format(time.RFC3339))
 	}
 	if phase != "promoted" { // an old comparison does not cover the current data
 		add("Hashes:", hashes)

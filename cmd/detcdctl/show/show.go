@@ -127,13 +127,13 @@ func (a Answer) json(hex bool) any {
 
 // fitTable draws a table. If that exceeds width, it transposes it, with as many rows side by side
 // as fit.
-func fitTable(b io.Writer, header []string, rows rows, width int) error {
+func fitTable(out io.Writer, header []string, rows rows, width int) error {
 	var rendered bytes.Buffer
 	if err := renderTable(&rendered, header, rows); err != nil {
 		return err
 	}
 	if width == 0 || displayWidth(rendered.String()) <= width {
-		_, err := b.Write(rendered.Bytes())
+		_, err := out.Write(rendered.Bytes())
 		return err
 	}
 	for len(rows) > 0 {
@@ -148,7 +148,7 @@ func fitTable(b io.Writer, header []string, rows rows, width int) error {
 			}
 			n--
 		}
-		if _, err := b.Write(rendered.Bytes()); err != nil {
+		if _, err := out.Write(rendered.Bytes()); err != nil {
 			return err
 		}
 		rows = rows[n:]
@@ -177,9 +177,9 @@ func transpose(header []string, lines rows) (all rows) {
 }
 
 // renderTable uses etcdctl's table library, at the same version, so that the borders match.
-func renderTable(b io.Writer, header []string, rows rows) error {
+func renderTable(out io.Writer, header []string, rows rows) error {
 	config := tablewriter.NewConfigBuilder().WithRowAlignment(tw.AlignRight).Build()
-	table := tablewriter.NewTable(b, tablewriter.WithConfig(config))
+	table := tablewriter.NewTable(out, tablewriter.WithConfig(config))
 	if header != nil {
 		table.Header(header)
 	}

@@ -112,8 +112,8 @@ var topColumns = []topColumn{
 var backupColumn = topColumn{"UNSHIPPED", 2, seriesValue("unshipped_seconds"), formatAge}
 
 func (t *Top) columns() []topColumn {
-	known := func(m TopMember) bool { return !math.IsNaN(backupColumn.value(&m)) }
-	if slices.ContainsFunc(t.Members, known) {
+	hasBackup := func(m TopMember) bool { return !math.IsNaN(backupColumn.value(&m)) }
+	if slices.ContainsFunc(t.Members, hasBackup) {
 		return append(slices.Clip(topColumns), backupColumn)
 	}
 	return topColumns
@@ -183,19 +183,19 @@ func (t *Top) Lines(width, sortColumn int) (lines []TopLine) {
 			formatLag(t.ShadowBehindMs))
 	}
 	lines = append(lines, t.Troubles(width)...)
-	for _, part := range []struct {
-		head  string
+	for _, section := range []struct {
+		title string
 		names []TopWritten
 	}{
 		{wording("RECENT WRITES BY KEY", "WRITTEN MOST IN THE LAST MINUTES"), t.Written},
 		{wording("RECENT WRITES BY CLIENT", "WHO WROTE MOST"), t.Writers},
 	} {
-		if len(part.names) == 0 {
+		if len(section.names) == 0 {
 			continue
 		}
 		add(TopPlain, "")
-		add(TopHead, "%s", part.head)
-		for _, w := range part.names {
+		add(TopHead, "%s", section.title)
+		for _, w := range section.names {
 			name := Plain(string(w.Name))
 			if len(w.Name) == 0 {
 				name = "(all others)"

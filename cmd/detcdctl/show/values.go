@@ -79,8 +79,8 @@ func (v decodedValue) isKubernetes() bool { return v.decoded.Kubernetes || v.dec
 // writeChange writes the diff of two values. addedMark marks the added lines.
 func (w *valueWriter) writeChange(before, after decodedValue, addedMark string) {
 	w.linesWritten = 0
-	both := before.KeyValue != nil && after.KeyValue != nil
-	if both && bytes.Equal(before.Value, after.Value) {
+	bothExist := before.KeyValue != nil && after.KeyValue != nil
+	if bothExist && bytes.Equal(before.Value, after.Value) {
 		return
 	}
 	w.writeDiff(before, after, addedMark, !w.Secrets && (before.decoded.Secret || after.decoded.Secret))

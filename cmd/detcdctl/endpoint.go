@@ -90,7 +90,7 @@ func (a *app) endpointHealth(cmd *cobra.Command, cluster bool) error {
 	if err != nil {
 		return err
 	}
-	progress := a.startProgress(func() string { return "asking" })
+	progress := a.startProgress(func() string { return "checking the endpoints" })
 	results := a.checkAllHealth(configs)
 	progress.stop()
 	unhealthy := false

@@ -49,7 +49,7 @@ func (a *app) roleCan(cmd *cobra.Command, q accessQuery) error {
 	err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
 		var err error
 		answer, err = q.evaluate(ctx, c)
-		// Users who check themselves can see only their own roles.
+		// Skip this for a check of the caller, as users can see only their own roles.
 		if err == nil && !answer.Allowed && a.userName() != q.user {
 			answer.OtherRoles = q.otherRoles(ctx, c, answer.Missing)
 		}

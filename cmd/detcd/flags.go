@@ -176,8 +176,8 @@ func (k kind) check(v string) error {
 }
 
 func oneOf(v string, valid ...string) error {
-	for _, w := range valid {
-		if v == w {
+	for _, candidate := range valid {
+		if v == candidate {
 			return nil
 		}
 	}
@@ -369,8 +369,6 @@ func (o *option) isDefault() bool {
 	return o.value == o.def || o.value == "" // empty counts as unset
 }
 
-// The getters ignore parse errors, as check has validated the values.
-
 // fillConfig sets the fields of cfg that flagTable names.
 func (o options) fillConfig(cfg *server.Config) {
 	fields := reflect.ValueOf(cfg).Elem()
@@ -404,6 +402,8 @@ func (o options) fillConfig(cfg *server.Config) {
 		}
 	}
 }
+
+// The getters ignore parse errors, as check has validated the values.
 
 func (o options) getString(name string) string { return o[name].value }
 
@@ -440,9 +440,9 @@ func (o options) getList(name string) []string {
 	if items != nil {
 		return items
 	}
-	for _, w := range strings.Split(o[name].value, ",") {
-		if w = strings.TrimSpace(w); w != "" {
-			items = append(items, w)
+	for _, item := range strings.Split(o[name].value, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
 		}
 	}
 	return items

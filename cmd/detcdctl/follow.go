@@ -39,7 +39,7 @@ const followAbortHelp = `Abort a promotion, and wait until the source accepts wr
 
 The source must be running: start its members if you have stopped them.`
 
-// defaultRevisionBump exceeds the revisions that a source creates while its shadow lags.
+// defaultRevisionBump exceeds the number of revisions that a source creates while its shadow lags.
 const defaultRevisionBump = 1_000_000_000
 
 func (a *app) followCommand() *cobra.Command {
@@ -111,17 +111,17 @@ func (a *app) withShadow(cmd *cobra.Command, run func(*shadow) error) error {
 }
 
 func (a *app) followStatus(s *shadow) error {
-	var stale error
+	var sourceErr error
 	if s.status.GetPhase() == "promoted" {
-		stale = s.checkFormerSource()
+		sourceErr = s.checkFormerSource()
 	}
-	if stale != nil {
-		s.status.Obstacles = append(s.status.Obstacles, stale.Error())
+	if sourceErr != nil {
+		s.status.Obstacles = append(s.status.Obstacles, sourceErr.Error())
 	}
 	if err := a.print(show.Shadow(s.status, time.Now())); err != nil {
 		return err
 	}
-	if s.status.GetStopped() != "" || stale != nil {
+	if s.status.GetStopped() != "" || sourceErr != nil {
 		return failure{code: exitError} // already reported
 	}
 	return nil

@@ -58,7 +58,7 @@ func (a *app) restoreCommand() *cobra.Command {
 		Long:       restoreHelp,
 		SuggestFor: []string{"undo", "undelete", "revert", "rollback"},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// an unset shell variable, for example
+			// An empty pattern, as from an unset shell variable, would match every key.
 			if cmd.Flags().Changed("match") && f.match == "" {
 				return badArgs("--match needs a pattern")
 			}
@@ -277,12 +277,12 @@ func (a *app) applyPlan(r *restorer) (revision int64, skipped []error, err error
 
 // compare fills the plan by merging the current keys with those at the target revision.
 func (r *restorer) compare() error {
-	newest, err := r.keys.countKeys()
+	latest, err := r.keys.countKeys()
 	if err != nil {
 		return err
 	}
-	r.plan.Header = newest.Header
-	r.plan.Now = newest.Header.Revision
+	r.plan.Header = latest.Header
+	r.plan.Now = latest.Header.Revision
 	r.plan.Revision = r.revision
 	nextCurrent, stopCurrent := iter.Pull2(r.keys.keysAt(r.plan.Now))
 	defer stopCurrent()
@@ -347,7 +347,7 @@ func (r *restorer) planChange(c show.Change) error {
 	return nil
 }
 
-// isLeaseLive reports whether a lease still exists. Lease 0 always does.
+// isLeaseLive reports whether a lease still exists. It is true for 0, which means no lease.
 func (r *restorer) isLeaseLive(lease int64) (bool, error) {
 	if live, known := r.liveLeases[lease]; known || lease == 0 {
 		return live || lease == 0, nil
@@ -356,7 +356,7 @@ func (r *restorer) isLeaseLive(lease int64) (bool, error) {
 	defer cancel()
 	if r.liveLeases == nil {
 		r.liveLeases = map[int64]bool{}
-		// if listing is denied, query each lease
+		// If the listing fails, as for a user without permission, each lease is queried below.
 		if all, err := r.keys.client.Leases(ctx); err == nil {
 			r.leasesListed = true
 			for _, l := range all.Leases {
@@ -420,7 +420,7 @@ func (r *restorer) applyBatch(changes []show.Change) (revision int64, err error)
 	var writes, reads []clientv3.Op
 	for _, c := range changes {
 		key := string(c.Key())
-		// 0 if the key does not exist
+		// The revision is 0 if the key does not exist.
 		compares = append(compares, clientv3.Compare(clientv3.ModRevision(key), "=", c.Now.GetModRevision()))
 		reads = append(reads, clientv3.OpGet(key, clientv3.WithKeysOnly()))
 		if c.Then == nil {

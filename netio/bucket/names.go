@@ -29,17 +29,18 @@ func (f objectFormat) key(name string) string {
 	return name
 }
 
-// parseKey returns a key's object name. ok is false for foreign keys.
+// parseKey returns a key's object name. ok is false if Put would not use the key, as for other
+// programs' files.
 func parseKey(key string) (name string, ok bool) {
 	name, encrypted := strings.CutSuffix(key, encryptedSuffix)
 	name = strings.TrimSuffix(name, compressedSuffix)
 	return name, validName(name) && formatOf(name, encrypted).key(name) == key
 }
 
-// validName reports whether a name stays inside the root and outside uploadsFolder.
+// validName reports whether a name stays inside the root and outside uploadsDir.
 func validName(name string) bool {
-	for part := range strings.SplitSeq(name, "/") {
-		if part == "" || part[0] == '.' || strings.ContainsAny(part, `\:`) {
+	for element := range strings.SplitSeq(name, "/") {
+		if element == "" || element[0] == '.' || strings.ContainsAny(element, `\:`) {
 			return false
 		}
 	}

@@ -59,8 +59,9 @@ func (s *Source) CheckProbe(url string, done func(error)) {
 	}()
 }
 
-// recheckInterval is how long an address counts as reachable. The preflight runs each second, and
-// etcd logs a warning for each connection that ends without a TLS handshake.
+// recheckInterval is how long an address counts as reachable. The promotion's preflight check calls
+// CheckProbe each second, and etcd logs a warning for each connection that ends without a TLS
+// handshake.
 const recheckInterval = time.Minute
 
 func (s *Source) checkAddresses(e *endpoint) error {
@@ -80,7 +81,7 @@ func (s *Source) checkAddresses(e *endpoint) error {
 	_, portNumber, _ := net.SplitHostPort(e.addr)
 	for _, host := range slices.Sorted(slices.Values(hosts)) {
 		addr := net.JoinHostPort(host, portNumber)
-		if at, ok := s.reachedAt.Load(addr); ok && time.Since(at.(time.Time)) < recheckInterval {
+		if reachedAt, ok := s.reachedAt.Load(addr); ok && time.Since(reachedAt.(time.Time)) < recheckInterval {
 			continue
 		}
 		err := s.probeDial(ctx, "tcp", addr)

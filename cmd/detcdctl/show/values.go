@@ -73,14 +73,14 @@ func (v decodedValue) tree() any {
 	return v.decoded.Tree
 }
 
-// isKubernetes reports whether Kubernetes stored the value, whose raw bytes are then unreadable.
+// isKubernetes reports whether Kubernetes stored the value. Its raw bytes are then of little use.
 func (v decodedValue) isKubernetes() bool { return v.decoded.Kubernetes || v.decoded.Note != "" }
 
 // writeChange writes the diff of two values. addedMark marks the added lines.
 func (w *valueWriter) writeChange(before, after decodedValue, addedMark string) {
 	w.linesWritten = 0
-	both := before.KeyValue != nil && after.KeyValue != nil
-	if both && bytes.Equal(before.Value, after.Value) {
+	bothExist := before.KeyValue != nil && after.KeyValue != nil
+	if bothExist && bytes.Equal(before.Value, after.Value) {
 		return
 	}
 	w.writeDiff(before, after, addedMark, !w.Secrets && (before.decoded.Secret || after.decoded.Secret))
@@ -105,7 +105,7 @@ func (w *valueWriter) writeDiff(before, after decodedValue, addedMark string, hi
 		w.writeDiff(decodedValue{}, after, addedMark, hide)
 	case present.decoded.Note != "":
 		w.writeLine(mark, fmt.Sprintf("(%d bytes, %s)", len(present.Value), present.decoded.Note))
-		// the secret is requested, but only its bytes can be shown
+		// The user wants to see the secret, but only its bytes can be shown.
 		if present.decoded.Secret && !hide {
 			w.writeTextDiff("", w.linesOf(before), w.linesOf(after), addedMark)
 		}

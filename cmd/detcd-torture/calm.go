@@ -158,26 +158,26 @@ func (r *run) compareRestored(ctx context.Context, revision int64, command ...st
 
 // restore starts a restored cluster, and returns its content hash at a revision.
 func (r *run) restore(ctx context.Context, command []string, revision int64) (string, error) {
-	s, err := r.newTestbed("restored", r.server, 1)
+	tb, err := r.newTestbed("restored", r.server, 1)
 	if err != nil {
 		return "", err
 	}
-	defer s.cluster.Close()
+	defer tb.cluster.Close()
 	if r.setup.auth {
-		s.setLogins()
+		tb.setLogins()
 	}
-	if err := s.cluster.Restore(ctx, command...); err != nil {
+	if err := tb.cluster.Restore(ctx, command...); err != nil {
 		return "", err
 	}
-	if err := s.recoverCluster(); err != nil {
+	if err := tb.recoverCluster(); err != nil {
 		return "", err
 	}
 	r.sleep(2 * time.Second) // members check their space once a second
-	if err := s.checkAllServe(); err != nil {
+	if err := tb.checkAllServe(); err != nil {
 		return "", err
 	}
-	got, err := s.contentHash(ctx, revision)
-	return got, errors.Join(err, r.checkMemory(s.cluster.Members[0]))
+	got, err := tb.contentHash(ctx, revision)
+	return got, errors.Join(err, r.checkMemory(tb.cluster.Members[0]))
 }
 
 func (t *testbed) contentHash(ctx context.Context, revision int64) (hash string, err error) {
@@ -194,16 +194,16 @@ func (t *testbed) contentHash(ctx context.Context, revision int64) (hash string,
 // runOnEtcd runs the calm load on stock etcd, to learn which errors are normal.
 func (r *run) runOnEtcd() error {
 	defer r.beginSpan("calm load on etcd")()
-	s, err := r.newTestbed("etcd", *r.etcd, r.setup.members)
+	tb, err := r.newTestbed("etcd", *r.etcd, r.setup.members)
 	if err != nil {
 		return err
 	}
-	defer s.cluster.Close()
-	s.world.BulkKeys = min(s.world.BulkKeys, 200) // the calm load never reads more at once
-	if err := s.bootstrap(r.setup.auth); err != nil {
+	defer tb.cluster.Close()
+	tb.world.BulkKeys = min(tb.world.BulkKeys, 200) // the calm load never reads more at once
+	if err := tb.bootstrap(r.setup.auth); err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}
-	p := r.runPhase(s, calmPlan, 0, func(p *load.Phase) error {
+	p := r.runPhase(tb, calmPlan, 0, func(p *load.Phase) error {
 		r.sleep(2 * calmDuration)
 		return p.AwaitServed()
 	})
@@ -211,6 +211,6 @@ func (r *run) runOnEtcd() error {
 	if r.ctx.Err() != nil {
 		return nil
 	}
-	cluster.Kill(s.cluster.Members...)
+	cluster.Kill(tb.cluster.Members...)
 	return os.RemoveAll(r.path("etcd"))
 }

@@ -70,21 +70,22 @@ func (r *recorder) recordPhase(checked load.Judged, calm bool, kinds map[string]
 }
 
 func (r *recorder) summary() string {
-	j := r.checked
+	checked := r.checked
 	return fmt.Sprintf("%v, %d faults; Porcupine linearized %d requests (%d undecided); "+
 		"%d responses and %d events match the model",
-		r.elapsed().Round(time.Second), r.faults, j.Ordered, j.Undecided, j.Answers, j.Events)
+		r.elapsed().Round(time.Second), r.faults,
+		checked.Ordered, checked.Undecided, checked.Answers, checked.Events)
 }
 
 // startSampling checks the members' memory every 100 ms, and records a sample each second. The
 // returned function stops it.
-func (r *run) startSampling(s *testbed) (end func()) {
+func (r *run) startSampling(tb *testbed) (end func()) {
 	r.rates = []report.Series{
 		{Name: "succeeded"},
 		{Name: "failed"},
 		{Name: "aborted by the client"},
 	}
-	for _, m := range s.cluster.Members {
+	for _, m := range tb.cluster.Members {
 		r.memory = append(r.memory, report.Series{Name: m.Name})
 		r.disk = append(r.disk, report.Series{Name: m.Name})
 	}
@@ -94,11 +95,11 @@ func (r *run) startSampling(s *testbed) (end func()) {
 		ticker := time.NewTicker(100 * time.Millisecond)
 		defer ticker.Stop()
 		for last := r.elapsed(); ctx.Err() == nil; <-ticker.C {
-			for _, m := range s.cluster.Members {
+			for _, m := range tb.cluster.Members {
 				r.check(r.checkMemory(m))
 			}
 			if now := r.elapsed(); now-last >= time.Second {
-				r.recordSample(s, now, now-last)
+				r.recordSample(tb, now, now-last)
 				last = now
 			}
 		}
@@ -106,12 +107,12 @@ func (r *run) startSampling(s *testbed) (end func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-func (r *recorder) recordSample(s *testbed, now, interval time.Duration) {
-	t := s.world.Tally
+func (r *recorder) recordSample(tb *testbed, now, interval time.Duration) {
+	t := tb.world.Tally
 	for i, n := range []int64{t.Answered.Swap(0), t.Failed.Swap(0), t.GivenUp.Swap(0)} {
 		r.rates[i].Add(now, float64(n)/interval.Seconds())
 	}
-	for i, m := range s.cluster.Members {
+	for i, m := range tb.cluster.Members {
 		memory, _ := m.Memory()
 		r.memory[i].Add(now, float64(memory)/mib)
 		r.disk[i].Add(now, float64(m.DiskBytes())/mib)

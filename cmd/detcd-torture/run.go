@@ -100,8 +100,8 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 func (r *run) fail(err error) {
 	r.failOnce.Do(func() {
 		var wg sync.WaitGroup
-		for _, s := range *r.testbeds.Load() {
-			for _, m := range s.cluster.Members {
+		for _, tb := range *r.testbeds.Load() {
+			for _, m := range tb.cluster.Members {
 				if m.Runs() && r.ctx.Err() == nil {
 					wg.Go(m.SaveProfiles)
 				}
@@ -167,12 +167,12 @@ func (r *run) execute() {
 		if !r.check(r.storm()) || !r.check(r.calm(round)) {
 			return
 		}
-		last := time.Until(deadline) < time.Since(start)/2
-		if (last || round%restoreEveryRounds == 0) && !r.check(r.checkBucket()) {
+		isLastRound := time.Until(deadline) < time.Since(start)/2
+		if (isLastRound || round%restoreEveryRounds == 0) && !r.check(r.checkBucket()) {
 			return
 		}
 		r.logf("round %d finished: %s", round, r.summary())
-		if last {
+		if isLastRound {
 			return
 		}
 	}
@@ -187,15 +187,15 @@ func (r *run) sleep(d time.Duration) {
 }
 
 // runPhase runs clients against a testbed while body runs, and then checks their operation history.
-func (r *run) runPhase(s *testbed, plan load.Plan, seed uint64,
+func (r *run) runPhase(tb *testbed, plan load.Plan, seed uint64,
 	body func(*load.Phase) error) *load.Phase {
-	p := s.world.Begin(r.ctx, plan, seed)
+	p := tb.world.Begin(r.ctx, plan, seed)
 	r.check(body(p))
 	p.Stop()
-	r.check(s.clearAlarms())
+	r.check(tb.clearAlarms())
 	checked, err := p.Judge()
 	r.check(err)
-	if s == r.testbed {
+	if tb == r.testbed {
 		r.recordPhase(checked, plan.Calm, p.Errors.Kinds())
 	}
 	return p

@@ -46,9 +46,9 @@ func (r *run) newTestbed(name string, program cluster.Program, members int) (*te
 	if r.setup.quota > 0 { // the calm load's revision history between two compactions must fit
 		w.SteadyBytes = min(w.SteadyBytes, int(r.setup.quota/24))
 	}
-	s := &testbed{r.ctx, c, w, r.recorder}
-	r.testbeds.Store(new(append(slices.Clip(*r.testbeds.Load()), s)))
-	return s, nil
+	tb := &testbed{r.ctx, c, w, r.recorder}
+	r.testbeds.Store(new(append(slices.Clip(*r.testbeds.Load()), tb)))
+	return tb, nil
 }
 
 // withConn calls do with a new connection to m, as root.

@@ -137,16 +137,17 @@ func (m *Member) StartCommand(cmd *exec.Cmd) error {
 // checkExit fails the test for a logged bug or an unexpected exit. A damaged member may exit with
 // code 1, if it logs the corruption.
 func (m *Member) checkExit(p *process, state *os.ProcessState, logOffset int64) {
-	bug, last := readLog(m.Log(), logOffset)
-	refused := m.damaged.Load() && state.ExitCode() == 1 && corruptionPattern.MatchString(last)
+	bug, tail := readLog(m.Log(), logOffset)
+	reportedCorruption := m.damaged.Load() && state.ExitCode() == 1 &&
+		corruptionPattern.MatchString(tail)
 	switch {
 	case bug != "":
 		m.cluster.config.Fail(fmt.Errorf("%s logged a bug (%v):\n%s", m.Name, state, bug))
-	case p.killed.Load(), refused, m.mayExit:
+	case p.killed.Load(), reportedCorruption, m.mayExit:
 	case p.stopped.Load() && state.ExitCode() > 0:
-		m.cluster.config.Fail(fmt.Errorf("%s failed after SIGTERM (%v):\n%s", m.Name, state, last))
+		m.cluster.config.Fail(fmt.Errorf("%s failed after SIGTERM (%v):\n%s", m.Name, state, tail))
 	case !p.stopped.Load():
-		m.cluster.config.Fail(fmt.Errorf("%s exited unexpectedly (%v):\n%s", m.Name, state, last))
+		m.cluster.config.Fail(fmt.Errorf("%s exited unexpectedly (%v):\n%s", m.Name, state, tail))
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *Site) Check() {
 // checkOutcome checks the runbooks so far and the cluster in use. It leaves the writer paused.
 func (s *Site) checkOutcome() error {
 	s.T.Helper()
-	for _, r := range s.books {
+	for _, r := range s.runbooks {
 		if err := r.checkComplete(); err != nil {
 			return err
 		}
@@ -45,9 +45,9 @@ func (s *Site) checkOutcome() error {
 	if len(c) < 3 {
 		return fmt.Errorf("a run must end with at least 3 members, not %d", len(c))
 	}
-	for _, v := range c {
-		if s.bootstraps() && v.Get("ETCD_INITIAL_CLUSTER_STATE") != "existing" {
-			return fmt.Errorf("%v could bootstrap a second cluster after losing its disk", v)
+	for _, svc := range c {
+		if s.bootstraps() && svc.Get("ETCD_INITIAL_CLUSTER_STATE") != "existing" {
+			return fmt.Errorf("%v could bootstrap a second cluster after losing its disk", svc)
 		}
 	}
 	s.Writer.Resume()
@@ -83,7 +83,7 @@ var createsCluster = regexp.MustCompile(
 
 // bootstraps reports whether one of the run's runbooks creates a cluster.
 func (s *Site) bootstraps() bool {
-	for _, r := range s.books {
+	for _, r := range s.runbooks {
 		for _, step := range r.steps {
 			if slices.ContainsFunc(step.commands, createsCluster.MatchString) {
 				return true
@@ -111,8 +111,8 @@ func isViolation(err error) bool {
 
 // each makes requests at each member, up to the first error.
 func (c Cluster) each(user string, requests func(context.Context, *clientv3.Client) error) error {
-	for _, v := range c {
-		if err := v.call(user, requests); err != nil {
+	for _, svc := range c {
+		if err := svc.call(user, requests); err != nil {
 			return err
 		}
 	}
@@ -159,10 +159,10 @@ func checkMembers(c Cluster) error {
 	if err != nil {
 		return err
 	}
-	stranger := func(m *pb.Member) bool { return m.IsLearner || !slices.Contains(running, m.ID) }
+	unexpected := func(m *pb.Member) bool { return m.IsLearner || !slices.Contains(running, m.ID) }
 	for i, list := range lists {
 		if list.Header.ClusterId != lists[0].Header.ClusterId || len(list.Members) != len(c) ||
-			slices.ContainsFunc(list.Members, stranger) {
+			slices.ContainsFunc(list.Members, unexpected) {
 			return fmt.Errorf("%w: %v is in cluster %x with %v, and %v are running",
 				errSplit, c[i], list.Header.ClusterId, list.Members, running)
 		}
@@ -200,7 +200,7 @@ func checkHashes(c Cluster) error {
 
 // checkAuth reads without a login, and as app outside its prefix.
 func checkAuth(c Cluster) error {
-	refused := func(ctx context.Context, client *clientv3.Client) error {
+	checkDenied := func(ctx context.Context, client *clientv3.Client) error {
 		_, err := client.Get(ctx, "forbidden")
 		switch {
 		case err == nil:
@@ -210,18 +210,18 @@ func checkAuth(c Cluster) error {
 		}
 		return err
 	}
-	return errors.Join(c.each("", refused), c.each("app", refused))
+	return errors.Join(c.each("", checkDenied), c.each("app", checkDenied))
 }
 
 // addMember adds an empty member that shares another's machine, program and certificates.
-func (s *Site) addMember(beside *Service) (*Service, error) {
-	added := beside.Machine.Service("added")
-	added.program = beside.program
+func (s *Site) addMember(sibling *Service) (*Service, error) {
+	added := sibling.Machine.Service("added")
+	added.program = sibling.program
 	added.configure("added", addedPort)
 	url := added.Get("ETCD_LISTEN_PEER_URLS")
 	var list *clientv3.MemberListResponse
 	err := retry(func() error {
-		return beside.call("root", func(ctx context.Context, client *clientv3.Client) error {
+		return sibling.call("root", func(ctx context.Context, client *clientv3.Client) error {
 			_, err := client.MemberAdd(ctx, []string{url})
 			if err == nil || errors.Is(err, rpctypes.ErrPeerURLExist) {
 				list, err = client.MemberList(ctx)

@@ -16,10 +16,10 @@ type Cluster []*Service
 func (s *Site) Configure(unit string, port int, machines ...*Machine) (c Cluster) {
 	var peers []string
 	for _, m := range machines {
-		v := m.Service(unit)
-		v.configure(m.Name, port)
-		peers = append(peers, m.Name+"="+v.Get("ETCD_LISTEN_PEER_URLS"))
-		c = append(c, v)
+		svc := m.Service(unit)
+		svc.configure(m.Name, port)
+		peers = append(peers, m.Name+"="+svc.Get("ETCD_LISTEN_PEER_URLS"))
+		c = append(c, svc)
 	}
 	c.Set("ETCD_INITIAL_CLUSTER=" + strings.Join(peers, ","))
 	return c
@@ -61,40 +61,40 @@ func (s *Site) Bootstrap(c Cluster) {
 
 // Set is Service.Set for all members.
 func (c Cluster) Set(settings ...string) {
-	for _, v := range c {
-		v.Set(settings...)
+	for _, svc := range c {
+		svc.Set(settings...)
 	}
 }
 
 // Start starts all members, and waits until they are ready.
-func (c Cluster) Start() { c.concurrently(func(v *Service) error { return v.start(true) }) }
+func (c Cluster) Start() { c.concurrently(func(svc *Service) error { return svc.start(true) }) }
 
 // Stop stops all members gracefully.
-func (c Cluster) Stop() { c.concurrently(func(v *Service) error { return v.member.Stop() }) }
+func (c Cluster) Stop() { c.concurrently(func(svc *Service) error { return svc.member.Stop() }) }
 
 // Kill kills all members.
 func (c Cluster) Kill() {
-	for _, v := range c {
-		v.Kill()
+	for _, svc := range c {
+		svc.Kill()
 	}
 }
 
 func (c Cluster) concurrently(action func(*Service) error) {
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	errs := make([]error, len(c))
-	for i, v := range c {
-		all.Go(func() { errs[i] = action(v) })
+	for i, svc := range c {
+		wg.Go(func() { errs[i] = action(svc) })
 	}
-	all.Wait()
+	wg.Wait()
 	c[0].Machine.site.must(errors.Join(errs...))
 }
 
 // Leader waits for a leader, and returns it.
 func (c Cluster) Leader() (leader *Service) {
 	c[0].Machine.site.Eventually("find the leader", func() error {
-		for _, v := range c {
-			if status, err := v.status(); err == nil && status.Leader == status.Header.MemberId {
-				leader = v
+		for _, svc := range c {
+			if status, err := svc.status(); err == nil && status.Leader == status.Header.MemberId {
+				leader = svc
 				return nil
 			}
 		}
@@ -104,8 +104,8 @@ func (c Cluster) Leader() (leader *Service) {
 }
 
 func (c Cluster) clientURLs() (urls []string) {
-	for _, v := range c {
-		urls = append(urls, v.ClientURL())
+	for _, svc := range c {
+		urls = append(urls, svc.ClientURL())
 	}
 	return urls
 }

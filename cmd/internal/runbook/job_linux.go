@@ -96,8 +96,8 @@ func (j *Job) Wait() string {
 
 func (j *Job) awaitExit() {
 	j.machine.site.T.Helper()
-	if !j.process.EndsWithin(patience) {
-		j.machine.site.T.Fatalf("%s still runs after %v:\n%s", j.script, patience, j.Output())
+	if !j.process.EndsWithin(waitTimeout) {
+		j.machine.site.T.Fatalf("%s still runs after %v:\n%s", j.script, waitTimeout, j.Output())
 	}
 }
 

@@ -11,7 +11,7 @@ func (s *Step) KillOnceExists(path string, m *Machine) {
 	// The shell waits at the end, as the commands may finish before the signal arrives.
 	job := m.start(s.script(m, s.commands) + "\nread -r")
 	job.step = s
-	for deadline := time.Now().Add(patience); job.process.Runs(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); job.process.Runs(); time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(m.Path(path)); err == nil {
 			break
 		} else if time.Now().After(deadline) {

@@ -16,7 +16,7 @@ import (
 )
 
 //go:embed session.bash
-var firstSession []byte
+var initialSession []byte
 
 // Machine is a directory, a loopback address, a shell and services.
 type Machine struct {
@@ -45,7 +45,7 @@ func (s *Site) Machine(number int) *Machine {
 	}
 	m.env = []string{"HOME=" + m.Path("/root"), "TMPDIR=" + m.Path("/tmp"),
 		"PATH=" + m.Path("/usr/local/bin") + ":" + m.Path("/usr/bin") + ":" + os.Getenv("PATH")}
-	s.must(os.WriteFile(m.Path("/session"), firstSession, 0o600))
+	s.must(os.WriteFile(m.Path("/session"), initialSession, 0o600))
 	for _, dir := range s.installed {
 		m.Install(dir)
 	}

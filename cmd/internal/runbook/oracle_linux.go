@@ -25,7 +25,7 @@ type Oracle struct {
 
 // Run runs a sequence, such as one of DrawSequence. It returns the documented refusals that it has
 // met. It skips the test if both servers get stuck, as that is no verdict.
-func (or Oracle) Run(t *testing.T, actions string) (met []string) {
+func (or Oracle) Run(t *testing.T, actions string) (seen []string) {
 	todo := parseSequence(actions)
 	o := newOperator(t, "detcd")
 	for _, a := range todo {
@@ -35,7 +35,7 @@ func (or Oracle) Run(t *testing.T, actions string) (met []string) {
 	}
 	var done sequence
 	defer func() { t.Logf("sequence: %v", done) }()
-	for ; len(todo) > 0; todo = o.orCleanup(todo) {
+	for ; len(todo) > 0; todo = o.remainingOrCleanup(todo) {
 		a := todo[0]
 		todo = todo[1:]
 		done = append(done, a)
@@ -49,7 +49,7 @@ func (or Oracle) Run(t *testing.T, actions string) (met []string) {
 		}
 		if r := o.findRefusal(a); r != nil {
 			t.Logf("%v is refused: %s", a, r.message)
-			met = append(met, r.message)
+			seen = append(seen, r.message)
 			todo = nil // the advice may change the members
 			if err := r.followAdvice(o, a, before); err != nil {
 				t.Fatalf("the advice of %q does not help: %v", r.message, err)
@@ -57,7 +57,7 @@ func (or Oracle) Run(t *testing.T, actions string) (met []string) {
 			continue
 		}
 		errEtcd := RunOnEtcd(t, done.String())
-		if errEtcd == nil || or.Strict || len(met) > 0 || o.ledger.err() != nil {
+		if errEtcd == nil || or.Strict || len(seen) > 0 || o.ledger.err() != nil {
 			t.Fatalf("%v: %v\netcd's error: %v", a, errors.Join(err, o.ledger.err()), errEtcd)
 		}
 		t.Skipf("%v: %v\netcd does no better: %v", a, err, errEtcd)
@@ -65,10 +65,10 @@ func (or Oracle) Run(t *testing.T, actions string) (met []string) {
 	if err := o.checkOneCluster(); err != nil {
 		t.Fatalf("final check: %v", err)
 	}
-	return met
+	return seen
 }
 
-func (o *operator) orCleanup(todo sequence) sequence {
+func (o *operator) remainingOrCleanup(todo sequence) sequence {
 	if len(todo) == 0 {
 		return o.expected.cleanup()
 	}
@@ -109,7 +109,7 @@ var refusals = []refusal{{
 }, {
 	message:      "its snapshots are in the way",
 	advice:       "move /var/lib/detcd away",
-	followAdvice: (*operator).emptyJoiner,
+	followAdvice: (*operator).wipeJoiner,
 	verbs:        []string{"add", "restart"},
 }, {
 	message:      "does not count until a leader has admitted it",
@@ -122,7 +122,7 @@ var refusals = []refusal{{
 // does not serve must have repeated it.
 func (o *operator) findRefusal(a action) *refusal {
 	for _, r := range refusals {
-		if !slices.Contains(r.verbs, a.verb) || o.refusing(r.message, r.advice) == nil {
+		if !slices.Contains(r.verbs, a.verb) || o.refusingService(r.message, r.advice) == nil {
 			continue
 		}
 		page, err := os.ReadFile("../../../docs/differences.md")
@@ -135,29 +135,29 @@ func (o *operator) findRefusal(a action) *refusal {
 	return nil
 }
 
-func (o *operator) refusing(message, advice string) *supervised {
+func (o *operator) refusingService(message, advice string) *supervised {
 	for _, i := range o.expected.where(expectedMachine.healthy) {
-		v := o.services[i]
+		svc := o.services[i]
 		times := 0
-		for line := range strings.Lines(v.Machine.asPrinted(v.Log()[v.logFrom:])) {
+		for line := range strings.Lines(svc.Machine.asPrinted(svc.Log()[svc.logOffset:])) {
 			if strings.Contains(line, message) && strings.Contains(line, advice) {
 				times++
 			}
 		}
-		if times > 1 || times == 1 && o.ledger.put(v.Service) == nil {
-			return v
+		if times > 1 || times == 1 && o.ledger.put(svc.Service) == nil {
+			return svc
 		}
 	}
 	return nil
 }
 
 func (o *operator) forceAgain(force action, _ expectation) error {
-	v := o.services[force.machine]
-	o.setEnabled(v, false)
-	from := len(v.Log())
-	o.setEnabled(v, true)
+	svc := o.services[force.machine]
+	o.setEnabled(svc, false)
+	from := len(svc.Log())
+	o.setEnabled(svc, true)
 	o.Eventually("start without the flag", func() error {
-		if !strings.Contains(v.Log()[from:], "starting member") {
+		if !strings.Contains(svc.Log()[from:], "starting member") {
 			return errors.New("it has not started")
 		}
 		return nil
@@ -165,8 +165,8 @@ func (o *operator) forceAgain(force action, _ expectation) error {
 	return o.do(force)
 }
 
-func (o *operator) emptyJoiner(refused action, before expectation) error {
-	o.killAndWipe(o.refusing("its snapshots are in the way", ""), ".")
+func (o *operator) wipeJoiner(refused action, before expectation) error {
+	o.killAndWipe(o.refusingService("its snapshots are in the way", ""), ".")
 	if refused.verb == "restart" && !before.hasQuorum() {
 		return o.regainQuorum(refused, before)
 	}

@@ -38,8 +38,8 @@ func (se *Service) post(path string, request, response proto.Message) error {
 
 // ledger has the acknowledged writes that every linearizable read must see, at any machine.
 type ledger struct {
-	// requests is held for reading during each request, so a writer of it sees none in flight.
-	requests sync.RWMutex
+	// requestMu is held for reading during each request, so a writer of it sees none in flight.
+	requestMu sync.RWMutex
 
 	mu       sync.Mutex
 	attempts int
@@ -50,18 +50,18 @@ type ledger struct {
 }
 
 type ackedKey struct {
-	key string
-	at  time.Time
+	key     string
+	ackedAt time.Time
 }
 
-func (l *ledger) put(v *Service) error {
-	l.requests.RLock()
-	defer l.requests.RUnlock()
+func (l *ledger) put(svc *Service) error {
+	l.requestMu.RLock()
+	defer l.requestMu.RUnlock()
 	l.mu.Lock()
 	l.attempts++
 	key := fmt.Sprintf("%s%06d", prefix, l.attempts)
 	l.mu.Unlock()
-	if err := v.post("kv/put", &pb.PutRequest{Key: []byte(key)}, &pb.PutResponse{}); err != nil {
+	if err := svc.post("kv/put", &pb.PutRequest{Key: []byte(key)}, &pb.PutResponse{}); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -71,11 +71,11 @@ func (l *ledger) put(v *Service) error {
 }
 
 // read checks that a member has the last n acknowledged writes.
-func (l *ledger) read(v *Service, n int) error {
-	l.requests.RLock()
-	defer l.requests.RUnlock()
+func (l *ledger) read(svc *Service, n int) error {
+	l.requestMu.RLock()
+	defer l.requestMu.RUnlock()
 	l.mu.Lock()
-	began := time.Now()
+	start := time.Now()
 	want := l.acked[max(0, len(l.acked)-n):]
 	l.mu.Unlock()
 	end := clientv3.GetPrefixRangeEnd(prefix)
@@ -84,7 +84,8 @@ func (l *ledger) read(v *Service, n int) error {
 		from = min(from, w.key)
 	}
 	var response pb.RangeResponse
-	err := v.post("kv/range", &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(end)}, &response)
+	err := svc.post("kv/range", &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(end)},
+		&response)
 	if err != nil {
 		return err
 	}
@@ -94,11 +95,11 @@ func (l *ledger) read(v *Service, n int) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lastRead[v] = began
+	l.lastRead[svc] = start
 	for _, w := range want {
 		if !stored[w.key] && l.violation == nil {
 			l.violation = fmt.Errorf("%w: a linearizable read of %v at revision %d lacks %s", errLost,
-				v, response.Header.Revision, w.key)
+				svc, response.Header.Revision, w.key)
 		}
 	}
 	return l.violation
@@ -106,15 +107,15 @@ func (l *ledger) read(v *Service, n int) error {
 
 // mayLoseAfter states a documented loss, while all members are stopped.
 func (l *ledger) mayLoseAfter(t time.Time) {
-	l.requests.Lock()
-	defer l.requests.Unlock()
-	l.acked = slices.DeleteFunc(l.acked, func(w ackedKey) bool { return w.at.After(t) })
+	l.requestMu.Lock()
+	defer l.requestMu.Unlock()
+	l.acked = slices.DeleteFunc(l.acked, func(w ackedKey) bool { return w.ackedAt.After(t) })
 }
 
-func (l *ledger) lastReadAt(v *Service) time.Time {
+func (l *ledger) lastReadAt(svc *Service) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lastRead[v]
+	return l.lastRead[svc]
 }
 
 func (l *ledger) err() error {

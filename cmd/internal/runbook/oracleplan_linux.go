@@ -109,24 +109,25 @@ func (e *expectation) where(match func(expectedMachine) bool) (numbers []int) {
 func (e *expectation) count(match func(expectedMachine) bool) int { return len(e.where(match)) }
 
 func (e *expectation) hasQuorum() bool {
-	return 2*e.count(expectedMachine.serves) > e.count(expectedMachine.votes) && e.hasWitness()
+	return 2*e.count(expectedMachine.serves) > e.count(expectedMachine.votes) &&
+		e.hasRunningSurvivor()
 }
 
-// hasWitness reports whether a voter runs with the cluster's data.
-func (e *expectation) hasWitness() bool {
+// hasRunningSurvivor reports whether a voter runs with the cluster's data.
+func (e *expectation) hasRunningSurvivor() bool {
 	return e.count(func(m expectedMachine) bool { return m.survives() && m.enabled }) > 0
 }
 
 // after returns the expectation once an action has settled.
 func (e expectation) after(a action) expectation {
 	m := &e.machines[a.machine]
-	founder := expectedMachine{member: true, enabled: true, disk: current, bootstraps: true}
+	initialMember := expectedMachine{member: true, enabled: true, disk: current, bootstraps: true}
 	switch a.verb {
 	case "bootstrap":
-		e.machines[1] = founder
+		e.machines[1] = initialMember
 		if a.form == "static" {
-			e.machines[2] = founder
-			e.machines[3] = founder
+			e.machines[2] = initialMember
+			e.machines[3] = initialMember
 		}
 	case "stop", "restart":
 		m.enabled = a.verb == "restart"
@@ -145,7 +146,7 @@ func (e expectation) after(a action) expectation {
 		for i := range e.machines {
 			e.machines[i].enabled = false
 			if e.machines[i].member && i != a.machine {
-				e.machines[i] = founder
+				e.machines[i] = initialMember
 			}
 		}
 		m.disk = foreign
@@ -162,7 +163,7 @@ func (e expectation) after(a action) expectation {
 		if m.healthy() && e.hasQuorum() {
 			m.disk = current
 		}
-		m.refused = m.refused || m.disk == wiped && m.member && m.enabled && e.hasWitness()
+		m.refused = m.refused || m.disk == wiped && m.member && m.enabled && e.hasRunningSurvivor()
 	}
 	return e
 }
@@ -200,8 +201,8 @@ func (e *expectation) allows(a action) bool {
 	case "snapshot":
 		return e.hasQuorum()
 	case "restore":
-		spare := m.survives() && e.count(expectedMachine.survives) >= 3
-		return e.hasSnapshot && (a.machine == 0 || spare)
+		canBeLeftOut := m.survives() && e.count(expectedMachine.survives) >= 3
+		return e.hasSnapshot && (a.machine == 0 || canBeLeftOut)
 	case "force":
 		return m.survives()
 	}
@@ -213,8 +214,8 @@ func (e *expectation) withinGuarantees() bool {
 	mayBootstrap := func(m expectedMachine) bool {
 		return m.enabled && m.disk == wiped && m.bootstraps && !m.refused
 	}
-	returned := func(m expectedMachine) bool { return m.enabled && m.disk == foreign }
-	return e.count(mayBootstrap) == 0 && e.count(returned) <= 1 &&
+	runsOnForeignData := func(m expectedMachine) bool { return m.enabled && m.disk == foreign }
+	return e.count(mayBootstrap) == 0 && e.count(runsOnForeignData) <= 1 &&
 		e.count(expectedMachine.survives) > 0
 }
 

@@ -15,15 +15,15 @@ var (
 	numberOrID  = regexp.MustCompile(`\b(?:[0-9a-f]{12,}|\d+)\b`)
 )
 
-// printed is a step as its page shows it.
-type printed struct {
+// printedStep is a step as its page shows it.
+type printedStep struct {
 	commands []string
 	output   []string
 }
 
 // parse returns the numbered steps under the heading with this anchor.
-func parse(page, anchor string) ([]printed, error) {
-	var steps []printed
+func parse(page, anchor string) ([]printedStep, error) {
+	var steps []printedStep
 	var inSection, inStep, fenced bool
 	for line := range strings.SplitSeq(strings.ReplaceAll(page, "\\\n", ""), "\n") {
 		text := strings.TrimSpace(line)
@@ -44,7 +44,7 @@ func parse(page, anchor string) ([]printed, error) {
 			if number := stepLine.FindStringSubmatch(line)[1]; number != strconv.Itoa(len(steps)+1) {
 				return nil, fmt.Errorf("step %s follows step %d", number, len(steps))
 			}
-			steps = append(steps, printed{})
+			steps = append(steps, printedStep{})
 			inStep = true
 		case line[0] != ' ':
 			inStep = false

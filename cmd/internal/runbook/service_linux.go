@@ -113,7 +113,7 @@ func (se *Service) start(block bool) error {
 }
 
 func (se *Service) await(ready <-chan struct{}) error {
-	for deadline := time.Now().Add(patience); se.Runs() && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitTimeout); se.Runs() && time.Now().Before(deadline); {
 		select {
 		case <-ready:
 			return nil

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	patience     = 2 * time.Minute // for any one step or condition
+	waitTimeout  = 2 * time.Minute // for any one step or condition
 	pollInterval = 100 * time.Millisecond
 )
 
@@ -35,7 +35,7 @@ type Site struct {
 	installed   []string
 	machines    map[int]*Machine
 	cluster     atomic.Value
-	books       []*Runbook
+	runbooks    []*Runbook
 	interrupted bool
 	jobs        []*Job
 	closers     []io.Closer
@@ -141,11 +141,11 @@ func (s *Site) close() {
 	}
 	s.background.Wait()
 	for _, m := range s.machines {
-		for _, v := range m.services {
+		for _, svc := range m.services {
 			if s.T.Failed() {
-				s.T.Logf("the log of %v ends:\n%s", v, v.logTail())
+				s.T.Logf("the log of %v ends:\n%s", svc, svc.logTail())
 			}
-			v.Kill()
+			svc.Kill()
 		}
 	}
 	s.must(os.RemoveAll(s.dir))
@@ -165,16 +165,16 @@ func (s *Site) Use(c Cluster) { s.cluster.Store(c) }
 func (s *Site) inUse() Cluster { return s.cluster.Load().(Cluster) }
 
 // Eventually retries until try succeeds, and fails the test if that takes too long.
-func (s *Site) Eventually(what string, try func() error) {
+func (s *Site) Eventually(desc string, attempt func() error) {
 	s.T.Helper()
-	if err := retry(try); err != nil {
-		s.T.Fatalf("%s: %v", what, err)
+	if err := retry(attempt); err != nil {
+		s.T.Fatalf("%s: %v", desc, err)
 	}
 }
 
-func retry(try func() error) error {
-	for deadline := time.Now().Add(patience); ; time.Sleep(pollInterval) {
-		err := try()
+func retry(attempt func() error) error {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(pollInterval) {
+		err := attempt()
 		if err == nil || isViolation(err) || time.Now().After(deadline) {
 			return err
 		}

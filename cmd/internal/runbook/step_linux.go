@@ -11,16 +11,16 @@ import (
 
 // Runbook is the numbered list under one heading.
 type Runbook struct {
-	site  *Site
-	name  string
-	steps []*Step
-	fill  map[string]string
+	site         *Site
+	name         string
+	steps        []*Step
+	placeholders map[string]string
 }
 
 // Step is one item of a runbook. It may be run any number of times.
 type Step struct {
-	printed
-	book        *Runbook
+	printedStep
+	runbook     *Runbook
 	number      int
 	begun, done bool
 }
@@ -41,18 +41,18 @@ func (s *Site) open(name, page string) *Runbook {
 	if err != nil {
 		s.T.Fatalf("%s: %v", name, err)
 	}
-	r := &Runbook{site: s, name: name, fill: map[string]string{}}
+	r := &Runbook{site: s, name: name, placeholders: map[string]string{}}
 	for i, p := range steps {
-		r.steps = append(r.steps, &Step{printed: p, book: r, number: i + 1})
+		r.steps = append(r.steps, &Step{printedStep: p, runbook: r, number: i + 1})
 	}
-	s.books = append(s.books, r)
+	s.runbooks = append(s.runbooks, r)
 	return r
 }
 
 // Fill takes pairs of a placeholder and its value. Addresses and paths in values are not mapped.
 func (r *Runbook) Fill(pairs ...string) {
 	for pair := range slices.Chunk(pairs, 2) {
-		r.fill[pair[0]] = pair[1]
+		r.placeholders[pair[0]] = pair[1]
 	}
 }
 
@@ -74,11 +74,11 @@ func (r *Runbook) checkComplete() error {
 	return nil
 }
 
-func (s *Step) String() string { return fmt.Sprintf("%s step %d", s.book.name, s.number) }
+func (s *Step) String() string { return fmt.Sprintf("%s step %d", s.runbook.name, s.number) }
 
 func (s *Step) begin(withCommands bool) error {
 	switch {
-	case s.number > 1 && !s.book.steps[s.number-2].begun:
+	case s.number > 1 && !s.runbook.steps[s.number-2].begun:
 		return fmt.Errorf("%v runs before step %d", s, s.number-1)
 	case withCommands && len(s.commands) == 0:
 		return fmt.Errorf("%v has no commands: use Do", s)
@@ -91,8 +91,8 @@ func (s *Step) begin(withCommands bool) error {
 
 // Do carries out a step that has no commands.
 func (s *Step) Do(action func()) {
-	s.book.site.T.Helper()
-	s.book.site.must(s.begin(false))
+	s.runbook.site.T.Helper()
+	s.runbook.site.must(s.begin(false))
 	action()
 	s.done = true
 }
@@ -104,13 +104,13 @@ func (s *Step) script(m *Machine, commands []string) string {
 	m.site.must(s.begin(true))
 	var lines []string
 	for _, command := range commands {
-		if refused, ok := strings.CutPrefix(command, "! "); ok { // -e ignores a negated command
-			command = "if " + refused + "\nthen echo 'the command did not fail'; exit 1; fi"
+		if negated, ok := strings.CutPrefix(command, "! "); ok { // -e ignores a negated command
+			command = "if " + negated + "\nthen echo 'the command did not fail'; exit 1; fi"
 		}
 		lines = append(lines, m.localize(command))
 	}
 	return word.ReplaceAllStringFunc(strings.Join(lines, "\n"), func(w string) string {
-		value, filled := s.book.fill[w]
+		value, filled := s.runbook.placeholders[w]
 		switch {
 		case filled:
 			return value
@@ -135,7 +135,7 @@ func (s *Step) Start(m *Machine) *Job {
 
 // On runs the step on these machines concurrently, and returns their output.
 func (s *Step) On(machines ...*Machine) (output string) {
-	s.book.site.T.Helper()
+	s.runbook.site.T.Helper()
 	var jobs []*Job
 	for _, m := range machines {
 		jobs = append(jobs, s.Start(m))
@@ -179,5 +179,5 @@ func (s *Step) InterruptAfter(commands int, m *Machine) {
 
 func (s *Step) interrupted() {
 	s.done = false
-	s.book.site.interrupted = true
+	s.runbook.site.interrupted = true
 }

@@ -25,12 +25,12 @@ func (m *Machine) serveSystemctl() {
 			if err != nil {
 				return
 			}
-			s.background.Go(func() { m.answerSystemctl(conn) })
+			s.background.Go(func() { m.handleSystemctl(conn) })
 		}
 	})
 }
 
-func (m *Machine) answerSystemctl(conn net.Conn) {
+func (m *Machine) handleSystemctl(conn net.Conn) {
 	defer conn.Close()
 	line, err := bufio.NewReader(conn).ReadString('\n')
 	if err != nil {

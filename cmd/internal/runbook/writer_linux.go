@@ -47,9 +47,9 @@ func (s *Site) StartWriter() {
 }
 
 func (w *Writer) run() {
-	for turn := 0; w.site.ctx.Err() == nil; turn++ {
+	for i := 0; w.site.ctx.Err() == nil; i++ {
 		c := w.site.inUse()
-		if err := w.writeTo(c[turn%len(c)]); err != nil {
+		if err := w.writeTo(c[i%len(c)]); err != nil {
 			w.mu.Lock()
 			w.lastErr = err
 			w.mu.Unlock()
@@ -58,13 +58,13 @@ func (w *Writer) run() {
 	}
 }
 
-func (w *Writer) writeTo(v *Service) error {
+func (w *Writer) writeTo(svc *Service) error {
 	w.inFlight.Lock()
 	defer w.inFlight.Unlock()
 	if w.paused.Load() {
 		return nil
 	}
-	client, err := v.dial("app", writeTimeout)
+	client, err := svc.dial("app", writeTimeout)
 	if err != nil {
 		return err
 	}

@@ -201,7 +201,7 @@ func (l *Limits) SnapshotOf(view *statemachine.View) *statemachine.SnapshotReade
 // setDefaults sets the defaults, except those that belong to other packages. It returns an error if
 // the limits are invalid.
 func (l *Limits) setDefaults() error {
-	least := min(
+	lowest := min(
 		l.AppendBytes, l.AppendsUnderWay, l.AppendsUnderWayBytes, l.UncommittedBytes, l.ApplyBytes,
 		l.BatchesUnderWay, l.ProposedBytes, l.ReadRounds, l.ReadRetryTicks, l.LeaseMessages,
 		l.LeaseAsksPerMessage, l.LeaseSpan, l.ExpiriesPerTick, l.CheckpointsPerTick,
@@ -211,7 +211,7 @@ func (l *Limits) setDefaults() error {
 		l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom,
 		l.NumberedFrom, l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes,
 		l.RunAheadBytes)
-	if least < 0 ||
+	if lowest < 0 ||
 		min(l.StoreBytes, l.HistoryBytes, l.BaseAfterBytes) < 0 ||
 		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval, l.FollowInterval) < 0 ||
 		min(l.FollowBytes, l.FollowBacklog) < 0 ||

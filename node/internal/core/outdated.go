@@ -15,12 +15,12 @@ import (
 var ErrOutdated = errors.New("this build is too old for the cluster")
 
 // OutdatedError returns an ErrOutdated that names the unreadable data, its version and the remedy.
-func OutdatedError(c *Config, what string, version format.Version) error {
+func OutdatedError(c *Config, subject string, version format.Version) error {
 	return fmt.Errorf("%w: %s has format version %d, but this build reads up to version %d. The "+
 		"cluster has upgraded to that version, or is about to, because all members supported it, "+
 		"and it cannot be downgraded. Start a newer build of detcd on this data directory; the "+
 		"data is intact (see docs/upgrading.md#roll-back)",
-		ErrOutdated, what, version, c.KnownFormat)
+		ErrOutdated, subject, version, c.KnownFormat)
 }
 
 // CheckReadable returns an ErrOutdated if an entry needs a newer format version than KnownFormat.

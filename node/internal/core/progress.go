@@ -29,14 +29,16 @@ func (e *Env) SuccessorAmong(minMatch uint64, eligible func(port.MemberID) bool)
 	var bestMatch uint64
 	e.raft.WithProgress(func(peer uint64, _ raft.ProgressType, pr tracker.Progress) {
 		id := port.MemberID(peer)
-		at, responded := e.respondedAt[id]
-		if !responded || e.ticks-at > e.config.ElectionTicks || pr.IsLearner || pr.Match < minMatch {
+		responseTick, responded := e.respondedAt[id]
+		if !responded || e.ticks-responseTick > e.config.ElectionTicks ||
+			pr.IsLearner || pr.Match < minMatch {
 			return
 		}
 		if !eligible(id) {
 			return
 		}
-		if pr.Match > bestMatch || best != 0 && pr.Match == bestMatch && at > e.respondedAt[best] {
+		if pr.Match > bestMatch ||
+			best != 0 && pr.Match == bestMatch && responseTick > e.respondedAt[best] {
 			best = id
 			bestMatch = pr.Match
 		}

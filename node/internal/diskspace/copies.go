@@ -35,15 +35,15 @@ func PlanCopies(c Cleaning, s Sizes, free Free) (files []uint32, snapshot bool) 
 	if len(files) > 0 {
 		return files, false
 	}
-	atBest := c.batch(free, func(copies int64) bool {
+	bestCase := c.batch(free, func(copies int64) bool {
 		return snapshotFits(s, free, copies, s.MinSnapshot())
 	})
-	return nil, c.SnapshotFrees || len(atBest) > 0
+	return nil, c.SnapshotFrees || len(bestCase) > 0
 }
 
 // batch selects candidates whose copies fit. If the latest snapshot references any of them, the
 // total size of the copies must also satisfy leavesSnapshot.
-func (c Cleaning) batch(free Free, leavesSnapshot func(copies int64) bool) (files []uint32) {
+func (c Cleaning) batch(free Free, snapshotStillFits func(copies int64) bool) (files []uint32) {
 	var total int64
 	var inSnapshot bool
 	for _, f := range c.Candidates {
@@ -52,7 +52,7 @@ func (c Cleaning) batch(free Free, leavesSnapshot func(copies int64) bool) (file
 		}
 		copies := total + f.CopyBytes
 		needsSnapshot := inSnapshot || f.InSnapshot
-		if !Enough(free.Data, copies) || needsSnapshot && !leavesSnapshot(copies) {
+		if !Enough(free.Data, copies) || needsSnapshot && !snapshotStillFits(copies) {
 			continue
 		}
 		files = append(files, f.Number)

@@ -67,7 +67,7 @@ type Decision struct {
 
 // Decide returns a candidate's next step, given the latest answer of each peer. patient holds back
 // a new proposal until all initial members have answered.
-func Decide(c Candidate, answers []Answer, patient bool) Decision {
+func Decide(c Candidate, answers []Answer, waitForAll bool) Decision {
 	if d := c.followHistory(answers); d.Action != Wait {
 		return d
 	}
@@ -87,7 +87,7 @@ func Decide(c Candidate, answers []Answer, patient bool) Decision {
 	if c.Initial == nil {
 		return Decision{Action: AwaitAdmission}
 	}
-	return c.propose(answers, patient)
+	return c.propose(answers, waitForAll)
 }
 
 // followHistory decides by the answers of initialized peers. Wait means that there is no history
@@ -136,7 +136,7 @@ func (c Candidate) support(answers []Answer) (pledged, possible int) {
 }
 
 // propose adopts the highest proposal that includes the candidate, or makes a new one.
-func (c Candidate) propose(answers []Answer, patient bool) Decision {
+func (c Candidate) propose(answers []Answer, waitForAll bool) Decision {
 	best := c.Pledge
 	own := Genesis{
 		Epoch:    c.Pledge.Epoch + 1,
@@ -162,7 +162,7 @@ func (c Candidate) propose(answers []Answer, patient bool) Decision {
 		return Decision{Action: Pledge, Genesis: best}
 	}
 	present := len(own.Founders)
-	if present <= len(c.Initial)/2 || patient && present < len(c.Initial) {
+	if present <= len(c.Initial)/2 || waitForAll && present < len(c.Initial) {
 		return Decision{Action: Wait}
 	}
 	slices.SortFunc(own.Founders, compareFounders)

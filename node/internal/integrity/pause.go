@@ -58,7 +58,7 @@ func (p *Pause) MustWait(e *statemachine.Envelope) bool {
 	if overdue {
 		return false
 	}
-	p.damage = slices.DeleteFunc(p.env.Machine().ReadAhead(e), p.repair.lost)
+	p.damage = slices.DeleteFunc(p.env.Machine().ReadAhead(e), p.repair.isLost)
 	markPaused.HitIf(len(p.damage) > 0)
 	return len(p.damage) > 0
 }
@@ -85,7 +85,7 @@ func (p *Pause) Tick(port.Instant) {
 	}
 	before := len(p.damage)
 	p.damage = slices.DeleteFunc(p.damage, func(v *statemachine.ValueError) bool {
-		return !p.repair.needsRepair(v) || p.repair.lost(v)
+		return !p.repair.needsRepair(v) || p.repair.isLost(v)
 	})
 	p.ticks++
 	if len(p.damage) < before {
@@ -102,20 +102,20 @@ func (p *Pause) Tick(port.Instant) {
 }
 
 // Halt halts the member after an entry has needed a lost value. The state is known up to revision.
-func (p *Pause) Halt(lost *statemachine.ValueError, revision int64) {
-	if p.repair.compactedByPeer(lost) {
+func (p *Pause) Halt(lostValue *statemachine.ValueError, revision int64) {
+	if p.repair.compactedByPeer(lostValue) {
 		// A peer has the state after the entry, so only this member needs repair.
 		p.env.Halt(fmt.Errorf("%w: %w, and the others have gone on: %w",
-			ErrDiffers, ErrUndecided, lost))
+			ErrDiffers, ErrUndecided, lostValue))
 		return
 	}
 	advice := ""
-	if silent := p.repair.silentPeers(lost); len(silent) > 0 {
+	if silent := p.repair.silentPeers(lostValue); len(silent) > 0 {
 		advice = fmt.Sprintf("Members %v did not respond, and may have it: if possible, start one "+
 			"of them, then restart this member. ", silent)
 	}
 	p.env.Halt(fmt.Errorf("%w: %w. %sThe state up to revision %d is known. To create a new "+
 		"cluster from it: `detcdutl restore --from DATA-DIR --data-dir NEW-DIR --to-revision "+
 		"%[4]d --drop-lost-keys` (see docs/disaster-recovery.md#salvage-a-damaged-member)",
-		ErrUndecided, lost, advice, revision))
+		ErrUndecided, lostValue, advice, revision))
 }

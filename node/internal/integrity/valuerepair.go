@@ -83,7 +83,7 @@ type ValueRepair struct {
 	repairedAt port.Instant
 
 	// counts covers the current incident.
-	counts struct{ damaged, repaired, lost int }
+	counts struct{ damaged, repaired, isLost int }
 	// needSnapshot is set if the latest snapshot refers to damaged addresses. A new snapshot is
 	// then due at the end of the incident.
 	needSnapshot bool
@@ -257,11 +257,11 @@ func (r *ValueRepair) Stop() {
 
 // drainReports queues the values from ReportDamage, in the order of the reports.
 func (r *ValueRepair) drainReports() {
-	var found []*statemachine.ValueError
+	var reported []*statemachine.ValueError
 	for v := r.reports.Swap(nil); v != nil; v = v.next {
-		found = append(found, v.ValueError)
+		reported = append(reported, v.ValueError)
 	}
-	for _, v := range slices.Backward(found) {
+	for _, v := range slices.Backward(reported) {
 		r.track(v, RetryTicks)
 	}
 }
@@ -350,9 +350,9 @@ func (r *ValueRepair) observe(d *damagedValue, repaired bool) {
 	}
 }
 
-// lost reports whether every peer has responded that it lacks the value. It also queues the value,
+// isLost reports whether every peer has responded that it lacks the value. It also queues the value,
 // so a caller that polls it at each tick keeps the requests going.
-func (r *ValueRepair) lost(v *statemachine.ValueError) bool {
+func (r *ValueRepair) isLost(v *statemachine.ValueError) bool {
 	return r.track(v, requestTimeoutTicks) != nil && len(r.silentPeers(v)) == 0
 }
 
@@ -421,8 +421,8 @@ var markRepairStalled = mark.Rare(
 
 // advance requests as many queued values as the limits allow, and ends the waits that are over.
 func (r *ValueRepair) advance() {
-	fit := r.machine.ValuesInMemory() <= int64(r.env.Config().Limits.ValueMemory)
-	if r.unwrittenBytes > 0 && (fit || len(r.machine.UnwrittenUpTo(r.lastValue, 1)) == 0) {
+	withinLimit := r.machine.ValuesInMemory() <= int64(r.env.Config().Limits.ValueMemory)
+	if r.unwrittenBytes > 0 && (withinLimit || len(r.machine.UnwrittenUpTo(r.lastValue, 1)) == 0) {
 		r.unwrittenBytes = 0
 	}
 	for len(r.queue) > 0 && (r.queue[0].state != stateQueued || r.fitsInMemory(r.queue[0])) {
@@ -519,7 +519,7 @@ func (r *ValueRepair) failAttempt(d *damagedValue, silent []port.MemberID) {
 	d.failures++
 	if d.failures == 1 {
 		markValueLost.Hit()
-		r.countAndLog(&r.counts.lost, port.Error, "no peer has an intact copy of a value that is "+
+		r.countAndLog(&r.counts.isLost, port.Error, "no peer has an intact copy of a value that is "+
 			"damaged on this member's disk; put the key again", d)
 	}
 }
@@ -567,17 +567,17 @@ func (r *ValueRepair) handleRefusal(d *damagedValue, from port.MemberID, gone bo
 
 // endIncident ends an incident: all damage is found, and each value is resolved or has failed.
 func (r *ValueRepair) endIncident() {
-	if c := r.counts; max(c.damaged, c.repaired, c.lost) > MaxLoggedValues {
+	if c := r.counts; max(c.damaged, c.repaired, c.isLost) > MaxLoggedValues {
 		r.env.Log(port.Error, "more values are damaged on this member's disk than were logged; "+
 			"detcdutl verify lists the lost ones",
-			"damaged", c.damaged, "mended", c.repaired, "lost", c.lost)
+			"damaged", c.damaged, "mended", c.repaired, "lost", c.isLost)
 	}
 	if r.counts.repaired > 0 {
 		r.storage.Transfers().Sender().Mended()
 	}
 	r.counts.damaged = 0
 	r.counts.repaired = 0
-	r.counts.lost = 0
+	r.counts.isLost = 0
 	if len(r.damaged) == 0 {
 		// Free both, as they may have grown large.
 		r.damaged = nil

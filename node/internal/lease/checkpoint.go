@@ -29,9 +29,9 @@ func (l *Leader) TrimCheckpoints(requests []*pb.InternalRaftRequest) (trimmed bo
 		return c.GetRemaining_TTL() > 0 && (revoked || l.hooks.Revoking(c.GetID()))
 	}
 	for _, r := range requests {
-		if all := r.GetLeaseCheckpoint(); slices.ContainsFunc(all.GetCheckpoints(), obsolete) {
+		if req := r.GetLeaseCheckpoint(); slices.ContainsFunc(req.GetCheckpoints(), obsolete) {
 			markCheckpointTrimmed.Hit()
-			all.Checkpoints = slices.DeleteFunc(all.Checkpoints, obsolete)
+			req.Checkpoints = slices.DeleteFunc(req.Checkpoints, obsolete)
 			trimmed = true
 		}
 	}

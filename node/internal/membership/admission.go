@@ -65,8 +65,8 @@ func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
 		return err
 	}
 	verdict := a.respond(from, probe)
-	fits := probe.Disk != 0 && (probe.Base == 0 || probe.Base == a.base())
-	if verdict == identity.Vacant && fits {
+	compatible := probe.Disk != 0 && (probe.Base == 0 || probe.Base == a.base())
+	if verdict == identity.Vacant && compatible {
 		admit := statemachine.MemberInfo{ID: uint64(from), Disk: uint64(probe.Disk)}
 		respond := func() { a.respond(from, probe) }
 		a.change(statemachine.Admit, admit, "admitted a new member", respond)

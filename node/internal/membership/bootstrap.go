@@ -46,8 +46,8 @@ type Bootstrap struct {
 
 	// responses holds each peer's latest response to a probe of this run.
 	responses map[port.MemberID]timedProbeResp
-	// callers are the peers that have contacted this member.
-	callers []port.MemberID
+	// contactedBy are the peers that have contacted this member.
+	contactedBy []port.MemberID
 	// quorumSince is when a quorum began to allow a bootstrap without the rest, or zero.
 	quorumSince port.Instant
 	// clusterExists is set once a peer has reported that there is a cluster to join.
@@ -59,7 +59,7 @@ type Bootstrap struct {
 // timedProbeResp is a probe response and the time of its arrival.
 type timedProbeResp struct {
 	ProbeResp
-	at port.Instant
+	receivedAt port.Instant
 }
 
 // BaseOf reports whether a recovered log is uninitialized, and which data it has.
@@ -89,13 +89,13 @@ func NewBootstrap(
 		responses:   make(map[port.MemberID]timedProbeResp),
 	}
 	if n := len(b.peers()); n > 0 {
-		asking := b.condition() + ": asking peers whether the cluster is already bootstrapped"
-		b.env.Log(port.Info, asking, "members", len(b.peers())+min(1, len(b.initial())))
+		msg := b.describeDataDir() + ": asking peers whether the cluster is already bootstrapped"
+		b.env.Log(port.Info, msg, "members", len(b.peers())+min(1, len(b.initial())))
 	}
 	return b
 }
 
-func (b *Bootstrap) condition() string {
+func (b *Bootstrap) describeDataDir() string {
 	if b.base != 0 {
 		return "the data directory was restored"
 	}
@@ -119,7 +119,7 @@ func (b *Bootstrap) initial() (ids []port.MemberID) {
 // peers returns the configured peers, and all others that have made contact: one of those may be
 // the leader by now, or the only one that knows of the cluster.
 func (b *Bootstrap) peers() []port.MemberID {
-	ids := append(b.initial(), b.callers...)
+	ids := append(b.initial(), b.contactedBy...)
 	for _, p := range b.env.Config().Joins {
 		ids = append(ids, p.ID)
 	}
@@ -132,11 +132,13 @@ func (b *Bootstrap) peers() []port.MemberID {
 // hasDiskID reports whether the member may talk to its peers. A build before format 13 needs no id.
 func (b *Bootstrap) hasDiskID() bool { return b.record.Disk != 0 || isLegacyBuild(b.env) }
 
-// isLone reports whether the member is the only initial one, and has no data.
-func (b *Bootstrap) isLone() bool { return b.base == 0 && len(b.env.Config().Bootstrap) == 1 }
+// isSoleInitialMember reports whether the member is the only initial one, and has no data.
+func (b *Bootstrap) isSoleInitialMember() bool {
+	return b.base == 0 && len(b.env.Config().Bootstrap) == 1
+}
 
-// waited counts ticks rather than time, as a paused process accepts no connections.
-func (b *Bootstrap) waited() time.Duration {
+// elapsed counts ticks rather than time, as a paused process accepts no connections.
+func (b *Bootstrap) elapsed() time.Duration {
 	return time.Duration(b.ticks) * b.env.Config().TickInterval
 }
 
@@ -154,11 +156,11 @@ func (b *Bootstrap) EndTurn() {
 func (b *Bootstrap) advance() {
 	switch {
 	case isLegacyBuild(b.env):
-	case b.isLone() && b.waited() < b.env.Config().BootstrapDelay:
+	case b.isSoleInitialMember() && b.elapsed() < b.env.Config().BootstrapDelay:
 		return // see Handshake
 	case len(b.initial()) == 1: // no peer to probe
 		b.record.Disk = NewDiskID(b.env.Config())
-		b.found(identity.Alone(b.env.ID(), b.record.Disk, b.base))
+		b.initAsFounder(identity.Alone(b.env.ID(), b.record.Disk, b.base))
 		return
 	case b.record.Disk == 0:
 		b.save(lineage.Record{Disk: NewDiskID(b.env.Config())})
@@ -198,28 +200,28 @@ func (b *Bootstrap) decide() {
 	for _, id := range slices.Sorted(maps.Keys(b.responses)) {
 		resp := b.responses[id]
 		answer := resp.answer(id)
-		answer.Recent = b.env.Now().Sub(resp.at) < b.env.ElectionTimeout()
+		answer.Recent = b.env.Now().Sub(resp.receivedAt) < b.env.ElectionTimeout()
 		answers = append(answers, answer)
 	}
 	d := identity.Decide(b.candidate(), answers, true)
 	if d.Action == identity.Wait {
 		// Wait for the rest, as a member that misses the bootstrap does not count until it starts.
-		without := identity.Decide(b.candidate(), answers, false)
-		waited := b.waitedForRest(without.Action == identity.Pledge)
+		partial := identity.Decide(b.candidate(), answers, false)
+		waited := b.waitedForRest(partial.Action == identity.Pledge)
 		if waited {
-			d = without
+			d = partial
 		}
 	}
 	switch d.Action {
 	case identity.AwaitAdmission:
-		b.noteCluster(d.By)
+		b.recordExistingCluster(d.By)
 	case identity.Pledge:
 		markPledgeReplaced.HitIf(!b.record.Genesis.IsZero())
 		b.quorumSince = 0
 		b.pledged = true
 		b.save(lineage.Record{Disk: b.record.Disk, Genesis: d.Genesis})
 	case identity.Found:
-		b.found(d.Genesis)
+		b.initAsFounder(d.Genesis)
 	case identity.Join:
 		b.env.Log(port.Info, "the cluster is already bootstrapped, and has admitted this member: "+
 			"joining it", "told-by", d.By)
@@ -249,7 +251,7 @@ func (b *Bootstrap) waitedForRest(allowed bool) bool {
 	return b.env.Now().Sub(b.quorumSince) >= b.env.ElectionTimeout()
 }
 
-func (b *Bootstrap) noteCluster(by port.MemberID) {
+func (b *Bootstrap) recordExistingCluster(by port.MemberID) {
 	if !b.clusterExists && by != 0 {
 		b.clusterExists = true
 		b.env.Log(port.Info, "the cluster is already bootstrapped: waiting for its leader",
@@ -267,8 +269,8 @@ func (b *Bootstrap) save(r lineage.Record) {
 	})
 }
 
-// found initializes the log as a founder of a history.
-func (b *Bootstrap) found(g identity.Genesis) {
+// initAsFounder initializes the log as a founder of a history.
+func (b *Bootstrap) initAsFounder(g identity.Genesis) {
 	initial := b.initial()
 	markPartialBootstrap.HitIf(len(g.Founders) < len(initial))
 	b.env.Log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one",
@@ -284,7 +286,7 @@ func (b *Bootstrap) found(g identity.Genesis) {
 	for _, e := range g.Envelopes(initial) {
 		entries = append(entries, entryOf(e, format.Admission))
 	}
-	number(entries, b.log.LastIndex()+1, term)
+	setPositions(entries, b.log.LastIndex()+1, term)
 	b.initLog(g, b.hardState(len(entries)), entries, 0)
 }
 
@@ -329,9 +331,9 @@ func (b *Bootstrap) Tick() {
 	}
 	b.probeAll()
 	if warningDue(b.env, b.ticks) {
-		waiting := b.condition() + ", and it is not clear yet whether this member is new: waiting " +
-			b.waitReason()
-		b.env.Log(port.Warn, waiting, "answers", len(b.responses), "peers", len(b.peers()))
+		msg := b.describeDataDir() +
+			", and it is not clear yet whether this member is new: waiting " + b.waitReason()
+		b.env.Log(port.Warn, msg, "answers", len(b.responses), "peers", len(b.peers()))
 	}
 }
 
@@ -373,24 +375,25 @@ func (b *Bootstrap) unknownToAll() bool {
 func (b *Bootstrap) silentPeers() (names []string) {
 	for _, p := range core.InitialPeers(b.env.Config()) {
 		resp, responded := b.responses[p.ID]
-		if p.ID != b.env.ID() && (!responded || b.env.Now().Sub(resp.at) >= b.env.ElectionTimeout()) {
+		if p.ID != b.env.ID() &&
+			(!responded || b.env.Now().Sub(resp.receivedAt) >= b.env.ElectionTimeout()) {
 			names = append(names, describeMember(uint64(p.ID), p.PeerURLs))
 		}
 	}
 	return names
 }
 
-var markLoneRefused = mark.Rare("the only initial member is wiped, and its cluster contacts it")
+var markSoleInitialRefused = mark.Rare("the only initial member is wiped, and its cluster contacts it")
 
 // Handshake records a peer that has made contact, which need not be a configured one.
 func (b *Bootstrap) Handshake(from port.MemberID) {
-	if !slices.Contains(b.callers, from) {
-		b.callers = append(b.callers, from)
+	if !slices.Contains(b.contactedBy, from) {
+		b.contactedBy = append(b.contactedBy, from)
 	}
-	if b.isLone() && !b.writing {
+	if b.isSoleInitialMember() && !b.writing {
 		// The peer has the same cluster id, which follows from this member's id alone. So this
 		// member has bootstrapped before, and added peers.
-		markLoneRefused.Hit()
+		markSoleInitialRefused.Hit()
 		b.halt(from)
 	}
 }
@@ -424,7 +427,7 @@ func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
 		return err
 	}
 	b.HeardFrom(from)
-	b.noteLegacyProbe(from, probe)
+	b.recordLegacyProbe(from, probe)
 	resp := ProbeResp{
 		Life: probe.Life,
 		Term: b.env.Term(),
@@ -457,7 +460,7 @@ func (b *Bootstrap) ReceiveProbeResp(from port.MemberID, payload []byte) error {
 	b.responses[from] = timedProbeResp{resp, b.env.Now()}
 	answer := resp.answer(from)
 	if b.candidate().IsForeign(answer) {
-		b.history.noteForeign(from)
+		b.history.recordForeign(from)
 	}
 	if answer.Legacy {
 		b.receiveLegacy(from, resp)
@@ -498,7 +501,7 @@ func entryOf(e *statemachine.Envelope, in format.Version) *raftpb.Entry {
 	return &raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: e.Encode(in)}
 }
 
-func number(entries []*raftpb.Entry, first, term uint64) {
+func setPositions(entries []*raftpb.Entry, first, term uint64) {
 	for i, e := range entries {
 		e.Index = new(first + uint64(i))
 		e.Term = new(term)

@@ -127,11 +127,11 @@ func (d *Departures) Tick(port.Instant) {
 	}
 	d.list = slices.DeleteFunc(d.list, func(dep *departure) bool {
 		dep.ticks++
-		over := dep.ticks > departureTicks && !d.farewellPending(dep)
-		if over {
+		expired := dep.ticks > departureTicks && !d.farewellPending(dep)
+		if expired {
 			d.dismiss(dep.peer.ID)
 		}
-		return over
+		return expired
 	})
 	for _, dep := range d.list {
 		d.replicate(dep)

@@ -84,7 +84,7 @@ func (h *History) AcceptDismissal(by port.MemberID) bool {
 		return true
 	}
 	markForeignDismissal.Hit()
-	h.noteForeign(by)
+	h.recordForeign(by)
 	return false
 }
 
@@ -134,7 +134,7 @@ func (h *History) Accept(from port.MemberID, message []byte, id identity.History
 	switch {
 	case id != h.id:
 		markForeignMessage.Hit()
-		h.noteForeign(from)
+		h.recordForeign(from)
 		h.maybeYield(from, message)
 		return false
 	case id == 0:
@@ -170,7 +170,7 @@ func (h *History) maybeYield(from port.MemberID, message []byte) {
 		core.ErrStaleData, uint64(from), h.env.Machine().Revision(), core.StaleDataAdvice))
 }
 
-func (h *History) noteForeign(from port.MemberID) {
+func (h *History) recordForeign(from port.MemberID) {
 	n := h.foreign[from].messages + 1
 	h.foreign[from] = foreignPeer{messages: n, lastHeard: h.env.Now()}
 	if n >= foreignMessagesMin && core.IsPowerOfTwo(n) { // log with exponential backoff

@@ -31,9 +31,9 @@ import (
 
 func isLegacyBuild(env *core.Env) bool { return env.Config().KnownFormat < format.Admission }
 
-// noteLegacyProbe keeps this member from pledging after it has responded to an older build, which
+// recordLegacyProbe keeps this member from pledging after it has responded to an older build, which
 // may bootstrap on that response. The placeholder counts for no quorum, and a response replaces it.
-func (b *Bootstrap) noteLegacyProbe(from port.MemberID, probe Probe) {
+func (b *Bootstrap) recordLegacyProbe(from port.MemberID, probe Probe) {
 	resp, responded := b.responses[from]
 	if probe.Disk == 0 && !isLegacyBuild(b.env) && (!responded || resp.Lineage != nil) {
 		b.responses[from] = timedProbeResp{ProbeResp: ProbeResp{Bootstrapped: true}}
@@ -51,7 +51,7 @@ func (b *Bootstrap) receiveLegacy(from port.MemberID, resp ProbeResp) {
 			"before: joining it", "leader", from, "term", resp.Term, "entry", resp.AdmittedAt)
 		b.initLegacyLog(resp.Term, resp.AdmittedAt)
 	case resp.Bootstrapped:
-		b.noteCluster(from)
+		b.recordExistingCluster(from)
 	}
 }
 
@@ -77,7 +77,7 @@ func (b *Bootstrap) advanceLegacy() {
 		resp, ok := b.responses[id]
 		term = max(term, resp.Term)
 		// A peer that has gone silent may have regained its data since it responded.
-		if !ok || resp.Bootstrapped || b.env.Now().Sub(resp.at) >= b.env.ElectionTimeout() {
+		if !ok || resp.Bootstrapped || b.env.Now().Sub(resp.receivedAt) >= b.env.ElectionTimeout() {
 			continue
 		}
 		responded++
@@ -104,7 +104,7 @@ var markVoteForgotten = mark.Rare(
 // admittedAt is the index of the admission entry, or 0 if this member bootstraps the cluster.
 func (b *Bootstrap) initLegacyLog(term, admittedAt uint64) {
 	entries := initialEntries(b.env.Config().Bootstrap)
-	number(entries, 1, core.FirstTerm)
+	setPositions(entries, 1, core.FirstTerm)
 	hs := b.hardState(len(entries))
 	hs.Term = &term
 	if term > core.FirstTerm {
@@ -224,14 +224,14 @@ func (ch *Changes) checkInitializedQuorum(c *statemachine.MemberChange) error {
 		!initialized(c.Member.ID) {
 		return nil
 	}
-	left := len(voters) - 1
+	remaining := len(voters) - 1
 	uninitialized := 0
 	for _, id := range voters {
 		if !initialized(id) {
 			uninitialized++
 		}
 	}
-	if uninitialized < 2 || left-uninitialized > left/2 {
+	if uninitialized < 2 || remaining-uninitialized > remaining/2 {
 		return nil
 	}
 	markNoInitializedQuorum.Hit()
@@ -290,6 +290,6 @@ func (h *History) RejectEra(from port.MemberID, msg *raftpb.Message) bool {
 		delete(h.foreign, from)
 		return false
 	}
-	h.noteForeign(from)
+	h.recordForeign(from)
 	return msg.GetTerm() > own
 }

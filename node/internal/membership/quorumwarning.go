@@ -18,8 +18,9 @@ const (
 
 // warningDue reports whether a member that has waited for so many ticks logs a warning.
 func warningDue(env *core.Env, ticks int) bool {
-	every := warnTimeouts * env.Config().ElectionTicks
-	return ticks%every == 0 && (core.IsPowerOfTwo(ticks/every) || ticks/every%warnBackoffMax == 0)
+	intervalTicks := warnTimeouts * env.Config().ElectionTicks
+	return ticks%intervalTicks == 0 &&
+		(core.IsPowerOfTwo(ticks/intervalTicks) || ticks/intervalTicks%warnBackoffMax == 0)
 }
 
 // QuorumWarning is the task that explains a lasting lack of a leader. `member list` does not: it
@@ -61,8 +62,8 @@ func (w *QuorumWarning) Tick(port.Instant) {
 		}
 	}
 	text += quorumAdvice(missing)
-	if more := w.env.Config().QuorumAdvice; more != "" {
-		text += ". " + more
+	if advice := w.env.Config().QuorumAdvice; advice != "" {
+		text += ". " + advice
 	}
 	w.env.Log(port.Warn, text)
 }

@@ -37,8 +37,8 @@ const aheadAdvice = "Members of the quorum run on old copies of their data. To k
 	"as the only survivor, without comparing it with the others " +
 	"(see docs/disaster-recovery.md#recover-from-quorum-loss)"
 
-// noteAhead answers a follower's Raft messages only with the notice, from now on.
-func (in *Inbox) noteAhead(follower port.MemberID, committed uint64) {
+// recordAhead answers a follower's Raft messages only with the notice, from now on.
+func (in *Inbox) recordAhead(follower port.MemberID, committed uint64) {
 	notice := followerAhead{term: in.env.Term(), lastIndex: in.log.LastIndex()}
 	in.ahead[follower] = notice
 	in.ports.Network.Send(follower, port.Urgent, notice.encode())
@@ -71,11 +71,11 @@ func (in *Inbox) overwritesApplied(msg *raftpb.Message) bool {
 	if msg.GetIndex() > applied || in.env.Machine().Format() < format.Admission {
 		return false // older formats have logs of several histories under one id
 	}
-	theirs := msg.GetLogTerm()
+	entryTerm := msg.GetLogTerm()
 	if n := min(applied-msg.GetIndex(), uint64(len(msg.GetEntries()))); n > 0 {
-		theirs = msg.GetEntries()[n-1].GetTerm()
+		entryTerm = msg.GetEntries()[n-1].GetTerm()
 	}
-	return theirs > term && msg.GetTerm() >= in.raft.BasicStatus().GetTerm()
+	return entryTerm > term && msg.GetTerm() >= in.raft.BasicStatus().GetTerm()
 }
 
 func (in *Inbox) haltAsAhead(leader port.MemberID, term uint64) {

@@ -92,7 +92,7 @@ func NewFormats(env *core.Env, ports *Ports, p core.Proposer, origin func() uint
 func (f *Formats) Recover(entries []*raftpb.Entry) {
 	f.Announce()
 	f.NoteEntries(entries)
-	f.replayed = f.logged()
+	f.replayed = f.newestInLog()
 }
 
 // ExpectRemoval keeps a member that is about to be removed from holding up an upgrade.
@@ -176,13 +176,13 @@ func (f *Formats) NoteEntries(entries []*raftpb.Entry) {
 	if i := slices.IndexFunc(f.upgrades, overwritten); i >= 0 {
 		markUpgradeOverwritten.Hit()
 		f.upgrades = f.upgrades[:i]
-		f.replayed = min(f.replayed, f.logged())
+		f.replayed = min(f.replayed, f.newestInLog())
 	}
 	for _, e := range entries {
 		if e.GetType() != raftpb.EntryNormal {
 			continue // the upgrade is a normal entry, and precedes all others of its version
 		}
-		if n := statemachine.Needs(e.GetData()); n > max(f.env.Machine().Format(), f.logged()) {
+		if n := statemachine.Needs(e.GetData()); n > max(f.env.Machine().Format(), f.newestInLog()) {
 			f.upgrades = append(f.upgrades, upgrade{version: n, index: e.GetIndex()})
 		}
 	}
@@ -199,8 +199,8 @@ func (f *Formats) NoteSnapshot(version format.Version, index uint64) {
 	f.Announce()
 }
 
-// logged returns the newest version in f.upgrades, or 0.
-func (f *Formats) logged() format.Version {
+// newestInLog returns the newest version in f.upgrades, or 0.
+func (f *Formats) newestInLog() format.Version {
 	if len(f.upgrades) == 0 {
 		return 0
 	}
@@ -211,7 +211,7 @@ func (f *Formats) logged() format.Version {
 func (f *Formats) Announce() {
 	formats := port.Formats{
 		Reads:  format.Range{Oldest: format.Oldest, Newest: f.env.Config().KnownFormat},
-		Needs:  max(f.env.Machine().Format(), f.logged(), f.proposed),
+		Needs:  max(f.env.Machine().Format(), f.newestInLog(), f.proposed),
 		Origin: f.origin(),
 	}
 	if formats != f.announced {
@@ -236,8 +236,8 @@ func (f *Formats) Handshake(from port.MemberID, formats port.Formats) {
 	}
 	f.handshakes[from] = formats
 	if formats.Needs > f.env.Config().KnownFormat {
-		what := fmt.Sprintf("the data from member %x", uint64(from))
-		f.env.Halt(core.OutdatedError(f.env.Config(), what, formats.Needs))
+		subject := fmt.Sprintf("the data from member %x", uint64(from))
+		f.env.Halt(core.OutdatedError(f.env.Config(), subject, formats.Needs))
 	}
 }
 

@@ -84,9 +84,9 @@ func (h *CommitHints) Tick(now port.Instant) {
 	}
 }
 
-// outruns reports whether this member campaigns in a later term than a hint's sender. That happens
+// campaignsInLaterTerm reports whether this member campaigns in a later term than a hint's sender. That happens
 // only without pre-votes.
-func outruns(s raft.BasicStatus, hint CommitHint) bool {
+func campaignsInLaterTerm(s raft.BasicStatus, hint CommitHint) bool {
 	return s.RaftState == raft.StateCandidate && hint.SenderTerm != 0 &&
 		hint.SenderTerm < s.GetTerm() && core.EraOf(hint.SenderTerm) == core.EraOf(s.GetTerm())
 }
@@ -104,15 +104,15 @@ func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
 	}
 	s := h.raft.BasicStatus()
 	term, err := h.log.Storage().Term(hint.Index)
-	has := err == nil && term == hint.Term
+	hasEntry := err == nil && term == hint.Term
 	switch {
 	case s.RaftState == raft.StateLeader:
 		return nil
 	case core.EraOf(hint.SenderTerm) > core.EraOf(s.GetTerm()):
 		return nil // from another history
-	case has && h.log.ConfChanges(s.GetCommit(), hint.Index) > 0:
+	case hasEntry && h.log.ConfChanges(s.GetCommit(), hint.Index) > 0:
 		markHintAccepted.Hit()
-	case !has && hint.Index > s.GetCommit() && outruns(s, hint):
+	case !hasEntry && hint.Index > s.GetCommit() && campaignsInLaterTerm(s, hint):
 		markHopelessCandidate.Hit()
 	default:
 		return nil

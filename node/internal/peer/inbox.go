@@ -237,7 +237,7 @@ func (in *Inbox) rejectIfDataLost(from port.MemberID, msg *raftpb.Message) bool 
 		missing := in.logEndsBefore(msg.GetIndex())
 		if missing {
 			markLeaderTooShort.Hit()
-			in.noteAhead(from, msg.GetIndex())
+			in.recordAhead(from, msg.GetIndex())
 			return true
 		}
 	}

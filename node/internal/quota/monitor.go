@@ -236,11 +236,11 @@ func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string)
 	own := func(a *pb.AlarmMember) bool {
 		return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == uint64(m.env.ID())
 	}
-	was := m.diskFull
-	covered, _ := m.hooks.QuorumHasSpace()
-	m.diskFull = m.shortage == shortage{disk: true} && covered && !m.proposing &&
+	wasFull := m.diskFull
+	quorumHasSpace, _ := m.hooks.QuorumHasSpace()
+	m.diskFull = m.shortage == shortage{disk: true} && quorumHasSpace && !m.proposing &&
 		!slices.ContainsFunc(view.Alarms(), own)
-	if m.diskFull && !was {
+	if m.diskFull && !wasFull {
 		markDiskFull.Hit()
 		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
 			"is freed on its disk; the other members go on", "short-of", disk)

@@ -41,8 +41,8 @@ func (l *Log) assertHardState(got, want wal.HardState) {
 // assertLastEntry panics if a MsgStorageAppend names another last entry than this log's.
 func (l *Log) assertLastEntry(msg *raftpb.Message) {
 	for _, r := range msg.GetResponses() {
-		named := r.GetType() == raftpb.MsgStorageAppendResp && r.GetIndex() != 0
-		if named && (r.GetIndex() != l.lastIndex || r.GetLogTerm() != l.lastTerm) {
+		hasIndex := r.GetType() == raftpb.MsgStorageAppendResp && r.GetIndex() != 0
+		if hasIndex && (r.GetIndex() != l.lastIndex || r.GetLogTerm() != l.lastTerm) {
 			l.env.Panicf("the writer's log ends with entry %d of term %d, and raft's with %d "+
 				"of term %d", l.lastIndex, l.lastTerm, r.GetIndex(), r.GetLogTerm())
 		}

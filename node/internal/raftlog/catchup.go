@@ -19,11 +19,11 @@ import (
 // reads them, and Raft is prompted to ask again.
 type catchUpTask struct {
 	core.NopTask
-	env     *core.Env
-	raft    *core.RawNode
-	entries *entryStore
-	log     *Log
-	full    func(port.MemberID) bool // Hooks.FollowerFull
+	env          *core.Env
+	raft         *core.RawNode
+	entries      *entryStore
+	log          *Log
+	followerFull func(port.MemberID) bool // Hooks.FollowerFull
 	// readers has an element for each lagging follower, sorted by id.
 	readers []*followerReader
 	// missed is set if Raft has asked for entries that are neither in memory nor read yet.
@@ -60,7 +60,7 @@ func (c *catchUpTask) AfterApply(uint64) {
 			pr.Next <= c.entries.floor || pr.Next > c.entries.base.index {
 			return
 		}
-		if c.full(port.MemberID(id)) {
+		if c.followerFull(port.MemberID(id)) {
 			return // its entries would be withheld, and read again at each heartbeat
 		}
 		r := c.reader(port.MemberID(id))

@@ -58,11 +58,11 @@ type Log struct {
 	queue, inFlight []appendRequest
 	// busy is set while a write is in flight.
 	busy bool
-	// ahead counts the pending requests whose entries Raft may apply before they are durable.
-	ahead runAhead
-	// spare and batches are the buffers of the last write, kept for reuse.
-	spare   []appendRequest
-	batches []wal.Batch
+	// released counts the pending requests whose entries Raft may apply before they are durable.
+	released releasedRequests
+	// nextQueue and batches are the buffers of the last write, kept for reuse.
+	nextQueue []appendRequest
+	batches   []wal.Batch
 	// writes counts the writes that have begun.
 	writes uint64
 
@@ -86,9 +86,9 @@ type Log struct {
 	unsettled bool
 	// lastWriteAt is when the last write finished.
 	lastWriteAt port.Instant
-	// writeBeganAt is when the latest write began. lastWriteTook is about the last finished one.
-	writeBeganAt  port.Instant
-	lastWriteTook time.Duration
+	// writeStartedAt is when the latest write began. lastWriteDuration is about the last finished one.
+	writeStartedAt    port.Instant
+	lastWriteDuration time.Duration
 	// closing is set by Close. Once the queue is empty, closed is set and the files are closed.
 	closing  bool
 	onClosed func()
@@ -110,7 +110,7 @@ func New(env *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
 		snapshot:  hooks.Snapshot,
 	}
 	l.catchUps = catchUpTask{env: env, raft: raft, entries: l.entries, log: l,
-		full: hooks.FollowerFull}
+		followerFull: hooks.FollowerFull}
 	l.stall = stallTask{env: env, log: l}
 	return l
 }

@@ -19,13 +19,13 @@ var ErrLogMissing = errors.New("the WAL of this member is missing")
 // Read reads the WAL, and checks it against the durable watermark and the other evidence of earlier
 // runs. fits is wal.Options.Fits. Read blocks, and changes nothing on disk.
 func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal.Found, error) {
-	known, err := wal.ReadReach(ports.SnapshotDisk)
+	reach, err := wal.ReadReach(ports.SnapshotDisk)
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
 	found, err := wal.Read(ports.WALDisk, config.Identity(), wal.Options{
 		SegmentBytes: config.SegmentBytes,
-		Reach:        known,
+		Reach:        reach,
 		Fits:         fits,
 		ReadBytes:    int64(config.Limits.LogReadBytes),
 		ScanBytes:    int64(config.Limits.LogScanBytes),
@@ -34,7 +34,7 @@ func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
-	if err := checkMissingWAL(config, ports.SnapshotDisk, found.Recovered(), known); err != nil {
+	if err := checkMissingWAL(config, ports.SnapshotDisk, found.Recovered(), reach); err != nil {
 		return nil, errors.Join(err, found.Close())
 	}
 	return found, nil
@@ -104,14 +104,14 @@ func (l *Log) Bootstrap(
 // checkMissingWAL returns ErrLogMissing if there is no WAL although the member has run before. It
 // must not start empty, since it would forget its votes and the entries that it acknowledged.
 func checkMissingWAL(
-	config *core.Config, disk port.Disk, r *wal.Recovered, known *wal.Reach,
+	config *core.Config, disk port.Disk, r *wal.Recovered, reach *wal.Reach,
 ) error {
 	if !r.None {
 		return nil
 	}
-	if known != nil && known.Seq > 0 {
+	if reach != nil && reach.Seq > 0 {
 		return fmt.Errorf("%w: no segment found, although it was written up to entry %d (segment "+
-			"%d, incarnation %d)", ErrLogMissing, known.Last, known.Seq, known.Incarnation)
+			"%d, incarnation %d)", ErrLogMissing, reach.Last, reach.Seq, reach.Incarnation)
 	}
 	snapshots, err := snapshot.List(disk)
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 // fsync. So a member with a slow disk serves at the speed of the quorum. All other responses wait
 // for the fsync. node/DESIGN.md has the safety argument.
 
-// runAhead counts the pending requests that are released. They are the oldest ones.
-type runAhead struct {
-	requests int
+// releasedRequests counts the pending requests that are released. They are the oldest ones.
+type releasedRequests struct {
+	count int
 	// bytes is the total EntryBytes of their entries.
 	bytes int64
 }
@@ -27,21 +27,21 @@ var (
 		"upgrade or a snapshot")
 )
 
-// release releases pending requests in order, up to a barrier or Limits.RunAheadBytes. It releases
+// releaseBeforeSync releases pending requests in order, up to a barrier or Limits.RunAheadBytes. It releases
 // none while the disk is stalled, which bounds the run-ahead in time too.
-func (l *Log) release() {
-	for l.ahead.requests < len(l.inFlight)+len(l.queue) && !l.Stalled() {
-		r := l.pending(l.ahead.requests)
+func (l *Log) releaseBeforeSync() {
+	for l.released.count < len(l.inFlight)+len(l.queue) && !l.Stalled() {
+		r := l.pending(l.released.count)
 		if r.barrier {
 			markBarrier.Hit()
 			return
 		}
-		if l.ahead.bytes+r.bytes > int64(l.env.Config().Limits.RunAheadBytes) {
+		if l.released.bytes+r.bytes > int64(l.env.Config().Limits.RunAheadBytes) {
 			markRunAheadFull.Hit()
 			return
 		}
-		l.ahead.requests++
-		l.ahead.bytes += r.bytes
+		l.released.count++
+		l.released.bytes += r.bytes
 		l.entries.append(r.batch.Entries)
 		l.deliver(r.takeStorageResponse())
 	}

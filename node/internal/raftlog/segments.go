@@ -57,9 +57,9 @@ func (l *Log) Compact(index uint64) { l.entries.raiseFloor(index) }
 
 // ReleaseOldest deletes the oldest segment if it has no entry after index. done learns whether
 // another one can be deleted. what names the operation in an error, which halts the member.
-func (l *Log) ReleaseOldest(what string, index uint64, done func(more bool)) {
+func (l *Log) ReleaseOldest(op string, index uint64, done func(more bool)) {
 	var more bool
-	l.runOnWAL(what, func() (err error) {
+	l.runOnWAL(op, func() (err error) {
 		more, err = l.wal.ReleaseOldest(index)
 		return err
 	}, func() { done(more) })
@@ -82,14 +82,14 @@ func (l *Log) RenameSegments(done func()) {
 }
 
 // runOnWAL runs work on the WAL lane, and then done on the event loop. An error halts the member.
-func (l *Log) runOnWAL(what string, work func() error, done func()) {
+func (l *Log) runOnWAL(op string, work func() error, done func()) {
 	var err error
 	l.ports.WALLane.Run(func() { err = work() }, func() {
 		if l.env.Err() != nil {
 			return
 		}
 		if err != nil {
-			l.env.Fail(fmt.Errorf("%s: %w", what, err))
+			l.env.Fail(fmt.Errorf("%s: %w", op, err))
 			return
 		}
 		done()

@@ -24,8 +24,8 @@ type watermark struct {
 	dirty bool
 	// lastSyncAt is when the last sync began.
 	lastSyncAt port.Instant
-	// at is how far the WAL is durable, as of the last write.
-	at wal.Reach
+	// reach is how far the WAL is durable, as of the last write.
+	reach wal.Reach
 }
 
 // nextSlot returns the slot for the next write, and records it as the slot written last.
@@ -40,29 +40,29 @@ func (wm *watermark) nextSlot() int {
 }
 
 // Watermark returns how far the WAL was durable after the last write.
-func (l *Log) Watermark() wal.Reach { return l.watermark.at }
+func (l *Log) Watermark() wal.Reach { return l.watermark.reach }
 
 // openWatermark opens the watermark file, and records the end of the WAL that was just opened.
 func (l *Log) openWatermark(log *wal.Log) error {
-	at := log.Reach()
-	f, durable, err := wal.OpenReach(l.ports.SnapshotDisk, at)
+	reach := log.Reach()
+	f, durable, err := wal.OpenReach(l.ports.SnapshotDisk, reach)
 	if err != nil {
 		return fmt.Errorf("record the WAL's durable watermark: %w", err)
 	}
-	l.watermark = watermark{file: f, durable: durable, written: durable, at: at}
+	l.watermark = watermark{file: f, durable: durable, written: durable, reach: reach}
 	return nil
 }
 
 // advanceWatermark records the watermark after a WAL write. It requests a sync if the write
 // recorded a snapshot, settled the WAL or started a segment, or if the last sync is too old.
-func (l *Log) advanceWatermark(at wal.Reach, hasSnapshot, settled bool) {
+func (l *Log) advanceWatermark(reach wal.Reach, hasSnapshot, settled bool) {
 	wm := &l.watermark
 	wm.dirty = true
-	if hasSnapshot || settled || at.Seq != wm.at.Seq ||
+	if hasSnapshot || settled || reach.Seq != wm.reach.Seq ||
 		l.env.Now().Sub(wm.lastSyncAt) >= l.env.Config().Limits.ReachSyncWithin {
 		wm.syncRequested = true
 	}
-	wm.at = at
+	wm.reach = reach
 	l.maybeSyncWatermark()
 }
 

@@ -55,7 +55,7 @@ func (l *Log) Append(msg *raftpb.Message, install func()) {
 	}
 	r.barrier = install != nil || l.hasBarrier(r.batch.Entries)
 	l.enqueue(r)
-	l.release()
+	l.releaseBeforeSync()
 }
 
 // enqueue adds a request with entries to the next write.
@@ -110,16 +110,16 @@ func (l *Log) Settle() {
 // Busy reports whether a write is in flight.
 func (l *Log) Busy() bool { return l.busy }
 
-// fastWrite is the duration from which on a WAL write is not worth waiting for.
-const fastWrite = 10 * time.Millisecond
+// slowWriteThreshold is the duration from which on a WAL write is not worth waiting for.
+const slowWriteThreshold = 10 * time.Millisecond
 
 // FastWriteLeft returns the time until the write in flight counts as slow. It returns 0 if there is
 // none, or if the last one was slow.
 func (l *Log) FastWriteLeft() time.Duration {
-	if !l.busy || l.lastWriteTook >= fastWrite {
+	if !l.busy || l.lastWriteDuration >= slowWriteThreshold {
 		return 0
 	}
-	return max(0, fastWrite-l.env.Now().Sub(l.writeBeganAt))
+	return max(0, slowWriteThreshold-l.env.Now().Sub(l.writeStartedAt))
 }
 
 // Writes counts the writes that have begun.
@@ -145,11 +145,11 @@ func (l *Log) idle() bool {
 // settle is set, it also marks the WAL as synced up to its end.
 func (l *Log) write(settle bool) {
 	requests := l.queue
-	l.queue = l.spare
-	l.spare = nil
+	l.queue = l.nextQueue
+	l.nextQueue = nil
 	l.busy = true
 	l.writes++
-	l.writeBeganAt = l.env.Now()
+	l.writeStartedAt = l.env.Now()
 	batches := slices.Grow(l.batches, len(requests)+1)[:len(requests)]
 	hasSnapshot := false
 	for i := range requests {
@@ -171,7 +171,7 @@ func (l *Log) write(settle bool) {
 	file := l.watermark.file
 	slot := l.watermark.nextSlot()
 	var err error
-	var at wal.Reach
+	var reach wal.Reach
 	var got wal.HardState
 	l.ports.WALLane.Run(func() {
 		err = log.Write(batches...)
@@ -179,9 +179,9 @@ func (l *Log) write(settle bool) {
 			err = log.Settle()
 		}
 		if err == nil {
-			at = log.Reach()
+			reach = log.Reach()
 			got = log.HardState()
-			err = file.Put(slot, at)
+			err = file.Put(slot, reach)
 		}
 	}, func() {
 		l.busy = false
@@ -195,13 +195,13 @@ func (l *Log) write(settle bool) {
 		l.assertHardState(got, want)
 		l.durable = hardState
 		l.lastWriteAt = l.env.Now()
-		l.lastWriteTook = l.lastWriteAt.Sub(l.writeBeganAt)
-		l.advanceWatermark(at, hasSnapshot, settle)
+		l.lastWriteDuration = l.lastWriteAt.Sub(l.writeStartedAt)
+		l.advanceWatermark(reach, hasSnapshot, settle)
 		clear(batches)
 		l.batches = batches[:0]
 		l.complete(requests)
 		clear(requests)
-		l.spare = requests[:0]
+		l.nextQueue = requests[:0]
 	})
 }
 
@@ -220,9 +220,9 @@ func (l *Log) complete(requests []appendRequest) {
 				return
 			}
 		}
-		if l.ahead.requests > 0 {
-			l.ahead.requests--
-			l.ahead.bytes -= r.bytes
+		if l.released.count > 0 {
+			l.released.count--
+			l.released.bytes -= r.bytes
 		} else {
 			l.entries.append(r.batch.Entries)
 		}
@@ -238,7 +238,7 @@ func (l *Log) complete(requests []appendRequest) {
 	l.inFlight = nil
 	l.advanceSynced()
 	l.trim()
-	l.release()
+	l.releaseBeforeSync()
 }
 
 // observeWrite reports the range of entries in requests to the observer. A later request may
@@ -248,8 +248,8 @@ func (l *Log) observeWrite(requests []appendRequest, durable bool) {
 	for i := range requests {
 		if entries := requests[i].batch.Entries; len(entries) > 0 {
 			last = entries[len(entries)-1].GetIndex()
-			if at := entries[0].GetIndex(); first == 0 || at < first {
-				first = at
+			if index := entries[0].GetIndex(); first == 0 || index < first {
+				first = index
 			}
 		}
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// longWait is the wait from which a request deserves an operator's attention.
-	longWait = time.Second
+	// longWaitThreshold is the wait from which a request deserves an operator's attention.
+	longWaitThreshold = time.Second
 	// maxReportedClients is the maximum number of clients that a Backlog reports.
 	maxReportedClients = 8
 	// rejectionTTL is how long a client is reported after its last rejected request.
@@ -33,7 +33,7 @@ type Waiting struct {
 // Overloaded reports whether the client deserves an operator's attention: its requests are
 // rejected, or wait for long although there is a leader.
 func (w *Waiting) Overloaded() bool {
-	return w.Refused > 0 || w.Oldest >= longWait && w.For != ForLeader
+	return w.Refused > 0 || w.Oldest >= longWaitThreshold && w.For != ForLeader
 }
 
 // String describes the client's backlog for an operator.

@@ -126,7 +126,7 @@ func NewProposals(
 func (p *Proposals) Propose(
 	rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error),
 ) {
-	if needs, _ := p.env.Machine().NeedsFindings(request); needs {
+	if needsReadSet, _ := p.env.Machine().NeedsFindings(request); needsReadSet {
 		r := &optimisticRequest{
 			proposals: p,
 			rank:      rank,
@@ -281,7 +281,8 @@ func (p *Proposals) CanJoin(b *proposalBatch, r *pendingProposal) bool {
 	full := len(b.Requests()) >= p.env.Config().MaxBatchRequests ||
 		b.Bytes()+r.Bytes > p.env.Config().MaxBatchBytes
 	return r.Payload.paired ||
-		!full && !first.alone() && !r.Payload.alone() && first.term == r.Payload.term
+		!full && !first.needsOwnEnvelope() && !r.Payload.needsOwnEnvelope() &&
+			first.term == r.Payload.term
 }
 
 // Send implements window.Sender. A leader appends the batch to its log, and a follower forwards it.
@@ -423,9 +424,9 @@ func (p *Proposals) respondAfterRead(
 ) {
 	rank := core.Rank{Client: r.Client(), Patience: r.Payload.patience}
 	p.valueReads.loadResponse(rank, unread, func(err error) {
-		if lost, ok := err.(*statemachine.ValueError); ok {
+		if valueErr, ok := err.(*statemachine.ValueError); ok {
 			header := a.Response.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader()
-			err = &lostResponseError{header.GetRevision(), lost}
+			err = &lostResponseError{header.GetRevision(), valueErr}
 		}
 		if err != nil {
 			a = core.Applied{}
@@ -452,8 +453,8 @@ func (p *proposal) restoredRequest() *pb.InternalRaftRequest {
 	return p.request
 }
 
-// alone reports whether the proposal needs an envelope of its own.
-func (p *proposal) alone() bool { return p.request == nil }
+// needsOwnEnvelope reports whether the proposal needs an envelope of its own.
+func (p *proposal) needsOwnEnvelope() bool { return p.request == nil }
 
 // networkClass returns the network priority with which a batch is forwarded.
 func networkClass(b *proposalBatch) port.Class {

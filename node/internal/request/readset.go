@@ -69,11 +69,12 @@ func (r *optimisticRequest) handleResult(a core.Applied, err error) {
 // version was upgraded while they were queued. They fail with a conflict, and so are retried with
 // one.
 func (p *Proposals) retryMissingReadSets(b *proposalBatch) {
-	lacks := func(r pendingProposal) bool {
+	lacksReadSet := func(r pendingProposal) bool {
 		return p.env.Machine().LacksFindings(r.Payload.request)
 	}
-	if p.env.Machine().Format() >= format.Findings && slices.ContainsFunc(b.Requests(), lacks) {
+	if p.env.Machine().Format() >= format.Findings &&
+		slices.ContainsFunc(b.Requests(), lacksReadSet) {
 		markReadSetMissing.Hit()
-		p.window.FailSome(b, lacks, statemachine.ErrPutOff)
+		p.window.FailSome(b, lacksReadSet, statemachine.ErrPutOff)
 	}
 }

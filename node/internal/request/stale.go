@@ -47,9 +47,10 @@ func (p *Proposals) StateHasOtherRun() bool {
 
 // HaltAsStale halts the member because its data directory is an old copy. seen describes the
 // request that proves it, and becomes part of the error.
-func (p *Proposals) HaltAsStale(seen string) {
+func (p *Proposals) HaltAsStale(evidence string) {
 	markOldCopy.Hit()
 	p.env.Halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number "+
 		"%d): its data directory is an old copy. %s",
-		core.ErrStaleData, seen, p.env.Incarnation(), p.window.LastNumber(), core.StaleDataAdvice))
+		core.ErrStaleData, evidence, p.env.Incarnation(), p.window.LastNumber(),
+		core.StaleDataAdvice))
 }

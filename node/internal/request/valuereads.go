@@ -80,7 +80,7 @@ func (r *valueReads) CanJoin(*valueReadBatch, *window.Request[*valueRead, struct
 // on the view, because the read may time out before the step ends.
 func (r *valueReads) Send(b *valueReadBatch) bool {
 	read := b.Requests()[0].Payload
-	if !read.wanted() || r.window.Expired(r.env.Now(), b.Requests()[0]) {
+	if !read.callerWaits() || r.window.Expired(r.env.Now(), b.Requests()[0]) {
 		r.window.Fail(b, errValueReadTimeout)
 		return false
 	}
@@ -122,7 +122,7 @@ func (r *valueReads) buildReadSet(
 		return
 	}
 	var finder *statemachine.Finder
-	var found *pb.InternalRaftRequest
+	var withReadSet *pb.InternalRaftRequest
 	bytes := r.env.Config().Limits.ColdReadBytes
 	step := func(v *statemachine.View) (more bool, err error) {
 		if finder == nil {
@@ -130,7 +130,7 @@ func (r *valueReads) buildReadSet(
 		}
 		more = finder.Step(bytes)
 		if !more {
-			found, err = finder.Request()
+			withReadSet, err = finder.Request()
 			finder = nil
 		}
 		return more, err
@@ -138,7 +138,7 @@ func (r *valueReads) buildReadSet(
 	r.add(&valueRead{step: step, forReadSet: true, rank: rank}, size, func(err error) {
 		switch err {
 		case nil:
-			done(found, nil)
+			done(withReadSet, nil)
 		case errValueReadTimeout:
 			done(nil, core.ErrNotProposed)
 		case core.ErrStopped:
@@ -175,7 +175,7 @@ func (r *valueReads) add(read *valueRead, bytes int, done func(error)) {
 	r.window.Add(r.env.Now(), read.rank, read, bytes, func(_ struct{}, err error) {
 		// An applied write gets its response however long that takes, unless the disk hangs.
 		if err == errValueReadTimeout && !read.forReadSet && read.awaited == nil &&
-			read.wanted() && r.steps > before {
+			read.callerWaits() && r.steps > before {
 			markResponseReadSlow.Hit()
 			r.add(read, bytes, done)
 			return
@@ -220,7 +220,7 @@ func (r *valueRead) unpin() {
 	}
 }
 
-// wanted reports whether the caller still waits.
-func (r *valueRead) wanted() bool {
+// callerWaits reports whether the caller still waits.
+func (r *valueRead) callerWaits() bool {
 	return r.rank.Patience == nil || r.rank.Patience.Ended() == nil
 }

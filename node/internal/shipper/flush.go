@@ -29,17 +29,18 @@ type leadership struct {
 
 // trackLeadership records the start or the end of this member's leadership.
 func (s *Shipper) trackLeadership(term uint64) {
-	last := len(s.led) - 1
-	if last >= 0 && s.led[last].endUnixMs == 0 {
-		s.led[last].endUnixMs = s.ports.unixMs()
+	last := len(s.leaderships) - 1
+	if last >= 0 && s.leaderships[last].endUnixMs == 0 {
+		s.leaderships[last].endUnixMs = s.ports.unixMs()
 		if s.run != nil {
-			s.led[last].maxUploaded = s.run.maxUploaded
+			s.leaderships[last].maxUploaded = s.run.maxUploaded
 		}
 	}
 	_, applied := s.env.Machine().Applied()
-	s.led = slices.DeleteFunc(s.led, func(l leadership) bool { return l.term < applied })
+	s.leaderships = slices.DeleteFunc(s.leaderships,
+		func(l leadership) bool { return l.term < applied })
 	if s.env.IsLeader() {
-		s.led = append(s.led, leadership{term: term})
+		s.leaderships = append(s.leaderships, leadership{term: term})
 	}
 }
 
@@ -69,9 +70,9 @@ func (s *Shipper) Flush(done func()) {
 	s.flush = &flush{done: done}
 	machine := s.env.Machine()
 	_, term := machine.Applied()
-	own := slices.IndexFunc(s.led, func(l leadership) bool { return l.term == term })
+	i := slices.IndexFunc(s.leaderships, func(l leadership) bool { return l.term == term })
 	switch {
-	case own < 0 || s.env.Err() != nil || machine.Format() < format.Backups ||
+	case i < 0 || s.env.Err() != nil || machine.Format() < format.Backups ||
 		machine.Phase() == statemachine.Copying:
 		s.endFlush()
 	case machine.Shipping().History == "":
@@ -79,7 +80,7 @@ func (s *Shipper) Flush(done func()) {
 	case !machine.Shipping().Behind():
 		s.endFlush()
 	default:
-		s.flush.leadership = s.led[own]
+		s.flush.leadership = s.leaderships[i]
 		markDeposedFlush.HitIf(!s.env.IsLeader())
 		s.env.Clock().After(FlushTimeout, func() {
 			if s.flush != nil {

@@ -34,10 +34,10 @@ type baseUploader struct {
 
 // due returns the kind of object to upload for the state at a point, if one is due. written is the
 // last entry that is worth a backup, so an idle cluster uploads nothing.
-func (u *baseUploader) due(r *run, at archive.Point, written uint64) (archive.Kind, bool) {
+func (u *baseUploader) due(r *run, point archive.Point, written uint64) (archive.Kind, bool) {
 	limits := &u.env.Config().Limits
 	outdated := func(o archive.Object) bool {
-		age := at.Time().Sub(o.Time()).Abs() // a clock may have been far ahead
+		age := point.Time().Sub(o.Time()).Abs() // a clock may have been far ahead
 		return o.Index == 0 || o.Index < written && age >= limits.BaseInterval
 	}
 	grown := r.Base.Index < written && r.LogStored >= max(r.Base.Stored, limits.BaseAfterBytes)
@@ -53,8 +53,8 @@ func (u *baseUploader) due(r *run, at archive.Point, written uint64) (archive.Ki
 }
 
 // pin pins a view and reserves the lane. The caller must then call upload or release.
-func (u *baseUploader) pin(kind archive.Kind, view *statemachine.View, at archive.Point) {
-	o := archive.Object{History: view.Shipping().History, Kind: kind, Point: at}
+func (u *baseUploader) pin(kind archive.Kind, view *statemachine.View, point archive.Point) {
+	o := archive.Object{History: view.Shipping().History, Kind: kind, Point: point}
 	u.busy = true
 	u.pinned = newStateContent(o, view, &u.env.Config().Limits)
 }
@@ -94,7 +94,7 @@ func (u *baseUploader) maybeAbort() {
 func (u *baseUploader) upload(r *run) {
 	content := u.pinned
 	bucket := u.ports.Backup.Bucket
-	began := u.env.Now()
+	start := u.env.Now()
 	o := content.object
 	logBefore := r.LogStored
 	afterGap := r.sent.Index == 0
@@ -112,7 +112,7 @@ func (u *baseUploader) upload(r *run) {
 		if o.Kind == archive.Etcd {
 			r.report(u.env, taskEtcd, err)
 			if err != nil {
-				r.etcdAt = u.retryAt(r, taskEtcd, began)
+				r.etcdAt = u.retryAt(r, taskEtcd, start)
 				return
 			}
 			r.Etcd = o
@@ -123,7 +123,7 @@ func (u *baseUploader) upload(r *run) {
 			if afterGap {
 				r.sent = archive.Point{}
 			}
-			r.baseAt = u.retryAt(r, taskBase, began)
+			r.baseAt = u.retryAt(r, taskBase, start)
 			return
 		}
 		u.env.Log(port.Info, "uploaded a full backup", "object", o.Name(), "bytes", o.Stored)
@@ -138,13 +138,13 @@ func (u *baseUploader) upload(r *run) {
 }
 
 // retryAt returns when to retry a failed upload of a state.
-func (u *baseUploader) retryAt(r *run, t task, began port.Instant) port.Instant {
+func (u *baseUploader) retryAt(r *run, t task, start port.Instant) port.Instant {
 	limit := u.env.Config().Limits.SurveyInterval
 	if t == taskBase && r.needsBase() {
 		limit = min(limit, u.probeInterval())
 	}
 	delay := r.backoff(t, u.env.Config().Limits.ShipInterval, limit)
-	return u.env.Now().Add(max(delay, retryDelayFactor*u.env.Now().Sub(began)))
+	return u.env.Now().Add(max(delay, retryDelayFactor*u.env.Now().Sub(start)))
 }
 
 // probeInterval returns the time between two probes, which is a minute by default.

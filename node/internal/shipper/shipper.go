@@ -88,8 +88,8 @@ type Shipper struct {
 	busy bool
 	// proposing is set while the proposal of a note is in flight.
 	proposing bool
-	// led has the terms that this process has led, except those that later entries have superseded.
-	led []leadership
+	// leaderships has the terms that this process has led, except those that later entries have superseded.
+	leaderships []leadership
 	// flush is nil except during the final upload.
 	flush *flush
 
@@ -239,13 +239,13 @@ func (s *Shipper) advance(r *run, now port.Instant) {
 		return
 	}
 	// A note would make the next leader trust entries that still need a full backup after them.
-	owesBase := r.Base.Index > 0 && r.Base.Index <= r.unnotedTip
-	if r.surveyed && !owesBase && r.Tip.Index != s.env.Machine().Shipping().Shipped {
-		at := r.Tip.UnixMs
+	basePending := r.Base.Index > 0 && r.Base.Index <= r.unnotedTip
+	if r.surveyed && !basePending && r.Tip.Index != s.env.Machine().Shipping().Shipped {
+		unixMs := r.Tip.UnixMs
 		if r.Tip.Index == 0 {
-			at = s.ports.unixMs()
+			unixMs = s.ports.unixMs()
 		}
-		s.proposeNote(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, at)
+		s.proposeNote(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, unixMs)
 	}
 	switch {
 	case s.busy:
@@ -343,26 +343,26 @@ func (s *Shipper) ship(r *run, now port.Instant) {
 	view := s.views.AcquireView()
 	defer view.Release()
 	index, _ := view.Applied()
-	at := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.ports.unixMs()}
-	kind, due := s.bases.due(r, at, view.Shipping().Written)
+	point := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.ports.unixMs()}
+	kind, due := s.bases.due(r, point, view.Shipping().Written)
 	if s.flush != nil {
 		// A stop waits for a full backup only if there is no log to continue.
 		kind = archive.Base
 		due = r.sent.Index == 0 && !s.bases.busy
-		at.UnixMs = cmp.Or(s.flush.endUnixMs, at.UnixMs)
+		point.UnixMs = cmp.Or(s.flush.endUnixMs, point.UnixMs)
 	}
 	switch {
 	case r.sent.Index == 0 || r.sent.Index >= index:
 		if due {
-			s.bases.pin(kind, view, at)
+			s.bases.pin(kind, view, point)
 			s.bases.upload(r)
 		}
 	case due || r.sent.Index < view.Shipping().Written:
 		if due {
-			s.bases.pin(kind, view, at)
+			s.bases.pin(kind, view, point)
 		}
 		r.shipAt = now.Add(s.env.Config().Limits.ShipInterval)
-		s.uploadLog(r, at, view.StateHash(), due)
+		s.uploadLog(r, point, view.StateHash(), due)
 	}
 }
 

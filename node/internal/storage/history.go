@@ -286,7 +286,7 @@ func (h *history) oldest() int {
 	if !h.enabled() || len(h.snapshots) < 2 {
 		return max(0, len(h.snapshots)-1)
 	}
-	want := h.env.Config().RetainLog
+	limits := h.env.Config().RetainLog
 	date := h.date()
 	segments := h.log.Segments()
 	unused := h.unusedFiles()
@@ -304,8 +304,8 @@ func (h *history) oldest() int {
 	for ; i > 0; i-- {
 		older := &h.snapshots[i-1]
 		grow(older)
-		tooOld := want.For > 0 && date.Sub(h.snapshots[i].takenAt) >= want.For
-		tooLarge := want.Bytes > 0 && bytes > want.Bytes
+		tooOld := limits.For > 0 && date.Sub(h.snapshots[i].takenAt) >= limits.For
+		tooLarge := limits.Bytes > 0 && bytes > limits.Bytes
 		broken := segments[0].Before > older.Index || h.damaged > 0 && older.Index <= h.damaged
 		markHistoryTooOld.HitIf(tooOld)
 		markHistoryTooLarge.HitIf(tooLarge)
@@ -369,31 +369,31 @@ func (h *history) reclaimJob(need int64) (remove func() error, removed func()) {
 		return func() error { return nil }, func() {}
 	}
 	disk := h.ports.SnapshotDisk
-	left := slices.Clone(h.snapshots)
+	remaining := slices.Clone(h.snapshots)
 	frees := make([]int64, len(h.snapshots))
 	unused := h.unusedFiles()
-	for i := range slices.Backward(left) {
-		frees[i] = left[i].takeFiles(&unused)
+	for i := range slices.Backward(remaining) {
+		frees[i] = remaining[i].takeFiles(&unused)
 	}
 	remove = func() error {
-		for len(left) > 1 {
+		for len(remaining) > 1 {
 			if diskspace.Enough(core.FreeBytes(disk), need) {
 				return nil
 			}
 			markHistoryReclaimed.Hit()
 			need -= frees[0]
-			left = left[1:]
+			remaining = remaining[1:]
 			frees = frees[1:]
-			if err := snapshot.RemoveOlder(disk, left[0].Index); err != nil {
+			if err := snapshot.RemoveOlder(disk, remaining[0].Index); err != nil {
 				return fmt.Errorf("free disk space: %w", err)
 			}
 		}
 		return nil
 	}
 	return remove, func() {
-		h.hasGarbage = h.hasGarbage || h.snapshots[0].Index < left[0].Index
+		h.hasGarbage = h.hasGarbage || h.snapshots[0].Index < remaining[0].Index
 		h.snapshots = slices.DeleteFunc(h.snapshots, func(s retainedSnapshot) bool {
-			return s.Index < left[0].Index
+			return s.Index < remaining[0].Index
 		})
 	}
 }

@@ -37,7 +37,7 @@ func (o *offers) viewAt(index uint64) *statemachine.View {
 	if o.view == nil {
 		return nil
 	}
-	if at, _ := o.view.Applied(); at != index {
+	if applied, _ := o.view.Applied(); applied != index {
 		return nil
 	}
 	return o.view

@@ -177,17 +177,17 @@ func (r *retention) indexForBytes(bytes int64) uint64 {
 // by snapshot or from the WAL. Without it, a follower under a high write rate would be too far
 // behind again at the end of each transfer, and would never catch up.
 func (r *retention) pinnedAfter() uint64 {
-	least := uint64(math.MaxUint64)
+	lowest := uint64(math.MaxUint64)
 	for _, index := range r.awaited() {
-		least = min(least, index)
+		lowest = min(lowest, index)
 	}
 	for _, f := range r.followers {
 		// A follower that makes no progress pins nothing.
 		if r.env.Now().Sub(f.progressAt) < AwaitedTicks*r.env.Config().TickInterval {
-			least = min(least, f.match)
+			lowest = min(lowest, f.match)
 		}
 	}
-	return least
+	return lowest
 }
 
 // trackFollowers records the followers' progress. A follower that is caught up counts as making

@@ -57,8 +57,8 @@ type snapshotter struct {
 	busy bool
 	// file is the snapshot being written, or nil. Only SnapshotLane calls it until the lanes end.
 	file *snapshot.Writer
-	// waiting is the content of that file until the WAL has fsynced its last entry, and else nil.
-	waiting *statemachine.SnapshotReader
+	// pendingContent is the content of that file until the WAL has fsynced its last entry, and else nil.
+	pendingContent *statemachine.SnapshotReader
 	// rewritten is the index of the last snapshot that was rewritten in place.
 	rewritten uint64
 	backoff   backoff
@@ -123,11 +123,11 @@ func (s *snapshotter) load(mark wal.SnapshotMark) error {
 	if err != nil {
 		return err
 	}
-	again, err := s.values.files.Reserve(machine.LastNamedFile())
+	mustReload, err := s.values.files.Reserve(machine.LastNamedFile())
 	if err != nil {
 		return err
 	}
-	if again {
+	if mustReload {
 		return s.load(mark)
 	}
 	s.views.SetMachine(machine, s.values.outside)
@@ -256,11 +256,11 @@ func (s *snapshotter) compactedSince() bool {
 
 // shrunk reports whether a finished compaction has removed much of the last snapshot's content.
 func (s *snapshotter) shrunk() bool {
-	had := s.log.Snapshot().Bytes + s.outsideBytes
-	if !s.compactedSince() || had < s.dueBytes() {
+	previousBytes := s.log.Snapshot().Bytes + s.outsideBytes
+	if !s.compactedSince() || previousBytes < s.dueBytes() {
 		return false
 	}
-	return s.storedBytes() <= had*shrunkPercent/100
+	return s.storedBytes() <= previousBytes*shrunkPercent/100
 }
 
 var markSnapshotLowMemory = mark.Rare("a snapshot is taken early, as a start may not have enough " +
@@ -332,7 +332,7 @@ func (s *snapshotter) write(
 	s.file = file
 
 	var size, free int64
-	var err, broken error
+	var err, valueFilesErr error
 	started := false
 	step := func() (more bool) {
 		if !started {
@@ -347,7 +347,7 @@ func (s *snapshotter) write(
 		}
 		if err != nil {
 			free = core.FreeBytes(disk)
-			broken = files.Broken()
+			valueFilesErr = files.Broken()
 		}
 		return size == 0 && err == nil
 	}
@@ -358,8 +358,8 @@ func (s *snapshotter) write(
 			return
 		}
 		s.file = nil
-		if broken != nil {
-			s.env.Fail(broken)
+		if valueFilesErr != nil {
+			s.env.Fail(valueFilesErr)
 			return
 		}
 		if err != nil {
@@ -372,10 +372,10 @@ func (s *snapshotter) write(
 		s.record(mark, size, reader.Files())
 	}
 	// The file waits for its last entry, so no snapshot on disk is ever ahead of the WAL.
-	s.waiting = reader
+	s.pendingContent = reader
 	s.log.AfterEntrySync(mark.Index, func() {
-		if s.waiting != nil {
-			s.waiting = nil
+		if s.pendingContent != nil {
+			s.pendingContent = nil
 			s.runSteps(step, done)
 		}
 	})
@@ -383,9 +383,9 @@ func (s *snapshotter) write(
 
 // Stop gives up a snapshot that waits for the WAL. After a failure it would pin its view forever.
 func (s *snapshotter) Stop() {
-	if s.waiting != nil {
-		_ = s.waiting.Close() // never fails
-		s.waiting = nil
+	if s.pendingContent != nil {
+		_ = s.pendingContent.Close() // never fails
+		s.pendingContent = nil
 		s.file = nil
 	}
 }

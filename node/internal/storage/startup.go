@@ -51,7 +51,7 @@ func (v *valueFiles) moveReplayed(applied uint64) (started bool) {
 		}
 		found := v.machine.UnwrittenUpTo(s.lastValue, max(memory, valueBatchBytes))
 		if len(found) > 0 {
-			v.moveOut(found)
+			v.moveToFile(found)
 			return true
 		}
 	}

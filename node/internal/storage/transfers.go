@@ -115,13 +115,13 @@ func (t *Transfers) Obsolete(from port.MemberID, msg *raftpb.Message) bool {
 		return false
 	}
 	index := msg.GetIndex()
-	reached := markAckObsolete
+	obsoleteMark := markAckObsolete
 	if msg.GetReject() {
 		index = msg.GetRejectHint()
-		reached = markRejectObsolete
+		obsoleteMark = markRejectObsolete
 	}
 	obsolete := t.sender.HasBeyond(from, index)
-	reached.HitIf(obsolete)
+	obsoleteMark.HitIf(obsolete)
 	return obsolete
 }
 

@@ -96,7 +96,7 @@ func (v *valueFiles) AfterApply(index uint64) {
 	}
 	if v.ready() && !v.withinLimit() {
 		memory := int64(v.env.Config().Limits.ValueMemory)
-		v.moveOut(v.machine.Unwritten(memory*3/4, max(memory, valueBatchBytes)))
+		v.moveToFile(v.machine.Unwritten(memory*3/4, max(memory, valueBatchBytes)))
 	}
 	v.moveOldHistory()
 }
@@ -145,15 +145,15 @@ func (v *valueFiles) moveOld(now port.Instant) (started bool) {
 	}
 	v.lastValue = v.machine.LastValue()
 	if len(found) > 0 {
-		v.moveOut(found)
+		v.moveToFile(found)
 	}
 	return len(found) > 0
 }
 
 var markValuesUncompressed = mark.Rare("values come faster than they can be compressed")
 
-// moveOut writes values to a file, and then drops them from memory.
-func (v *valueFiles) moveOut(found []statemachine.Unwritten) {
+// moveToFile writes values to a file, and then drops them from memory.
+func (v *valueFiles) moveToFile(found []statemachine.Unwritten) {
 	memory := int64(v.env.Config().Limits.ValueMemory)
 	uncompressed := v.machine.ValuesInMemory() > uncompressedFactor*memory
 	markValuesUncompressed.HitIf(uncompressed)
@@ -179,9 +179,9 @@ func (v *valueFiles) moveOut(found []statemachine.Unwritten) {
 // keep arriving fast, it does nothing: the member would only fault the pages in again.
 func (v *valueFiles) maybeFreeMemory() {
 	memory := int64(v.env.Config().Limits.ValueMemory)
-	calm := v.movedBytes-v.movedAtCheck < memory && v.withinLimit()
+	writesSlow := v.movedBytes-v.movedAtCheck < memory && v.withinLimit()
 	v.movedAtCheck = v.movedBytes
-	if calm && v.movedBytes >= freeMemoryFactor*memory {
+	if writesSlow && v.movedBytes >= freeMemoryFactor*memory {
 		v.freeMemory()
 	}
 }

@@ -34,15 +34,15 @@ func (w *Window[Q, A, S]) Fail(b *Batch[Q, A, S], err error) {
 
 // FailSome answers the matching requests of a batch with err. It ends the batch if none is left.
 func (w *Window[Q, A, S]) FailSome(b *Batch[Q, A, S], match func(Request[Q, A]) bool, err error) {
-	var out []Request[Q, A]
+	var failed []Request[Q, A]
 	b.requests = slices.DeleteFunc(b.requests, func(r Request[Q, A]) bool {
 		matches := match(r)
 		if matches {
-			out = append(out, r)
+			failed = append(failed, r)
 		}
 		return matches
 	})
-	w.failRequests(out, err)
+	w.failRequests(failed, err)
 	if len(b.requests) == 0 {
 		w.end(b)
 		w.sweep()

@@ -12,12 +12,12 @@ const (
 	requestCost = 2 << 10
 	// quantum is the cost that a client may dequeue in one round.
 	quantum = 16 << 10
-	// maxSpareClients limits the released clientQueues that are kept for reuse.
-	maxSpareClients = 16
+	// maxFreeClients limits the released clientQueues that are kept for reuse.
+	maxFreeClients = 16
 	// maxIdleCap is the maximum capacity, in requests, that an empty buffer keeps.
 	maxIdleCap = 4096
-	// maxSpareCap is the maximum capacity, in requests, that a spare clientQueue keeps.
-	maxSpareCap = 64
+	// maxFreeCap is the maximum capacity, in requests, that a spare clientQueue keeps.
+	maxFreeCap = 64
 )
 
 // fairQueue holds the requests of one class that are not in a batch yet. Each client has its own
@@ -32,8 +32,8 @@ type fairQueue[Q, A any] struct {
 	latest *clientQueue[Q, A]
 	// front and back are the ends of the round-robin list of clients with queued requests.
 	front, back *clientQueue[Q, A]
-	// spare holds released clientQueues for reuse.
-	spare []*clientQueue[Q, A]
+	// freeList holds released clientQueues for reuse.
+	freeList []*clientQueue[Q, A]
 
 	cost int // total of the queued requests; see Request.cost
 }
@@ -46,9 +46,9 @@ func (q *fairQueue[Q, A]) clientOf(client string) *clientQueue[Q, A] {
 	}
 	cq := q.clients[client]
 	if cq == nil {
-		if last := len(q.spare) - 1; last >= 0 {
-			cq = q.spare[last]
-			q.spare = q.spare[:last]
+		if last := len(q.freeList) - 1; last >= 0 {
+			cq = q.freeList[last]
+			q.freeList = q.freeList[:last]
 		} else {
 			cq = &clientQueue[Q, A]{parent: q}
 		}
@@ -184,12 +184,12 @@ func (cq *clientQueue[Q, A]) release() {
 		return
 	}
 	delete(q.clients, cq.name)
-	if len(q.spare) < maxSpareClients {
+	if len(q.freeList) < maxFreeClients {
 		cq.name = ""
-		if cap(cq.queued) > maxSpareCap {
+		if cap(cq.queued) > maxFreeCap {
 			cq.queued = nil
 		}
-		q.spare = append(q.spare, cq)
+		q.freeList = append(q.freeList, cq)
 	}
 }
 

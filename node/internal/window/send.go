@@ -114,14 +114,14 @@ func (w *Window[Q, A, S]) peek() (*Request[Q, A], class) {
 func (w *Window[Q, A, S]) buildBatch(r *Request[Q, A], c class) *Batch[Q, A, S] {
 	b := &Batch[Q, A, S]{class: c, requests: w.scratch}
 	mixed := w.mayMix(c)
-	joins := func(of class) bool {
+	joins := func(next class) bool {
 		small := w.options.MaxCost == 0 || c != normal || b.cost+r.cost() <= w.options.MaxCost/2
-		return small && (of == c || mixed && of != InTerm) && w.sender.CanJoin(b, r)
+		return small && (next == c || mixed && next != InTerm) && w.sender.CanJoin(b, r)
 	}
-	for of := c; r != nil && (len(b.requests) == 0 || joins(of)); r, of = w.peek() {
+	for next := c; r != nil && (len(b.requests) == 0 || joins(next)); r, next = w.peek() {
 		b.bytes += r.Bytes
 		b.cost += r.cost()
-		b.requests = append(b.requests, w.queues[of].pop())
+		b.requests = append(b.requests, w.queues[next].pop())
 	}
 	all := b.requests
 	b.requests = slices.Clone(all)

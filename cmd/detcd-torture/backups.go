@@ -28,7 +28,8 @@ func (r *run) newBucketFaults() *bucketFaults {
 	return &bucketFaults{run: r, rng: rand.New(rand.NewPCG(r.bucketRand.Uint64(), 0))}
 }
 
-// step may inject or heal a bucket fault, so that one spans several member faults.
+// step randomly injects a bucket fault, heals it, or does nothing. So a bucket fault spans several
+// member faults.
 func (b *bucketFaults) step() error {
 	switch {
 	case b.bucket == nil || b.rng.IntN(3) > 0:

@@ -23,7 +23,8 @@ type injection struct {
 	duration time.Duration
 }
 
-// fault is a kind of fault. inject returns when it is healed, without waiting for recovery.
+// fault is a kind of fault. inject returns once the fault is healed, without waiting for the
+// members to recover.
 type fault struct {
 	weight     int
 	minMembers int
@@ -161,7 +162,8 @@ func (in injection) resetConnections() error {
 	return nil
 }
 
-// damageTarget prefers the already damaged member, as a second one could cause quorum loss.
+// damageTarget prefers the already damaged member, as damage to a second one could cause quorum
+// loss.
 func (in injection) damageTarget() *cluster.Member {
 	if m := in.damagedMember(); m != nil {
 		return m
@@ -211,7 +213,8 @@ func (in injection) replaceMember() error {
 	return in.replace(m)
 }
 
-// moveLeader and defragmentMember ignore errors, as an earlier fault may still have effects.
+// moveLeader and defragmentMember ignore errors, as an earlier fault may still make their calls
+// fail.
 func (in injection) moveLeader() error {
 	leader, to := in.leader(), in.status(in.cluster.Members[in.rng.IntN(len(in.cluster.Members))])
 	if leader == nil || to == nil {

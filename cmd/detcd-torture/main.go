@@ -40,7 +40,7 @@ type options struct {
 	old, etcd    *cluster.Program // optional
 	seed         uint64
 	seeds        int
-	seedDuration time.Duration // of each seed
+	seedDuration time.Duration
 	dir          string
 	memoryLoads  *regexp.Regexp // selects the loads under a memory limit, or is nil
 	out          io.Writer

@@ -35,7 +35,7 @@ type run struct {
 	testbeds atomic.Pointer[[]*testbed]
 	rand     *rand.Rand
 	setup    setup
-	// bucketRand is a separate stream, so that bucket faults shift no other draw.
+	// bucketRand is a separate random stream, so that bucket faults shift no other draw.
 	bucketRand *rand.Rand
 	bucket     *bucket // nil without continuous backup
 	// dir is this run's subdirectory of options.dir.
@@ -112,7 +112,8 @@ func (r *run) fail(err error) {
 	})
 }
 
-// check fails the run if err is not nil. It reports whether the run continues.
+// check fails the run if err is not nil, unless it has failed already. It reports whether the run
+// continues.
 func (r *run) check(err error) bool {
 	if err != nil {
 		r.fail(err)
@@ -203,7 +204,7 @@ func (r *run) runPhase(tb *testbed, plan load.Plan, seed uint64,
 
 // storm runs misbehaving clients and a sequence of faults.
 func (r *run) storm() error {
-	// A separate stream keeps later storms independent of how many faults fit into this one.
+	// A separate random stream keeps later storms independent of how many faults fit into this one.
 	rng := rand.New(rand.NewPCG(r.rand.Uint64(), 0))
 	r.runPhase(r.testbed, r.setup.stormPlan(rng), rng.Uint64(), func(*load.Phase) error {
 		defer r.beginSpan("storm")()

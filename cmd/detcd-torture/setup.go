@@ -60,8 +60,8 @@ func randomSetup(r *rand.Rand) setup {
 	return s
 }
 
-// flags returns the flags that etcd shares, and detcd's own. No internal limit is set below its
-// production value.
+// flags returns the flags that etcd and detcd share, and those of detcd alone. No internal limit is
+// set below its production value.
 func (s setup) flags(collector string) (common, detcdOnly []string) {
 	common = []string{"--watch-progress-notify-interval", "2s"}
 	if s.quota > 0 {

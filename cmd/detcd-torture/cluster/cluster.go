@@ -1,5 +1,6 @@
 // Package cluster runs members as real processes on the loopback interface, and injects process,
-// disk and network faults. It reports each process that exits unexpectedly or logs a bug.
+// disk and network faults. It reports each process that exits unexpectedly, fails after SIGTERM, or
+// logs a bug.
 //
 // Concurrency: one goroutine starts, stops and damages members. Any goroutine may inspect them.
 package cluster
@@ -30,7 +31,7 @@ type Config struct {
 	TLS     bool
 	// Flags are for all members, and OwnFlags only for those that run detcd.
 	Flags, OwnFlags []string
-	// Fail is called when a member exits unexpectedly or logs a bug.
+	// Fail is called when a member exits unexpectedly, fails after SIGTERM, or logs a bug.
 	Fail func(error)
 }
 

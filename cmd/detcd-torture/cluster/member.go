@@ -134,8 +134,8 @@ func (m *Member) StartCommand(cmd *exec.Cmd) error {
 	return nil
 }
 
-// checkExit fails the test for a logged bug or an unexpected exit. A damaged member may exit with
-// code 1, if it logs the corruption.
+// checkExit fails the test for a logged bug, an unexpected exit, or a nonzero exit code after
+// SIGTERM. A damaged member may exit with code 1, if it logs the corruption.
 func (m *Member) checkExit(p *process, state *os.ProcessState, logOffset int64) {
 	bug, tail := readLog(m.Log(), logOffset)
 	reportedCorruption := m.damaged.Load() && state.ExitCode() == 1 &&

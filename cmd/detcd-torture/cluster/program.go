@@ -40,7 +40,7 @@ func Identify(path string) (Program, error) {
 	}
 	p := Program{Path: resolved, Detcd: strings.Contains(string(output), "detcd")}
 	if p.Detcd {
-		// on an error the flag is not found
+		// On an error, the output lacks the flag.
 		help, _ := exec.CommandContext(ctx, resolved, "--help").Output()
 		p.Ships = strings.Contains(string(help), "--backup-to")
 	}

@@ -32,12 +32,12 @@ func (m *Member) SlowDisk(delay time.Duration) (restore func(), _ error) {
 		return nil, err
 	}
 	output := bufio.NewReader(stderr)
-	first, _ := output.ReadString('\n') // an error leaves it without the expected word
+	first, _ := output.ReadString('\n') // after an error it lacks " attached"
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = io.Copy(io.Discard, output) // it reports each new thread
-		_ = cmd.Wait()                     // it is killed
+		_, _ = io.Copy(io.Discard, output) // strace reports each new thread
+		_ = cmd.Wait()                     // fails, as strace is killed
 	}()
 	restore = func() {
 		_ = cmd.Process.Kill() // the kernel then resumes the member

@@ -23,7 +23,8 @@ func (m *Member) DiskBytes() (sum int64) {
 }
 
 // Memory returns the process's current and peak RSS. File-backed pages are excluded, as the kernel
-// reclaims them before an OOM kill. Both are 0 outside Linux, and with the race detector.
+// reclaims them before an OOM kill. Both are 0 for a stopped member, outside Linux, and with the
+// race detector.
 func (m *Member) Memory() (current, peak int64) {
 	if p := m.running(); p != nil && !p.program.Race {
 		return memoryOf(p.Pid)

@@ -20,11 +20,11 @@ const Patience = time.Minute
 // stormStepTimeout is a step's timeout in a storm. It exceeds a member's own request timeout.
 const stormStepTimeout = 8 * time.Second
 
-// Manners selects client misbehavior, which may occur at any moment of a step.
+// Manners selects the kinds of client misbehavior, which may occur at any moment of a step.
 type Manners struct {
 	Cancel bool // by cancellation or a deadline
 	Stall  bool // stop reading
-	HangUp bool
+	HangUp bool // disconnect abruptly
 }
 
 // client runs steps sequentially, with a random member and protocol.

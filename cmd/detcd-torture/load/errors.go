@@ -13,6 +13,7 @@ import (
 
 // Tally counts the steps of all clients.
 type Tally struct {
+	// Answered counts the steps that succeeded, and Failed the other undisrupted ones.
 	Answered, Failed atomic.Int64
 	// GivenUp counts steps that failed after their own client disrupted them.
 	GivenUp atomic.Int64

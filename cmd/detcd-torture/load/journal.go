@@ -20,8 +20,8 @@ import (
 
 const journalWriters, journalReaders, journalKeys = 3, 2, 24
 
-// journal is a set of keys for which every change and its revision are known. It replaces the Raft
-// log, which the simulator can read but a client cannot.
+// journal is a set of keys for which every change and its revision are known. For the checks it
+// substitutes for the Raft log, which the simulator can read but a client cannot.
 type journal struct {
 	*Phase
 	writers []*writer
@@ -33,8 +33,8 @@ type journal struct {
 	log []linearizability.Applied // Index is the revision
 }
 
-// writer counts its writes in the version of its own key, which each write compares. A write can
-// thus be retried, is applied once, and leaves its revision in that key.
+// writer counts its writes in the version of its own key, on which each write is conditional. A
+// write can thus be retried, is applied once, and leaves its revision in that key.
 type writer struct {
 	id       int
 	counter  []byte
@@ -171,8 +171,8 @@ func (j *journal) finishWrites() error {
 	})
 }
 
-// check replays the writes on the model, which must reproduce each response at its revision. Those
-// revisions, and those in others, must be consistent with real time.
+// check replays the writes on the model, which must reproduce each response at its revision. These
+// revisions and those of the operations in others must be consistent with real time.
 func (j *journal) check(others linearizability.History) ([]linearizability.Applied, error) {
 	if v := requests.CheckRevisions(slices.Concat(j.history.ops, others)); v != nil {
 		return nil, v

@@ -26,8 +26,8 @@ func withLease(do func(context.Context, *client, int64) error) step {
 		if err != nil {
 			return err
 		}
-		// A calm phase begins with the lock keys of disconnected clients. Waiting for them may
-		// outlast this lease.
+		// A calm phase begins with the lock keys of disconnected clients. Waiting for those keys to
+		// expire may outlast this lease.
 		waitCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer time.AfterFunc(leaseTTL*time.Second/2, cancel).Stop()
@@ -79,7 +79,7 @@ func winElection(ctx context.Context, c *client, lease int64) error {
 }
 
 // checkExclusive writes a counter twice, each time only if ownerKey exists. The client then held
-// the lock throughout, so no other may have written in between.
+// the lock throughout, so no other client may have written in between.
 func (c *client) checkExclusive(ctx context.Context, ownerKey []byte, desc string) error {
 	counter := "lock/counted while " + desc
 	var written []byte

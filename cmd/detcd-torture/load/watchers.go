@@ -19,8 +19,8 @@ import (
 
 const watchClients, watchesPerClient = 4, 4
 
-// watchers watch the journal. Each client periodically reconnects to a random member, and resumes
-// after the last event that it received.
+// watchers watch the journal. When a client's stream ends, it reconnects to a random member, and
+// usually resumes its watches where they stopped.
 type watchers struct {
 	*Phase
 	watchCtx context.Context

@@ -34,8 +34,8 @@ type World struct {
 	// Root has all permissions, and App may read and write all keys. Both are nil without
 	// authentication.
 	Root, App *way.Login
-	// Detcd is set if the members support detcd's own calls. Otherwise a known prev_kv bug of etcd
-	// is tolerated.
+	// Detcd is set if the members run detcd, and so support its own calls. Otherwise a known
+	// prev_kv bug of etcd is tolerated.
 	Detcd bool
 	// Ways are the client protocols. Stale makes some reads serializable.
 	Ways  []way.Kind

@@ -26,7 +26,7 @@ type Page struct {
 
 // Span is a phase or a fault.
 type Span struct {
-	What        string
+	What        string // description
 	From, Until time.Duration
 	Fault       bool
 }

@@ -121,7 +121,7 @@ func (c *Conn) Stall(d time.Duration) { c.sockets.stall(d) }
 // Close closes the sockets abruptly. It may be called more than once.
 func (c *Conn) Close() {
 	c.sockets.close()
-	_ = c.close() // it reports the closed sockets
+	_ = c.close() // may fail, as the sockets are already closed
 }
 
 // NewClient returns a full clientv3 client for all members, which handles authentication itself.

@@ -26,7 +26,7 @@ var (
 // addedPort is the client port of the member that the final check adds.
 const addedPort = 9379
 
-// Check is the final check without the added member, for use between two runbooks.
+// Check is the final check without adding a member, for use between two runbooks.
 func (s *Site) Check() {
 	s.T.Helper()
 	s.must(s.checkOutcome())
@@ -109,7 +109,7 @@ func isViolation(err error) bool {
 	return slices.ContainsFunc(violations, func(v error) bool { return errors.Is(err, v) })
 }
 
-// each makes requests at each member, up to the first error.
+// each calls requests with a client of each member, until the first error.
 func (c Cluster) each(user string, requests func(context.Context, *clientv3.Client) error) error {
 	for _, svc := range c {
 		if err := svc.call(user, requests); err != nil {
@@ -198,7 +198,7 @@ func checkHashes(c Cluster) error {
 	})
 }
 
-// checkAuth reads without a login, and as app outside its prefix.
+// checkAuth checks that reads are denied without a login, and to app outside its prefix.
 func checkAuth(c Cluster) error {
 	checkDenied := func(ctx context.Context, client *clientv3.Client) error {
 		_, err := client.Get(ctx, "forbidden")

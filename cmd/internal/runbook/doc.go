@@ -2,9 +2,9 @@
 // writing client. It needs Linux and bash. `make runbooks` runs all of them.
 //
 // Every run ends with the same check: there is one cluster, every member has every acknowledged
-// write (less the loss that the runbook states), the hashes are equal, authentication is still on,
-// and a newly added member gets all data. A runbook that creates a cluster must leave every member
-// with ETCD_INITIAL_CLUSTER_STATE=existing.
+// write (except for any loss that the runbook documents), the hashes are equal, authentication is
+// still on, and a newly added member gets all data. A runbook that creates a cluster must leave
+// every member with ETCD_INITIAL_CLUSTER_STATE=existing.
 //
 // # Writing a runbook
 //
@@ -27,9 +27,10 @@
 //
 // Each machine has one shell session, in which the ETCDCTL_ variables name the cluster and the user
 // root. /etc/detcd holds ca.pem, and a .pem and a .key for member, client (no user) and root.
-// Stand-ins replace systemctl, journalctl, ssh, scp and chown. A unit runs the program of its name
+// session.bash fakes systemctl, journalctl, ssh, scp and chown. A unit runs the program of its name
 // with the settings in /etc/default/UNIT. As with Type=notify, a start waits until the member is
-// ready. Nothing is restarted automatically. Of a drop-in, only AssertPathExists=! has an effect.
+// ready. Nothing is restarted automatically. In a systemd drop-in, only AssertPathExists=! has an
+// effect.
 //
 // # Environment
 //

@@ -21,8 +21,8 @@ type Job struct {
 	input       io.Writer
 }
 
-// session wraps a script so that its variables and functions reach the machine's next script.
-// The default of ETCDCTL_ENDPOINTS is not saved, as it follows Site.Use.
+// session wraps a script so that its variables and functions carry over to the machine's next
+// script. The default of ETCDCTL_ENDPOINTS is not saved, as it follows Site.Use.
 const session = `set -ae -o pipefail
 . "$RUNBOOK_ROOT/session"
 %s

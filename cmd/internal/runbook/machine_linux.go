@@ -98,7 +98,7 @@ func (m *Machine) Install(dir string) {
 	}
 }
 
-// Path returns where a path of the docs really is. A relative one is in /root.
+// Path maps a path of the docs to this run. A relative one is in /root.
 func (m *Machine) Path(path string) string {
 	switch {
 	case !filepath.IsAbs(path):

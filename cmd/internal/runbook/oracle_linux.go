@@ -23,8 +23,8 @@ type Oracle struct {
 	Strict bool
 }
 
-// Run runs a sequence, such as one of DrawSequence. It returns the documented refusals that it has
-// met. It skips the test if both servers get stuck, as that is no verdict.
+// Run runs a sequence, such as one of DrawSequence. It returns the documented refusals that
+// occurred. It skips the test if both servers get stuck, as that proves nothing.
 func (or Oracle) Run(t *testing.T, actions string) (seen []string) {
 	todo := parseSequence(actions)
 	o := newOperator(t, "detcd")
@@ -90,14 +90,14 @@ func (o *operator) doAll(actions ...action) error {
 	return nil
 }
 
-// refusal is a guard that etcd does not have.
+// refusal is a safety check that detcd has and etcd does not.
 type refusal struct {
 	// message is in the server log, and in the table of refusals in docs/differences.md.
 	message string
 	// advice is in the same log line, and followAdvice carries it out.
 	advice       string
 	followAdvice func(o *operator, refused action, before expectation) error
-	// verbs are the actions that may meet it.
+	// verbs are the actions that may trigger it.
 	verbs []string
 }
 
@@ -118,8 +118,8 @@ var refusals = []refusal{{
 	verbs:        []string{"restart"},
 }}
 
-// findRefusal returns the refusal that a member has logged since an action, or nil. A member that
-// does not serve must have repeated it.
+// findRefusal returns the refusal that a member has logged since an action, or nil. If the member
+// does not serve, it must have logged the refusal repeatedly.
 func (o *operator) findRefusal(a action) *refusal {
 	for _, r := range refusals {
 		if !slices.Contains(r.verbs, a.verb) || o.refusingService(r.message, r.advice) == nil {

@@ -38,7 +38,7 @@ func (se *Service) post(path string, request, response proto.Message) error {
 
 // ledger has the acknowledged writes that every linearizable read must see, at any machine.
 type ledger struct {
-	// requestMu is held for reading during each request, so a writer of it sees none in flight.
+	// requestMu is read-locked during each request, so that its write lock excludes requests.
 	requestMu sync.RWMutex
 
 	mu       sync.Mutex
@@ -105,7 +105,7 @@ func (l *ledger) read(svc *Service, n int) error {
 	return l.violation
 }
 
-// mayLoseAfter states a documented loss, while all members are stopped.
+// mayLoseAfter allows the documented loss of the writes after t. All members must be stopped.
 func (l *ledger) mayLoseAfter(t time.Time) {
 	l.requestMu.Lock()
 	defer l.requestMu.Unlock()

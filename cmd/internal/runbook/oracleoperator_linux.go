@@ -26,7 +26,7 @@ import (
 const (
 	restartDelay    = time.Second
 	electionTimeout = time.Second // the default
-	// actionTimeout is how long an operator waits before calling the cluster stuck.
+	// actionTimeout is how long an operator waits before considering the cluster stuck.
 	actionTimeout = 40 * time.Second
 )
 
@@ -60,7 +60,7 @@ func newOperator(t *testing.T, program string) *operator {
 		m := o.Machine(i)
 		svc := &supervised{Service: m.Service(program)}
 		o.services[i] = svc
-		if program == "etcd" { // it panics on a lost disk
+		if program == "etcd" { // etcd panics on a lost disk
 			m.Install(o.Etcd())
 			svc.member = cluster.Unmanaged(svc.String(), svc.member.Dir, func(error) {})
 		}
@@ -71,7 +71,7 @@ func newOperator(t *testing.T, program string) *operator {
 			"ETCD_LISTEN_PEER_URLS"+peer, "ETCD_INITIAL_ADVERTISE_PEER_URLS"+peer)
 		o.every(restartDelay, func() { o.supervise(svc) })
 		o.every(2*pollInterval, func() {
-			_ = o.ledger.read(svc.Service, oracleMachines) // the ledger keeps a violation
+			_ = o.ledger.read(svc.Service, oracleMachines) // the ledger records any violation
 			_ = o.ledger.put(svc.Service)
 		})
 	}
@@ -242,7 +242,7 @@ func (o *operator) act(a action, before *expectation) error {
 	return nil
 }
 
-// killAndWipe deletes one of wipes, unless pattern is empty.
+// killAndWipe kills a member, and deletes the paths that match pattern, one of wipes or empty.
 func (o *operator) killAndWipe(svc *supervised, pattern string) {
 	svc.restartMu.Lock()
 	defer svc.restartMu.Unlock()
@@ -268,7 +268,7 @@ func (o *operator) initialCluster() string {
 
 const snapshotPath = "/mnt/snapshot.db"
 
-// bootstrap starts the expected members as a new cluster, and leaves their flags like that.
+// bootstrap starts the expected members as a new cluster, and keeps the bootstrap flags.
 func (o *operator) bootstrap(token string, restore bool) {
 	initialMembers := o.expected.where(expectedMachine.serves)
 	for _, i := range initialMembers {

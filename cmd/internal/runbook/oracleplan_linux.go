@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// action is one thing that an operator does. Its text is "VERB [mN] [FORM]":
+// action is one operator action. Its text is "VERB [mN] [FORM]":
 //
 //	bootstrap static|grown    three members at once, or m1 alone, as kubeadm does
 //	stop, kill, restart mN    a killed member is restarted automatically
@@ -249,10 +249,10 @@ func (e expectation) cleanup() (s sequence) {
 	return s
 }
 
-// Grown bootstraps three members as kubeadm does.
+// Grown is the sequence that grows one member to three, as kubeadm does.
 const Grown = "bootstrap grown; add m2 learner; promote m2; add m3 learner; promote m3"
 
-// DrawSequence returns a seed's way to bootstrap, and ten actions.
+// DrawSequence returns a seed's random bootstrap and ten actions.
 func DrawSequence(seed uint64) string {
 	random := rand.New(rand.NewPCG(seed, 0))
 	pick := func(all ...string) string { return all[random.IntN(len(all))] }

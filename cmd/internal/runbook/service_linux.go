@@ -72,7 +72,7 @@ func (se *Service) settings() []string {
 	return settings
 }
 
-// launch starts the process unless it runs, and returns its readiness.
+// launch starts the process unless it is running. The channel is closed once it is ready.
 func (se *Service) launch() (<-chan struct{}, error) {
 	se.mu.Lock()
 	defer se.mu.Unlock()
@@ -137,7 +137,7 @@ func (se *Service) Kill() { se.member.Kill() }
 // Runs reports whether the service has a process.
 func (se *Service) Runs() bool { return se.member.Runs() }
 
-// Log returns all that the service has logged.
+// Log returns the service's whole log.
 func (se *Service) Log() string {
 	text, _ := os.ReadFile(se.member.Log()) // there is none before the first start
 	return string(text)

@@ -1,4 +1,4 @@
-# The first state of a machine's shell: stand-ins for commands that would reach the host.
+# The initial state of a machine's shell: fakes of the commands that would reach the host.
 
 systemctl() (
   read -r address <"$RUNBOOK_ROOT/systemd"

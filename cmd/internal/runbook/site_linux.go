@@ -81,7 +81,7 @@ func (s *Site) Detcd() string {
 // All reports whether `make runbooks` runs the tests.
 func All() bool { return os.Getenv("DETCD_RUNBOOKS") == "all" }
 
-// Long leaves a test to `make runbooks`.
+// Long skips a test outside `make runbooks`.
 func Long(t *testing.T) {
 	t.Helper()
 	if !All() {
@@ -124,7 +124,7 @@ func newSite(t *testing.T) *Site {
 		ca: tlstest.NewAuthority(t, "ca"), machines: map[int]*Machine{}}
 	s.Writer = &Writer{site: s}
 	var err error
-	s.dir, err = os.MkdirTemp("", "runbook") // t.TempDir may have characters that a shell reads
+	s.dir, err = os.MkdirTemp("", "runbook") // t.TempDir may contain shell metacharacters
 	s.must(err)
 	t.Cleanup(s.close)
 	s.Use(nil)
@@ -164,7 +164,7 @@ func (s *Site) Use(c Cluster) { s.cluster.Store(c) }
 
 func (s *Site) inUse() Cluster { return s.cluster.Load().(Cluster) }
 
-// Eventually retries until try succeeds, and fails the test if that takes too long.
+// Eventually retries until attempt succeeds, and fails the test if that takes too long.
 func (s *Site) Eventually(desc string, attempt func() error) {
 	s.T.Helper()
 	if err := retry(attempt); err != nil {

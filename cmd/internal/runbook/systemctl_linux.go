@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// serveSystemctl serves the stand-in of session.bash. Services are children of the test, so they
-// survive an interrupted step, as under systemd.
+// serveSystemctl serves the requests of the fake systemctl in session.bash. Services are children
+// of the test, so they survive an interrupted step, as under systemd.
 func (m *Machine) serveSystemctl() {
 	s := m.site
 	listener, err := net.Listen("tcp", m.IP+":0")
@@ -84,7 +84,8 @@ func (m *Machine) systemctl(args []string) error {
 	return nil
 }
 
-// loadDropIns blocks the unit if a drop-in asserts its own absence.
+// loadDropIns blocks the unit from starting if a drop-in has AssertPathExists=! with its own path.
+// That assertion fails as long as the drop-in exists.
 func (se *Service) loadDropIns() error {
 	paths, err := filepath.Glob(se.Machine.Path("/etc/systemd/system/" + se.unit + ".service.d/*.conf"))
 	blocked := false

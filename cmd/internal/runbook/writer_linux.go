@@ -138,7 +138,8 @@ func (w *Writer) Revision() int64 {
 	return writes[len(writes)-1].revision
 }
 
-// MayLoseAfter states a runbook's loss: the writes acknowledged so far above this revision.
+// MayLoseAfter allows a runbook's documented loss: the writes acknowledged so far above this
+// revision.
 func (w *Writer) MayLoseAfter(revision int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,7 +1,7 @@
-// Package core holds what all components of a member share: the configuration, the Env, common
-// errors, and the interfaces through which components are driven (Task), propose (Proposer) and
-// are observed (Observer). Package node exports several of its types by alias, so their exported
-// fields and methods are public API.
+// Package core holds the definitions that a member's components share: the configuration, the Env,
+// common errors, and the interfaces through which components are driven (Task), propose (Proposer)
+// and are observed (Observer). Package node exports several of its types by alias, so their
+// exported fields and methods are public API.
 //
 // Invariants:
 //   - An Env gives read-only access to Raft and the state machine. A component that changes one of

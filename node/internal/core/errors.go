@@ -29,10 +29,10 @@ var ErrElsewhere = status.Error(codes.Unavailable, "there is no connection avail
 var ErrDataLost = errors.New("acknowledged data is missing")
 
 // ErrStaleData is the case of ErrDataLost that bars this member's disk from its cluster: it lacks
-// what the member has acknowledged or proposed, or a quorum has gone on without its entries.
+// entries that the member acknowledged or proposed, or a quorum continued without its entries.
 var ErrStaleData = fmt.Errorf("%w", ErrDataLost)
 
-// StaleDataAdvice tells the operator how to recover from ErrStaleData.
+// StaleDataAdvice explains how to recover from ErrStaleData.
 const StaleDataAdvice = "If the files it last ran with still exist, put the right data directory " +
 	"back in place of this one. Otherwise move this one and its --wal-dir away, and start with " +
 	"--repair-from-peers (see docs/disaster-recovery.md#replace-a-member). That needs a quorum: " +

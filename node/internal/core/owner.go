@@ -54,7 +54,7 @@ func (o *Owner) SetStanding(s Standing) {
 	o.role = s.Role
 }
 
-// Tick advances the clock by which Successor judges the age of a response.
+// Tick advances the clock by which Successor measures the age of a response.
 func (o *Owner) Tick() { o.ticks++ }
 
 // NoteResponse records a follower's response to an append or a heartbeat.

@@ -18,11 +18,11 @@ type Rank struct {
 	// Local marks a linearizable read that does not concern keys. A shadow serves it without
 	// querying its source.
 	Local bool
-	// Patience reports whether the caller still waits. If it is nil, the caller never gives up.
+	// Patience signals cancellation. If it is nil, the caller never gives up.
 	Patience Patience
 }
 
-// Patience tells a member whether the caller of a request has given up. The member polls it on the
+// Patience is a request's cancellation signal, like a context's Err. The member polls it on the
 // event loop until it has responded.
 type Patience interface {
 	// Ended returns nil until the caller has cancelled or its deadline has passed. It does not

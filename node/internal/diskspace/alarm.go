@@ -12,7 +12,7 @@ type Disks struct {
 	Log, Segment int64
 }
 
-// Purpose says what space is needed for.
+// Purpose is the reason for needing space.
 type Purpose int
 
 const (
@@ -58,7 +58,7 @@ func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bo
 }
 
 // Lacks reports whether too little is available for the alarm to be off. wasLow is the result of
-// the previous check. Memory is judged in the same way, because it shares the alarm.
+// the previous check. Memory is checked in the same way, because it shares the alarm.
 func Lacks(need, available int64, wasLow bool) bool {
 	if wasLow {
 		need += need / 16

@@ -17,7 +17,7 @@ const (
 	Admitted
 	// Taken means that the member has run on another disk, or on this one before it was emptied.
 	Taken
-	// Unrecorded means that the member was added before format 13, and is not known to have
+	// Unrecorded means that the member was added before data format 13, and is not known to have
 	// started. The rules of that format apply.
 	Unrecorded
 )
@@ -30,7 +30,7 @@ func (v Verdict) String() string {
 	return names[v]
 }
 
-// Judge returns the verdict on a disk. member is the zero value if the state has no such member.
+// Judge decides on a disk's admission. member is the zero value if the state has no such member.
 // started reports that the state has a request of that member.
 func Judge(member statemachine.MemberInfo, started bool, disk DiskID) Verdict {
 	switch {

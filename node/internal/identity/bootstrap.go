@@ -12,8 +12,8 @@ type Candidate struct {
 	Member port.MemberID
 	Disk   DiskID
 	Base   Base
-	// Pledge is the genesis that this disk durably supports. It only grows. After a crash in the
-	// middle of a Join, it is that history's, which does not have this disk as a founder.
+	// Pledge is this disk's durable vote for a bootstrap proposal. Only a higher one replaces it.
+	// After a crash during a Join, it is the joined history's genesis, which lacks this disk.
 	Pledge Genesis
 	// Initial are all initial members, or nil if this one joins a running cluster.
 	Initial []port.MemberID
@@ -30,7 +30,7 @@ type Answer struct {
 	Genesis Genesis
 	// Verdict is set by an initialized peer.
 	Verdict Verdict
-	// Legacy reports that the rules before format 13 apply between the two members.
+	// Legacy reports that the rules before data format 13 apply between the two members.
 	Legacy bool
 	// Recent reports that the peer is probably still running. Only liveness depends on it.
 	Recent bool
@@ -47,13 +47,13 @@ const (
 	AwaitAdmission
 	// Pledge persists Decision.Genesis as the candidate's pledge.
 	Pledge
-	// Found initializes the log with the first entries of Decision.Genesis.
+	// Found bootstraps the log with the first entries of Decision.Genesis.
 	Found
 	// Join initializes the log in the history of Decision.Genesis, whose leader sends the entries.
 	Join
 	// Refuse exits: the member has lost its data.
 	Refuse
-	// UseLegacy applies the rules before format 13.
+	// UseLegacy applies the rules before data format 13.
 	UseLegacy
 )
 
@@ -65,8 +65,8 @@ type Decision struct {
 	By port.MemberID
 }
 
-// Decide returns a candidate's next step, given the latest answer of each peer. patient holds back
-// a new proposal until all initial members have answered.
+// Decide returns a candidate's next step, given the latest answer of each peer. waitForAll delays a
+// new proposal until all initial members have answered.
 func Decide(c Candidate, answers []Answer, waitForAll bool) Decision {
 	if d := c.followHistory(answers); d.Action != Wait {
 		return d
@@ -78,7 +78,7 @@ func Decide(c Candidate, answers []Answer, waitForAll bool) Decision {
 			return Decision{Action: Found, Genesis: c.Pledge}
 		}
 		if possible >= majority {
-			return Decision{Action: Wait} // a peer may have founded it already
+			return Decision{Action: Wait} // a peer may have bootstrapped it already
 		}
 	}
 	if slices.ContainsFunc(answers, func(a Answer) bool { return a.Legacy }) {
@@ -116,8 +116,8 @@ func (c Candidate) IsForeign(a Answer) bool {
 	return c.Base != 0 && a.Initialized && !a.Legacy && (a.Base != c.Base || a.Verdict == Taken)
 }
 
-// support counts the founders of the candidate's pledge that have pledged it too, and those that
-// may have or may yet. Pledges only grow, so a founder with a higher one never comes back.
+// support counts the founders of the candidate's pledge that voted for it too, and those that may
+// have or still may. A founder with a higher pledge never returns to a lower one.
 func (c Candidate) support(answers []Answer) (pledged, possible int) {
 	pledged = 1
 	possible = len(c.Pledge.Founders)

@@ -5,9 +5,10 @@
 // # Invariants
 //
 //   - An empty disk draws a random DiskID, and persists it before sending it to a peer.
-//   - A history is named after the disks that founded it, so no two histories share an id.
+//   - A history's id derives from its founders, the disks that bootstrapped it, so no two histories
+//     share an id.
 //   - A disk initializes its log once: as a founder, or after the history has committed its
 //     admission. Each member id of a history is given to one disk, ever.
 //
-// No timeout is needed for any of these. Time only decides how long founders wait for a late one.
+// None of these needs a timeout. Time only decides how long founders wait for a late one.
 package identity

@@ -17,20 +17,20 @@ import (
 type DiskID uint64
 
 // HistoryID identifies a sequence of committed entries. A bootstrap, a restore and a forced start
-// each begin a new one. It is 0 for a cluster that began before format 13.
+// each begin a new one. It is 0 for a cluster that began before data format 13.
 type HistoryID uint64
 
 // Base identifies the data that an uninitialized disk has: 0 if it is empty, and otherwise the
 // first term of the restored backup, which follows from a hash of its data.
 type Base uint64
 
-// Founder is an initial member on a particular disk.
+// Founder is a bootstrapping member on a particular disk.
 type Founder struct {
 	Member port.MemberID
 	Disk   DiskID
 }
 
-// Genesis is a proposal to begin a history. The zero value is none.
+// Genesis is a bootstrap proposal, which begins a history. The zero value is none.
 type Genesis struct {
 	// Epoch orders competing proposals. It is at least 1. A sole founder has no competitor, so its
 	// epoch records how the history began: see Alone and Forced.
@@ -40,7 +40,7 @@ type Genesis struct {
 	Founders []Founder
 }
 
-// IsZero reports whether g is no proposal.
+// IsZero reports whether g is unset.
 func (g Genesis) IsZero() bool { return g.Epoch == 0 }
 
 // History returns the id of the history that g begins, or 0 if g is zero.
@@ -152,7 +152,7 @@ func (g Genesis) BeganAlone(member port.MemberID) bool {
 // restore derives the same ids from the flags again. Zero means unknown.
 type Origin uint32
 
-// legacyOrigin is that of all histories that began before format 13.
+// legacyOrigin is that of all histories that began before data format 13.
 const legacyOrigin Origin = 1
 
 // Origin returns the origin of the history that g has begun.

@@ -23,7 +23,7 @@ const (
 	Started
 )
 
-// RepairFacts are all that the decision to repair a member depends on.
+// RepairFacts are the inputs of the decision to repair a member.
 type RepairFacts struct {
 	// Enabled is --repair-from-peers.
 	Enabled bool
@@ -32,7 +32,7 @@ type RepairFacts struct {
 	Lost bool
 	// Answered reports that a peer has sent its member list. That list may be outdated.
 	Answered bool
-	// Own is how it shows the id that the data directory or the flags give. Other is how it shows
+	// Own is how that list shows the id from the data directory or the flags. Other is how it shows
 	// another id at this member's peer URLs.
 	Own, Other Listing
 	// Claimed reports that the data directory has taken its id in the cluster that lists Other, and
@@ -57,7 +57,7 @@ const (
 	JoinOther
 )
 
-// DecideRepair returns a start's next step. It never gives up intact data.
+// DecideRepair returns a start's next step. It never discards intact data.
 func DecideRepair(f RepairFacts) RepairAction {
 	switch {
 	case !f.Enabled || f.Disk == Intact:

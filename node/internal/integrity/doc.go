@@ -13,8 +13,8 @@
 // result of an entry that depends on a lost value: it exits with [ErrUndecided]. A hash counts as
 // correct only if a majority of the voters reports it. A member that exits keeps its data.
 //
-// The package writes no WAL segment or snapshot itself; it asks packages raftlog and storage to.
-// Damage that prevents a start is left to packages boot and offline.
+// The package writes no WAL segment or snapshot itself; packages raftlog and storage do. Damage
+// that prevents a start is left to packages boot and offline.
 //
 // # Concurrency
 //

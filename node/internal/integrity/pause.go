@@ -24,7 +24,7 @@ const MaxPauseTicks = 600
 
 // Pause suspends a member while it fetches damaged values that its next entry depends on.
 //
-// This requires both a damaged disk and an entry without a read set, as in formats before 10. That
+// This requires both a damaged disk and an entry without a read set, as before data format 10. That
 // is so rare that the member simply stops participating: Raft gets no peer messages or ticks, and
 // no Ready is handled. To its peers the member is briefly down. Queued WAL writes still finish, so
 // that the member can stop; they may advance a leader's commit index.

@@ -30,8 +30,8 @@ const (
 	maxRetryTicks = 600
 	// requestsPerPeer is the number of requests that a silent peer gets in one attempt.
 	requestsPerPeer = 3
-	// maxAttemptTicks bounds an attempt that waits for a busy peer. Such a peer may also be lagging:
-	// it then responds about older values only.
+	// maxAttemptTicks bounds an attempt that waits for a busy peer. Such a peer may also lag: it
+	// then responds about older values only.
 	maxAttemptTicks = 600
 	// MaxLoggedValues bounds the values that the server log names in one incident. It applies to
 	// damaged, repaired and lost values separately.
@@ -150,7 +150,7 @@ func NewValueRepair(
 // ScrubTask returns the task that reads all values to find damage.
 func (r *ValueRepair) ScrubTask() core.Task { return r.scrubber }
 
-// Outstanding counts the damaged values, and those of them that no peer has supplied when asked.
+// Outstanding counts the damaged values, and those that were requested from the peers in vain.
 func (r *ValueRepair) Outstanding() (damaged, lost int) {
 	for _, d := range r.tracked {
 		if d.state != stateResolved && d.failures > 0 {
@@ -350,8 +350,8 @@ func (r *ValueRepair) observe(d *damagedValue, repaired bool) {
 	}
 }
 
-// isLost reports whether every peer has responded that it lacks the value. It also queues the value,
-// so a caller that polls it at each tick keeps the requests going.
+// isLost reports whether every peer has responded that it lacks the value. It also queues the
+// value, so a caller that polls it at each tick keeps the requests going.
 func (r *ValueRepair) isLost(v *statemachine.ValueError) bool {
 	return r.track(v, requestTimeoutTicks) != nil && len(r.silentPeers(v)) == 0
 }
@@ -469,7 +469,8 @@ func (r *ValueRepair) firstPendingTicket() uint64 {
 	return first
 }
 
-// sendRequest asks the next peer that may have a value. The attempt fails if none is left.
+// sendRequest requests a value from the next peer that may have it. The attempt fails if none is
+// left.
 func (r *ValueRepair) sendRequest(d *damagedValue) {
 	if !r.recheck(d) {
 		return

@@ -1,7 +1,7 @@
-// Package lineage stores which disk a member's files are, and which history they belong to.
+// Package lineage stores the disk id and the cluster history of a member's files.
 //
 // The record is kept twice, beside the WAL and beside the snapshots. If either is lost, a repair
-// can still tell whose data remains. A directory from before format 13 has no record.
+// can still identify the remaining data. A directory from before data format 13 has no record.
 //
 // The file "lineage" is replaced atomically. Its numbers are little-endian:
 //
@@ -35,7 +35,8 @@ const (
 type Record struct {
 	// Disk is 0 until the member's first start.
 	Disk identity.DiskID
-	// Genesis is the disk's pledge, or with Final its history.
+	// Genesis is the bootstrap proposal that the disk has voted for. With Final, it is the one that
+	// began the disk's history.
 	Genesis identity.Genesis
 	// Final is set just before the log is initialized.
 	Final bool

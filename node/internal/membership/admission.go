@@ -23,8 +23,8 @@ type Admission struct {
 	// changing holds the members for which a change is in flight. It is never iterated.
 	changing map[port.MemberID]bool
 
-	// seen and entries serve the rules before format 13, and are never iterated. seen holds the
-	// members that have sent a message in this run, other than a probe or its response.
+	// seen and entries serve the rules before data format 13, and are never iterated. seen holds
+	// the members that have sent a message in this run, other than a probe or its response.
 	seen    map[port.MemberID]bool
 	entries map[port.MemberID]*admissionEntry
 }

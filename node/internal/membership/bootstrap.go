@@ -39,14 +39,14 @@ type Bootstrap struct {
 	// record is the lineage on disk. Only durable state is sent to peers.
 	record lineage.Record
 	base   identity.Base
-	// writing is set while the lineage is written, and for good once the decision is made.
+	// writing is set while the lineage is written, and permanently once the decision is made.
 	writing bool
-	// pledged is set once a pledge is being written.
+	// pledged is set once a pledge, a vote for a bootstrap proposal, is being written.
 	pledged bool
 
 	// responses holds each peer's latest response to a probe of this run.
 	responses map[port.MemberID]timedProbeResp
-	// contactedBy are the peers that have contacted this member.
+	// contactedBy has the peers that have contacted this member.
 	contactedBy []port.MemberID
 	// quorumSince is when a quorum began to allow a bootstrap without the rest, or zero.
 	quorumSince port.Instant
@@ -129,7 +129,8 @@ func (b *Bootstrap) peers() []port.MemberID {
 	})
 }
 
-// hasDiskID reports whether the member may talk to its peers. A build before format 13 needs no id.
+// hasDiskID reports whether the member may talk to its peers. A build before data format 13 needs
+// no id.
 func (b *Bootstrap) hasDiskID() bool { return b.record.Disk != 0 || isLegacyBuild(b.env) }
 
 // isSoleInitialMember reports whether the member is the only initial one, and has no data.
@@ -269,7 +270,7 @@ func (b *Bootstrap) save(r lineage.Record) {
 	})
 }
 
-// initAsFounder initializes the log as a founder of a history.
+// initAsFounder initializes the log as one of the members that bootstrap a history.
 func (b *Bootstrap) initAsFounder(g identity.Genesis) {
 	initial := b.initial()
 	markPartialBootstrap.HitIf(len(g.Founders) < len(initial))
@@ -290,7 +291,7 @@ func (b *Bootstrap) initAsFounder(g identity.Genesis) {
 	b.initLog(g, b.hardState(len(entries)), entries, 0)
 }
 
-// hardState returns the first hard state of a log to which so many committed entries are added.
+// hardState returns the first hard state of a log that gets this number of committed entries.
 func (b *Bootstrap) hardState(entries int) *raftpb.HardState {
 	return &raftpb.HardState{
 		Term:   new(max(core.FirstTerm, uint64(b.base))),
@@ -431,7 +432,7 @@ func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
 	resp := ProbeResp{
 		Life: probe.Life,
 		Term: b.env.Term(),
-		// This keeps an older build from bootstrapping with a member that may found a history.
+		// This keeps an older build from bootstrapping with a member that may begin a history.
 		Bootstrapped: b.base != 0 || b.pledged || !b.record.Genesis.IsZero(),
 	}
 	if !isLegacyBuild(b.env) {

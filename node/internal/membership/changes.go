@@ -24,7 +24,7 @@ type Change struct {
 	statemachine.MemberChange
 	// Strict rejects the change if the available members might not form a quorum after it.
 	Strict bool
-	// Patience is as in Rank.
+	// Patience signals cancellation, as in Rank.
 	Patience core.Patience
 }
 

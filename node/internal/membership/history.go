@@ -76,7 +76,7 @@ func (h *History) Handshake(from port.MemberID, f port.Formats) {
 
 var markForeignDismissal = mark.Rare("a member ignores its removal from another history")
 
-// AcceptDismissal reports whether a peer's word that this member was removed applies to this
+// AcceptDismissal reports whether a peer's report that this member was removed applies to this
 // member's data. It does not if a restore or a second bootstrap has brought the id back.
 func (h *History) AcceptDismissal(by port.MemberID) bool {
 	origin := h.peerOrigins[by]
@@ -88,7 +88,7 @@ func (h *History) AcceptDismissal(by port.MemberID) bool {
 	return false
 }
 
-// ID returns the id of the history, or 0 if it began before format 13.
+// ID returns the id of the history, or 0 if it began before data format 13.
 func (h *History) ID() identity.HistoryID { return h.id }
 
 // Network returns a network that seals all messages with the history's id.
@@ -114,7 +114,7 @@ func (s sealer) Send(to port.MemberID, class port.Class, payload []byte) {
 }
 
 // SendEncoded implements port.EncodingNetwork. size must include wire.SealBytes, and the message
-// must be no probe.
+// must not be a probe.
 func (s sealer) SendEncoded(
 	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
 ) {

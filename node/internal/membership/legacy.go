@@ -17,9 +17,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// This file has the rules before format 13. They apply while a cluster's format is older, and when
-// an initial member runs an older build. They know no disk ids, so they rely on the peers' records
-// and on timeouts:
+// This file has the rules before data format 13. They apply while a cluster's format is older, and
+// when an initial member runs an older build. They know no disk ids, so they rely on the peers'
+// records and on timeouts:
 //
 //   - An empty member exits if a peer knows that it has participated.
 //   - It bootstraps if so many peers have seen no election that there cannot have been a leader.
@@ -120,7 +120,7 @@ func (b *Bootstrap) initLegacyLog(term, admittedAt uint64) {
 	b.initLog(identity.Genesis{}, hs, entries, incarnation)
 }
 
-// admitUnrecorded completes the response to a member that was added before format 13.
+// admitUnrecorded completes the response to a member that was added before data format 13.
 func (a *Admission) admitUnrecorded(from port.MemberID, resp *ProbeResp) {
 	resp.Known = a.HasStarted(from)
 	switch {

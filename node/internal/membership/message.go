@@ -13,11 +13,11 @@ import (
 
 // Probe is the message with which an uninitialized member queries a peer about the cluster.
 //
-//	wire.KindProbe (1) | life (8) | from format 13: disk (8) | base (8)
+//	wire.KindProbe (1) | life (8) | from data format 13: disk (8) | base (8)
 type Probe struct {
 	// Life is the sender's Config.Life, which identifies its run.
 	Life uint64
-	// Disk and Base describe the sender's disk. Disk is 0 from a build before format 13.
+	// Disk and Base describe the sender's disk. Disk is 0 from a build before data format 13.
 	Disk identity.DiskID
 	Base identity.Base
 }
@@ -53,7 +53,7 @@ func decodeProbe(b []byte) (Probe, error) {
 type ProbeResp struct {
 	// Life is that of the probe.
 	Life uint64
-	// Lineage is nil from a build before format 13. The fields below serve such builds' rules.
+	// Lineage is nil from a build before data format 13. The fields below serve such builds' rules.
 	Lineage *Lineage
 	// Known is set if the prober is known to have participated in this cluster. It is flag 1.
 	Known bool

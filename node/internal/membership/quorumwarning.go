@@ -11,12 +11,12 @@ import (
 const (
 	// warnTimeouts is the number of election timeouts after which a waiting member first warns.
 	warnTimeouts = 5
-	// warnBackoffMax bounds the pause between two warnings, in multiples of the first one. The way
-	// out must be near the end of the log whenever an operator looks.
+	// warnBackoffMax bounds the pause between two warnings, in multiples of the first one. The
+	// advice must be near the server log's end whenever an operator looks.
 	warnBackoffMax = 8
 )
 
-// warningDue reports whether a member that has waited for so many ticks logs a warning.
+// warningDue reports whether a member that has waited this many ticks logs a warning.
 func warningDue(env *core.Env, ticks int) bool {
 	intervalTicks := warnTimeouts * env.Config().ElectionTicks
 	return ticks%intervalTicks == 0 &&

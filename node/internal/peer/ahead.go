@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// A follower that has committed entries beyond the leader's log proves that its quorum runs
-// on old copies of its data. If the leader halted, each next one would too. So the follower halts,
-// and records that on its disk: once the leader's log has grown, Raft would take the two for equal,
+// A follower that has committed entries beyond the leader's log proves that its quorum runs on old
+// copies of its data. If the leader halted, each successor would too. So the follower halts, and
+// records that on its disk: once the leader's log has grown, Raft would consider both logs equal,
 // and the follower would serve other data.
 
 // followerAhead is the leader's notice to such a follower.
@@ -65,11 +65,11 @@ func (in *Inbox) ReceiveAhead(from port.MemberID, payload []byte) error {
 }
 
 // overwritesApplied reports whether a current leader's MsgApp has an entry of a later term in the
-// place of an applied one. That shows the same after the leader's log has grown.
+// place of an applied one. That exposes this follower even after the leader's log has grown.
 func (in *Inbox) overwritesApplied(msg *raftpb.Message) bool {
 	applied, term := in.env.Machine().Applied()
 	if msg.GetIndex() > applied || in.env.Machine().Format() < format.Admission {
-		return false // older formats have logs of several histories under one id
+		return false // older data formats have logs of several histories under one id
 	}
 	entryTerm := msg.GetLogTerm()
 	if n := min(applied-msg.GetIndex(), uint64(len(msg.GetEntries()))); n > 0 {

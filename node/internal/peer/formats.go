@@ -161,7 +161,7 @@ func (f *Formats) MaybeUpgrade(now port.Instant) bool {
 }
 
 // PeerSupports reports whether both this build and a peer's read a version, and so understand the
-// messages that came with it. A peer counts as current until its handshake says otherwise.
+// messages that came with it. A peer counts as current until its handshake shows otherwise.
 func (f *Formats) PeerSupports(peer port.MemberID, version format.Version) bool {
 	handshake, known := f.handshakes[peer]
 	return f.env.Config().KnownFormat >= version && (!known || handshake.Reads.Reads(version))
@@ -295,7 +295,7 @@ func (f *Formats) commonVersion() format.Version {
 
 // bootstrapping reports whether a member has never served in this cluster, so that the first
 // upgrade need not wait for it. No member serves before the cluster version is set. Builds before
-// format 13 set it without an upgrade, and stay in the oldest format while a member has never
+// data format 13 set it without an upgrade, and stay in the oldest format while a member has never
 // started.
 func (f *Formats) bootstrapping(member uint64) bool {
 	return f.env.Machine().ClusterVersion() == "" ||

@@ -84,8 +84,8 @@ func (h *CommitHints) Tick(now port.Instant) {
 	}
 }
 
-// campaignsInLaterTerm reports whether this member campaigns in a later term than a hint's sender. That happens
-// only without pre-votes.
+// campaignsInLaterTerm reports whether this member campaigns in a later term than a hint's sender.
+// That happens only without pre-votes.
 func campaignsInLaterTerm(s raft.BasicStatus, hint CommitHint) bool {
 	return s.RaftState == raft.StateCandidate && hint.SenderTerm != 0 &&
 		hint.SenderTerm < s.GetTerm() && core.EraOf(hint.SenderTerm) == core.EraOf(s.GetTerm())
@@ -146,7 +146,7 @@ type CommitHint struct {
 	Index, Term uint64
 	// SenderTerm is the sender's current term, so at least the term that committed the entry. Raft
 	// assumes that a member knows of no commit from a term after its own: it would acknowledge the
-	// entry to a deposed leader that lacks it. It is 0 from and to builds before format 13.
+	// entry to a deposed leader that lacks it. It is 0 from and to builds before data format 13.
 	SenderTerm uint64
 }
 

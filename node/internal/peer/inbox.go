@@ -56,7 +56,7 @@ type Hooks struct {
 	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
 	// AnswerReadIndex answers a follower's MsgReadIndex without Raft, and reports whether it did.
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
-	// RejectEra reports that a message is from another history that began before format 13.
+	// RejectEra reports that a message is from another history that began before data format 13.
 	RejectEra func(from port.MemberID, msg *raftpb.Message) bool
 	// Responded records a follower's response to an append or a heartbeat.
 	Responded func(from port.MemberID)

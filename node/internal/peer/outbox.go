@@ -39,8 +39,8 @@ type stream struct {
 	pending *raftpb.Message
 	// bytes is the total EntryBytes of pending.
 	bytes int64
-	// resend is set if the follower may already have the first entry of pending. It ignores a whole
-	// append that begins below its commit index, so no new entries may join this one.
+	// resend is set if the follower may already have the first entry of pending. A follower ignores
+	// a whole append that begins below its commit index, so no new entries may join this one.
 	resend bool
 	// sentCommit and sentLast are the commit index and the last index of the last message sent.
 	sentCommit, sentLast uint64
@@ -134,8 +134,8 @@ func (o *Outbox) sendPending(s *stream) {
 	o.send(msg)
 }
 
-// canWait reports whether the pending message is an append that follows uncommitted entries, is
-// no resend, and has no new commit index.
+// canWait reports whether the pending message is an append that follows uncommitted entries, is not
+// a resend, and has no new commit index.
 func (s *stream) canWait() bool {
 	msg := s.pending
 	return msg != nil && msg.GetType() == raftpb.MsgApp && !s.resend &&

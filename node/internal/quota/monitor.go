@@ -60,7 +60,7 @@ type walUsage interface {
 // AlarmClearer clears the alarm.
 //
 // A full disk needs no alarm while a quorum has space. The member then takes no more entries, which
-// keeps its reserve, and the cluster goes on without it.
+// keeps its reserve, and the cluster continues without it.
 type SpaceMonitor struct {
 	core.NopTask
 	env     *core.Env
@@ -112,7 +112,7 @@ func (m *SpaceMonitor) LowOnMemory() bool { return m.lowOnMemory }
 // ReplayTarget returns the WAL growth at which writes should slow down, well before the alarm.
 func (m *SpaceMonitor) ReplayTarget() int64 { return cmp.Or(m.replayTarget, space.Unbounded) }
 
-// shortage is what a member lacks.
+// shortage is the resources that a member lacks.
 type shortage struct{ memory, disk bool }
 
 // LowOnDisk reports that the last measurement found too little disk space.
@@ -228,7 +228,7 @@ func (m *SpaceMonitor) check() {
 
 var markDiskFull = mark.Rare("a member with a full disk takes no entries, and raises no alarm")
 
-// setShortage records the descriptions of what is short. A member with an alarm of its own keeps
+// setShortage records the descriptions of the shortages. A member with an alarm of its own keeps
 // taking entries: the alarm bounds them, and it must apply the one that clears the alarm.
 func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string) {
 	m.shortage = shortage{memory: memory != "", disk: disk != ""}

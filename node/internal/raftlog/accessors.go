@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Storage returns Raft's view of the durable and the released entries.
+// Storage returns Raft's view of the log, which may include unsynced entries.
 func (l *Log) Storage() raft.Storage { return l.entries }
 
 // LastIndex returns the index of the last entry that Raft has handed over, durable or not.

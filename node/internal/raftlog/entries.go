@@ -14,9 +14,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// entryStore implements raft.Storage with the durable and the released entries. The newest are in
-// memory. Older ones, down to the floor, are only in the WAL. A follower that needs entries up to
-// the floor gets a snapshot of the current state.
+// entryStore implements raft.Storage with the durable entries, and those released before their
+// fsync. The newest are in memory. Older ones, down to the floor, are only in the WAL. A follower
+// that needs entries up to the floor gets a snapshot of the current state.
 type entryStore struct {
 	hardState *raftpb.HardState
 	confState func() *raftpb.ConfState

@@ -27,7 +27,8 @@ func (l *Log) RecoverLineage(r *wal.Recovered, uninitialized bool) (lineage.Foun
 	case !found.Exists && !uninitialized && l.wasAdmitted(r):
 		return found, fmt.Errorf("read the data directory's lineage: %w", lineage.ErrMissing)
 	case found.Exists && !found.Final && !uninitialized:
-		// An older build or an offline tool has initialized this log, so the pledge is void.
+		// An older build or an offline tool has initialized this log, so its bootstrap vote is
+		// void.
 		found.Genesis = identity.Genesis{}
 		found.Final = true
 		found.Degraded = true
@@ -36,7 +37,7 @@ func (l *Log) RecoverLineage(r *wal.Recovered, uninitialized bool) (lineage.Foun
 }
 
 // wasAdmitted reports whether the state or the log records a disk for this member. That disk wrote
-// its lineage first. Members from before format 13 have neither.
+// its lineage first. Members from before data format 13 have neither.
 func (l *Log) wasAdmitted(r *wal.Recovered) bool {
 	self, _ := l.env.Machine().Member(uint64(l.env.ID()))
 	return self.Disk != 0 || slices.ContainsFunc(r.Entries, func(e *raftpb.Entry) bool {
@@ -53,7 +54,7 @@ func (l *Log) wasAdmitted(r *wal.Recovered) bool {
 }
 
 // DiscardLineage blanks a lineage that has outlived its WAL. It must precede the creation of the
-// new WAL, which a later start could not tell from the old one. It blocks.
+// new WAL, which a later start could not distinguish from the old one. It blocks.
 func (l *Log) DiscardLineage() error {
 	if err := lineage.Write(l.ports.WALDisk, l.ports.SnapshotDisk, lineage.Record{}); err != nil {
 		return fmt.Errorf("discard the lineage of a lost WAL: %w", err)

@@ -23,7 +23,7 @@ type Ports struct {
 
 // Hooks are the calls that a Log makes to the layers above it.
 type Hooks struct {
-	// Deliver passes on Raft's responses once what they acknowledge is durable.
+	// Deliver passes on Raft's responses once the acknowledged state is durable.
 	Deliver func([]*raftpb.Message)
 	// Paused reports that the event loop takes no Ready from Raft for now.
 	Paused func() bool
@@ -86,7 +86,8 @@ type Log struct {
 	unsettled bool
 	// lastWriteAt is when the last write finished.
 	lastWriteAt port.Instant
-	// writeStartedAt is when the latest write began. lastWriteDuration is about the last finished one.
+	// writeStartedAt is when the latest write began. lastWriteDuration is that of the last finished
+	// one.
 	writeStartedAt    port.Instant
 	lastWriteDuration time.Duration
 	// closing is set by Close. Once the queue is empty, closed is set and the files are closed.

@@ -14,7 +14,7 @@ import (
 // fsync. So a member with a slow disk serves at the speed of the quorum. All other responses wait
 // for the fsync. node/DESIGN.md has the safety argument.
 
-// releasedRequests counts the pending requests that are released. They are the oldest ones.
+// releasedRequests counts the pending requests that are released. They are the oldest.
 type releasedRequests struct {
 	count int
 	// bytes is the total EntryBytes of their entries.
@@ -27,8 +27,8 @@ var (
 		"upgrade or a snapshot")
 )
 
-// releaseBeforeSync releases pending requests in order, up to a barrier or Limits.RunAheadBytes. It releases
-// none while the disk is stalled, which bounds the run-ahead in time too.
+// releaseBeforeSync releases pending requests in order, up to a barrier or Limits.RunAheadBytes. It
+// releases none while the disk is stalled, which bounds the run-ahead in time too.
 func (l *Log) releaseBeforeSync() {
 	for l.released.count < len(l.inFlight)+len(l.queue) && !l.Stalled() {
 		r := l.pending(l.released.count)
@@ -68,8 +68,8 @@ func (r *appendRequest) takeStorageResponse() []*raftpb.Message {
 }
 
 // hasBarrier reports whether one of the entries must be durable here before it is applied. A
-// membership change decides whom a restarted member asks for votes, and a format upgrade changes
-// its other files.
+// membership change determines a restarted member's voters, and a format upgrade changes its other
+// files.
 func (l *Log) hasBarrier(entries []*raftpb.Entry) bool {
 	return slices.ContainsFunc(entries, func(e *raftpb.Entry) bool {
 		return e.GetType() != raftpb.EntryNormal ||

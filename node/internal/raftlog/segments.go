@@ -56,7 +56,7 @@ func (l *Log) DiskUsage() (total, last int64) {
 func (l *Log) Compact(index uint64) { l.entries.raiseFloor(index) }
 
 // ReleaseOldest deletes the oldest segment if it has no entry after index. done learns whether
-// another one can be deleted. what names the operation in an error, which halts the member.
+// another one can be deleted. op names the operation in an error, which halts the member.
 func (l *Log) ReleaseOldest(op string, index uint64, done func(more bool)) {
 	var more bool
 	l.runOnWAL(op, func() (err error) {

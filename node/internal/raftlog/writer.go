@@ -20,7 +20,7 @@ type appendRequest struct {
 	install func()
 	// done, if not nil, is called after the responses are delivered.
 	done func()
-	// barrier is set if the request must not be released before it is durable.
+	// barrier is set if Raft must not apply the request, or later ones, before it is durable.
 	barrier bool
 	// bytes is the total EntryBytes of the entries.
 	bytes int64
@@ -58,7 +58,7 @@ func (l *Log) Append(msg *raftpb.Message, install func()) {
 	l.releaseBeforeSync()
 }
 
-// enqueue adds a request with entries to the next write.
+// enqueue adds a request to the next write, and accounts for any entries.
 func (l *Log) enqueue(r appendRequest) {
 	for _, e := range r.batch.Entries {
 		r.bytes += EntryBytes(e)
@@ -110,7 +110,7 @@ func (l *Log) Settle() {
 // Busy reports whether a write is in flight.
 func (l *Log) Busy() bool { return l.busy }
 
-// slowWriteThreshold is the duration from which on a WAL write is not worth waiting for.
+// A WAL write that takes slowWriteThreshold or longer is not worth waiting for.
 const slowWriteThreshold = 10 * time.Millisecond
 
 // FastWriteLeft returns the time until the write in flight counts as slow. It returns 0 if there is
@@ -207,8 +207,8 @@ func (l *Log) write(settle bool) {
 
 var markWriteShared = mark.New("entries and a snapshot's mark share a write of the log")
 
-// complete answers durable requests in order. Those that were not released are installed and stored
-// first.
+// complete responds to durable requests in order. It first installs a request's snapshot, and adds
+// its entries to Storage unless releaseBeforeSync already has.
 func (l *Log) complete(requests []appendRequest) {
 	l.observeWrite(requests, true)
 	for i := range requests {

@@ -15,7 +15,7 @@ var (
 	ErrNothingLeft = errors.New("node: there is nothing to recover: no entry was ever written")
 )
 
-// Moment is a point in time: of the three, the one that is not zero.
+// Moment is a point in time, given by the field that is not zero.
 type Moment struct {
 	Revision int64
 	Time     time.Time // to the second

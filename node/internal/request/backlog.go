@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// longWaitThreshold is the wait from which a request deserves an operator's attention.
+	// A request that waits for longWaitThreshold or longer deserves an operator's attention.
 	longWaitThreshold = time.Second
 	// maxReportedClients is the maximum number of clients that a Backlog reports.
 	maxReportedClients = 8

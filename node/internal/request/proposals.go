@@ -63,7 +63,7 @@ type proposal struct {
 	header  *pb.RequestHeader // the request's original header
 	traceID uint64            // the request's original ID
 	address string            // the client's address, as in core.Rank
-	// patience reports whether the caller still waits. It is nil for the member's own requests.
+	// patience signals the caller's cancellation. It is nil for the member's own requests.
 	patience core.Patience
 	change   *statemachine.MemberChange // a membership change
 	upgrade  format.Version             // an upgrade of the cluster's format version

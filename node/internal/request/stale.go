@@ -22,7 +22,7 @@ var markOldCopy = mark.Rare(
 
 // FromOtherRun reports whether an envelope, from an entry of the given term, names this or a later
 // incarnation of this member although this run has not proposed it. Two runs may propose the same
-// bytes with the same sequence number. The term then tells them apart, because all members have
+// bytes with the same sequence number. The term then distinguishes them, because all members have
 // restarted since the earlier run.
 func (p *Proposals) FromOtherRun(e *statemachine.Envelope, term uint64, encoded []byte) bool {
 	if e.Proposer != uint64(p.env.ID()) || e.Incarnation < p.env.Incarnation() {

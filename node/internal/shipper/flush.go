@@ -17,7 +17,7 @@ const FlushTimeout = 3 * time.Second
 // maxFlushJobs allows a survey, an upload, and either a retry or the full backup after a gap.
 const maxFlushJobs = 3
 
-// leadership is what a member remembers of a term that it has led.
+// leadership is a member's record of a term that it has led.
 type leadership struct {
 	term uint64
 	// endUnixMs is when the member stepped down, or 0. It dates a later upload: with the current

@@ -88,7 +88,8 @@ type Shipper struct {
 	busy bool
 	// proposing is set while the proposal of a note is in flight.
 	proposing bool
-	// leaderships has the terms that this process has led, except those that later entries have superseded.
+	// leaderships has the terms that this process has led, except those that later entries have
+	// superseded.
 	leaderships []leadership
 	// flush is nil except during the final upload.
 	flush *flush
@@ -299,7 +300,7 @@ func (s *Shipper) survey(r *run) {
 		}
 		if s.flush != nil && !s.env.IsLeader() &&
 			found.Tip.Index >= s.env.Machine().Shipping().Written {
-			s.endFlush() // a successor may have uploaded more, which is no fork
+			s.endFlush() // a successor may have uploaded more, which is not a fork
 			return
 		}
 		r.forked = found.Highest > r.maxUploaded

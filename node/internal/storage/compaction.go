@@ -78,7 +78,7 @@ func (c *compactionSweep) Stop() {
 	c.respond(func(*compactionWaiter) bool { return true })
 }
 
-// await calls answer once the physical compaction has reached revision. The compaction must be
+// await calls done once the physical compaction has reached revision. The compaction must be
 // applied and published.
 func (c *compactionSweep) await(revision int64, done func()) {
 	if c.stopped || c.machine.CompactedTo() >= revision {

@@ -15,7 +15,8 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// The first two constants are multiples of retainBytes, which Config sets. So they are no options.
+// The first two constants are multiples of retainBytes, which Config sets. So they are not
+// configurable.
 const (
 	// catchUpEntriesFactor limits the WAL that is kept for Config.CatchUpEntries, and for backups.
 	catchUpEntriesFactor = 4

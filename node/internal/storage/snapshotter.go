@@ -57,7 +57,8 @@ type snapshotter struct {
 	busy bool
 	// file is the snapshot being written, or nil. Only SnapshotLane calls it until the lanes end.
 	file *snapshot.Writer
-	// pendingContent is the content of that file until the WAL has fsynced its last entry, and else nil.
+	// pendingContent is the content of that file until the WAL has fsynced its last entry, and else
+	// nil.
 	pendingContent *statemachine.SnapshotReader
 	// rewritten is the index of the last snapshot that was rewritten in place.
 	rewritten uint64

@@ -33,7 +33,7 @@ type Ports struct {
 	RaiseDirFormat func() error
 	// FreeMemory returns unused memory to the operating system.
 	FreeMemory func()
-	// BothFit returns an error if the current state and an incoming one, which together take so
+	// BothFit returns an error if the current state and an incoming one, which together take this
 	// many bytes, do not fit in memory. It is called on SnapshotLane.
 	BothFit func(bytes int64) error
 	// Budget returns the current value of Limits.StoreBytes.
@@ -192,7 +192,8 @@ func (s *Storage) Load(mark *wal.SnapshotMark, fits func(int64) error) (core.Sav
 	return s.history.latest().SavedSnapshot, nil
 }
 
-// Undo deletes what Load has written, and closes the files, after a start was refused. It blocks.
+// Undo deletes the data that Load wrote, and closes the files, after a start was refused. It
+// blocks.
 func (s *Storage) Undo() error { return s.values.files.Undo() }
 
 // Start deletes the files that the opened WAL does not reference. It blocks.

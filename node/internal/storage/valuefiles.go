@@ -107,7 +107,7 @@ func (v *valueFiles) open() (err error) {
 	return err
 }
 
-// allowed reports whether the format allows value files, which an older build cannot read.
+// allowed reports whether the data format allows value files, which an older build cannot read.
 func (v *valueFiles) allowed() bool { return v.machine.Filed() }
 
 // withinLimit reports whether the values in memory are within Limits.ValueMemory.

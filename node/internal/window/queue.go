@@ -16,7 +16,7 @@ const (
 	maxFreeClients = 16
 	// maxIdleCap is the maximum capacity, in requests, that an empty buffer keeps.
 	maxIdleCap = 4096
-	// maxFreeCap is the maximum capacity, in requests, that a spare clientQueue keeps.
+	// maxFreeCap is the maximum capacity, in requests, that a free clientQueue keeps.
 	maxFreeCap = 64
 )
 

@@ -11,9 +11,9 @@
 //	                      for each operation: op uint8 | lease uint64
 //	KindLeaseResp         incarnation uint64 | sequence uint64 |
 //	                      for each result: found uint8 | granted uint64 | remaining uint64
-//	KindProbe             life uint64 | from format 13: disk uint64 | base uint64
+//	KindProbe             life uint64 | from data format 13: disk uint64 | base uint64
 //	KindProbeResp         life uint64 | flags uint8 (1: the prober is known, 2: bootstrapped) |
-//	                      term uint64 | index of admission uint64 | from format 13: see
+//	                      term uint64 | index of admission uint64 | from data format 13: see
 //	                      membership.ProbeResp
 //	KindLearnerCheck      incarnation uint64 | number uint64 | member uint64
 //	KindLearnerCheckResp  incarnation uint64 | number uint64 | ready uint8

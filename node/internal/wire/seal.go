@@ -2,17 +2,18 @@ package wire
 
 import "encoding/binary"
 
-// A member whose history has an id seals each message but probes and their responses: it sets
+// A member whose history has an id seals each message except probes and their responses: it sets
 // sealedFlag in the kind, and appends
 //
 //	sealTag (1) | history (8)
 //
 // The id travels with each message, not in the handshake, because a message can outlive its
-// sender's disk. The trailer is also a valid protobuf field, so tools can still parse Raft messages.
+// sender's disk. The trailer is also a valid protobuf field, so tools can still parse Raft
+// messages.
 const (
 	sealedFlag = 0x80
 	sealTag    = 15<<3 | 1
-	// SealBytes is the size of the trailer. Encoders of large messages leave room for it.
+	// SealBytes is the size of the trailer. Encoders of large messages reserve space for it.
 	SealBytes = 1 + 8
 )
 

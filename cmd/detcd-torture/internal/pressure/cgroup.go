@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// newCgroup creates a cgroup with the memory limit, below that of this process. It returns an empty
-// string if that is not possible: it takes Linux, and root or a delegated group.
+// newCgroup creates a cgroup with the memory limit, below that of this process. It returns "" if it
+// cannot: that requires Linux, and root or a delegated group.
 func newCgroup() string {
 	own, _ := os.ReadFile("/proc/self/cgroup")
 	for line := range strings.Lines(string(own)) {

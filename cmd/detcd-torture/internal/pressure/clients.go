@@ -123,7 +123,8 @@ func (c *stalledConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// stalledDialOptions creates connections with open HTTP/2 windows, whose TCP buffers fill up.
+// stalledDialOptions returns options for connections with open HTTP/2 windows, whose TCP buffers
+// fill up.
 func stalledDialOptions(ctx context.Context) []grpc.DialOption {
 	dial := func(dialCtx context.Context, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(dialCtx, "tcp", address)

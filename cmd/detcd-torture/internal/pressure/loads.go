@@ -116,7 +116,8 @@ func (m *member) mixed() error {
 	lagging, value := m.members[2], []byte(randomValue(1<<20))
 	conns := append(m.dial(clients/2), m.members[1].dial(clients/2)...)
 	round := func() error {
-		// The WAL is kept for followers up to the size of the state, so that must stay small.
+		// The leader retains as much WAL for followers as its state's size, so keep the state
+		// small.
 		r, err := m.client.Get(m.ctx, "revision")
 		if err == nil {
 			_, err = m.client.Compact(m.ctx, r.Header.Revision)

@@ -175,7 +175,7 @@ func TestShipper_AnEarlySurveyDoesNotHideAnEmptiedBucket(t *testing.T) {
 }
 
 func TestShipper_AGapDoesNotHideAnEmptiedBucket(t *testing.T) {
-	mark.Named("entries leave the log before they are shipped: a new base follows").Expect(t)
+	mark.Named("entries leave the WAL before they are uploaded, so a full backup follows").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	c.bucket.Trouble.Full = true
 	for range 100 {

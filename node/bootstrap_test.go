@@ -183,12 +183,12 @@ func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 	}
 	for name, x := range map[string]func(c *cluster, l, f *seat) *seat{
 		"a heartbeat commits what was never here": func(c *cluster, l, f *seat) *seat {
-			mark.Named("a leader knows that a member has acknowledged more than it has").Expect(c.t)
+			mark.Named("a heartbeat shows that a member has lost acknowledged entries").Expect(c.t)
 			send(c, f, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(l.id)), Term: new(l.member.env.Term()), Commit: new(uint64(1000))})
 			return f
 		},
 		"raft gives up": func(c *cluster, l, f *seat) *seat {
-			mark.Named("raft panics on a message, since data was lost").Expect(c.t)
+			mark.Named("Raft panics on a message because data was lost").Expect(c.t)
 			at := f.member.log.LastIndex()
 			for i := range uint64(2) { // the second one replaces what the first one has committed
 				send(c, f, &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(l.id)), Term: new(l.member.env.Term()), Index: new(at + i), LogTerm: new(l.member.env.Term()),

@@ -147,7 +147,7 @@ func TestVersions_AMemberThatNeverStartedDoesNotHoldTheOldestFormat(t *testing.T
 }
 
 func TestVersions_AMemberThatHasRunHoldsTheOldestFormatUntilItIsRemoved(t *testing.T) {
-	mark.Named("a member that is away does not hold the format version up, as it is to be removed").Expect(t)
+	mark.Named("an inactive member whose removal is pending does not block the format upgrade").Expect(t)
 	l := upgradedWithoutThree(t, true)
 	if got := l.member.machine.Format(); got != format.Oldest {
 		t.Fatalf("raised to %d while a member of the oldest build is down", got)

@@ -88,7 +88,7 @@ func TestComparison_NamesTheMinority(t *testing.T) {
 
 // Two members can't know which of them is right: then neither changes anything, until somebody has decided.
 func TestComparison_WithoutAMajorityTheClusterRefusesChanges(t *testing.T) {
-	mark.Named("the members' states differ, and no majority says which is right").Expect(t)
+	mark.Named("the members' state hashes differ, and none has a majority").Expect(t)
 	c := compared(t, 2)
 	l := c.elect(1)
 	c.mishear(2)
@@ -120,7 +120,7 @@ func TestComparison_FindsAMemberThatLags(t *testing.T) {
 
 // The alarm for a member ends when that one was removed for good.
 func TestComparison_TheAlarmEndsWithTheMember(t *testing.T) {
-	mark.Named("the alarm for corruption ends, as the member that it names was replaced").Expect(t)
+	mark.Named("the CORRUPT alarm of a removed member is cleared").Expect(t)
 	c := compared(t, 3)
 	l := c.elect(1)
 	l.apply(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 3, Alarm: pb.AlarmType_CORRUPT}})

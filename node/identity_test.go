@@ -164,7 +164,7 @@ func TestAdmission_SurvivesARestartOfTheNewMember(t *testing.T) {
 
 // Each message is lost with probability one half, and members restart, so that proposals compete.
 func TestBootstrap_CompetingProposalsEndInOneHistory(t *testing.T) {
-	mark.Named("a candidate gives up its pledge for a higher one").Expect(t)
+	mark.Named("an uninitialized member votes for a higher bootstrap proposal").Expect(t)
 	for seed := range uint64(40) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		c := newCluster(t, 3+int(seed%3), nil)

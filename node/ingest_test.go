@@ -247,7 +247,7 @@ func TestOpen_ACrashLoopDoesNotFillTheDisk(t *testing.T) {
 }
 
 func TestOpen_NeedsNoRoomForValues(t *testing.T) {
-	mark.Named("a start finds no room for values, and keeps them in memory").Expect(t)
+	mark.Named("startup finds no disk space for values, and keeps them in memory").Expect(t)
 	s := withWholeSnapshot(t, format.Newest)
 	s.valuesMost = 50_000
 	s.open()

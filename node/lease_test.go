@@ -182,7 +182,7 @@ func TestLease_ANewLeaseIsNotEndedForTheOldOne(t *testing.T) {
 
 // The same, where the old lease's end was about to be proposed already, and waited for room in the log.
 func TestLease_ANewLeaseIsNotEndedByAnEndThatWaited(t *testing.T) {
-	mark.Named("a leader finds a lease's time over, and somebody else ends the lease while that waits to be proposed").Expect(t)
+	mark.Named("another request revokes a lease while its expiry is queued").Expect(t)
 	c := newCluster(t, 3, func(cfg *Config) { cfg.Limits.BatchesUnderWay = 2 })
 	l := c.elect(1)
 	l.apply(grant(7, 2))

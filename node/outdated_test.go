@@ -56,7 +56,7 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 // The same for an acknowledgement of old entries that the network has held back. That of the
 // snapshot gets lost.
 func TestTransfer_ALateAcknowledgementAsksForNoSecondSnapshot(t *testing.T) {
-	mark.Named("a follower's acknowledgement of entries comes after it got the snapshot that holds them").Expect(t)
+	mark.Named("a follower's acknowledgement of entries arrives after it has confirmed a later snapshot").Expect(t)
 	c := newCluster(t, 3, keepLittle)
 	l, f := c.elect(1), c.seat(3)
 	var late []byte

@@ -24,7 +24,7 @@ import (
 // Member 3 stands still while the others change the members and go on. Raft must not get ahead of
 // its state meanwhile.
 func TestStandstill_EndsWhenTheValueComes(t *testing.T) {
-	mark.Named("a member stands still, as an entry without findings depends on a damaged value").Expect(t)
+	mark.Named("a member pauses because an entry without a read set depends on a damaged value").Expect(t)
 	c, l := withColdValue(t, 3, format.Authors)
 	f := c.seat(3)
 	spoilCold(f)

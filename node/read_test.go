@@ -156,7 +156,7 @@ func TestRead_ThatWaitsForRoomIsAskedAsSoonAsThereIsSome(t *testing.T) {
 // A sole voter forgets in a crash that a promotion is committed, and leads at once. The promoted
 // member asks it for a read before it knows again how far the log was committed.
 func TestRead_ASoleVoterAnswersNobodyFromAnOldCommitIndex(t *testing.T) {
-	mark.Named("a sole voter is asked to confirm a read before an entry of its term is applied").Expect(t)
+	mark.Named("a sole voter receives a MsgReadIndex before an entry of its term is applied").Expect(t)
 	c := newCluster(t, 1, nil)
 	one := c.elect(1).raised()
 	two := one.addLearner()

@@ -166,7 +166,7 @@ func TestFindings_AHotKeyStarvesNobody(t *testing.T) {
 
 // A request waits for a leader without findings, and the format version is raised meanwhile.
 func TestFindings_AreMadeAnewAfterARaise(t *testing.T) {
-	mark.Named("the format version was raised while a request without findings waited").Expect(t)
+	mark.Named("the format version is upgraded while a request without a read set is queued").Expect(t)
 	c, l := withColdValue(t, 3, format.Findings-1)
 	for _, s := range c.seats {
 		s.known = format.Newest
@@ -338,7 +338,7 @@ func TestColdReads_LongFindingsHoldUpNobody(t *testing.T) {
 
 // A write that has taken effect is answered, however long its values take, while the disk works.
 func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
-	mark.Named("the answer of a write takes longer to read than a request may wait").Expect(t)
+	mark.Named("reading the values of a write's response outlasts the request timeout").Expect(t)
 	c, s := withColdValue(t, 1, format.Newest)
 	const values = 8
 	all := new(pb.TxnRequest)

@@ -94,7 +94,7 @@ func TestShipper_KeepsTheLogThroughAShortOutage(t *testing.T) {
 }
 
 func TestShipper_ADeadBucketFillsNoDisk(t *testing.T) {
-	mark.Named("entries leave the log before they are shipped: a new base follows").Expect(t)
+	mark.Named("entries leave the WAL before they are uploaded, so a full backup follows").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	c.bucket.Trouble.Away = true
 	for range 100 {
@@ -115,7 +115,7 @@ func TestShipper_ADeadBucketFillsNoDisk(t *testing.T) {
 
 // A start does not know the terms of entries from before its snapshot.
 func TestShipper_ARestartMakesNoGap(t *testing.T) {
-	mark.Named("entries are shipped from before what raft knows of the log").Expect(t)
+	mark.Named("entries that Raft no longer has are uploaded by a WAL replay").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	c.bucket.Trouble.Away = true
 	for range 3 {
@@ -162,7 +162,7 @@ func TestShipper_NoticesThatTheBucketWasEmptied(t *testing.T) {
 
 // The disk of a machine is put back from an image. Its next entries are others than those shipped.
 func TestShipper_AnOldCopyBeginsANewHistory(t *testing.T) {
-	mark.Named("a leader finds entries in the bucket that its log has not had").Expect(t)
+	mark.Named("a leader finds entries in the bucket that were never in its log").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	old := l.disk.Clone()
 	l.overwrites(10)
@@ -178,7 +178,7 @@ func TestShipper_AnOldCopyBeginsANewHistory(t *testing.T) {
 }
 
 func TestShipper_ASlowUploadKeepsNoCompactedVersions(t *testing.T) {
-	mark.Named("an upload is given up, as its state keeps too much from going").Expect(t)
+	mark.Named("a full backup is aborted because its view pins compacted versions").Expect(t)
 	c, l := newShippingCluster(t, 1)
 	c.run(time.Minute)
 	c.bucket.Take(c.world.NewBucket())

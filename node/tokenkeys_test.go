@@ -82,7 +82,7 @@ func TestTokenKeys_AnEntryInTheLogIsNotProposedAgain(t *testing.T) {
 
 // Nobody hears of the refusal, as the proposal was given up before.
 func TestTokenKeys_AnEntryThatIsRefusedLateIsProposedAgain(t *testing.T) {
-	mark.Named("a leader gives up its proposal of a new key for tokens").Expect(t)
+	mark.Named("a leader's proposal of a new token signing key has an unknown outcome").Expect(t)
 	c, l, keys := newRestored(t, 100*time.Millisecond)
 	l.stall(300 * time.Millisecond)
 	l.proposeStaleKey()

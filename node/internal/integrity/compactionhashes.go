@@ -81,7 +81,7 @@ func (c *CompactionHashes) Stop() {
 	c.next = nil
 }
 
-var markHashSkipped = mark.Rare("a compaction is not hashed, as the next one has come")
+var markHashSkipped = mark.Rare("a compaction is not hashed because the next one has arrived")
 
 // maybeHash starts or queues the hash of the compaction that was applied last, if there is one.
 func (c *CompactionHashes) maybeHash() {

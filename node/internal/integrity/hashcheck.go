@@ -254,9 +254,8 @@ func (c *HashCheck) handleResponse(from uint64, m hashMessage) {
 }
 
 var (
-	markHashMismatch = mark.Rare("a member's state is found to differ from that of the majority")
-	markNoMajority   = mark.Staged(
-		"the members' states differ, and no majority says which is right")
+	markHashMismatch = mark.Rare("a member's state hash differs from the majority's")
+	markNoMajority   = mark.Staged("the members' state hashes differ, and none has a majority")
 )
 
 // evaluate compares the responses so far. It ends the round once all connected members have
@@ -381,8 +380,7 @@ func (c *HashCheck) raiseAlarm(id uint64, done func()) {
 	c.proposeAlarm(pb.AlarmRequest_ACTIVATE, id, done)
 }
 
-var markAlarmCleared = mark.Staged(
-	"the alarm for corruption ends, as the member that it names was replaced")
+var markAlarmCleared = mark.Staged("the CORRUPT alarm of a removed member is cleared")
 
 // clearStaleAlarms clears the CORRUPT alarms of removed members, one at a time.
 func (c *HashCheck) clearStaleAlarms() {

@@ -48,7 +48,7 @@ func NewPause(
 }
 
 var markPaused = mark.Staged(
-	"a member stands still, as an entry without findings depends on a damaged value")
+	"a member pauses because an entry without a read set depends on a damaged value")
 
 // MustWait reports whether e must wait for damaged values before it is applied. It need not if no
 // peer has the values or the pause has timed out: the branches that e takes may not read them.

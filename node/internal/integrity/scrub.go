@@ -165,18 +165,18 @@ func (s *Scrubber) rewind() {
 }
 
 var (
-	markSnapshotDamaged   = mark.Rare("a running member finds its snapshot damaged")
+	markSnapshotDamaged   = mark.Rare("the scrubber finds the latest snapshot damaged")
 	markOldSegmentDamaged = mark.Rare(
-		"a running member finds a segment of its log damaged that only followers may want")
+		"the scrubber finds damage in a WAL segment that only followers may need")
 	markLiveSegmentDamaged = mark.Rare(
-		"a running member finds a segment of its log damaged that its next start needs")
+		"the scrubber finds damage in a WAL segment that a restart needs")
 )
 
 // handleDamage reports damage and starts its repair. err must wrap a wal.CorruptError.
 func (s *Scrubber) handleDamage(err error) {
 	var damage *wal.CorruptError
 	if !errors.As(err, &damage) {
-		panic("node: a scrub fails without a place: " + err.Error())
+		panic("node: a scrub error names no file and offset: " + err.Error())
 	}
 	if s.inSnapshot(damage) && s.current != s.log.Snapshot() &&
 		!s.storage.RetainsOld(s.current.Index) {

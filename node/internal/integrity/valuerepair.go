@@ -266,7 +266,7 @@ func (r *ValueRepair) drainReports() {
 	}
 }
 
-var markValueDamaged = mark.Rare("a value is damaged on a disk, and others are asked for it")
+var markValueDamaged = mark.Rare("a damaged value is requested from peers")
 
 // track queues a value, unless its repair is in progress or failed less than ticks ago. It returns
 // nil if the value needs no repair any more.
@@ -417,7 +417,7 @@ func (r *ValueRepair) recheck(d *damagedValue) bool {
 }
 
 var markRepairStalled = mark.Rare(
-	"no more damaged values are asked for until those that have come are in a file")
+	"a value repair waits until the fetched values are written to a file")
 
 // advance requests as many queued values as the limits allow, and ends the waits that are over.
 func (r *ValueRepair) advance() {
@@ -507,7 +507,7 @@ func (r *ValueRepair) awaitsBusyPeer(d *damagedValue, peers []port.MemberID) boo
 	return busy
 }
 
-var markValueLost = mark.Rare("a value is damaged on a disk, and no other member has it")
+var markValueLost = mark.Rare("no peer supplies a damaged value")
 
 // failAttempt ends an attempt in which the silent peers timed out, and the rest lack the value.
 func (r *ValueRepair) failAttempt(d *damagedValue, silent []port.MemberID) {

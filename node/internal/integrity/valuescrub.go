@@ -36,7 +36,7 @@ type valueScrubber struct {
 	reading bool // a read is on the lane
 }
 
-var markFastScrub = mark.Rare("all values are read at once, as one is damaged")
+var markFastScrub = mark.Rare("a damaged value starts a fast scrub of all values")
 
 // Tick starts the next read if it is due.
 func (s *valueScrubber) Tick(now port.Instant) {
@@ -61,7 +61,7 @@ func (s *valueScrubber) Tick(now port.Instant) {
 	}
 }
 
-var markFileIncomplete = mark.Rare("a member starts with a file of values that is cut or missing")
+var markFileIncomplete = mark.Rare("a member starts with a truncated or missing value file")
 
 // hasIncompleteFile reports whether a value file is missing, or ends before a live value.
 func (s *valueScrubber) hasIncompleteFile() bool {

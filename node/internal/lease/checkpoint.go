@@ -10,10 +10,10 @@ import (
 )
 
 var (
-	markCheckpointTrimmed = mark.Rare("a lease ends while its checkpoint is about to be proposed")
+	markCheckpointTrimmed = mark.Rare("a lease is revoked while its checkpoint is queued")
 	markResetAfterTerm    = mark.Rare(
-		"a checkpoint is taken back, and its leader has been deposed meanwhile")
-	markResetFailed = mark.Rare("raft does not take the request that takes a checkpoint back")
+		"a checkpoint reset completes after its leader's term has ended")
+	markResetFailed = mark.Rare("the proposal of a checkpoint reset fails")
 )
 
 // TrimCheckpoints removes checkpoints from requests that this leader is about to append, if their

@@ -14,7 +14,7 @@ import (
 
 var (
 	markRequestsPaced = mark.Rare("a follower paces its lease requests, as many are unanswered")
-	markResponseLate  = mark.New("an answer about leases comes late or twice")
+	markResponseLate  = mark.New("a lease response arrives late or twice")
 )
 
 // TTL is the leader's view of a lease's time to live.

@@ -11,15 +11,14 @@ import (
 )
 
 var (
-	markDuplicateRequest = mark.New(
-		"a question about leases comes again after it was answered: the answer was lost")
-	markObsoleteRequest = mark.Rare(
-		"a question about leases comes of a member's former life, or of one that it has given up")
+	markDuplicateRequest = mark.New("a lease request is retransmitted after its response was lost")
+	markObsoleteRequest  = mark.Rare(
+		"a lease request is from an earlier incarnation, or outside its sender's window")
 	markWrongLeader = mark.New(
-		"a question about leases comes to a member that leads no more, or not in that term")
+		"a lease request reaches a member that does not lead in the request's term")
 	markDeposed = mark.New(
-		"a leader is deposed while it proves that it leads, to renew leases")
-	markConfirmFailed = mark.Rare("a leader can't prove in time that it leads, to renew leases")
+		"a leader is deposed while it confirms its leadership for lease requests")
+	markConfirmFailed = mark.Rare("a leader fails to confirm its leadership for lease requests")
 )
 
 // Leader is the leader's side of the lease protocol. It keeps the leases' deadlines by its own

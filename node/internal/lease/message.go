@@ -92,7 +92,7 @@ func (r *request) text() string {
 	for i, op := range r.ops {
 		texts[i] = fmt.Sprintf("renew lease %x", op.id)
 		if op.typ == opTimeToLive {
-			texts[i] = fmt.Sprintf("how much is left of lease %x?", op.id)
+			texts[i] = fmt.Sprintf("get the TTL of lease %x", op.id)
 		}
 	}
 	return fmt.Sprintf("question %d.%d: %s", r.incarnation, r.Sequence, strings.Join(texts, "; "))
@@ -150,9 +150,9 @@ func (r *response) encode() []byte {
 func (r *response) text() string {
 	texts := make([]string, len(r.results))
 	for i, t := range r.results {
-		texts[i] = "there is none"
+		texts[i] = "lease not found"
 		if t.Found {
-			texts[i] = fmt.Sprintf("granted for %d s, %d s left (0 where it is renewed)",
+			texts[i] = fmt.Sprintf("granted for %d s, %d s left (0 for a renewal)",
 				t.Granted, t.Remaining)
 		}
 	}

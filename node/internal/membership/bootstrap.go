@@ -182,8 +182,10 @@ func (b *Bootstrap) advance() {
 func NewDiskID(c *core.Config) identity.DiskID { return identity.DiskID(max(1, c.Life)) }
 
 var (
-	markPledgeReplaced   = mark.Rare("a candidate gives up its pledge for a higher one")
-	markPartialBootstrap = mark.Rare("a newborn founds the cluster though not all have answered")
+	markPledgeReplaced = mark.Rare(
+		"an uninitialized member votes for a higher bootstrap proposal")
+	markPartialBootstrap = mark.Rare(
+		"a cluster is bootstrapped without some of its initial members")
 )
 
 func (b *Bootstrap) candidate() identity.Candidate {
@@ -443,7 +445,7 @@ func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
 }
 
 var markStaleProbeResp = mark.New(
-	"an answer comes to a newborn that has decided, or to a question of its former run")
+	"a probe response is ignored because it is late, or meant for an earlier process")
 
 // ReceiveProbeResp handles a peer's response to a probe.
 func (b *Bootstrap) ReceiveProbeResp(from port.MemberID, payload []byte) error {

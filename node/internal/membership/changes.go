@@ -137,7 +137,7 @@ func (ch *Changes) CanJoin(*changeBatch, *window.Request[pendingChange, core.App
 	return false
 }
 
-var markChangeEarly = mark.New("a change of the members waits for the cluster's format version")
+var markChangeEarly = mark.New("a membership change waits for the cluster's format version")
 
 // Send implements window.Sender. It proposes a change that is ready, or sends a learner check.
 func (ch *Changes) Send(b *changeBatch) bool {
@@ -194,7 +194,7 @@ func (ch *Changes) ReceiveLearnerCheck(from port.MemberID, payload []byte) error
 	return nil
 }
 
-var markStaleLearnerCheck = mark.Rare("a leader's word about a learner comes late or twice")
+var markStaleLearnerCheck = mark.Rare("the response to a learner check arrives late or twice")
 
 // ReceiveLearnerCheckResp handles the leader's response to a learner check.
 func (ch *Changes) ReceiveLearnerCheckResp(payload []byte) error {

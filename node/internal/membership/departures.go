@@ -203,7 +203,7 @@ func (d *Departures) farewellPending(dep *departure) bool {
 }
 
 var markFarewellFailed = mark.Rare(
-	"a leader's farewell to a removed member does not come into the log, or nobody knows")
+	"a leader's farewell entry for a removed member fails, or its outcome is unknown")
 
 // maybeProposeFarewell makes the leader propose a pending farewell, once per term unless it fails.
 func (d *Departures) maybeProposeFarewell(dep *departure) {

@@ -56,7 +56,7 @@ func (b *Bootstrap) receiveLegacy(from port.MemberID, resp ProbeResp) {
 }
 
 var markPossibleLeader = mark.Rare(
-	"a newborn does not found the cluster, since a leader may have been elected")
+	"an uninitialized member does not bootstrap, as a leader may have been elected")
 
 // advanceLegacy bootstraps the cluster if the responses show that it cannot have had a leader.
 func (b *Bootstrap) advanceLegacy() {
@@ -98,7 +98,7 @@ func (b *Bootstrap) advanceLegacy() {
 }
 
 var markVoteForgotten = mark.Rare(
-	"a newborn begins in a term in which its former life may have voted")
+	"a member starts its log in a term in which it may have voted on a lost disk")
 
 // initLegacyLog initializes a log without a history id, in a term in which this member cannot vote.
 // admittedAt is the index of the admission entry, or 0 if this member bootstraps the cluster.
@@ -133,7 +133,8 @@ func (a *Admission) admitUnrecorded(from port.MemberID, resp *ProbeResp) {
 	}
 }
 
-var markAdmittedByPair = mark.Rare("the one other voter of a cluster of two lets a newborn in")
+var markAdmittedByPair = mark.Rare(
+	"the only other voter of a cluster of two admits an uninitialized member")
 
 // isOnlyOtherVoter reports whether this member and the uninitialized one are the only voters. No
 // admission entry can be committed then, but none is needed: every quorum included this member, so
@@ -165,10 +166,9 @@ type admissionEntry struct {
 }
 
 var (
-	markAdmissionFailed = mark.Rare(
-		"a leader can't vouch for a newborn, since its term ends meanwhile")
+	markAdmissionFailed   = mark.Rare("a leader's admission entry fails, or its term ends first")
 	markAdmissionRepeated = mark.Rare(
-		"a newborn asks again that was started anew, or of a new term's leader")
+		"an admission entry is proposed again for a new process or in a new term")
 )
 
 // admitByEntry returns the index of a member's admission entry, and proposes it if necessary. It
@@ -210,7 +210,7 @@ func (a *Admission) admitByEntry(id port.MemberID, life uint64) uint64 {
 }
 
 var markNoInitializedQuorum = mark.Rare(
-	"a removal is refused, as those who have begun would be no majority")
+	"a removal is rejected because the initialized voters would not form a quorum")
 
 // checkInitializedQuorum rejects the removal of a voter if the initialized voters would not form a
 // quorum after it, even without Change.Strict. In etcd it suffices to start the other voters. Here
@@ -242,7 +242,7 @@ func (ch *Changes) checkInitializedQuorum(c *statemachine.MemberChange) error {
 // leader rejects them while the learner lags.
 const promotionRetryTicks = 5
 
-var markPromotionFailed = mark.Rare("a repaired member asks for its vote, and does not get it yet")
+var markPromotionFailed = mark.Rare("a repaired member's request for its own promotion fails")
 
 // maybeRequestPromotion requests the promotion of a learner that has replaced a voter, once it
 // serves clients.

@@ -178,10 +178,10 @@ func (r *ProbeResp) text() string {
 		return fmt.Sprintf("I have pledged history %x, with %d founders",
 			uint64(l.Genesis.History()), len(l.Genesis.Founders))
 	}
-	text := fmt.Sprintf("I know you: %v; the cluster lives: %v; the newest term is %d",
+	text := fmt.Sprintf("you have participated: %v; bootstrapped: %v; the newest term is %d",
 		r.Known, r.Bootstrapped, r.Term)
 	if r.AdmittedAt != 0 {
-		text += fmt.Sprintf("; I lead, and vouch for you in entry %d", r.AdmittedAt)
+		text += fmt.Sprintf("; I lead, and admit you in entry %d", r.AdmittedAt)
 	}
 	return text
 }

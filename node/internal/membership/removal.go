@@ -69,7 +69,7 @@ func (r *Removal) AfterApply(index uint64) {
 func (r *Removal) OnExit(respond func()) { r.deferred = append(r.deferred, respond) }
 
 var markExitDelayed = mark.Rare(
-	"a removed member stays for longer, as those who are left may need its vote")
+	"a removed member delays its exit because the remaining voters may need its vote")
 
 // Tick makes a retired member exit after an election timeout, unless its vote may be needed.
 func (r *Removal) Tick(port.Instant) {

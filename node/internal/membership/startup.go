@@ -71,7 +71,8 @@ func (s *Startup) AfterApply(uint64) {
 	}
 }
 
-var markPublishFailed = mark.Rare("a member's name and URLs are not published, or nobody knows")
+var markPublishFailed = mark.Rare(
+	"publishing a member's name and URLs fails, or its outcome is unknown")
 
 // maybePublish proposes the member's name and client URLs, unless that is done or in flight.
 func (s *Startup) maybePublish() {

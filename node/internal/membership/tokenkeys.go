@@ -67,8 +67,10 @@ func (k *TokenKeys) AfterApply(uint64) {
 }
 
 var (
-	markKeyReplaced       = mark.Rare("a leader replaces the key for tokens of a restored cluster")
-	markKeyOutcomeUnknown = mark.Staged("a leader gives up its proposal of a new key for tokens")
+	markKeyReplaced = mark.Rare(
+		"a leader replaces the token signing key of a restored cluster")
+	markKeyOutcomeUnknown = mark.Staged(
+		"a leader's proposal of a new token signing key has an unknown outcome")
 )
 
 // replace replaces the key that was current at an auth revision. It disables authentication as

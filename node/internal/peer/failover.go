@@ -13,13 +13,13 @@ import (
 
 var (
 	markFastCampaign = mark.New(
-		"a follower stands for election soon after its leader's process has ended")
+		"a follower campaigns early because its leader has exited or is silent")
 	markLeaderReturned = mark.Rare(
-		"a leader that was taken for dead is heard again before anybody stands for election")
+		"a leader that was presumed dead is heard from before the follower campaigns")
 	markCampaignPostponed = mark.Rare(
-		"a member does not stand for election yet, as it has said whom it would vote for")
+		"a member postpones its campaign because it has granted a pre-vote")
 	markLeaderSilent = mark.New("a follower has not heard from its leader for an election timeout")
-	markExitIgnored  = mark.Rare("a leader's process ends soon after another one's")
+	markExitIgnored  = mark.Rare("a leader's exit is ignored because another one was just reported")
 )
 
 // Failover elects a new leader soon after the leader's process exits, instead of an election

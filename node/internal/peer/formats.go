@@ -17,15 +17,14 @@ import (
 )
 
 var (
-	markUpgradeFailed = mark.Rare(
-		"a leader's raise of the format version comes to nothing, or nobody knows")
+	markUpgradeFailed    = mark.Rare("a leader's format upgrade fails, or its outcome is unknown")
 	markDowngradeEnabled = mark.Rare(
-		"the format version is not looked at, since a downgrade is enabled")
+		"no format upgrade is considered because a downgrade is enabled")
 	markUpgradeOverwritten = mark.Staged(
-		"a raise of the format version is written over by another leader's entries")
+		"a format upgrade is overwritten by another leader's entries")
 	markUpgradeInSnapshot = mark.Rare("a member learns of a newer format version from a snapshot")
 	markLeavingIgnored    = mark.Staged(
-		"a member that is away does not hold the format version up, as it is to be removed")
+		"an inactive member whose removal is pending does not block the format upgrade")
 )
 
 // Formats is the task that upgrades the cluster's format version (see package format). It also

@@ -16,7 +16,7 @@ import (
 
 var (
 	markHintAccepted = mark.Rare(
-		"a member learns from one that does not lead that a change of the members is committed")
+		"a member learns from a commit hint that a membership change is committed")
 	markHopelessCandidate = mark.Rare("a candidate steps down, as it lacks a committed entry")
 )
 

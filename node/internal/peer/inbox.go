@@ -19,12 +19,10 @@ const dataLostAdvice = "Some member runs on an old copy of its data, or has lost
 
 var (
 	markReadIndexTooEarly = mark.Staged(
-		"a sole voter is asked to confirm a read before an entry of its term is applied")
-	markBackpressure = mark.Rare(
-		"a follower takes no entries, as their values come faster than they leave its memory")
-	markRaftPanic   = mark.Staged("raft panics on a message, since data was lost")
-	markLogTooShort = mark.Staged(
-		"a leader knows that a member has acknowledged more than it has")
+		"a sole voter receives a MsgReadIndex before an entry of its term is applied")
+	markBackpressure   = mark.Rare("a follower drops entries to apply backpressure")
+	markRaftPanic      = mark.Staged("Raft panics on a message because data was lost")
+	markLogTooShort    = mark.Staged("a heartbeat shows that a member has lost acknowledged entries")
 	markLeaderTooShort = mark.Staged("a member acknowledges entries beyond the leader's log")
 )
 

@@ -10,8 +10,7 @@ import (
 
 var (
 	markLeaderFound   = mark.New("a call that requires a leader waits until there is one")
-	markLeaderTimeout = mark.New(
-		"a call that requires a leader is refused after it has waited for one")
+	markLeaderTimeout = mark.New("a call that requires a leader is rejected after waiting for one")
 )
 
 // LeaderWait holds the calls that require a leader while there is none.

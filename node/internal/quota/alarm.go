@@ -65,10 +65,9 @@ func NewAlarmClearer(
 const clearAfterTimeouts = 3
 
 var (
-	markAlarmCleared     = mark.New("the alarm for space ends by itself, as there is room again")
-	markPeerAlarmCleared = mark.Rare("a leader ends the alarm for space of a member that is not " +
-		"there")
-	markClearFails = mark.Rare("the end of an alarm comes to nothing, or nobody knows")
+	markAlarmCleared     = mark.New("the NOSPACE alarm is cleared automatically")
+	markPeerAlarmCleared = mark.Rare("a leader finds the NOSPACE alarm of an absent member")
+	markClearFails       = mark.Rare("clearing the NOSPACE alarm fails, or its outcome is unknown")
 )
 
 // Tick clears at most one alarm.

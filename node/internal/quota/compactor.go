@@ -81,9 +81,8 @@ func (c *AutoCompactor) compactByTime(now port.Instant, keep time.Duration) {
 }
 
 var (
-	markAutoCompacted   = mark.New("a leader compacts by itself")
-	markCompactionFails = mark.Rare("a compaction that a leader makes by itself comes to " +
-		"nothing, or nobody knows")
+	markAutoCompacted   = mark.New("a leader completes an auto-compaction")
+	markCompactionFails = mark.Rare("an auto-compaction fails, or its outcome is unknown")
 )
 
 // compact proposes a compaction to a revision, if this member leads and the history is not yet

@@ -247,8 +247,8 @@ func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string)
 	}
 }
 
-var markAlarmRaised = mark.Rare("a member that is short of memory or disk raises the alarm for " +
-	"space")
+var markAlarmRaised = mark.Rare(
+	"a member that is low on memory or disk space raises the NOSPACE alarm")
 
 // raiseAlarm proposes the NOSPACE alarm. Under it the cluster stores no new keys, and at most
 // reserve bytes of updates.

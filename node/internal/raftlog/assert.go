@@ -22,9 +22,9 @@ func (l *Log) AssertDurable(msg *raftpb.Message) {
 		return
 	}
 	if durable.GetTerm() < msg.GetTerm() || durable.GetTerm() == msg.GetTerm() && !backed {
-		l.env.Panicf("%v of term %d for entry %d leaves for %x; durable are %v and the "+
-			"entries up to %d", msg.GetType(), msg.GetTerm(), msg.GetIndex(), msg.GetTo(), durable,
-			l.durableLast)
+		l.env.Panicf("%v of term %d for entry %d is sent to %x, but only %v and the "+
+			"entries up to %d are durable",
+			msg.GetType(), msg.GetTerm(), msg.GetIndex(), msg.GetTo(), durable, l.durableLast)
 	}
 }
 
@@ -43,7 +43,7 @@ func (l *Log) assertLastEntry(msg *raftpb.Message) {
 	for _, r := range msg.GetResponses() {
 		hasIndex := r.GetType() == raftpb.MsgStorageAppendResp && r.GetIndex() != 0
 		if hasIndex && (r.GetIndex() != l.lastIndex || r.GetLogTerm() != l.lastTerm) {
-			l.env.Panicf("the writer's log ends with entry %d of term %d, and raft's with %d "+
+			l.env.Panicf("the log ends with entry %d of term %d, and raft's with %d "+
 				"of term %d", l.lastIndex, l.lastTerm, r.GetIndex(), r.GetLogTerm())
 		}
 	}

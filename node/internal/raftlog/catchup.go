@@ -40,7 +40,7 @@ func (l *Log) CatchUps() (active int, total uint64) {
 	return len(l.catchUps.readers), l.catchUps.started
 }
 
-var markSeveralCatchUps = mark.Rare("two followers are sent old entries of the log at a time")
+var markSeveralCatchUps = mark.Rare("several followers are caught up from the WAL at once")
 
 // AfterApply implements core.Applier. It keeps a reader for each lagging follower, and starts their
 // reads.
@@ -110,8 +110,7 @@ func (c *catchUpTask) reader(to port.MemberID) *followerReader {
 	return nil
 }
 
-var markReadDiscarded = mark.New("old entries are read back for a follower that does not " +
-	"want them any more")
+var markReadDiscarded = mark.New("entries read from the WAL are no longer needed by their follower")
 
 // maybeRead starts the next read on a worker, if the buffer is at most half full.
 func (c *catchUpTask) maybeRead(r *followerReader) {
@@ -148,7 +147,7 @@ func (c *catchUpTask) maybeRead(r *followerReader) {
 	})
 }
 
-var markReadFailed = mark.Rare("old entries can't be read back: the follower gets a snapshot")
+var markReadFailed = mark.Rare("a WAL read for a follower fails, so the follower gets a snapshot")
 
 // handleReadError raises the floor past an unreadable entry. A follower that needs this entry or an
 // earlier one gets a snapshot. Later entries stay available to followers that are further ahead, or
@@ -207,8 +206,7 @@ type followerReader struct {
 	reading bool
 }
 
-var markReaderMoved = mark.New("raft goes elsewhere in the log while old entries are read back " +
-	"for a follower")
+var markReaderMoved = mark.New("a follower's WAL reader restarts at another index")
 
 // seek drops the entries that the follower has acknowledged. If Raft now needs entries outside the
 // buffer, the reader restarts there.

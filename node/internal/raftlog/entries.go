@@ -106,8 +106,7 @@ func (s *entryStore) Snapshot() (*raftpb.Snapshot, error) { return s.snapshot() 
 
 func (s *entryStore) last() uint64 { return s.base.index + uint64(len(s.cache)) }
 
-var markOverwritten = mark.New("entries that were not committed are written over by " +
-	"another leader's")
+var markOverwritten = mark.New("uncommitted entries are overwritten by another leader's")
 
 // append adds entries, and replaces any existing ones from their first index on. That index
 // is always above base, since only applied entries are trimmed, and Raft never replaces those.
@@ -167,8 +166,8 @@ func (s *entryStore) raiseFloor(index uint64) {
 	}
 }
 
-var markTrimmedByBytes = mark.New("entries leave the memory for their size, though fewer are " +
-	"kept than followers may want")
+var markTrimmedByBytes = mark.New(
+	"entries are evicted from memory by the byte limit before the count limit")
 
 // trim evicts applied entries from memory. It keeps the newest maxEntries of them, or fewer if the
 // entries in memory would exceed maxBytes.

@@ -22,8 +22,9 @@ type releasedRequests struct {
 }
 
 var (
-	markRunAheadFull = mark.New("a member has run as far ahead of its disk as it may")
-	markBarrier      = mark.New("entries wait for the fsync of a membership change, a format " +
+	markRunAheadFull = mark.New(
+		"a member reaches the limit of entries that it may apply before their fsync")
+	markBarrier = mark.New("entries wait for the fsync of a membership change, a format " +
 		"upgrade or a snapshot")
 )
 

@@ -66,8 +66,8 @@ func (l *Log) advanceWatermark(reach wal.Reach, hasSnapshot, settled bool) {
 	l.maybeSyncWatermark()
 }
 
-var markWatermarkSyncWaits = mark.New("the note of how far the log reaches is to be synced while " +
-	"the log is being written, or while a sync is under way")
+var markWatermarkSyncWaits = mark.New(
+	"a sync of the watermark waits for a WAL write or for another sync")
 
 // maybeSyncWatermark starts the requested sync, unless a sync or a WAL write is in flight. Later
 // writes use other slots.

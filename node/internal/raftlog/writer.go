@@ -205,7 +205,7 @@ func (l *Log) write(settle bool) {
 	})
 }
 
-var markWriteShared = mark.New("entries and a snapshot's mark share a write of the log")
+var markWriteShared = mark.New("a snapshot record shares a WAL write with other requests")
 
 // complete responds to durable requests in order. It first installs a request's snapshot, and adds
 // its entries to Storage unless releaseBeforeSync already has.

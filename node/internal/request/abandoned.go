@@ -21,11 +21,10 @@ import (
 // copy can be applied any more, and the remaining requests move to a new batch.
 
 var (
-	markAbandoned = mark.New(
-		"a request is dropped, as its caller has gone and no copy of it can be applied")
-	markParked      = mark.New("a batch is not sent again, as one of its callers has gone")
+	markAbandoned   = mark.New("an abandoned request is dropped, as no copy of it can be applied")
+	markParked      = mark.New("a batch is not resent because one of its requests is abandoned")
 	markResubmitted = mark.Rare(
-		"the requests of a held batch that are still wanted go on in a new one")
+		"the requests of a parked batch that are not abandoned move to a new batch")
 )
 
 // abandoned reports whether the caller has stopped waiting.

@@ -13,9 +13,9 @@ import (
 )
 
 var (
-	markForwardedLate   = mark.New("a batch is sent to a member that leads no more")
-	markForwardedTwice  = mark.New("a batch comes to the leader again, and is in its log already")
-	markProposalDropped = mark.Rare("raft drops a proposal, mostly as it hands leadership over")
+	markForwardedLate   = mark.New("a batch is forwarded to a member that no longer leads")
+	markForwardedTwice  = mark.New("a leader receives a batch that it already has")
+	markProposalDropped = mark.Rare("Raft drops a proposal, as during a leadership transfer")
 )
 
 // Appender appends the batches of all members to the leader's Raft log. It tracks each batch until

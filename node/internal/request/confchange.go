@@ -28,12 +28,11 @@ import (
 
 var (
 	markConfChangeBlocked = mark.New(
-		"a change of the members waits for the one before it, or for an entry of the leader's term")
+		"a membership change waits for the previous one, or for an entry of the leader's term")
 	markConfChangeAwaitsVoter = mark.Rare(
-		"a change of the members waits for the second of two voters, which has not started yet")
-	markTransferBeforeRemoval = mark.Rare(
-		"a leader that is to be removed hands leadership over first")
-	markConfChangeRefused = mark.Rare("raft does not take a change of the members")
+		"a membership change waits for the second of two voters to start")
+	markTransferBeforeRemoval = mark.Rare("a leader transfers leadership before its own removal")
+	markConfChangeRefused     = mark.Rare("Raft rejects a membership change")
 )
 
 // confChangeQueue holds a leader's unapplied membership changes.

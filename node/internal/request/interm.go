@@ -20,10 +20,9 @@ var ErrTermChanged = errors.New("node: the term changed while the proposal was p
 var errAlreadyRevoked = errors.New("node: an earlier Raft log entry already revokes this lease")
 
 var (
-	markInTermDropped = mark.Rare("a proposal that only this term's leader may make finds the " +
-		"term over, or raft does not take it")
-	markAlreadyRevoked = mark.Staged("a leader finds a lease's time over, and somebody else ends " +
-		"the lease while that waits to be proposed")
+	markInTermDropped = mark.Rare(
+		"a term-scoped proposal fails because the term has ended or Raft drops it")
+	markAlreadyRevoked = mark.Staged("another request revokes a lease while its expiry is queued")
 )
 
 // ProposeInTerm proposes a term-scoped request: one that is valid only while this member leads, for

@@ -24,13 +24,13 @@ import (
 const maxUrgentBytes = 64 << 10
 
 var (
-	markProposalsFull = mark.Rare("a request is refused, as too many wait")
-	markNeverSent     = mark.New("a request is given up that has never left its member")
-	markAppliedLate   = mark.New("a batch is applied whose requests were given up before")
+	markProposalsFull = mark.Rare("a proposal is rejected because too many are pending")
+	markNeverSent     = mark.New("a proposal times out without having been sent")
+	markAppliedLate   = mark.New("a batch is applied after its requests have failed")
 	markRetired       = mark.Rare(
-		"requests wait in a member as it applies its own removal: they never have an effect")
+		"requests are pending when their member applies its own removal")
 	markAppliedInSnapshot = mark.Rare(
-		"a received snapshot holds a batch whose answer is waited for")
+		"a received snapshot contains a batch that awaits its response")
 )
 
 // Proposals takes this member's own requests to the Raft log. The requests of one turn form one

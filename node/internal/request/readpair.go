@@ -17,7 +17,7 @@ import (
 // cluster of three. The read then takes one round trip and two messages, instead of two and six.
 
 var markReadWithoutHeartbeats = mark.New(
-	"a leader answers a follower's read at once, as both are a majority")
+	"a leader confirms a follower's read without heartbeats, as the two form a quorum")
 
 // AnswerReadIndex responds to a follower's MsgReadIndex if no third member is needed to confirm the
 // read. It reports whether it did.

@@ -20,10 +20,12 @@ const contextBytes = 3 * 8
 
 var (
 	markReadTooEarly = mark.New(
-		"a new leader is asked to read before an entry of its term is applied")
-	markReadIndexLate      = mark.New("a read round is confirmed that was given up, or asked anew")
-	markReadIndexUnapplied = mark.New("a read round is confirmed, and its index is not applied yet")
-	markReadStalled        = mark.Rare("a read is given up at once, as the disk of the log stalls")
+		"a new leader receives a read before an entry of its term is applied")
+	markReadIndexLate = mark.New(
+		"a ReadIndex response arrives after its request has failed or was retried")
+	markReadIndexUnapplied = mark.New("a read index is confirmed but not applied yet")
+	markReadStalled        = mark.Rare(
+		"a read fails at once because the member cannot apply entries")
 )
 
 // Reads serves linearizable reads with Raft's ReadIndex (Raft thesis, section 6.4). The read index

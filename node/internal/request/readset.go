@@ -14,7 +14,7 @@ import (
 )
 
 var markReadSetMissing = mark.Staged(
-	"the format version was raised while a request without findings waited")
+	"the format version is upgraded while a request without a read set is queued")
 
 // optimisticRequest is a request whose effect depends on large values. This member reads the
 // values, and proposes the request together with its read set (see statemachine.Finder). If a value

@@ -18,7 +18,7 @@ import (
 // members have restarted, the member must detect the old copy itself.
 
 var markOldCopy = mark.Rare(
-	"a member finds out that its data is an old copy, by a request that it has not made")
+	"a request that a member has not made shows that its data is an old copy")
 
 // FromOtherRun reports whether an envelope, from an entry of the given term, names this or a later
 // incarnation of this member although this run has not proposed it. Two runs may propose the same

@@ -22,7 +22,7 @@ var (
 	markValueDamaged = mark.Rare(
 		"a write waits for a value that is damaged on this member's disk")
 	markResponseReadSlow = mark.Staged(
-		"the answer of a write takes longer to read than a request may wait")
+		"reading the values of a write's response outlasts the request timeout")
 )
 
 // valueReads reads values from value files for this member's own writes. A write may need them for

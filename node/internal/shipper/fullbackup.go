@@ -70,7 +70,8 @@ func (u *baseUploader) release() {
 // pinned, or the lane is reading it at this moment.
 func (u *baseUploader) abort() bool { return u.pinned != nil && u.pinned.revoke() }
 
-var markBaseAborted = mark.Staged("an upload is given up, as its state keeps too much from going")
+var markBaseAborted = mark.Staged(
+	"a full backup is aborted because its view pins compacted versions")
 
 // maybeAbort aborts an upload whose view pins compacted versions, before they exhaust the memory or
 // the quota. Otherwise a slow bucket would stop writes.
@@ -190,7 +191,7 @@ func (u *baseUploader) probe(r *run) {
 	})
 }
 
-var markPruned = mark.Rare("old backups are removed")
+var markPruned = mark.Rare("old backups are pruned")
 
 // prune deletes the backups that are older than Config.BackupKeep.
 func (u *baseUploader) prune(r *run) {

@@ -274,9 +274,10 @@ func (s *Shipper) proposeNote(n statemachine.ShipNote, unixMs int64) {
 }
 
 var (
-	markForked      = mark.Staged("a leader finds entries in the bucket that its log has not had")
-	markGap         = mark.Rare("entries leave the log before they are shipped: a new base follows")
-	markReplayedWAL = mark.Rare("entries are shipped from before what raft knows of the log")
+	markForked = mark.Staged("a leader finds entries in the bucket that were never in its log")
+	markGap    = mark.Rare(
+		"entries leave the WAL before they are uploaded, so a full backup follows")
+	markReplayedWAL = mark.Rare("entries that Raft no longer has are uploaded by a WAL replay")
 )
 
 // survey lists the bucket to find where the backups end. It runs at the start of a term, and then

@@ -37,9 +37,8 @@ func (b *backoff) active(now port.Instant, stored func() int64) bool {
 }
 
 var (
-	markSnapshotNoSpace = mark.New("there is no room for a snapshot: the member goes on, and " +
-		"tries again")
-	markSnapshotFails = mark.Rare("a snapshot can't be written: the member goes on, and tries again")
+	markSnapshotNoSpace = mark.New("a snapshot fails for lack of disk space, and will be retried")
+	markSnapshotFails   = mark.Rare("a snapshot fails, not for lack of space, and is retried")
 )
 
 // backOff handles a snapshot that could not be written: it restores the counters from before, a

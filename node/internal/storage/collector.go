@@ -140,8 +140,7 @@ func (c *collector) usedByOldState(number uint32) bool {
 	})
 }
 
-var markSnapshotFreesFiles = mark.New("a snapshot is due, as the last one keeps files of " +
-	"values from going")
+var markSnapshotFreesFiles = mark.New("a snapshot is due because the latest one pins value files")
 
 // snapshotThreshold returns how many bytes of value files a snapshot must free to be worth its
 // cost: at least its own size, and at least one full file. Less is enough for an idle member,
@@ -179,7 +178,7 @@ func (c *collector) run(work, done func()) {
 // lane.
 func (c *collector) runAgainSoon() { c.ticksLeft = min(c.ticksLeft, 1) }
 
-var markValuesRemoved = mark.New("a file of values is removed, as nothing in it is needed")
+var markValuesRemoved = mark.New("an unreferenced value file is deleted")
 
 // remove deletes the snapshots that are not retained, and then the given value files. In this
 // order no snapshot on disk ever references a deleted file, not even one that the WAL never
@@ -228,11 +227,11 @@ func (c *collector) cleanable(sparse []values.File) (from []diskspace.Candidate)
 }
 
 var (
-	markValuesCleaned = mark.Rare("what is needed of a file of values moves to another one")
-	markValuesStuck   = mark.Rare("what is needed of a file of values can't move to another " +
-		"one, as it is damaged")
-	markCleaningNoSpace = mark.Rare("what is needed of a file of values can't move to another " +
-		"one, for want of room")
+	markValuesCleaned = mark.Rare(
+		"the live values of a sparse value file are copied to another file")
+	markValuesStuck = mark.Rare(
+		"a sparse value file cannot be cleaned because a live value is damaged")
+	markCleaningNoSpace = mark.Rare("a sparse value file cannot be cleaned for lack of disk space")
 )
 
 // clean copies the live values out of as many candidates as the free space allows. If it allows
@@ -319,7 +318,8 @@ func copyValues(files *values.Files, found []statemachine.Moving) (m copyResult,
 	return m, nil
 }
 
-var markOldSnapshotRead = mark.Rare("a snapshot of the past is read for the files that it names")
+var markOldSnapshotRead = mark.Rare(
+	"an old snapshot is read to find the value files that it references")
 
 // readFileList determines which value files a snapshot of an earlier run references. This is done
 // here so that startup does not wait for it.

@@ -53,8 +53,8 @@ func (c *compactionSweep) AfterApply(uint64) {
 	c.respond(func(w *compactionWaiter) bool { return c.machine.CompactedTo() >= w.revision })
 }
 
-var markCompactionWaitTimedOut = mark.Rare("a client that waits for a physical compaction is " +
-	"answered though views in use hold it up")
+var markCompactionWaitTimedOut = mark.Rare(
+	"a physical compaction gets its response although pinned views block it")
 
 // Tick responds to the clients whose compaction has been blocked by views in use for longer than
 // Limits.RemovalTicks.

@@ -275,10 +275,10 @@ func (h *history) startAtWAL() {
 }
 
 var (
-	markHistoryTooOld   = mark.Rare("a snapshot of the past goes for its age")
-	markHistoryTooLarge = mark.Rare("a snapshot of the past goes for its size")
-	markHistoryBroken   = mark.Rare("a snapshot of the past goes, as it is damaged, or the log " +
-		"after it is gone")
+	markHistoryTooOld   = mark.Rare("a retained snapshot is dropped by the age limit")
+	markHistoryTooLarge = mark.Rare("a retained snapshot is dropped by the size limit")
+	markHistoryBroken   = mark.Rare(
+		"a retained snapshot is dropped because it is damaged, or the WAL after it is gone")
 )
 
 // oldest returns the position of the oldest snapshot that should still be retained.
@@ -357,8 +357,7 @@ func (h *history) removeJob(others ...snapshot.Info) func() error {
 	}
 }
 
-var markHistoryReclaimed = mark.Rare("a snapshot of the past gives way to a new one, for want of " +
-	"room on the disk")
+var markHistoryReclaimed = mark.Rare("a retained snapshot is deleted to free disk space")
 
 // reclaimJob returns a blocking function that deletes old snapshots, oldest first, until need bytes
 // are free, and a function to call in the event loop afterwards. The latest snapshot stays. Value

@@ -43,7 +43,7 @@ func (o *offers) viewAt(index uint64) *statemachine.View {
 	return o.view
 }
 
-var markTwoOffers = mark.Rare("two followers are to be sent a snapshot in one turn")
+var markTwoOffers = mark.Rare("Raft requests two snapshots in one turn")
 
 // offer describes the current state to Raft, and holds its view for the rest of the turn.
 func (o *offers) offer() (*raftpb.Snapshot, error) {

@@ -74,7 +74,7 @@ func (r *retention) retainBytes() int64 {
 	return max(r.env.Config().RetainBytes, stateBytes)
 }
 
-var markReleaseWaits = mark.New("more of the log can go while segments are being removed")
+var markReleaseWaits = mark.New("more WAL segments can be deleted while a deletion is in progress")
 
 // release deletes the oldest segments, if they are no longer needed. It is called at each tick,
 // and after each new snapshot.
@@ -128,7 +128,7 @@ func segmentsBefore(segments []wal.Span, index uint64) (n int) {
 	return n
 }
 
-var markKeptForFollower = mark.New("the log is kept for a follower that is being brought level")
+var markKeptForFollower = mark.New("the WAL is retained for a follower that is catching up")
 
 // keepAfter returns the index after which restarts, followers or backups need the WAL.
 func (r *retention) keepAfter() uint64 {

@@ -95,10 +95,10 @@ func (s *snapshotter) Tick(port.Instant) {
 }
 
 var (
-	markSnapshotWaits = mark.Rare("a snapshot is due while another member's is on its way here")
+	markSnapshotWaits = mark.Rare("a local snapshot is due while the leader's is being received")
 
-	markSnapshotInlineValues = mark.New("a snapshot is due, as the last one has values whole " +
-		"that lie in files by now")
+	markSnapshotInlineValues = mark.New(
+		"a snapshot is due because the latest one has inline values that are now in files")
 )
 
 // AfterApply takes a snapshot if one is due.
@@ -215,9 +215,8 @@ func (s *snapshotter) sizes() diskspace.Sizes {
 func (s *snapshotter) disks() disks { return disks{data: s.ports.SnapshotDisk, wal: s.log} }
 
 var (
-	markSnapshotShrunk = mark.Rare("a snapshot is taken, as a compaction has removed much of " +
-		"what the last one has")
-	markSnapshotIdle = mark.Rare("a snapshot is taken early, as the member is at rest")
+	markSnapshotShrunk = mark.Rare("a snapshot is taken because a compaction has shrunk the state")
+	markSnapshotIdle   = mark.Rare("a snapshot is taken early because the member is idle")
 )
 
 // due reports whether a new snapshot is worth its cost.
@@ -264,8 +263,8 @@ func (s *snapshotter) shrunk() bool {
 	return s.storedBytes() <= previousBytes*shrunkPercent/100
 }
 
-var markSnapshotLowMemory = mark.Rare("a snapshot is taken early, as a start may not have enough " +
-	"memory for the log after the last one")
+var markSnapshotLowMemory = mark.Rare(
+	"a snapshot is taken early because a restart may lack the memory to replay the WAL")
 
 // dueForMemory reports whether a snapshot is due early, because a restart may lack the memory to
 // replay the WAL. threshold is the WAL growth that triggers a snapshot otherwise.
@@ -430,7 +429,7 @@ func (s *snapshotter) record(mark wal.SnapshotMark, size int64, files []uint32) 
 	}
 	if mark.Index <= latest.Index {
 		// No local snapshot begins while one is received, and both are written on the same lane.
-		s.env.Panicf("an own snapshot of entry %d comes after one of entry %d",
+		s.env.Panicf("a local snapshot at index %d follows one at index %d",
 			mark.Index, latest.Index)
 	}
 	s.log.RecordSnapshot(mark, size, func() {

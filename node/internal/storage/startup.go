@@ -67,7 +67,8 @@ func forStartup(o statemachine.Outside) statemachine.Outside {
 	return o
 }
 
-var markStartupNoSpace = mark.Staged("a start finds no room for values, and keeps them in memory")
+var markStartupNoSpace = mark.Staged(
+	"startup finds no disk space for values, and keeps them in memory")
 
 // ignoreNoSpace wraps write so that it writes nothing, and succeeds, if the disk is full.
 func ignoreNoSpace[T any](

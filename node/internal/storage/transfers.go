@@ -101,10 +101,10 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 }
 
 var (
-	markRejectObsolete = mark.Rare("a follower's refusal of entries comes after it got the " +
-		"snapshot that holds them")
-	markAckObsolete = mark.Staged("a follower's acknowledgement of entries comes after it got " +
-		"the snapshot that holds them")
+	markRejectObsolete = mark.Rare(
+		"a follower's rejection of entries arrives after it has confirmed a later snapshot")
+	markAckObsolete = mark.Staged(
+		"a follower's acknowledgement of entries arrives after it has confirmed a later snapshot")
 )
 
 // Obsolete reports whether a follower's MsgAppResp is older than a snapshot that the follower has
@@ -155,9 +155,9 @@ func (t *Transfers) Sent(to port.MemberID, ok bool) {
 }
 
 var (
-	markOfferStale    = mark.Rare("a snapshot is offered by a leader of the past")
-	markOfferNeedless = mark.Rare("a snapshot is offered to a follower that has come so far " +
-		"meanwhile")
+	markOfferStale    = mark.Rare("a snapshot is offered by the leader of an earlier term")
+	markOfferNeedless = mark.Rare(
+		"a snapshot is offered to a follower that has already applied its index")
 )
 
 // Judge implements transfer.Follower.
@@ -201,8 +201,7 @@ func (t *Transfers) NoRoom(failed transfer.Intake) {
 	t.wantedFree = diskspace.IngestRetry(failed.(*ingest).freeAtStart)
 }
 
-var markArrivedUnused = mark.Rare("a snapshot is received whole, and raft has no use for " +
-	"it any more")
+var markArrivedUnused = mark.Rare("a snapshot is fully received, and Raft no longer needs it")
 
 // Arrived implements transfer.Follower. It lets Raft decide whether to install the snapshot.
 func (t *Transfers) Arrived(o *transfer.Offer, a *transfer.Arrived, done func(installed bool)) {

@@ -150,7 +150,7 @@ func (v *valueFiles) moveOld(now port.Instant) (started bool) {
 	return len(found) > 0
 }
 
-var markValuesUncompressed = mark.Rare("values come faster than they can be compressed")
+var markValuesUncompressed = mark.Rare("values arrive faster than they can be compressed")
 
 // moveToFile writes values to a file, and then drops them from memory.
 func (v *valueFiles) moveToFile(found []statemachine.Unwritten) {

@@ -9,7 +9,7 @@ import (
 // batch is not resent, and no longer counts as in flight. Its requests still time out.
 func (w *Window[Q, A, S]) Park(b *Batch[Q, A, S]) {
 	if b.parked || b.finished {
-		panic(fmt.Sprintf("node: flight %d lands, but landed: %v, over: %v",
+		panic(fmt.Sprintf("node: cannot park batch %d: parked: %v, finished: %v",
 			b.number, b.parked, b.finished))
 	}
 	b.parked = true
@@ -123,7 +123,7 @@ func (w *Window[Q, A, S]) uncount(requests []Request[Q, A]) {
 // end marks a batch as finished. It stays in the list until the next sweep.
 func (w *Window[Q, A, S]) end(b *Batch[Q, A, S]) {
 	if b.finished {
-		panic(fmt.Sprintf("node: flight %d ends twice", b.number))
+		panic(fmt.Sprintf("node: batch %d is finished twice", b.number))
 	}
 	if !b.parked {
 		w.releaseCapacity(b)

@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	markWindowFull      = mark.Rare("requests wait, since as many flights are under way as may be")
-	markUrgentOvertakes = mark.Rare("an urgent request goes before others that wait for room")
+	markWindowFull      = mark.Rare("requests wait because the window of batches in flight is full")
+	markUrgentOvertakes = mark.Rare("an urgent request overtakes others that wait for capacity")
 )
 
 // Flush packs queued requests into batches and sends them, as far as the limits allow. One call

@@ -56,10 +56,8 @@ func (w *Window[Q, A, S]) nextRetryAfter(b *Batch[Q, A, S]) time.Duration {
 }
 
 var (
-	markPartlyExpired = mark.Rare("of the requests that travel together only some have " +
-		"waited too long")
-	markParkedExpired = mark.Rare("a request times out whose answer is there, and waits for the " +
-		"state to reach it")
+	markPartlyExpired = mark.Rare("only some requests of a batch time out")
+	markParkedExpired = mark.Rare("a request times out in a parked batch")
 )
 
 // expire fails the requests of a batch that have timed out. A batch is not in the order of arrival,

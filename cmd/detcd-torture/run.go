@@ -35,7 +35,7 @@ type run struct {
 	testbeds atomic.Pointer[[]*testbed]
 	rand     *rand.Rand
 	setup    setup
-	// bucketRand is a separate stream, so that bucket faults shift no other draw.
+	// bucketRand is a separate random stream, so that bucket faults shift no other draw.
 	bucketRand *rand.Rand
 	bucket     *bucket // nil without continuous backup
 	// dir is this run's subdirectory of options.dir.
@@ -100,8 +100,8 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 func (r *run) fail(err error) {
 	r.failOnce.Do(func() {
 		var wg sync.WaitGroup
-		for _, s := range *r.testbeds.Load() {
-			for _, m := range s.cluster.Members {
+		for _, tb := range *r.testbeds.Load() {
+			for _, m := range tb.cluster.Members {
 				if m.Runs() && r.ctx.Err() == nil {
 					wg.Go(m.SaveProfiles)
 				}
@@ -112,7 +112,8 @@ func (r *run) fail(err error) {
 	})
 }
 
-// check fails the run if err is not nil. It reports whether the run continues.
+// check fails the run if err is not nil, unless it has failed already. It reports whether the run
+// continues.
 func (r *run) check(err error) bool {
 	if err != nil {
 		r.fail(err)
@@ -167,12 +168,12 @@ func (r *run) execute() {
 		if !r.check(r.storm()) || !r.check(r.calm(round)) {
 			return
 		}
-		last := time.Until(deadline) < time.Since(start)/2
-		if (last || round%restoreEveryRounds == 0) && !r.check(r.checkBucket()) {
+		isLastRound := time.Until(deadline) < time.Since(start)/2
+		if (isLastRound || round%restoreEveryRounds == 0) && !r.check(r.checkBucket()) {
 			return
 		}
 		r.logf("round %d finished: %s", round, r.summary())
-		if last {
+		if isLastRound {
 			return
 		}
 	}
@@ -187,15 +188,15 @@ func (r *run) sleep(d time.Duration) {
 }
 
 // runPhase runs clients against a testbed while body runs, and then checks their operation history.
-func (r *run) runPhase(s *testbed, plan load.Plan, seed uint64,
+func (r *run) runPhase(tb *testbed, plan load.Plan, seed uint64,
 	body func(*load.Phase) error) *load.Phase {
-	p := s.world.Begin(r.ctx, plan, seed)
+	p := tb.world.Begin(r.ctx, plan, seed)
 	r.check(body(p))
 	p.Stop()
-	r.check(s.clearAlarms())
+	r.check(tb.clearAlarms())
 	checked, err := p.Judge()
 	r.check(err)
-	if s == r.testbed {
+	if tb == r.testbed {
 		r.recordPhase(checked, plan.Calm, p.Errors.Kinds())
 	}
 	return p
@@ -203,7 +204,7 @@ func (r *run) runPhase(s *testbed, plan load.Plan, seed uint64,
 
 // storm runs misbehaving clients and a sequence of faults.
 func (r *run) storm() error {
-	// A separate stream keeps later storms independent of how many faults fit into this one.
+	// A separate random stream keeps later storms independent of how many faults fit into this one.
 	rng := rand.New(rand.NewPCG(r.rand.Uint64(), 0))
 	r.runPhase(r.testbed, r.setup.stormPlan(rng), rng.Uint64(), func(*load.Phase) error {
 		defer r.beginSpan("storm")()

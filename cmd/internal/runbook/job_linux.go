@@ -21,8 +21,8 @@ type Job struct {
 	input       io.Writer
 }
 
-// session wraps a script so that its variables and functions reach the machine's next script.
-// The default of ETCDCTL_ENDPOINTS is not saved, as it follows Site.Use.
+// session wraps a script so that its variables and functions carry over to the machine's next
+// script. The default of ETCDCTL_ENDPOINTS is not saved, as it follows Site.Use.
 const session = `set -ae -o pipefail
 . "$RUNBOOK_ROOT/session"
 %s
@@ -96,8 +96,8 @@ func (j *Job) Wait() string {
 
 func (j *Job) awaitExit() {
 	j.machine.site.T.Helper()
-	if !j.process.EndsWithin(patience) {
-		j.machine.site.T.Fatalf("%s still runs after %v:\n%s", j.script, patience, j.Output())
+	if !j.process.EndsWithin(waitTimeout) {
+		j.machine.site.T.Fatalf("%s still runs after %v:\n%s", j.script, waitTimeout, j.Output())
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	patience     = 2 * time.Minute // for any one step or condition
+	waitTimeout  = 2 * time.Minute // for any one step or condition
 	pollInterval = 100 * time.Millisecond
 )
 
@@ -35,7 +35,7 @@ type Site struct {
 	installed   []string
 	machines    map[int]*Machine
 	cluster     atomic.Value
-	books       []*Runbook
+	runbooks    []*Runbook
 	interrupted bool
 	jobs        []*Job
 	closers     []io.Closer
@@ -81,7 +81,7 @@ func (s *Site) Detcd() string {
 // All reports whether `make runbooks` runs the tests.
 func All() bool { return os.Getenv("DETCD_RUNBOOKS") == "all" }
 
-// Long leaves a test to `make runbooks`.
+// Long skips a test outside `make runbooks`.
 func Long(t *testing.T) {
 	t.Helper()
 	if !All() {
@@ -124,7 +124,7 @@ func newSite(t *testing.T) *Site {
 		ca: tlstest.NewAuthority(t, "ca"), machines: map[int]*Machine{}}
 	s.Writer = &Writer{site: s}
 	var err error
-	s.dir, err = os.MkdirTemp("", "runbook") // t.TempDir may have characters that a shell reads
+	s.dir, err = os.MkdirTemp("", "runbook") // t.TempDir may contain shell metacharacters
 	s.must(err)
 	t.Cleanup(s.close)
 	s.Use(nil)
@@ -141,11 +141,11 @@ func (s *Site) close() {
 	}
 	s.background.Wait()
 	for _, m := range s.machines {
-		for _, v := range m.services {
+		for _, svc := range m.services {
 			if s.T.Failed() {
-				s.T.Logf("the log of %v ends:\n%s", v, v.logTail())
+				s.T.Logf("the log of %v ends:\n%s", svc, svc.logTail())
 			}
-			v.Kill()
+			svc.Kill()
 		}
 	}
 	s.must(os.RemoveAll(s.dir))
@@ -164,17 +164,17 @@ func (s *Site) Use(c Cluster) { s.cluster.Store(c) }
 
 func (s *Site) inUse() Cluster { return s.cluster.Load().(Cluster) }
 
-// Eventually retries until try succeeds, and fails the test if that takes too long.
-func (s *Site) Eventually(what string, try func() error) {
+// Eventually retries until attempt succeeds, and fails the test if that takes too long.
+func (s *Site) Eventually(desc string, attempt func() error) {
 	s.T.Helper()
-	if err := retry(try); err != nil {
-		s.T.Fatalf("%s: %v", what, err)
+	if err := retry(attempt); err != nil {
+		s.T.Fatalf("%s: %v", desc, err)
 	}
 }
 
-func retry(try func() error) error {
-	for deadline := time.Now().Add(patience); ; time.Sleep(pollInterval) {
-		err := try()
+func retry(attempt func() error) error {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(pollInterval) {
+		err := attempt()
 		if err == nil || isViolation(err) || time.Now().After(deadline) {
 			return err
 		}

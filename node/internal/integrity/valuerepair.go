@@ -30,8 +30,8 @@ const (
 	maxRetryTicks = 600
 	// requestsPerPeer is the number of requests that a silent peer gets in one attempt.
 	requestsPerPeer = 3
-	// maxAttemptTicks bounds an attempt that waits for a busy peer. Such a peer may also be lagging:
-	// it then responds about older values only.
+	// maxAttemptTicks bounds an attempt that waits for a busy peer. Such a peer may also lag: it
+	// then responds about older values only.
 	maxAttemptTicks = 600
 	// MaxLoggedValues bounds the values that the server log names in one incident. It applies to
 	// damaged, repaired and lost values separately.
@@ -83,7 +83,7 @@ type ValueRepair struct {
 	repairedAt port.Instant
 
 	// counts covers the current incident.
-	counts struct{ damaged, repaired, lost int }
+	counts struct{ damaged, repaired, isLost int }
 	// needSnapshot is set if the latest snapshot refers to damaged addresses. A new snapshot is
 	// then due at the end of the incident.
 	needSnapshot bool
@@ -150,7 +150,7 @@ func NewValueRepair(
 // ScrubTask returns the task that reads all values to find damage.
 func (r *ValueRepair) ScrubTask() core.Task { return r.scrubber }
 
-// Outstanding counts the damaged values, and those of them that no peer has supplied when asked.
+// Outstanding counts the damaged values, and those that were requested from the peers in vain.
 func (r *ValueRepair) Outstanding() (damaged, lost int) {
 	for _, d := range r.tracked {
 		if d.state != stateResolved && d.failures > 0 {
@@ -257,16 +257,16 @@ func (r *ValueRepair) Stop() {
 
 // drainReports queues the values from ReportDamage, in the order of the reports.
 func (r *ValueRepair) drainReports() {
-	var found []*statemachine.ValueError
+	var reported []*statemachine.ValueError
 	for v := r.reports.Swap(nil); v != nil; v = v.next {
-		found = append(found, v.ValueError)
+		reported = append(reported, v.ValueError)
 	}
-	for _, v := range slices.Backward(found) {
+	for _, v := range slices.Backward(reported) {
 		r.track(v, RetryTicks)
 	}
 }
 
-var markValueDamaged = mark.Rare("a value is damaged on a disk, and others are asked for it")
+var markValueDamaged = mark.Rare("a damaged value is requested from peers")
 
 // track queues a value, unless its repair is in progress or failed less than ticks ago. It returns
 // nil if the value needs no repair any more.
@@ -350,9 +350,9 @@ func (r *ValueRepair) observe(d *damagedValue, repaired bool) {
 	}
 }
 
-// lost reports whether every peer has responded that it lacks the value. It also queues the value,
-// so a caller that polls it at each tick keeps the requests going.
-func (r *ValueRepair) lost(v *statemachine.ValueError) bool {
+// isLost reports whether every peer has responded that it lacks the value. It also queues the
+// value, so a caller that polls it at each tick keeps the requests going.
+func (r *ValueRepair) isLost(v *statemachine.ValueError) bool {
 	return r.track(v, requestTimeoutTicks) != nil && len(r.silentPeers(v)) == 0
 }
 
@@ -417,12 +417,12 @@ func (r *ValueRepair) recheck(d *damagedValue) bool {
 }
 
 var markRepairStalled = mark.Rare(
-	"no more damaged values are asked for until those that have come are in a file")
+	"a value repair waits until the fetched values are written to a file")
 
 // advance requests as many queued values as the limits allow, and ends the waits that are over.
 func (r *ValueRepair) advance() {
-	fit := r.machine.ValuesInMemory() <= int64(r.env.Config().Limits.ValueMemory)
-	if r.unwrittenBytes > 0 && (fit || len(r.machine.UnwrittenUpTo(r.lastValue, 1)) == 0) {
+	withinLimit := r.machine.ValuesInMemory() <= int64(r.env.Config().Limits.ValueMemory)
+	if r.unwrittenBytes > 0 && (withinLimit || len(r.machine.UnwrittenUpTo(r.lastValue, 1)) == 0) {
 		r.unwrittenBytes = 0
 	}
 	for len(r.queue) > 0 && (r.queue[0].state != stateQueued || r.fitsInMemory(r.queue[0])) {
@@ -469,7 +469,8 @@ func (r *ValueRepair) firstPendingTicket() uint64 {
 	return first
 }
 
-// sendRequest asks the next peer that may have a value. The attempt fails if none is left.
+// sendRequest requests a value from the next peer that may have it. The attempt fails if none is
+// left.
 func (r *ValueRepair) sendRequest(d *damagedValue) {
 	if !r.recheck(d) {
 		return
@@ -506,7 +507,7 @@ func (r *ValueRepair) awaitsBusyPeer(d *damagedValue, peers []port.MemberID) boo
 	return busy
 }
 
-var markValueLost = mark.Rare("a value is damaged on a disk, and no other member has it")
+var markValueLost = mark.Rare("no peer supplies a damaged value")
 
 // failAttempt ends an attempt in which the silent peers timed out, and the rest lack the value.
 func (r *ValueRepair) failAttempt(d *damagedValue, silent []port.MemberID) {
@@ -519,7 +520,7 @@ func (r *ValueRepair) failAttempt(d *damagedValue, silent []port.MemberID) {
 	d.failures++
 	if d.failures == 1 {
 		markValueLost.Hit()
-		r.countAndLog(&r.counts.lost, port.Error, "no peer has an intact copy of a value that is "+
+		r.countAndLog(&r.counts.isLost, port.Error, "no peer has an intact copy of a value that is "+
 			"damaged on this member's disk; put the key again", d)
 	}
 }
@@ -567,17 +568,17 @@ func (r *ValueRepair) handleRefusal(d *damagedValue, from port.MemberID, gone bo
 
 // endIncident ends an incident: all damage is found, and each value is resolved or has failed.
 func (r *ValueRepair) endIncident() {
-	if c := r.counts; max(c.damaged, c.repaired, c.lost) > MaxLoggedValues {
+	if c := r.counts; max(c.damaged, c.repaired, c.isLost) > MaxLoggedValues {
 		r.env.Log(port.Error, "more values are damaged on this member's disk than were logged; "+
 			"detcdutl verify lists the lost ones",
-			"damaged", c.damaged, "mended", c.repaired, "lost", c.lost)
+			"damaged", c.damaged, "mended", c.repaired, "lost", c.isLost)
 	}
 	if r.counts.repaired > 0 {
 		r.storage.Transfers().Sender().Mended()
 	}
 	r.counts.damaged = 0
 	r.counts.repaired = 0
-	r.counts.lost = 0
+	r.counts.isLost = 0
 	if len(r.damaged) == 0 {
 		// Free both, as they may have grown large.
 		r.damaged = nil

@@ -10,10 +10,10 @@ import (
 )
 
 var (
-	markCheckpointTrimmed = mark.Rare("a lease ends while its checkpoint is about to be proposed")
+	markCheckpointTrimmed = mark.Rare("a lease is revoked while its checkpoint is queued")
 	markResetAfterTerm    = mark.Rare(
-		"a checkpoint is taken back, and its leader has been deposed meanwhile")
-	markResetFailed = mark.Rare("raft does not take the request that takes a checkpoint back")
+		"a checkpoint reset completes after its leader's term has ended")
+	markResetFailed = mark.Rare("the proposal of a checkpoint reset fails")
 )
 
 // TrimCheckpoints removes checkpoints from requests that this leader is about to append, if their
@@ -29,9 +29,9 @@ func (l *Leader) TrimCheckpoints(requests []*pb.InternalRaftRequest) (trimmed bo
 		return c.GetRemaining_TTL() > 0 && (revoked || l.hooks.Revoking(c.GetID()))
 	}
 	for _, r := range requests {
-		if all := r.GetLeaseCheckpoint(); slices.ContainsFunc(all.GetCheckpoints(), obsolete) {
+		if req := r.GetLeaseCheckpoint(); slices.ContainsFunc(req.GetCheckpoints(), obsolete) {
 			markCheckpointTrimmed.Hit()
-			all.Checkpoints = slices.DeleteFunc(all.Checkpoints, obsolete)
+			req.Checkpoints = slices.DeleteFunc(req.Checkpoints, obsolete)
 			trimmed = true
 		}
 	}

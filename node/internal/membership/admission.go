@@ -23,8 +23,8 @@ type Admission struct {
 	// changing holds the members for which a change is in flight. It is never iterated.
 	changing map[port.MemberID]bool
 
-	// seen and entries serve the rules before format 13, and are never iterated. seen holds the
-	// members that have sent a message in this run, other than a probe or its response.
+	// seen and entries serve the rules before data format 13, and are never iterated. seen holds
+	// the members that have sent a message in this run, other than a probe or its response.
 	seen    map[port.MemberID]bool
 	entries map[port.MemberID]*admissionEntry
 }
@@ -65,8 +65,8 @@ func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
 		return err
 	}
 	verdict := a.respond(from, probe)
-	fits := probe.Disk != 0 && (probe.Base == 0 || probe.Base == a.base())
-	if verdict == identity.Vacant && fits {
+	compatible := probe.Disk != 0 && (probe.Base == 0 || probe.Base == a.base())
+	if verdict == identity.Vacant && compatible {
 		admit := statemachine.MemberInfo{ID: uint64(from), Disk: uint64(probe.Disk)}
 		respond := func() { a.respond(from, probe) }
 		a.change(statemachine.Admit, admit, "admitted a new member", respond)

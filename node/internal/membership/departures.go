@@ -127,11 +127,11 @@ func (d *Departures) Tick(port.Instant) {
 	}
 	d.list = slices.DeleteFunc(d.list, func(dep *departure) bool {
 		dep.ticks++
-		over := dep.ticks > departureTicks && !d.farewellPending(dep)
-		if over {
+		expired := dep.ticks > departureTicks && !d.farewellPending(dep)
+		if expired {
 			d.dismiss(dep.peer.ID)
 		}
-		return over
+		return expired
 	})
 	for _, dep := range d.list {
 		d.replicate(dep)
@@ -203,7 +203,7 @@ func (d *Departures) farewellPending(dep *departure) bool {
 }
 
 var markFarewellFailed = mark.Rare(
-	"a leader's farewell to a removed member does not come into the log, or nobody knows")
+	"a leader's farewell entry for a removed member fails, or its outcome is unknown")
 
 // maybeProposeFarewell makes the leader propose a pending farewell, once per term unless it fails.
 func (d *Departures) maybeProposeFarewell(dep *departure) {

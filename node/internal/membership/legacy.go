@@ -17,9 +17,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// This file has the rules before format 13. They apply while a cluster's format is older, and when
-// an initial member runs an older build. They know no disk ids, so they rely on the peers' records
-// and on timeouts:
+// This file has the rules before data format 13. They apply while a cluster's format is older, and
+// when an initial member runs an older build. They know no disk ids, so they rely on the peers'
+// records and on timeouts:
 //
 //   - An empty member exits if a peer knows that it has participated.
 //   - It bootstraps if so many peers have seen no election that there cannot have been a leader.
@@ -31,9 +31,9 @@ import (
 
 func isLegacyBuild(env *core.Env) bool { return env.Config().KnownFormat < format.Admission }
 
-// noteLegacyProbe keeps this member from pledging after it has responded to an older build, which
+// recordLegacyProbe keeps this member from pledging after it has responded to an older build, which
 // may bootstrap on that response. The placeholder counts for no quorum, and a response replaces it.
-func (b *Bootstrap) noteLegacyProbe(from port.MemberID, probe Probe) {
+func (b *Bootstrap) recordLegacyProbe(from port.MemberID, probe Probe) {
 	resp, responded := b.responses[from]
 	if probe.Disk == 0 && !isLegacyBuild(b.env) && (!responded || resp.Lineage != nil) {
 		b.responses[from] = timedProbeResp{ProbeResp: ProbeResp{Bootstrapped: true}}
@@ -51,12 +51,12 @@ func (b *Bootstrap) receiveLegacy(from port.MemberID, resp ProbeResp) {
 			"before: joining it", "leader", from, "term", resp.Term, "entry", resp.AdmittedAt)
 		b.initLegacyLog(resp.Term, resp.AdmittedAt)
 	case resp.Bootstrapped:
-		b.noteCluster(from)
+		b.recordExistingCluster(from)
 	}
 }
 
 var markPossibleLeader = mark.Rare(
-	"a newborn does not found the cluster, since a leader may have been elected")
+	"an uninitialized member does not bootstrap, as a leader may have been elected")
 
 // advanceLegacy bootstraps the cluster if the responses show that it cannot have had a leader.
 func (b *Bootstrap) advanceLegacy() {
@@ -77,7 +77,7 @@ func (b *Bootstrap) advanceLegacy() {
 		resp, ok := b.responses[id]
 		term = max(term, resp.Term)
 		// A peer that has gone silent may have regained its data since it responded.
-		if !ok || resp.Bootstrapped || b.env.Now().Sub(resp.at) >= b.env.ElectionTimeout() {
+		if !ok || resp.Bootstrapped || b.env.Now().Sub(resp.receivedAt) >= b.env.ElectionTimeout() {
 			continue
 		}
 		responded++
@@ -98,13 +98,13 @@ func (b *Bootstrap) advanceLegacy() {
 }
 
 var markVoteForgotten = mark.Rare(
-	"a newborn begins in a term in which its former life may have voted")
+	"a member starts its log in a term in which it may have voted on a lost disk")
 
 // initLegacyLog initializes a log without a history id, in a term in which this member cannot vote.
 // admittedAt is the index of the admission entry, or 0 if this member bootstraps the cluster.
 func (b *Bootstrap) initLegacyLog(term, admittedAt uint64) {
 	entries := initialEntries(b.env.Config().Bootstrap)
-	number(entries, 1, core.FirstTerm)
+	setPositions(entries, 1, core.FirstTerm)
 	hs := b.hardState(len(entries))
 	hs.Term = &term
 	if term > core.FirstTerm {
@@ -120,7 +120,7 @@ func (b *Bootstrap) initLegacyLog(term, admittedAt uint64) {
 	b.initLog(identity.Genesis{}, hs, entries, incarnation)
 }
 
-// admitUnrecorded completes the response to a member that was added before format 13.
+// admitUnrecorded completes the response to a member that was added before data format 13.
 func (a *Admission) admitUnrecorded(from port.MemberID, resp *ProbeResp) {
 	resp.Known = a.HasStarted(from)
 	switch {
@@ -133,7 +133,8 @@ func (a *Admission) admitUnrecorded(from port.MemberID, resp *ProbeResp) {
 	}
 }
 
-var markAdmittedByPair = mark.Rare("the one other voter of a cluster of two lets a newborn in")
+var markAdmittedByPair = mark.Rare(
+	"the only other voter of a cluster of two admits an uninitialized member")
 
 // isOnlyOtherVoter reports whether this member and the uninitialized one are the only voters. No
 // admission entry can be committed then, but none is needed: every quorum included this member, so
@@ -165,10 +166,9 @@ type admissionEntry struct {
 }
 
 var (
-	markAdmissionFailed = mark.Rare(
-		"a leader can't vouch for a newborn, since its term ends meanwhile")
+	markAdmissionFailed   = mark.Rare("a leader's admission entry fails, or its term ends first")
 	markAdmissionRepeated = mark.Rare(
-		"a newborn asks again that was started anew, or of a new term's leader")
+		"an admission entry is proposed again for a new process or in a new term")
 )
 
 // admitByEntry returns the index of a member's admission entry, and proposes it if necessary. It
@@ -210,7 +210,7 @@ func (a *Admission) admitByEntry(id port.MemberID, life uint64) uint64 {
 }
 
 var markNoInitializedQuorum = mark.Rare(
-	"a removal is refused, as those who have begun would be no majority")
+	"a removal is rejected because the initialized voters would not form a quorum")
 
 // checkInitializedQuorum rejects the removal of a voter if the initialized voters would not form a
 // quorum after it, even without Change.Strict. In etcd it suffices to start the other voters. Here
@@ -224,14 +224,14 @@ func (ch *Changes) checkInitializedQuorum(c *statemachine.MemberChange) error {
 		!initialized(c.Member.ID) {
 		return nil
 	}
-	left := len(voters) - 1
+	remaining := len(voters) - 1
 	uninitialized := 0
 	for _, id := range voters {
 		if !initialized(id) {
 			uninitialized++
 		}
 	}
-	if uninitialized < 2 || left-uninitialized > left/2 {
+	if uninitialized < 2 || remaining-uninitialized > remaining/2 {
 		return nil
 	}
 	markNoInitializedQuorum.Hit()
@@ -242,7 +242,7 @@ func (ch *Changes) checkInitializedQuorum(c *statemachine.MemberChange) error {
 // leader rejects them while the learner lags.
 const promotionRetryTicks = 5
 
-var markPromotionFailed = mark.Rare("a repaired member asks for its vote, and does not get it yet")
+var markPromotionFailed = mark.Rare("a repaired member's request for its own promotion fails")
 
 // maybeRequestPromotion requests the promotion of a learner that has replaced a voter, once it
 // serves clients.
@@ -290,6 +290,6 @@ func (h *History) RejectEra(from port.MemberID, msg *raftpb.Message) bool {
 		delete(h.foreign, from)
 		return false
 	}
-	h.noteForeign(from)
+	h.recordForeign(from)
 	return msg.GetTerm() > own
 }

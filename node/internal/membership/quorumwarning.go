@@ -11,15 +11,16 @@ import (
 const (
 	// warnTimeouts is the number of election timeouts after which a waiting member first warns.
 	warnTimeouts = 5
-	// warnBackoffMax bounds the pause between two warnings, in multiples of the first one. The way
-	// out must be near the end of the log whenever an operator looks.
+	// warnBackoffMax bounds the pause between two warnings, in multiples of the first one. The
+	// advice must be near the server log's end whenever an operator looks.
 	warnBackoffMax = 8
 )
 
-// warningDue reports whether a member that has waited for so many ticks logs a warning.
+// warningDue reports whether a member that has waited this many ticks logs a warning.
 func warningDue(env *core.Env, ticks int) bool {
-	every := warnTimeouts * env.Config().ElectionTicks
-	return ticks%every == 0 && (core.IsPowerOfTwo(ticks/every) || ticks/every%warnBackoffMax == 0)
+	intervalTicks := warnTimeouts * env.Config().ElectionTicks
+	return ticks%intervalTicks == 0 &&
+		(core.IsPowerOfTwo(ticks/intervalTicks) || ticks/intervalTicks%warnBackoffMax == 0)
 }
 
 // QuorumWarning is the task that explains a lasting lack of a leader. `member list` does not: it
@@ -61,8 +62,8 @@ func (w *QuorumWarning) Tick(port.Instant) {
 		}
 	}
 	text += quorumAdvice(missing)
-	if more := w.env.Config().QuorumAdvice; more != "" {
-		text += ". " + more
+	if advice := w.env.Config().QuorumAdvice; advice != "" {
+		text += ". " + advice
 	}
 	w.env.Log(port.Warn, text)
 }

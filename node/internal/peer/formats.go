@@ -17,15 +17,14 @@ import (
 )
 
 var (
-	markUpgradeFailed = mark.Rare(
-		"a leader's raise of the format version comes to nothing, or nobody knows")
+	markUpgradeFailed    = mark.Rare("a leader's format upgrade fails, or its outcome is unknown")
 	markDowngradeEnabled = mark.Rare(
-		"the format version is not looked at, since a downgrade is enabled")
+		"no format upgrade is considered because a downgrade is enabled")
 	markUpgradeOverwritten = mark.Staged(
-		"a raise of the format version is written over by another leader's entries")
+		"a format upgrade is overwritten by another leader's entries")
 	markUpgradeInSnapshot = mark.Rare("a member learns of a newer format version from a snapshot")
 	markLeavingIgnored    = mark.Staged(
-		"a member that is away does not hold the format version up, as it is to be removed")
+		"an inactive member whose removal is pending does not block the format upgrade")
 )
 
 // Formats is the task that upgrades the cluster's format version (see package format). It also
@@ -92,7 +91,7 @@ func NewFormats(env *core.Env, ports *Ports, p core.Proposer, origin func() uint
 func (f *Formats) Recover(entries []*raftpb.Entry) {
 	f.Announce()
 	f.NoteEntries(entries)
-	f.replayed = f.logged()
+	f.replayed = f.newestInLog()
 }
 
 // ExpectRemoval keeps a member that is about to be removed from holding up an upgrade.
@@ -161,7 +160,7 @@ func (f *Formats) MaybeUpgrade(now port.Instant) bool {
 }
 
 // PeerSupports reports whether both this build and a peer's read a version, and so understand the
-// messages that came with it. A peer counts as current until its handshake says otherwise.
+// messages that came with it. A peer counts as current until its handshake shows otherwise.
 func (f *Formats) PeerSupports(peer port.MemberID, version format.Version) bool {
 	handshake, known := f.handshakes[peer]
 	return f.env.Config().KnownFormat >= version && (!known || handshake.Reads.Reads(version))
@@ -176,13 +175,13 @@ func (f *Formats) NoteEntries(entries []*raftpb.Entry) {
 	if i := slices.IndexFunc(f.upgrades, overwritten); i >= 0 {
 		markUpgradeOverwritten.Hit()
 		f.upgrades = f.upgrades[:i]
-		f.replayed = min(f.replayed, f.logged())
+		f.replayed = min(f.replayed, f.newestInLog())
 	}
 	for _, e := range entries {
 		if e.GetType() != raftpb.EntryNormal {
 			continue // the upgrade is a normal entry, and precedes all others of its version
 		}
-		if n := statemachine.Needs(e.GetData()); n > max(f.env.Machine().Format(), f.logged()) {
+		if n := statemachine.Needs(e.GetData()); n > max(f.env.Machine().Format(), f.newestInLog()) {
 			f.upgrades = append(f.upgrades, upgrade{version: n, index: e.GetIndex()})
 		}
 	}
@@ -199,8 +198,8 @@ func (f *Formats) NoteSnapshot(version format.Version, index uint64) {
 	f.Announce()
 }
 
-// logged returns the newest version in f.upgrades, or 0.
-func (f *Formats) logged() format.Version {
+// newestInLog returns the newest version in f.upgrades, or 0.
+func (f *Formats) newestInLog() format.Version {
 	if len(f.upgrades) == 0 {
 		return 0
 	}
@@ -211,7 +210,7 @@ func (f *Formats) logged() format.Version {
 func (f *Formats) Announce() {
 	formats := port.Formats{
 		Reads:  format.Range{Oldest: format.Oldest, Newest: f.env.Config().KnownFormat},
-		Needs:  max(f.env.Machine().Format(), f.logged(), f.proposed),
+		Needs:  max(f.env.Machine().Format(), f.newestInLog(), f.proposed),
 		Origin: f.origin(),
 	}
 	if formats != f.announced {
@@ -236,8 +235,8 @@ func (f *Formats) Handshake(from port.MemberID, formats port.Formats) {
 	}
 	f.handshakes[from] = formats
 	if formats.Needs > f.env.Config().KnownFormat {
-		what := fmt.Sprintf("the data from member %x", uint64(from))
-		f.env.Halt(core.OutdatedError(f.env.Config(), what, formats.Needs))
+		subject := fmt.Sprintf("the data from member %x", uint64(from))
+		f.env.Halt(core.OutdatedError(f.env.Config(), subject, formats.Needs))
 	}
 }
 
@@ -295,7 +294,7 @@ func (f *Formats) commonVersion() format.Version {
 
 // bootstrapping reports whether a member has never served in this cluster, so that the first
 // upgrade need not wait for it. No member serves before the cluster version is set. Builds before
-// format 13 set it without an upgrade, and stay in the oldest format while a member has never
+// data format 13 set it without an upgrade, and stay in the oldest format while a member has never
 // started.
 func (f *Formats) bootstrapping(member uint64) bool {
 	return f.env.Machine().ClusterVersion() == "" ||

@@ -19,12 +19,10 @@ const dataLostAdvice = "Some member runs on an old copy of its data, or has lost
 
 var (
 	markReadIndexTooEarly = mark.Staged(
-		"a sole voter is asked to confirm a read before an entry of its term is applied")
-	markBackpressure = mark.Rare(
-		"a follower takes no entries, as their values come faster than they leave its memory")
-	markRaftPanic   = mark.Staged("raft panics on a message, since data was lost")
-	markLogTooShort = mark.Staged(
-		"a leader knows that a member has acknowledged more than it has")
+		"a sole voter receives a MsgReadIndex before an entry of its term is applied")
+	markBackpressure   = mark.Rare("a follower drops entries to apply backpressure")
+	markRaftPanic      = mark.Staged("Raft panics on a message because data was lost")
+	markLogTooShort    = mark.Staged("a heartbeat shows that a member has lost acknowledged entries")
 	markLeaderTooShort = mark.Staged("a member acknowledges entries beyond the leader's log")
 )
 
@@ -56,7 +54,7 @@ type Hooks struct {
 	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
 	// AnswerReadIndex answers a follower's MsgReadIndex without Raft, and reports whether it did.
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
-	// RejectEra reports that a message is from another history that began before format 13.
+	// RejectEra reports that a message is from another history that began before data format 13.
 	RejectEra func(from port.MemberID, msg *raftpb.Message) bool
 	// Responded records a follower's response to an append or a heartbeat.
 	Responded func(from port.MemberID)
@@ -237,7 +235,7 @@ func (in *Inbox) rejectIfDataLost(from port.MemberID, msg *raftpb.Message) bool 
 		missing := in.logEndsBefore(msg.GetIndex())
 		if missing {
 			markLeaderTooShort.Hit()
-			in.noteAhead(from, msg.GetIndex())
+			in.recordAhead(from, msg.GetIndex())
 			return true
 		}
 	}

@@ -23,7 +23,7 @@ type Ports struct {
 
 // Hooks are the calls that a Log makes to the layers above it.
 type Hooks struct {
-	// Deliver passes on Raft's responses once what they acknowledge is durable.
+	// Deliver passes on Raft's responses once the acknowledged state is durable.
 	Deliver func([]*raftpb.Message)
 	// Paused reports that the event loop takes no Ready from Raft for now.
 	Paused func() bool
@@ -58,11 +58,11 @@ type Log struct {
 	queue, inFlight []appendRequest
 	// busy is set while a write is in flight.
 	busy bool
-	// ahead counts the pending requests whose entries Raft may apply before they are durable.
-	ahead runAhead
-	// spare and batches are the buffers of the last write, kept for reuse.
-	spare   []appendRequest
-	batches []wal.Batch
+	// released counts the pending requests whose entries Raft may apply before they are durable.
+	released releasedRequests
+	// nextQueue and batches are the buffers of the last write, kept for reuse.
+	nextQueue []appendRequest
+	batches   []wal.Batch
 	// writes counts the writes that have begun.
 	writes uint64
 
@@ -86,9 +86,10 @@ type Log struct {
 	unsettled bool
 	// lastWriteAt is when the last write finished.
 	lastWriteAt port.Instant
-	// writeBeganAt is when the latest write began. lastWriteTook is about the last finished one.
-	writeBeganAt  port.Instant
-	lastWriteTook time.Duration
+	// writeStartedAt is when the latest write began. lastWriteDuration is that of the last finished
+	// one.
+	writeStartedAt    port.Instant
+	lastWriteDuration time.Duration
 	// closing is set by Close. Once the queue is empty, closed is set and the files are closed.
 	closing  bool
 	onClosed func()
@@ -110,7 +111,7 @@ func New(env *core.Env, ports *Ports, raft *core.RawNode, hooks Hooks) *Log {
 		snapshot:  hooks.Snapshot,
 	}
 	l.catchUps = catchUpTask{env: env, raft: raft, entries: l.entries, log: l,
-		full: hooks.FollowerFull}
+		followerFull: hooks.FollowerFull}
 	l.stall = stallTask{env: env, log: l}
 	return l
 }

@@ -14,34 +14,35 @@ import (
 // fsync. So a member with a slow disk serves at the speed of the quorum. All other responses wait
 // for the fsync. node/DESIGN.md has the safety argument.
 
-// runAhead counts the pending requests that are released. They are the oldest ones.
-type runAhead struct {
-	requests int
+// releasedRequests counts the pending requests that are released. They are the oldest.
+type releasedRequests struct {
+	count int
 	// bytes is the total EntryBytes of their entries.
 	bytes int64
 }
 
 var (
-	markRunAheadFull = mark.New("a member has run as far ahead of its disk as it may")
-	markBarrier      = mark.New("entries wait for the fsync of a membership change, a format " +
+	markRunAheadFull = mark.New(
+		"a member reaches the limit of entries that it may apply before their fsync")
+	markBarrier = mark.New("entries wait for the fsync of a membership change, a format " +
 		"upgrade or a snapshot")
 )
 
-// release releases pending requests in order, up to a barrier or Limits.RunAheadBytes. It releases
-// none while the disk is stalled, which bounds the run-ahead in time too.
-func (l *Log) release() {
-	for l.ahead.requests < len(l.inFlight)+len(l.queue) && !l.Stalled() {
-		r := l.pending(l.ahead.requests)
+// releaseBeforeSync releases pending requests in order, up to a barrier or Limits.RunAheadBytes. It
+// releases none while the disk is stalled, which bounds the run-ahead in time too.
+func (l *Log) releaseBeforeSync() {
+	for l.released.count < len(l.inFlight)+len(l.queue) && !l.Stalled() {
+		r := l.pending(l.released.count)
 		if r.barrier {
 			markBarrier.Hit()
 			return
 		}
-		if l.ahead.bytes+r.bytes > int64(l.env.Config().Limits.RunAheadBytes) {
+		if l.released.bytes+r.bytes > int64(l.env.Config().Limits.RunAheadBytes) {
 			markRunAheadFull.Hit()
 			return
 		}
-		l.ahead.requests++
-		l.ahead.bytes += r.bytes
+		l.released.count++
+		l.released.bytes += r.bytes
 		l.entries.append(r.batch.Entries)
 		l.deliver(r.takeStorageResponse())
 	}
@@ -68,8 +69,8 @@ func (r *appendRequest) takeStorageResponse() []*raftpb.Message {
 }
 
 // hasBarrier reports whether one of the entries must be durable here before it is applied. A
-// membership change decides whom a restarted member asks for votes, and a format upgrade changes
-// its other files.
+// membership change determines a restarted member's voters, and a format upgrade changes its other
+// files.
 func (l *Log) hasBarrier(entries []*raftpb.Entry) bool {
 	return slices.ContainsFunc(entries, func(e *raftpb.Entry) bool {
 		return e.GetType() != raftpb.EntryNormal ||

@@ -24,13 +24,13 @@ import (
 const maxUrgentBytes = 64 << 10
 
 var (
-	markProposalsFull = mark.Rare("a request is refused, as too many wait")
-	markNeverSent     = mark.New("a request is given up that has never left its member")
-	markAppliedLate   = mark.New("a batch is applied whose requests were given up before")
+	markProposalsFull = mark.Rare("a proposal is rejected because too many are pending")
+	markNeverSent     = mark.New("a proposal times out without having been sent")
+	markAppliedLate   = mark.New("a batch is applied after its requests have failed")
 	markRetired       = mark.Rare(
-		"requests wait in a member as it applies its own removal: they never have an effect")
+		"requests are pending when their member applies its own removal")
 	markAppliedInSnapshot = mark.Rare(
-		"a received snapshot holds a batch whose answer is waited for")
+		"a received snapshot contains a batch that awaits its response")
 )
 
 // Proposals takes this member's own requests to the Raft log. The requests of one turn form one
@@ -63,7 +63,7 @@ type proposal struct {
 	header  *pb.RequestHeader // the request's original header
 	traceID uint64            // the request's original ID
 	address string            // the client's address, as in core.Rank
-	// patience reports whether the caller still waits. It is nil for the member's own requests.
+	// patience signals the caller's cancellation. It is nil for the member's own requests.
 	patience core.Patience
 	change   *statemachine.MemberChange // a membership change
 	upgrade  format.Version             // an upgrade of the cluster's format version
@@ -126,7 +126,7 @@ func NewProposals(
 func (p *Proposals) Propose(
 	rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error),
 ) {
-	if needs, _ := p.env.Machine().NeedsFindings(request); needs {
+	if needsReadSet, _ := p.env.Machine().NeedsFindings(request); needsReadSet {
 		r := &optimisticRequest{
 			proposals: p,
 			rank:      rank,
@@ -281,7 +281,8 @@ func (p *Proposals) CanJoin(b *proposalBatch, r *pendingProposal) bool {
 	full := len(b.Requests()) >= p.env.Config().MaxBatchRequests ||
 		b.Bytes()+r.Bytes > p.env.Config().MaxBatchBytes
 	return r.Payload.paired ||
-		!full && !first.alone() && !r.Payload.alone() && first.term == r.Payload.term
+		!full && !first.needsOwnEnvelope() && !r.Payload.needsOwnEnvelope() &&
+			first.term == r.Payload.term
 }
 
 // Send implements window.Sender. A leader appends the batch to its log, and a follower forwards it.
@@ -423,9 +424,9 @@ func (p *Proposals) respondAfterRead(
 ) {
 	rank := core.Rank{Client: r.Client(), Patience: r.Payload.patience}
 	p.valueReads.loadResponse(rank, unread, func(err error) {
-		if lost, ok := err.(*statemachine.ValueError); ok {
+		if valueErr, ok := err.(*statemachine.ValueError); ok {
 			header := a.Response.(interface{ GetHeader() *pb.ResponseHeader }).GetHeader()
-			err = &lostResponseError{header.GetRevision(), lost}
+			err = &lostResponseError{header.GetRevision(), valueErr}
 		}
 		if err != nil {
 			a = core.Applied{}
@@ -452,8 +453,8 @@ func (p *proposal) restoredRequest() *pb.InternalRaftRequest {
 	return p.request
 }
 
-// alone reports whether the proposal needs an envelope of its own.
-func (p *proposal) alone() bool { return p.request == nil }
+// needsOwnEnvelope reports whether the proposal needs an envelope of its own.
+func (p *proposal) needsOwnEnvelope() bool { return p.request == nil }
 
 // networkClass returns the network priority with which a batch is forwarded.
 func networkClass(b *proposalBatch) port.Class {

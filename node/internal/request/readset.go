@@ -14,7 +14,7 @@ import (
 )
 
 var markReadSetMissing = mark.Staged(
-	"the format version was raised while a request without findings waited")
+	"the format version is upgraded while a request without a read set is queued")
 
 // optimisticRequest is a request whose effect depends on large values. This member reads the
 // values, and proposes the request together with its read set (see statemachine.Finder). If a value
@@ -69,11 +69,12 @@ func (r *optimisticRequest) handleResult(a core.Applied, err error) {
 // version was upgraded while they were queued. They fail with a conflict, and so are retried with
 // one.
 func (p *Proposals) retryMissingReadSets(b *proposalBatch) {
-	lacks := func(r pendingProposal) bool {
+	lacksReadSet := func(r pendingProposal) bool {
 		return p.env.Machine().LacksFindings(r.Payload.request)
 	}
-	if p.env.Machine().Format() >= format.Findings && slices.ContainsFunc(b.Requests(), lacks) {
+	if p.env.Machine().Format() >= format.Findings &&
+		slices.ContainsFunc(b.Requests(), lacksReadSet) {
 		markReadSetMissing.Hit()
-		p.window.FailSome(b, lacks, statemachine.ErrPutOff)
+		p.window.FailSome(b, lacksReadSet, statemachine.ErrPutOff)
 	}
 }

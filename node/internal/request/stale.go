@@ -18,11 +18,11 @@ import (
 // members have restarted, the member must detect the old copy itself.
 
 var markOldCopy = mark.Rare(
-	"a member finds out that its data is an old copy, by a request that it has not made")
+	"a request that a member has not made shows that its data is an old copy")
 
 // FromOtherRun reports whether an envelope, from an entry of the given term, names this or a later
 // incarnation of this member although this run has not proposed it. Two runs may propose the same
-// bytes with the same sequence number. The term then tells them apart, because all members have
+// bytes with the same sequence number. The term then distinguishes them, because all members have
 // restarted since the earlier run.
 func (p *Proposals) FromOtherRun(e *statemachine.Envelope, term uint64, encoded []byte) bool {
 	if e.Proposer != uint64(p.env.ID()) || e.Incarnation < p.env.Incarnation() {
@@ -47,9 +47,10 @@ func (p *Proposals) StateHasOtherRun() bool {
 
 // HaltAsStale halts the member because its data directory is an old copy. seen describes the
 // request that proves it, and becomes part of the error.
-func (p *Proposals) HaltAsStale(seen string) {
+func (p *Proposals) HaltAsStale(evidence string) {
 	markOldCopy.Hit()
 	p.env.Halt(fmt.Errorf("%w: %s that it has not made in this run (incarnation %d, up to number "+
 		"%d): its data directory is an old copy. %s",
-		core.ErrStaleData, seen, p.env.Incarnation(), p.window.LastNumber(), core.StaleDataAdvice))
+		core.ErrStaleData, evidence, p.env.Incarnation(), p.window.LastNumber(),
+		core.StaleDataAdvice))
 }

@@ -88,8 +88,9 @@ type Shipper struct {
 	busy bool
 	// proposing is set while the proposal of a note is in flight.
 	proposing bool
-	// led has the terms that this process has led, except those that later entries have superseded.
-	led []leadership
+	// leaderships has the terms that this process has led, except those that later entries have
+	// superseded.
+	leaderships []leadership
 	// flush is nil except during the final upload.
 	flush *flush
 
@@ -239,13 +240,13 @@ func (s *Shipper) advance(r *run, now port.Instant) {
 		return
 	}
 	// A note would make the next leader trust entries that still need a full backup after them.
-	owesBase := r.Base.Index > 0 && r.Base.Index <= r.unnotedTip
-	if r.surveyed && !owesBase && r.Tip.Index != s.env.Machine().Shipping().Shipped {
-		at := r.Tip.UnixMs
+	basePending := r.Base.Index > 0 && r.Base.Index <= r.unnotedTip
+	if r.surveyed && !basePending && r.Tip.Index != s.env.Machine().Shipping().Shipped {
+		unixMs := r.Tip.UnixMs
 		if r.Tip.Index == 0 {
-			at = s.ports.unixMs()
+			unixMs = s.ports.unixMs()
 		}
-		s.proposeNote(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, at)
+		s.proposeNote(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, unixMs)
 	}
 	switch {
 	case s.busy:
@@ -273,9 +274,10 @@ func (s *Shipper) proposeNote(n statemachine.ShipNote, unixMs int64) {
 }
 
 var (
-	markForked      = mark.Staged("a leader finds entries in the bucket that its log has not had")
-	markGap         = mark.Rare("entries leave the log before they are shipped: a new base follows")
-	markReplayedWAL = mark.Rare("entries are shipped from before what raft knows of the log")
+	markForked = mark.Staged("a leader finds entries in the bucket that were never in its log")
+	markGap    = mark.Rare(
+		"entries leave the WAL before they are uploaded, so a full backup follows")
+	markReplayedWAL = mark.Rare("entries that Raft no longer has are uploaded by a WAL replay")
 )
 
 // survey lists the bucket to find where the backups end. It runs at the start of a term, and then
@@ -299,7 +301,7 @@ func (s *Shipper) survey(r *run) {
 		}
 		if s.flush != nil && !s.env.IsLeader() &&
 			found.Tip.Index >= s.env.Machine().Shipping().Written {
-			s.endFlush() // a successor may have uploaded more, which is no fork
+			s.endFlush() // a successor may have uploaded more, which is not a fork
 			return
 		}
 		r.forked = found.Highest > r.maxUploaded
@@ -343,26 +345,26 @@ func (s *Shipper) ship(r *run, now port.Instant) {
 	view := s.views.AcquireView()
 	defer view.Release()
 	index, _ := view.Applied()
-	at := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.ports.unixMs()}
-	kind, due := s.bases.due(r, at, view.Shipping().Written)
+	point := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.ports.unixMs()}
+	kind, due := s.bases.due(r, point, view.Shipping().Written)
 	if s.flush != nil {
 		// A stop waits for a full backup only if there is no log to continue.
 		kind = archive.Base
 		due = r.sent.Index == 0 && !s.bases.busy
-		at.UnixMs = cmp.Or(s.flush.endUnixMs, at.UnixMs)
+		point.UnixMs = cmp.Or(s.flush.endUnixMs, point.UnixMs)
 	}
 	switch {
 	case r.sent.Index == 0 || r.sent.Index >= index:
 		if due {
-			s.bases.pin(kind, view, at)
+			s.bases.pin(kind, view, point)
 			s.bases.upload(r)
 		}
 	case due || r.sent.Index < view.Shipping().Written:
 		if due {
-			s.bases.pin(kind, view, at)
+			s.bases.pin(kind, view, point)
 		}
 		r.shipAt = now.Add(s.env.Config().Limits.ShipInterval)
-		s.uploadLog(r, at, view.StateHash(), due)
+		s.uploadLog(r, point, view.StateHash(), due)
 	}
 }
 

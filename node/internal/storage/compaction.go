@@ -53,8 +53,8 @@ func (c *compactionSweep) AfterApply(uint64) {
 	c.respond(func(w *compactionWaiter) bool { return c.machine.CompactedTo() >= w.revision })
 }
 
-var markCompactionWaitTimedOut = mark.Rare("a client that waits for a physical compaction is " +
-	"answered though views in use hold it up")
+var markCompactionWaitTimedOut = mark.Rare(
+	"a physical compaction gets its response although pinned views block it")
 
 // Tick responds to the clients whose compaction has been blocked by views in use for longer than
 // Limits.RemovalTicks.
@@ -78,7 +78,7 @@ func (c *compactionSweep) Stop() {
 	c.respond(func(*compactionWaiter) bool { return true })
 }
 
-// await calls answer once the physical compaction has reached revision. The compaction must be
+// await calls done once the physical compaction has reached revision. The compaction must be
 // applied and published.
 func (c *compactionSweep) await(revision int64, done func()) {
 	if c.stopped || c.machine.CompactedTo() >= revision {

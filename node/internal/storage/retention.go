@@ -15,7 +15,8 @@ import (
 	"github.com/detcd/detcd/node/wal"
 )
 
-// The first two constants are multiples of retainBytes, which Config sets. So they are no options.
+// The first two constants are multiples of retainBytes, which Config sets. So they are not
+// configurable.
 const (
 	// catchUpEntriesFactor limits the WAL that is kept for Config.CatchUpEntries, and for backups.
 	catchUpEntriesFactor = 4
@@ -73,7 +74,7 @@ func (r *retention) retainBytes() int64 {
 	return max(r.env.Config().RetainBytes, stateBytes)
 }
 
-var markReleaseWaits = mark.New("more of the log can go while segments are being removed")
+var markReleaseWaits = mark.New("more WAL segments can be deleted while a deletion is in progress")
 
 // release deletes the oldest segments, if they are no longer needed. It is called at each tick,
 // and after each new snapshot.
@@ -127,7 +128,7 @@ func segmentsBefore(segments []wal.Span, index uint64) (n int) {
 	return n
 }
 
-var markKeptForFollower = mark.New("the log is kept for a follower that is being brought level")
+var markKeptForFollower = mark.New("the WAL is retained for a follower that is catching up")
 
 // keepAfter returns the index after which restarts, followers or backups need the WAL.
 func (r *retention) keepAfter() uint64 {
@@ -177,17 +178,17 @@ func (r *retention) indexForBytes(bytes int64) uint64 {
 // by snapshot or from the WAL. Without it, a follower under a high write rate would be too far
 // behind again at the end of each transfer, and would never catch up.
 func (r *retention) pinnedAfter() uint64 {
-	least := uint64(math.MaxUint64)
+	lowest := uint64(math.MaxUint64)
 	for _, index := range r.awaited() {
-		least = min(least, index)
+		lowest = min(lowest, index)
 	}
 	for _, f := range r.followers {
 		// A follower that makes no progress pins nothing.
 		if r.env.Now().Sub(f.progressAt) < AwaitedTicks*r.env.Config().TickInterval {
-			least = min(least, f.match)
+			lowest = min(lowest, f.match)
 		}
 	}
-	return least
+	return lowest
 }
 
 // trackFollowers records the followers' progress. A follower that is caught up counts as making

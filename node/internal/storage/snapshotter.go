@@ -57,8 +57,9 @@ type snapshotter struct {
 	busy bool
 	// file is the snapshot being written, or nil. Only SnapshotLane calls it until the lanes end.
 	file *snapshot.Writer
-	// waiting is the content of that file until the WAL has fsynced its last entry, and else nil.
-	waiting *statemachine.SnapshotReader
+	// pendingContent is the content of that file until the WAL has fsynced its last entry, and else
+	// nil.
+	pendingContent *statemachine.SnapshotReader
 	// rewritten is the index of the last snapshot that was rewritten in place.
 	rewritten uint64
 	backoff   backoff
@@ -94,10 +95,10 @@ func (s *snapshotter) Tick(port.Instant) {
 }
 
 var (
-	markSnapshotWaits = mark.Rare("a snapshot is due while another member's is on its way here")
+	markSnapshotWaits = mark.Rare("a local snapshot is due while the leader's is being received")
 
-	markSnapshotInlineValues = mark.New("a snapshot is due, as the last one has values whole " +
-		"that lie in files by now")
+	markSnapshotInlineValues = mark.New(
+		"a snapshot is due because the latest one has inline values that are now in files")
 )
 
 // AfterApply takes a snapshot if one is due.
@@ -123,11 +124,11 @@ func (s *snapshotter) load(mark wal.SnapshotMark) error {
 	if err != nil {
 		return err
 	}
-	again, err := s.values.files.Reserve(machine.LastNamedFile())
+	mustReload, err := s.values.files.Reserve(machine.LastNamedFile())
 	if err != nil {
 		return err
 	}
-	if again {
+	if mustReload {
 		return s.load(mark)
 	}
 	s.views.SetMachine(machine, s.values.outside)
@@ -214,9 +215,8 @@ func (s *snapshotter) sizes() diskspace.Sizes {
 func (s *snapshotter) disks() disks { return disks{data: s.ports.SnapshotDisk, wal: s.log} }
 
 var (
-	markSnapshotShrunk = mark.Rare("a snapshot is taken, as a compaction has removed much of " +
-		"what the last one has")
-	markSnapshotIdle = mark.Rare("a snapshot is taken early, as the member is at rest")
+	markSnapshotShrunk = mark.Rare("a snapshot is taken because a compaction has shrunk the state")
+	markSnapshotIdle   = mark.Rare("a snapshot is taken early because the member is idle")
 )
 
 // due reports whether a new snapshot is worth its cost.
@@ -256,15 +256,15 @@ func (s *snapshotter) compactedSince() bool {
 
 // shrunk reports whether a finished compaction has removed much of the last snapshot's content.
 func (s *snapshotter) shrunk() bool {
-	had := s.log.Snapshot().Bytes + s.outsideBytes
-	if !s.compactedSince() || had < s.dueBytes() {
+	previousBytes := s.log.Snapshot().Bytes + s.outsideBytes
+	if !s.compactedSince() || previousBytes < s.dueBytes() {
 		return false
 	}
-	return s.storedBytes() <= had*shrunkPercent/100
+	return s.storedBytes() <= previousBytes*shrunkPercent/100
 }
 
-var markSnapshotLowMemory = mark.Rare("a snapshot is taken early, as a start may not have enough " +
-	"memory for the log after the last one")
+var markSnapshotLowMemory = mark.Rare(
+	"a snapshot is taken early because a restart may lack the memory to replay the WAL")
 
 // dueForMemory reports whether a snapshot is due early, because a restart may lack the memory to
 // replay the WAL. threshold is the WAL growth that triggers a snapshot otherwise.
@@ -332,7 +332,7 @@ func (s *snapshotter) write(
 	s.file = file
 
 	var size, free int64
-	var err, broken error
+	var err, valueFilesErr error
 	started := false
 	step := func() (more bool) {
 		if !started {
@@ -347,7 +347,7 @@ func (s *snapshotter) write(
 		}
 		if err != nil {
 			free = core.FreeBytes(disk)
-			broken = files.Broken()
+			valueFilesErr = files.Broken()
 		}
 		return size == 0 && err == nil
 	}
@@ -358,8 +358,8 @@ func (s *snapshotter) write(
 			return
 		}
 		s.file = nil
-		if broken != nil {
-			s.env.Fail(broken)
+		if valueFilesErr != nil {
+			s.env.Fail(valueFilesErr)
 			return
 		}
 		if err != nil {
@@ -372,10 +372,10 @@ func (s *snapshotter) write(
 		s.record(mark, size, reader.Files())
 	}
 	// The file waits for its last entry, so no snapshot on disk is ever ahead of the WAL.
-	s.waiting = reader
+	s.pendingContent = reader
 	s.log.AfterEntrySync(mark.Index, func() {
-		if s.waiting != nil {
-			s.waiting = nil
+		if s.pendingContent != nil {
+			s.pendingContent = nil
 			s.runSteps(step, done)
 		}
 	})
@@ -383,9 +383,9 @@ func (s *snapshotter) write(
 
 // Stop gives up a snapshot that waits for the WAL. After a failure it would pin its view forever.
 func (s *snapshotter) Stop() {
-	if s.waiting != nil {
-		_ = s.waiting.Close() // never fails
-		s.waiting = nil
+	if s.pendingContent != nil {
+		_ = s.pendingContent.Close() // never fails
+		s.pendingContent = nil
 		s.file = nil
 	}
 }
@@ -429,7 +429,7 @@ func (s *snapshotter) record(mark wal.SnapshotMark, size int64, files []uint32) 
 	}
 	if mark.Index <= latest.Index {
 		// No local snapshot begins while one is received, and both are written on the same lane.
-		s.env.Panicf("an own snapshot of entry %d comes after one of entry %d",
+		s.env.Panicf("a local snapshot at index %d follows one at index %d",
 			mark.Index, latest.Index)
 	}
 	s.log.RecordSnapshot(mark, size, func() {

@@ -51,7 +51,7 @@ func (v *valueFiles) moveReplayed(applied uint64) (started bool) {
 		}
 		found := v.machine.UnwrittenUpTo(s.lastValue, max(memory, valueBatchBytes))
 		if len(found) > 0 {
-			v.moveOut(found)
+			v.moveToFile(found)
 			return true
 		}
 	}
@@ -67,7 +67,8 @@ func forStartup(o statemachine.Outside) statemachine.Outside {
 	return o
 }
 
-var markStartupNoSpace = mark.Staged("a start finds no room for values, and keeps them in memory")
+var markStartupNoSpace = mark.Staged(
+	"startup finds no disk space for values, and keeps them in memory")
 
 // ignoreNoSpace wraps write so that it writes nothing, and succeeds, if the disk is full.
 func ignoreNoSpace[T any](

@@ -9,7 +9,7 @@ import (
 // batch is not resent, and no longer counts as in flight. Its requests still time out.
 func (w *Window[Q, A, S]) Park(b *Batch[Q, A, S]) {
 	if b.parked || b.finished {
-		panic(fmt.Sprintf("node: flight %d lands, but landed: %v, over: %v",
+		panic(fmt.Sprintf("node: cannot park batch %d: parked: %v, finished: %v",
 			b.number, b.parked, b.finished))
 	}
 	b.parked = true
@@ -34,15 +34,15 @@ func (w *Window[Q, A, S]) Fail(b *Batch[Q, A, S], err error) {
 
 // FailSome answers the matching requests of a batch with err. It ends the batch if none is left.
 func (w *Window[Q, A, S]) FailSome(b *Batch[Q, A, S], match func(Request[Q, A]) bool, err error) {
-	var out []Request[Q, A]
+	var failed []Request[Q, A]
 	b.requests = slices.DeleteFunc(b.requests, func(r Request[Q, A]) bool {
 		matches := match(r)
 		if matches {
-			out = append(out, r)
+			failed = append(failed, r)
 		}
 		return matches
 	})
-	w.failRequests(out, err)
+	w.failRequests(failed, err)
 	if len(b.requests) == 0 {
 		w.end(b)
 		w.sweep()
@@ -123,7 +123,7 @@ func (w *Window[Q, A, S]) uncount(requests []Request[Q, A]) {
 // end marks a batch as finished. It stays in the list until the next sweep.
 func (w *Window[Q, A, S]) end(b *Batch[Q, A, S]) {
 	if b.finished {
-		panic(fmt.Sprintf("node: flight %d ends twice", b.number))
+		panic(fmt.Sprintf("node: batch %d is finished twice", b.number))
 	}
 	if !b.parked {
 		w.releaseCapacity(b)

@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	markWindowFull      = mark.Rare("requests wait, since as many flights are under way as may be")
-	markUrgentOvertakes = mark.Rare("an urgent request goes before others that wait for room")
+	markWindowFull      = mark.Rare("requests wait because the window of batches in flight is full")
+	markUrgentOvertakes = mark.Rare("an urgent request overtakes others that wait for capacity")
 )
 
 // Flush packs queued requests into batches and sends them, as far as the limits allow. One call
@@ -114,14 +114,14 @@ func (w *Window[Q, A, S]) peek() (*Request[Q, A], class) {
 func (w *Window[Q, A, S]) buildBatch(r *Request[Q, A], c class) *Batch[Q, A, S] {
 	b := &Batch[Q, A, S]{class: c, requests: w.scratch}
 	mixed := w.mayMix(c)
-	joins := func(of class) bool {
+	joins := func(next class) bool {
 		small := w.options.MaxCost == 0 || c != normal || b.cost+r.cost() <= w.options.MaxCost/2
-		return small && (of == c || mixed && of != InTerm) && w.sender.CanJoin(b, r)
+		return small && (next == c || mixed && next != InTerm) && w.sender.CanJoin(b, r)
 	}
-	for of := c; r != nil && (len(b.requests) == 0 || joins(of)); r, of = w.peek() {
+	for next := c; r != nil && (len(b.requests) == 0 || joins(next)); r, next = w.peek() {
 		b.bytes += r.Bytes
 		b.cost += r.cost()
-		b.requests = append(b.requests, w.queues[of].pop())
+		b.requests = append(b.requests, w.queues[next].pop())
 	}
 	all := b.requests
 	b.requests = slices.Clone(all)

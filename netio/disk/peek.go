@@ -14,7 +14,7 @@ func FindLog(path string) (*FileDisk, error) {
 	if !ok {
 		return nil, &Error{Op: "find the WAL in", Path: path, Err: fs.ErrNotExist}
 	}
-	return &FileDisk{dir: dir}, nil
+	return &FileDisk{dir: dir, readOnly: true}, nil
 }
 
 // Peek returns a member's WAL and snapshots, given its data directory or a copy of one. walDir is
@@ -29,7 +29,8 @@ func Peek(path, walDir string) (log, snapshots *FileDisk, err error) {
 	if log, err = FindLog(walDir); err != nil {
 		return nil, nil, err
 	}
-	return log, &FileDisk{dir: filepath.Join(path, datadir.MemberName, datadir.SnapshotName)}, nil
+	_, snapshots = PeekWithoutLog(path)
+	return log, snapshots, nil
 }
 
 // PeekWithoutLog is Peek for a member whose WAL is lost. The returned WAL disk is empty.

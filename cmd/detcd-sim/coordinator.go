@@ -208,7 +208,7 @@ func (c *coordinator) addReport(r report) {
 func (c *coordinator) addMissing(seed uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := sim.Result{Seed: seed, Mixed: c.flags.mixed}
+	r := sim.Result{Seed: seed, Mixed: c.flags.mixed, Without: c.flags.without}
 	c.fail(seed, fmt.Sprintf("seed=%d result=FAILED: its process gave no result: %v\n"+
 		"replay it with: %s", seed, err, r.Replay()))
 	c.sum.Hung++

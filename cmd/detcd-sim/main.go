@@ -130,7 +130,7 @@ func explainMinimized(o sim.Options, f flags, out io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(out, "minimized plan saved to %s: %s\n", plan.Path, shrink.Size(plan))
-	return explainPlan(plan, sim.Options{Mixed: o.Mixed, Without: o.Without}, out)
+	return explainPlan(plan, sim.Options{Mixed: o.Mixed, Without: o.Without}, f.outputDir, out)
 }
 
 func fileCreator(dir string) func(string) (string, io.WriteCloser, error) {

@@ -61,7 +61,7 @@ func shrinkCommand(args []string, out io.Writer) error {
 		}
 		fmt.Fprintf(out, "%s: %s; %d runs\n", *output, shrink.Size(plan), runs)
 	}
-	return explainPlan(plan, o, out)
+	return explainPlan(plan, o, os.TempDir(), out)
 }
 
 // minimize returns a minimized plan that fails like the run of o, and the number of runs used.
@@ -85,14 +85,14 @@ func savePlan(plan *plan.Plan, path string) error {
 	return os.WriteFile(path, []byte(plan.String()), 0o644)
 }
 
-// explainPlan runs a failing plan, and prints its failure report.
-func explainPlan(plan *plan.Plan, o sim.Options, out io.Writer) error {
+// explainPlan runs a failing plan, and prints its failure report. Diagrams go to dir.
+func explainPlan(plan *plan.Plan, o sim.Options, dir string, out io.Writer) error {
 	o.Plan = plan
 	r := sim.Simulate(o)
 	if r.Failure == nil {
 		return fmt.Errorf("nondeterministic run: the plan failed before, but now passes: %s", r.Line())
 	}
-	_, err := io.WriteString(out, sim.Explain(r, fileCreator(os.TempDir())))
+	_, err := io.WriteString(out, sim.Explain(r, fileCreator(dir)))
 	return err
 }
 
@@ -176,7 +176,8 @@ func (w *worker) run(p *plan.Plan) (kind string, err error) {
 	if err != nil {
 		return "", err
 	}
-	kill := func() { _ = w.cmd.Process.Kill() } // it may have just exited
+	process := w.cmd.Process              // stop clears w.cmd while the timer may still fire
+	kill := func() { _ = process.Kill() } // it may have just exited
 	timer := time.AfterFunc(planTimeout, kill)
 	defer timer.Stop()
 	if _, err = w.in.Write(append(text, '\n')); err == nil {

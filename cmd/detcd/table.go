@@ -342,8 +342,8 @@ var flagTable = []spec{
 		help: "Campaign last, and as leader transfer leadership to a healthy member without this " +
 			"flag. For a member in a distant site. It still leads if no such member is healthy."},
 	{group: groupDetcd, name: "memory-limit", kind: kindSize, def: "0", field: "MemoryLimit",
-		help: "Memory limit, such as 2GiB. Requests in flight share a third of it. The member " +
-			"refuses to start if its data does not fit. 0 uses the cgroup limit or " +
+		help: "Memory limit, such as 2GiB. Requests in flight share up to three quarters. " +
+			"The member refuses to start if its data does not fit. 0 uses the cgroup limit or " +
 			"GOMEMLIMIT, and a negative value disables the limit. See docs/sizing.md."},
 	{group: groupDetcd, name: "memory-budget-bytes", kind: kindBytes, def: "0", field: "MemoryBudget",
 		help: "Memory for keys, small values and history. Above it, values of 256 bytes or more " +

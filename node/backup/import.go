@@ -227,7 +227,7 @@ func (mr *metadataReader) readLease(key, value []byte) error {
 		}
 	}
 	if r.Bad {
-		return fmt.Errorf("invalid lease ID %x", value)
+		return fmt.Errorf("invalid lease record %x", value)
 	}
 	if fields[1] != id {
 		return fmt.Errorf("mismatched lease ID %x", fields[1])

@@ -25,7 +25,7 @@ var Find = Unary[*inspectpb.FindRequest, *inspectpb.FindResponse]{
 		}
 		return Step{Need: Need{Kind: Work}}, checkNonNegative(r.GetLimit())
 	},
-	May: requireKnownUser[*inspectpb.FindRequest], Weigh: weighSearch[*inspectpb.FindRequest],
+	May: requireUser[*inspectpb.FindRequest], Weigh: weighSearch[*inspectpb.FindRequest],
 	Tell: func(a statemachine.Access, r *inspectpb.FindRequest, o Outcome) (*inspectpb.FindResponse, error) {
 		f := o.View.Find(a, &statemachine.FindQuery{
 			Pattern: statemachine.NewPattern(r.GetPattern(), r.GetIgnoreCase()),

@@ -26,7 +26,7 @@ var Usage = Unary[*inspectpb.UsageRequest, *inspectpb.UsageResponse]{
 	Begin: func(_ Limits, r *inspectpb.UsageRequest) (Step, error) {
 		return Step{Need: Need{Kind: Work}}, checkNonNegative(r.GetParts(), r.GetLargest())
 	},
-	May: requireKnownUser[*inspectpb.UsageRequest], Weigh: weighSearch[*inspectpb.UsageRequest], Tell: finishUsage,
+	May: requireUser[*inspectpb.UsageRequest], Weigh: weighSearch[*inspectpb.UsageRequest], Tell: finishUsage,
 }
 
 func finishUsage(a statemachine.Access, r *inspectpb.UsageRequest, o Outcome) (*inspectpb.UsageResponse, error) {
@@ -76,9 +76,6 @@ func usageQuery(r *inspectpb.UsageRequest, s node.Status) *statemachine.UsageQue
 
 // servedByLearners is a Unary.Learners that accepts all requests.
 func servedByLearners[Req any](Req) bool { return true }
-
-// requireKnownUser requires an authenticated user. The response is filtered by read permission.
-func requireKnownUser[Req any](a statemachine.Access, _ Req) error { return a.Known() }
 
 func checkNonNegative(limits ...int32) error {
 	for _, l := range limits {

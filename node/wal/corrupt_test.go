@@ -299,7 +299,9 @@ func TestOpen_RefusesAHeaderThatContradicts(t *testing.T) {
 	agreed := header{id: l.id, seq: 2, incarnation: 1, state: l.state, size: 4096}
 	open := func(h header) error {
 		e := d.Clone()
-		f, _, _, err := createSegment(e, &h, l.syncedCRC, l.batch)
+		f, err := createTemp(e, &h)
+		must(t, err)
+		_, _, err = commitSegment(e, f, &h, l.syncedCRC, l.batch)
 		must(t, err)
 		must(t, f.Close())
 		e.Ops = 0

@@ -147,18 +147,8 @@ func parseHeader(p []byte) (h header, reason string, err error) {
 	return h, "", nil
 }
 
-// createSegment durably creates a segment of the size in its header. The file has a temporary name
-// until its header and size are durable. It returns the header's CRC and the offset of the next
-// record.
-func createSegment(d port.Disk, h *header, chain uint32, batch uint64) (f port.File, crc uint32, next int64, err error) {
-	if f, err = createTemp(d, h); err != nil {
-		return nil, 0, 0, err
-	}
-	crc, next, err = commitSegment(d, f, h, chain, batch)
-	return f, crc, next, err
-}
-
-// createTemp preallocates a segment under its temporary name.
+// createTemp preallocates a segment under a temporary name, which it keeps until commitSegment has
+// made its header and size durable.
 func createTemp(d port.Disk, h *header) (port.File, error) {
 	f, err := d.Create(tempName(h.seq), h.size)
 	if err != nil {
@@ -167,7 +157,8 @@ func createTemp(d port.Disk, h *header) (port.File, error) {
 	return f, nil
 }
 
-// commitSegment writes the header, and durably renames the file. It closes f on failure.
+// commitSegment writes the header, and durably renames the file. It returns the header's CRC and
+// the offset of the next record. It closes f on failure.
 func commitSegment(d port.Disk, f port.File, h *header, chain uint32, batch uint64) (crc uint32, next int64, err error) {
 	var e encoder
 	e.reset(h.seq, 0, chain, batch)

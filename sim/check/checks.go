@@ -4,7 +4,6 @@
 package check
 
 import (
-	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -70,12 +69,12 @@ type ledger struct {
 	ClockError map[uint64]time.Duration
 	// Tenures are the intervals in which a leader applied entries of its term. Begun has the times
 	// at which lease timers restarted: see leases.Bounds.
-	Tenures       []leases.Tenure
-	Begun         []int64
-	sendQueue     sendQueue
-	leaderTerm    uint64   // of the newest active leader
-	tenureTerm    uint64   // of the last tenure
-	corruptAlarms []uint64 // ids with an active CORRUPT alarm
+	Tenures      []leases.Tenure
+	Begun        []int64
+	sendQueue    sendQueue
+	leaderTerm   uint64 // of the newest active leader
+	tenureTerm   uint64 // of the last tenure
+	corruptAlarm bool   // the cluster-wide CORRUPT alarm is active
 }
 
 func newLedger(cluster uint64) ledger {
@@ -177,8 +176,9 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 			c.checkServingFormat(e.Index)
 		}
 		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
-		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 {
-			c.handleCorruptAlarm(a)
+		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 &&
+			a.GetAction() != pb.AlarmRequest_GET {
+			c.corruptAlarm = a.GetAction() == pb.AlarmRequest_ACTIVATE
 		}
 	}
 }
@@ -201,18 +201,6 @@ func (c *Checks) handleRaftEntry(e node.LogEntry) {
 		if b.Change != nil && b.Change.Kind == statemachine.Replace {
 			c.Changes.Removes(b.Change.Member.Replaces, e.Index)
 		}
-	}
-}
-
-// handleCorruptAlarm tracks the active CORRUPT alarms. The caller passes only those of the whole
-// cluster.
-func (c *Checks) handleCorruptAlarm(a *pb.AlarmRequest) {
-	others := slices.DeleteFunc(c.corruptAlarms, func(id uint64) bool { return id == a.GetMemberID() })
-	switch a.GetAction() {
-	case pb.AlarmRequest_ACTIVATE:
-		c.corruptAlarms = append(others, a.GetMemberID())
-	case pb.AlarmRequest_DEACTIVATE:
-		c.corruptAlarms = others
 	}
 }
 
@@ -270,7 +258,7 @@ func (c *Checks) recordTenure(e node.LogEntry) {
 // ExtendTenure records that the leader of a term can commit now. In an idle cluster, only the
 // absence of faults shows that.
 func (c *Checks) ExtendTenure(term uint64) {
-	if len(c.corruptAlarms) > 0 || term != c.leaderTerm {
+	if c.corruptAlarm || term != c.leaderTerm {
 		return // no lease can expire in a corrupt store
 	}
 	now := c.Now()

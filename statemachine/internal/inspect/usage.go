@@ -19,7 +19,7 @@ type UsageQuery struct {
 	Since int64
 }
 
-// Usage is the storage used by the readable keys under a prefix. Sizes are in bytes, as the quota
+// Usage is the storage used by the permitted keys under a prefix. Sizes are in bytes, as the quota
 // counts them. They exclude versions that a compaction has hidden, even if these are still in
 // memory.
 type Usage struct {
@@ -62,17 +62,17 @@ func (a *Amount) add(b *Amount) {
 	a.Recent += b.Recent
 }
 
-// Usage sums all versions of the readable keys under a prefix. It returns false if proceed
+// Usage sums all versions of the permitted keys under a prefix. It returns false if proceed
 // cancelled it.
 func (c *UsageCache) Usage(
-	v *mvcc.View, readable Filter, q *UsageQuery, proceed ContinueFunc,
+	v *mvcc.View, permitted Filter, q *UsageQuery, proceed ContinueFunc,
 ) (Usage, bool) {
 	s := usageScan{progress: progress{proceed: proceed}, cache: c, view: v, query: q}
 	s.parts.limit = q.Parts
 	s.largest.limit = q.Largest
 	s.ahead = s.cachedSegments()
 	s.behind = make([]segment, 0, len(s.ahead))
-	for _, r := range readable(prefixRange(q.Prefix)) {
+	for _, r := range permitted(prefixRange(q.Prefix)) {
 		s.addRange(r)
 	}
 	if !s.cancelled {

@@ -192,14 +192,14 @@ func (s *keepAliveStream) renew(now time.Time) {
 func (s *keepAliveStream) handleResponse(message []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.check(message); err != nil {
+	if err := s.checkAndRenew(message); err != nil {
 		s.checkErr = err
 		return err
 	}
 	return nil
 }
 
-func (s *keepAliveStream) check(message []byte) error {
+func (s *keepAliveStream) checkAndRenew(message []byte) error {
 	id, ttl, err := scanKeepAlive(message)
 	if err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// fixedDeadline applies if the promote command does not renew.
-	fixedDeadline = 5 * time.Minute
+	// fixedPromotionTimeout applies if the promote command does not renew.
+	fixedPromotionTimeout = 5 * time.Minute
 	// freezeWindow is how long a renewal permits raising the alarm.
 	freezeWindow = 3 * time.Second
 )
@@ -32,7 +32,7 @@ func newDeadline(f *statemachine.Following, now port.Instant) deadline {
 }
 
 func promotionTimeout(f *statemachine.Following) time.Duration {
-	return cmp.Or(time.Duration(f.Promotion.DeadlineMs)*time.Millisecond, fixedDeadline)
+	return cmp.Or(time.Duration(f.Promotion.DeadlineMs)*time.Millisecond, fixedPromotionTimeout)
 }
 
 // observe ignores a renewal after the expiry: it may have waited in a paused process.

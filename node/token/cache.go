@@ -16,10 +16,10 @@ type tokenCache struct {
 
 // cacheEntry is one token. Only lastUsed changes.
 type cacheEntry struct {
-	token, key string
-	caller     statemachine.Caller
-	lastUsed   atomic.Int64 // Unix seconds
-	next       *cacheEntry
+	token, signingKey string
+	caller            statemachine.Caller
+	lastUsed          atomic.Int64 // Unix seconds
+	next              *cacheEntry
 }
 
 func (c *tokenCache) bucket(token string) *atomic.Pointer[cacheEntry] {
@@ -55,17 +55,17 @@ func (e *cacheEntry) touch(now time.Time, ttl time.Duration) bool {
 const maxEntriesPerUser = 16
 
 // add inserts a token, and evicts the expired tokens of its bucket.
-func (c *tokenCache) add(token, key string, caller statemachine.Caller, now time.Time, ttl time.Duration) {
+func (c *tokenCache) add(token, signingKey string, caller statemachine.Caller, now time.Time, ttl time.Duration) {
 	bucket := c.bucket(token)
 	for {
 		old := bucket.Load()
-		head := &cacheEntry{token: token, key: key, caller: caller}
+		head := &cacheEntry{token: token, signingKey: signingKey, caller: caller}
 		head.lastUsed.Store(now.Unix())
 		evicted := old.evictionCandidate(caller.User)
 		for e := old; e != nil; e = e.next {
 			last := e.lastUsed.Load()
 			if e != evicted && e.token != token && now.Sub(time.Unix(last, 0)) <= ttl {
-				kept := &cacheEntry{token: e.token, key: e.key, caller: e.caller, next: head.next}
+				kept := &cacheEntry{token: e.token, signingKey: e.signingKey, caller: e.caller, next: head.next}
 				kept.lastUsed.Store(last)
 				head.next = kept
 			}

@@ -62,7 +62,7 @@ func (s *Simple) sign(key, content []byte) []byte {
 // Read implements call.Tokens.
 func (s *Simple) Read(v *statemachine.View, text string) (statemachine.Caller, error) {
 	authEnabled, _ := v.Auth()
-	if cached := s.cache.find(text); authEnabled && cached != nil && cached.key == string(v.TokenKey()) {
+	if cached := s.cache.find(text); authEnabled && cached != nil && cached.signingKey == string(v.TokenKey()) {
 		if !cached.touch(s.now(), s.ttl) {
 			return statemachine.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 		}

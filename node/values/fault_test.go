@@ -124,8 +124,8 @@ func TestRead_RefusesOthersFiles(t *testing.T) {
 	if _, err := moved.read(open(t, d, 0)); !errors.Is(err, wal.ErrCorrupt) {
 		t.Errorf("under another number: %v", err)
 	}
-	order.PutUint32(content[frameBytes+8:], version+1)
-	location{testID, 1, 0}.seal(content[:frameBytes+headerBytes], kindHeader)
+	order.PutUint32(content[frameHeaderBytes+8:], version+1)
+	location{testID, 1, 0}.seal(content[:frameHeaderBytes+headerBytes], kindHeader)
 	content[all[0].piece.Offset]++ // as the newer version may have another sum
 	if _, err := all[0].read(open(t, d, 0)); !errors.Is(err, ErrFormat) {
 		t.Errorf("of a newer version: %v", err)
@@ -251,11 +251,11 @@ func FuzzRead_AnyPayload(f *testing.F) {
 	for _, s := range sample(f, files) {
 		frame, err := files.readFrame(s.piece, nil)
 		must(f, err)
-		f.Add(frame[8], frame[frameBytes:], s.Like, len(s.KeyValue))
+		f.Add(frame[8], frame[frameHeaderBytes:], s.Like, len(s.KeyValue))
 	}
 	f.Fuzz(func(t *testing.T, kind byte, payload, base []byte, size int) {
 		size = min(max(size, 0), 1<<20)
-		frame := append(make([]byte, frameBytes), payload...)
+		frame := append(make([]byte, frameHeaderBytes), payload...)
 		location{testID, 1, 0}.seal(frame, kind)
 		d := world.NewDisk()
 		d.Put(Name(1), frame)

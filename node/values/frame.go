@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	frameBytes  = 9
-	headerBytes = 40 // payload of a header
+	frameHeaderBytes = 9
+	headerBytes      = 40 // payload of a header
 
 	baseCRCBytes = 4 // payload of a delta before its operations
 
@@ -37,22 +37,22 @@ func (l location) checksum(frame []byte) uint32 {
 
 // seal fills in the header of a frame whose payload is complete.
 func (l location) seal(frame []byte, kind byte) {
-	order.PutUint32(frame[4:], uint32(len(frame)-frameBytes))
+	order.PutUint32(frame[4:], uint32(len(frame)-frameHeaderBytes))
 	frame[8] = kind
 	order.PutUint32(frame, l.checksum(frame))
 }
 
 // intact reports whether frame has the right length and checksum for this location.
 func (l location) intact(frame []byte) bool {
-	return len(frame) >= frameBytes &&
-		uint64(order.Uint32(frame[4:])) == uint64(len(frame)-frameBytes) &&
+	return len(frame) >= frameHeaderBytes &&
+		uint64(order.Uint32(frame[4:])) == uint64(len(frame)-frameHeaderBytes) &&
 		order.Uint32(frame) == l.checksum(frame)
 }
 
 // appendHeader appends the first frame of a file.
 func appendHeader(b []byte, id wal.Identity, number uint32) []byte {
 	start := len(b)
-	b = append(b, make([]byte, frameBytes)...)
+	b = append(b, make([]byte, frameHeaderBytes)...)
 	b = append(b, magic...)
 	b = order.AppendUint32(b, version)
 	b = order.AppendUint32(b, 0)

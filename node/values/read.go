@@ -58,7 +58,7 @@ func (f *Files) ReadPacked(
 	if err != nil {
 		return nil, err
 	}
-	payload := frame[frameBytes:]
+	payload := frame[frameHeaderBytes:]
 	switch frame[8] {
 	case kindPlain:
 		if len(payload) == size {
@@ -93,7 +93,7 @@ func (f *Files) readFrame(p statemachine.Piece, buffer []byte) ([]byte, error) {
 	if vf == nil {
 		return nil, f.missingError(p)
 	}
-	if p.Offset < 0 || p.Bytes < frameBytes || p.Offset+int64(p.Bytes) > vf.bytes.Load() {
+	if p.Offset < 0 || p.Bytes < frameHeaderBytes || p.Offset+int64(p.Bytes) > vf.bytes.Load() {
 		return nil, corrupt(p.File, p.Offset, "the file ends before the piece does")
 	}
 	reads := f.inFlight.begin()
@@ -136,9 +136,9 @@ func (f *Files) missingError(p statemachine.Piece) error {
 // checksumError explains a checksum mismatch. The file's header is read only here, so pieces stay
 // readable if it is damaged.
 func (f *Files) checksumError(file port.File, p statemachine.Piece) error {
-	var b [frameBytes + headerBytes]byte
+	var b [frameHeaderBytes + headerBytes]byte
 	if _, err := file.ReadAt(b[:], 0); err == nil {
-		h := b[frameBytes:]
+		h := b[frameHeaderBytes:]
 		id := wal.Identity{Cluster: order.Uint64(h[16:]), Member: order.Uint64(h[24:])}
 		switch {
 		case !location{id, p.File, 0}.intact(b[:]) || string(h[:8]) != magic:

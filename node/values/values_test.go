@@ -88,11 +88,11 @@ func TestWrite_MakesSmaller(t *testing.T) {
 		differs bool
 	}{
 		"compressed":     {Value{KeyValue: older}, false, 5 << 10, false},
-		"incompressible": {Value{KeyValue: mixed}, false, 20<<10 + frameBytes, false},
-		"plain":          {Value{KeyValue: older, Like: newer}, true, 20<<10 + frameBytes, false},
+		"incompressible": {Value{KeyValue: mixed}, false, 20<<10 + frameHeaderBytes, false},
+		"plain":          {Value{KeyValue: older, Like: newer}, true, 20<<10 + frameHeaderBytes, false},
 		"differs":        {Value{KeyValue: older, Like: newer}, false, 50, true},
 		"not alike":      {Value{KeyValue: other, Like: newer}, false, 5 << 10, false},
-		"short":          {Value{KeyValue: older[:50]}, false, 50 + frameBytes, false},
+		"short":          {Value{KeyValue: older[:50]}, false, 50 + frameHeaderBytes, false},
 		"equal":          {Value{KeyValue: newer, Like: newer}, false, 20, true},
 	} {
 		pieces, differs, err := f.Write([]Value{c.value}, c.plain)

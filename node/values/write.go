@@ -25,8 +25,8 @@ type Value struct {
 }
 
 const (
-	// writeBytes is the size of the write buffer.
-	writeBytes = 256 << 10
+	// writeBufferBytes is the size of the write buffer.
+	writeBufferBytes = 256 << 10
 	// syncBytes is the amount written between fsyncs. A WAL fsync on the same disk waits for that
 	// much.
 	syncBytes = 1 << 20
@@ -111,7 +111,7 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 		if err != nil {
 			return nil, err
 		}
-		copies[i], err = f.endFrame(append(frame, srcFrame[frameBytes:]...), srcFrame[8])
+		copies[i], err = f.endFrame(append(frame, srcFrame[frameHeaderBytes:]...), srcFrame[8])
 		if err != nil {
 			return nil, err
 		}
@@ -158,7 +158,7 @@ func (f *Files) beginFrame() ([]byte, error) {
 		w.offset = 0
 		w.synced = 0
 	}
-	return append(w.buffer, make([]byte, frameBytes)...), nil
+	return append(w.buffer, make([]byte, frameHeaderBytes)...), nil
 }
 
 // endFrame completes the frame. buffer is beginFrame's result with the payload appended.
@@ -173,7 +173,7 @@ func (f *Files) endFrame(buffer []byte, kind byte) (statemachine.Piece, error) {
 	}
 	location{f.id, p.File, p.Offset}.seal(frame, kind)
 	w.buffer = buffer
-	if len(w.buffer) < writeBytes {
+	if len(w.buffer) < writeBufferBytes {
 		return p, nil
 	}
 	return p, f.flush()
@@ -194,7 +194,7 @@ func (f *Files) flush() error {
 	}
 	w.offset += int64(len(w.buffer))
 	w.buffer = w.buffer[:0]
-	if cap(w.buffer) > 2*writeBytes {
+	if cap(w.buffer) > 2*writeBufferBytes {
 		w.buffer = nil // do not retain the buffer of a huge value
 	}
 	w.file.bytes.Store(w.offset)

@@ -1,7 +1,7 @@
 package watch
 
-// reservedMin is the minimum number of recently reserved ids that a stream remembers.
-const reservedMin = 4096
+// minReservedIDs is the minimum number of recently reserved ids that a stream remembers.
+const minReservedIDs = 4096
 
 // reservedIDs is a set of watch ids that forgets old ones, as some clients never cancel a compacted
 // watch. The zero value is empty.
@@ -24,7 +24,7 @@ func (r *reservedIDs) release(id int64) {
 // trim is called for each new watcher, not by add: one compaction may end any number of watchers,
 // and each of their cancels needs a response.
 func (r *reservedIDs) trim() {
-	if len(r.recent) >= reservedMin {
+	if len(r.recent) >= minReservedIDs {
 		*r = reservedIDs{older: r.recent}
 	}
 }

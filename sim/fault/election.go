@@ -80,32 +80,32 @@ var (
 // powerLossAfter returns a fault that slows all disks, and cuts the power of the next member that
 // sends a vote or an acknowledgement. After its restart, that vote or entry must be on disk
 // (check/restarts.go).
-func powerLossAfter(message raftpb.MessageType, reached *mark.Mark) func(*Injector) actions {
+func powerLossAfter(msgType raftpb.MessageType, crashMark *mark.Mark) func(*Injector) actions {
 	return func(in *Injector) actions {
-		var armed *prng.Source
+		var armedRNG *prng.Source
 		in.On.Sent.Add(func(m cluster.Message) {
-			if armed == nil || in.Healed {
+			if armedRNG == nil || in.Healed {
 				return
 			}
-			if sent := check.RaftOf(m.Payload, message); sent == nil || sent.GetReject() {
+			if sent := check.RaftOf(m.Payload, msgType); sent == nil || sent.GetReject() {
 				return
 			}
-			s, rng := m.From.Seat, armed
-			armed = nil
+			s, rng := m.From.Seat, armedRNG
+			armedRNG = nil
 			in.Effects.After(max(0, rng.Duration(-10*ms, 10*ms)), func() {
-				reached.Hit()
-				in.Story.Highlight("%s loses power just after it sends %v", s.Name, message)
+				crashMark.Hit()
+				in.Story.Highlight("%s loses power just after it sends %v", s.Name, msgType)
 				s.Crash(true)
 				s.StartAfter(rng.Duration(0, 100*ms))
 			})
 		})
 		return actions{inject: func(f *injection) bool {
-			armed = f.forkRNG("power loss")
+			armedRNG = f.forkRNG("power loss")
 			d := 3 * in.Setup.ElectionTimeout()
 			for _, s := range in.Voters() {
-				in.Effects.SlowDisk(s.Host, 100+armed.Intn(1+int(100*30*ms/in.Setup.DiskMost))).For(d)
+				in.Effects.SlowDisk(s.Host, 100+armedRNG.Intn(1+int(100*30*ms/in.Setup.DiskMost))).For(d)
 			}
-			if l := in.Leader(); l != nil && message != raftpb.MsgAppResp {
+			if l := in.Leader(); l != nil && msgType != raftpb.MsgAppResp {
 				in.isolate(l, d)
 			}
 			return true
@@ -118,13 +118,13 @@ func powerLossAfter(message raftpb.MessageType, reached *mark.Mark) func(*Inject
 func injectFalseSuspicion(in *Injector, f *injection) bool {
 	all, l, injected := f.boolean("all", 300), in.Leader(), false
 	for _, s := range in.Seats {
-		hit, after := f.boolean(nameIf(!all, "hits."+s.Name), 500), f.timeBetween("after."+s.Name, 0, 20*time.Millisecond)
-		if l == nil || s == l || s.Process == nil || !all && !hit {
+		selected, delay := f.boolean(nameIf(!all, "hits."+s.Name), 500), f.timeBetween("after."+s.Name, 0, 20*time.Millisecond)
+		if l == nil || s == l || s.Process == nil || !all && !selected {
 			continue
 		}
 		in.Story.Highlight("%s wrongly suspects that the leader has exited", s.Name)
 		p := s.Process
-		s.Host.Do(after, world.Fault, func() { p.Gone(l.Peer.ID) })
+		s.Host.Do(delay, world.Fault, func() { p.Gone(l.Peer.ID) })
 		injected = true
 	}
 	return injected

@@ -80,12 +80,12 @@ func (t *transport) setPeers(list []port.Peer) {
 	for _, id := range removed {
 		t.dropPeer(t.findPeer(id))
 	}
-	for _, q := range current {
-		if p := t.findPeer(q.ID); p != nil {
-			p.link.SetURLs(t.now(), slices.Clone(q.URLs))
+	for _, peer := range current {
+		if p := t.findPeer(peer.ID); p != nil {
+			p.link.SetURLs(t.now(), slices.Clone(peer.URLs))
 			t.pollSoon(p)
 		} else {
-			t.addPeer(q.ID, q.URLs)
+			t.addPeer(peer.ID, peer.URLs)
 		}
 	}
 }
@@ -116,8 +116,8 @@ func (t *transport) setFormats(f port.Formats) {
 	t.formats = f
 	for _, c := range t.ways.active {
 		i := c.endOf(t.host)
-		local, reads := &c.ends[i], c.ends[1-i].formats.Reads.Known()
-		if local.transport == t && !local.readClosed && local.peer != nil && links.Readable(f, reads) != nil {
+		local, remoteReads := &c.ends[i], c.ends[1-i].formats.Reads.Known()
+		if local.transport == t && !local.readClosed && local.peer != nil && links.Readable(f, remoteReads) != nil {
 			t.ways.terminate(c, i)
 		}
 	}
@@ -201,15 +201,15 @@ func (t *transport) dial(p *remotePeer, url string) {
 		return
 	}
 	rtt := w.drawLatency(t.host, to) + w.drawLatency(to, t.host)
-	way := w.routes[t.host.index][to.index]
+	route := w.routes[t.host.index][to.index]
 	switch {
-	case way == Unknown:
+	case route == Unknown:
 		fail(rtt, links.NoWay)
-	case way == Filtered, w.partitioned(t.host, to):
+	case route == Filtered, w.partitioned(t.host, to):
 		fail(dialTimeout, links.NoWay)
-	case way == Refused:
+	case route == Refused:
 		fail(rtt, links.NobodyListens)
-	case way == Swallowed:
+	case route == Swallowed:
 		fail(dialTimeout, links.Cut)
 	case !to.up && (to.poweredOff || w.net.exitRNG == nil):
 		fail(dialTimeout, links.NoWay)
@@ -328,11 +328,11 @@ func (t *transport) handleGreetingResponse(a *dialAttempt, g links.Greeting) {
 	if a.done {
 		return
 	}
-	known, err := t.self.Answered(a.peer.id, g, t.formats)
-	if known {
+	fromPeer, err := t.self.Answered(a.peer.id, g, t.formats)
+	if fromPeer {
 		t.notify(func(m Process) { m.Greeted(g.From, g.Formats) })
 	}
-	if known && g.Verdict == links.RemovedMember {
+	if fromPeer && g.Verdict == links.RemovedMember {
 		t.notify(func(m Process) { m.Dismissed(g.From) })
 	}
 	var refusal *links.Refusal

@@ -81,8 +81,8 @@ func (c *client) findCommand(args []string) (name string, rest []string, err err
 		var matches []string
 		for _, known := range slices.Sorted(maps.Keys(commands)) {
 			if after, ok := strings.CutPrefix(known, prefix); ok {
-				end, _, _ := strings.Cut(after, " ")
-				matches = append(matches, prefix+end)
+				restOfWord, _, _ := strings.Cut(after, " ")
+				matches = append(matches, prefix+restOfWord)
 			}
 		}
 		if len(slices.Compact(matches)) != 1 {

@@ -18,7 +18,7 @@ var commands = map[string]command{
 
 	"lease grant":      simpleCommand(request.LeaseGrant, show.LeaseGrant),
 	"lease revoke":     commandWithID(request.LeaseRevoke, show.LeaseRevoke),
-	"lease list":       simpleCommand(allLeases, show.Leases),
+	"lease list":       simpleCommand(leaseListRequest, show.Leases),
 	"lease timetolive": timeToLive,
 	"lease keep-alive": keepAlive,
 
@@ -47,7 +47,7 @@ func commandWithID[ID any, Req interface {
 	GetID() ID
 }, Resp proto.Message](parse func([]string) (Req, error), format func(ID, Resp) show.Answer) command {
 	return func(c *client) func([]string) error {
-		return unaryCommand(c, parse, func(q Req, r Resp) error { return c.print(format(q.GetID(), r)) })
+		return unaryCommand(c, parse, func(req Req, r Resp) error { return c.print(format(req.GetID(), r)) })
 	}
 }
 
@@ -86,8 +86,8 @@ func txn(c *client) func([]string) error {
 }
 
 func compaction(c *client) func([]string) error {
-	return unaryCommand(c, registerFlags[request.Compaction](c).Request, func(q *pb.CompactionRequest, _ *pb.CompactionResponse) error {
-		return c.printf("compacted revision %d\n", q.GetRevision())
+	return unaryCommand(c, registerFlags[request.Compaction](c).Request, func(req *pb.CompactionRequest, _ *pb.CompactionResponse) error {
+		return c.printf("compacted revision %d\n", req.GetRevision())
 	})
 }
 

@@ -16,27 +16,27 @@ import (
 	"github.com/detcd/detcd/sim/stage"
 )
 
-func allLeases([]string) (*pb.LeaseLeasesRequest, error) { return &pb.LeaseLeasesRequest{}, nil }
+func leaseListRequest([]string) (*pb.LeaseLeasesRequest, error) { return &pb.LeaseLeasesRequest{}, nil }
 
 func timeToLive(c *client) func([]string) error {
 	f := registerFlags[request.LeaseTimeToLive](c)
-	return unaryCommand(c, f.Request, func(q *pb.LeaseTimeToLiveRequest, r *pb.LeaseTimeToLiveResponse) error {
-		return c.print(show.LeaseTimeToLive(r, q.GetKeys()))
+	return unaryCommand(c, f.Request, func(req *pb.LeaseTimeToLiveRequest, r *pb.LeaseTimeToLiveResponse) error {
+		return c.print(show.LeaseTimeToLive(r, req.GetKeys()))
 	})
 }
 
 func keepAlive(c *client) func([]string) error {
 	f := registerFlags[request.LeaseKeepAlive](c)
-	return unaryCommand(c, f.Request, func(q *pb.LeaseKeepAliveRequest, r *pb.LeaseKeepAliveResponse) error {
+	return unaryCommand(c, f.Request, func(req *pb.LeaseKeepAliveRequest, r *pb.LeaseKeepAliveResponse) error {
 		if f.Once && r.GetTTL() <= 0 {
 			return rpctypes.ErrLeaseNotFound
 		}
-		for ; r.GetTTL() > 0; r = c.renewLater(q.GetID(), r.GetTTL()) {
+		for ; r.GetTTL() > 0; r = c.renewLater(req.GetID(), r.GetTTL()) {
 			if err := c.print(show.LeaseKeepAlive(r)); err != nil || f.Once {
 				return err
 			}
 		}
-		return c.printf("lease %016x expired or revoked.\n", q.GetID())
+		return c.printf("lease %016x expired or revoked.\n", req.GetID())
 	})
 }
 
@@ -106,17 +106,17 @@ func (c *client) hold(name string, ttl int64, command []string, acquireRequest f
 		return err
 	}
 	key := fmt.Sprintf("%s/%x", name, id)
-	own, err := invoke[*pb.RangeResponse](c, &pb.RangeRequest{Key: []byte(key)})
+	ownKey, err := invoke[*pb.RangeResponse](c, &pb.RangeRequest{Key: []byte(key)})
 	switch {
 	case err != nil:
 		return err
-	case len(own.GetKvs()) == 0:
+	case len(ownKey.GetKvs()) == 0:
 		return errSessionExpired
 	case len(command) > 0:
-		revision := fmt.Sprint(own.GetHeader().GetRevision())
+		revision := fmt.Sprint(ownKey.GetHeader().GetRevision())
 		return c.With("ETCD_LOCK_KEY", key).With("ETCD_LOCK_REV", revision).Run(command...)
 	}
-	if err := c.print(show.Get(own)); err != nil {
+	if err := c.print(show.Get(ownKey)); err != nil {
 		return err
 	}
 	for !expired {

@@ -27,9 +27,9 @@ func (m *machineFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&m.cluster, "initial-cluster", "", "")
 	flags.StringVar(&m.dir, "data-dir", "", "")
 	flags.StringVar(&m.urls, "advertise-client-urls", "", "")
-	for _, fixed := range []string{"listen-client-urls", "listen-peer-urls", "initial-advertise-peer-urls",
+	for _, ignored := range []string{"listen-client-urls", "listen-peer-urls", "initial-advertise-peer-urls",
 		"initial-cluster-token", "initial-cluster-state"} {
-		flags.String(fixed, "", "")
+		flags.String(ignored, "", "")
 	}
 }
 
@@ -127,8 +127,8 @@ func (c *console) detcdutl(p *shell.Process, args []string) error {
 		p.Sleep(restoreDuration)
 		return c.stage.Restore(member, file)
 	}
-	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: flags.Arg(2)}
-	return saved.Read(func(f *backup.File) error {
+	backupFile := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: flags.Arg(2)}
+	return backupFile.Read(func(f *backup.File) error {
 		status, err := f.Status()
 		if err != nil {
 			return err

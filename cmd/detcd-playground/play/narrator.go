@@ -17,7 +17,7 @@ import (
 )
 
 // narrator runs a scene on the terminal "story". It shows a caption only after checking its
-// preconditions. Its commands, besides those of facts.go, are:
+// preconditions. Its commands, besides those of queries.go, are:
 //
 //	given COMMAND         a precondition of the next caption; if it fails, the scene ends
 //	say, remark, end TEXT a caption that pauses playback, one that does not, and the last one

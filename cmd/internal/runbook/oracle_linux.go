@@ -175,7 +175,7 @@ func (o *operator) wipeJoiner(refused action, before expectation) error {
 
 // regainQuorum starts the stopped voters. If the admitted ones are too few, the quorum is lost.
 func (o *operator) regainQuorum(_ action, before expectation) error {
-	survivors := before.where(expectedMachine.survives)
+	survivors := before.where(expectedMachine.isVoterWithData)
 	admitted := before.count(func(m expectedMachine) bool { return m.votes() && m.disk != unused })
 	if 2*len(survivors) <= admitted {
 		return o.forceAgain(action{verb: "force", machine: survivors[0]}, before)

@@ -207,7 +207,7 @@ func (o *operator) act(a action, before *expectation) error {
 	case "restore":
 		o.stopAll()
 		o.ledger.mayLoseAfter(o.snapshotAt)
-		o.bootstrap(a.form, true)
+		o.bootstrap(a.arg, true)
 		return nil
 	case "remove", "promote":
 		return o.await(func() error { return o.changeMembers(a, before) })
@@ -226,7 +226,7 @@ func (o *operator) act(a action, before *expectation) error {
 		svc.Set("ETCD_FORCE_NEW_CLUSTER=true")
 		defer svc.Set("ETCD_FORCE_NEW_CLUSTER=false")
 	case "kill", "wipe":
-		o.killAndWipe(svc, a.form)
+		o.killAndWipe(svc, a.arg)
 	case "stop", "restart", "upgrade":
 		o.setEnabled(svc, false)
 		if a.verb == "upgrade" {
@@ -242,7 +242,7 @@ func (o *operator) act(a action, before *expectation) error {
 	return nil
 }
 
-// killAndWipe kills a member, and deletes the paths that match pattern, one of wipes or empty.
+// killAndWipe kills a member, and deletes the paths that match pattern, one of wipePaths or empty.
 func (o *operator) killAndWipe(svc *supervised, pattern string) {
 	svc.restartMu.Lock()
 	defer svc.restartMu.Unlock()
@@ -320,7 +320,7 @@ func (o *operator) changeMembers(a action, before *expectation) error {
 	path := "cluster/member/" + a.verb
 	switch {
 	case a.verb == "add" && listed == nil:
-		return via.post(path, &pb.MemberAddRequest{PeerURLs: urls, IsLearner: a.form == "learner"},
+		return via.post(path, &pb.MemberAddRequest{PeerURLs: urls, IsLearner: a.arg == "learner"},
 			&list)
 	case a.verb == "remove" && listed != nil:
 		return via.post(path, &pb.MemberRemoveRequest{ID: listed.ID}, &list)

@@ -12,7 +12,7 @@ import (
 //	bootstrap static|grown    three members at once, or m1 alone, as kubeadm does
 //	stop, kill, restart mN    a killed member is restarted automatically
 //	upgrade mN                a machine that is upgraded begins with the previous release
-//	wipe mN FORM              see wipes; a running member is restarted on the remaining data
+//	wipe mN FORM              see wipePaths; a running member is restarted on the remaining data
 //	remove, promote mN
 //	add mN voter|learner|late a late voter is not started yet
 //	snapshot
@@ -21,18 +21,18 @@ import (
 type action struct {
 	verb    string
 	machine int // 0: none
-	form    string
+	arg     string
 }
 
 func (a action) String() string {
 	if a.machine == 0 {
-		return strings.TrimSpace(a.verb + " " + a.form)
+		return strings.TrimSpace(a.verb + " " + a.arg)
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s m%d %s", a.verb, a.machine, a.form))
+	return strings.TrimSpace(fmt.Sprintf("%s m%d %s", a.verb, a.machine, a.arg))
 }
 
-// wipes are the paths that operators delete, relative to the data directory.
-var wipes = []string{".", "*", "member", "member/*", "member/wal"}
+// wipePaths are the paths that operators delete, relative to the data directory.
+var wipePaths = []string{".", "*", "member", "member/*", "member/wal"}
 
 // firstToken is the cluster token of the bootstrap.
 const firstToken = "first"
@@ -49,12 +49,12 @@ func (s sequence) String() string {
 }
 
 func parseSequence(text string) (s sequence) {
-	for one := range strings.SplitSeq(text, ";") {
-		verb, rest, _ := strings.Cut(strings.TrimSpace(one), " ")
+	for actionText := range strings.SplitSeq(text, ";") {
+		verb, rest, _ := strings.Cut(strings.TrimSpace(actionText), " ")
 		a := action{verb: verb}
 		for word := range strings.FieldsSeq(rest) {
 			if _, err := fmt.Sscanf(word, "m%d", &a.machine); err != nil {
-				a.form = word
+				a.arg = word
 			}
 		}
 		s = append(s, a)
@@ -83,11 +83,11 @@ type expectedMachine struct {
 	refused         bool // since its wipe, it has run beside a peer that knows it
 }
 
-func (m expectedMachine) votes() bool    { return m.member && !m.learner }
-func (m expectedMachine) survives() bool { return m.votes() && m.disk == current }
-func (m expectedMachine) healthy() bool  { return m.member && m.enabled && m.disk <= current }
-func (m expectedMachine) serves() bool   { return m.votes() && m.healthy() }
-func (m expectedMachine) isMember() bool { return m.member }
+func (m expectedMachine) votes() bool           { return m.member && !m.learner }
+func (m expectedMachine) isVoterWithData() bool { return m.votes() && m.disk == current }
+func (m expectedMachine) healthy() bool         { return m.member && m.enabled && m.disk <= current }
+func (m expectedMachine) serves() bool          { return m.votes() && m.healthy() }
+func (m expectedMachine) isMember() bool        { return m.member }
 
 // expectation follows a sequence by etcd's rules. It never looks at a server, so a seed gives both
 // servers the same sequence.
@@ -110,12 +110,12 @@ func (e *expectation) count(match func(expectedMachine) bool) int { return len(e
 
 func (e *expectation) hasQuorum() bool {
 	return 2*e.count(expectedMachine.serves) > e.count(expectedMachine.votes) &&
-		e.hasRunningSurvivor()
+		e.hasRunningVoterWithData()
 }
 
-// hasRunningSurvivor reports whether a voter runs with the cluster's data.
-func (e *expectation) hasRunningSurvivor() bool {
-	return e.count(func(m expectedMachine) bool { return m.survives() && m.enabled }) > 0
+// hasRunningVoterWithData reports whether a voter runs with the cluster's data.
+func (e *expectation) hasRunningVoterWithData() bool {
+	return e.count(func(m expectedMachine) bool { return m.isVoterWithData() && m.enabled }) > 0
 }
 
 // after returns the expectation once an action has settled.
@@ -125,7 +125,7 @@ func (e expectation) after(a action) expectation {
 	switch a.verb {
 	case "bootstrap":
 		e.machines[1] = initialMember
-		if a.form == "static" {
+		if a.arg == "static" {
 			e.machines[2] = initialMember
 			e.machines[3] = initialMember
 		}
@@ -137,7 +137,7 @@ func (e expectation) after(a action) expectation {
 	case "remove":
 		m.leave()
 	case "add":
-		*m = expectedMachine{member: true, learner: a.form == "learner", enabled: a.form != "late"}
+		*m = expectedMachine{member: true, learner: a.arg == "learner", enabled: a.arg != "late"}
 	case "promote":
 		m.learner = false
 	case "snapshot":
@@ -163,7 +163,7 @@ func (e expectation) after(a action) expectation {
 		if m.healthy() && e.hasQuorum() {
 			m.disk = current
 		}
-		m.refused = m.refused || m.disk == wiped && m.member && m.enabled && e.hasRunningSurvivor()
+		m.refused = m.refused || m.disk == wiped && m.member && m.enabled && e.hasRunningVoterWithData()
 	}
 	return e
 }
@@ -201,10 +201,10 @@ func (e *expectation) allows(a action) bool {
 	case "snapshot":
 		return e.hasQuorum()
 	case "restore":
-		canBeLeftOut := m.survives() && e.count(expectedMachine.survives) >= 3
+		canBeLeftOut := m.isVoterWithData() && e.count(expectedMachine.isVoterWithData) >= 3
 		return e.hasSnapshot && (a.machine == 0 || canBeLeftOut)
 	case "force":
-		return m.survives()
+		return m.isVoterWithData()
 	}
 	return true
 }
@@ -216,7 +216,7 @@ func (e *expectation) withinGuarantees() bool {
 	}
 	runsOnForeignData := func(m expectedMachine) bool { return m.enabled && m.disk == foreign }
 	return e.count(mayBootstrap) == 0 && e.count(runsOnForeignData) <= 1 &&
-		e.count(expectedMachine.survives) > 0
+		e.count(expectedMachine.isVoterWithData) > 0
 }
 
 // cleanup returns the actions that lead to at least three healthy voters, by etcd's procedures.
@@ -233,14 +233,14 @@ func (e expectation) cleanup() (s sequence) {
 	each("restart", func(m expectedMachine) bool { return m.disk == current && !m.enabled })
 	each("restart", func(m expectedMachine) bool { return m.member && m.disk == unused && !m.enabled })
 	if !e.hasQuorum() {
-		do(action{verb: "force", machine: e.where(expectedMachine.survives)[0]})
+		do(action{verb: "force", machine: e.where(expectedMachine.isVoterWithData)[0]})
 	}
 	each("remove", func(m expectedMachine) bool { return m.member && !m.healthy() })
 	each("promote", func(m expectedMachine) bool { return m.learner })
 	for i := 1; e.count(expectedMachine.votes) < 3; i++ {
 		if e.machines[i].disk == foreign {
 			do(action{verb: "stop", machine: i})
-			do(action{"wipe", i, wipes[len(s)%len(wipes)]})
+			do(action{"wipe", i, wipePaths[len(s)%len(wipePaths)]})
 		}
 		if !e.machines[i].member {
 			do(action{"add", i, "voter"})
@@ -276,14 +276,14 @@ func DrawSequence(seed uint64) string {
 		}
 		switch a.verb {
 		case "wipe":
-			a.form = pick(wipes...)
+			a.arg = pick(wipePaths...)
 		case "add":
-			a.form = pick("voter", "learner", "late")
+			a.arg = pick("voter", "learner", "late")
 		case "snapshot":
 			a.machine = 0
 		case "restore":
 			a.machine *= random.IntN(2)
-			a.form = pick(firstToken, fmt.Sprint("token", len(s)))
+			a.arg = pick(firstToken, fmt.Sprint("token", len(s)))
 		}
 		if e.allows(a) && a != s[len(s)-1] {
 			s = append(s, a)

@@ -56,14 +56,14 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 		data = encodePut(m)
 	case *pb.TxnResponse:
 		if data = encodePuts(m); data == nil {
-			data, err = marshalAny(m)
+			data, err = marshalGeneric(m)
 		}
 	case *pb.LeaseKeepAliveResponse:
 		data = mem.BufferSlice{mem.SliceBuffer(appendKeepAlive(nil, m))}
 	case *pb.SnapshotResponse:
 		data = encodeSnapshot(m)
 	case proto.Message:
-		data, err = marshalAny(m)
+		data, err = marshalGeneric(m)
 	default:
 		err = fmt.Errorf("encode: %T is not a protobuf message", v)
 	}
@@ -71,8 +71,8 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	return data, err
 }
 
-// marshalAny is gRPC's marshaler, except for its buffer sizes. See chunkSize.
-func marshalAny(m proto.Message) (_ mem.BufferSlice, err error) {
+// marshalGeneric is gRPC's marshaler, except for its buffer sizes. See chunkSize.
+func marshalGeneric(m proto.Message) (_ mem.BufferSlice, err error) {
 	data := encodePooled(proto.Size(m), func(b []byte) []byte {
 		b, err = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
 		return b

@@ -15,7 +15,8 @@ type workload interface {
 	// prepare fills a fresh cluster.
 	prepare(ctx context.Context, c *cluster) error
 	// run measures one round on a prepared cluster. It calls started when the load begins. It
-	// always returns the same figures in the same order. The table shows the range of the first.
+	// always returns the same figures in the same order. The table also shows the first figure's
+	// minimum and maximum.
 	run(ctx context.Context, c *cluster, started func()) ([]figure, error)
 	// duration estimates how long run's load lasts.
 	duration() time.Duration
@@ -52,8 +53,8 @@ type outcome struct {
 	members   int
 	workload  workload
 	contender string
-	figures   []figure // nil if all rounds failed
-	spread    [2]float64
+	figures   []figure   // nil if all rounds failed
+	spread    [2]float64 // minimum and maximum of the first figure
 	rounds    [][]figure // nil for a failed round
 	firstErr  string     // of the first failed round
 }

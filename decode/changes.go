@@ -108,8 +108,8 @@ func itemPairs(before, after any) (pairs []pair) {
 	return pairs
 }
 
-// namedPairs pairs items by a field. ok is false if the field is not unique, or if the order has
-// changed, which the pairs would hide.
+// namedPairs pairs items by a field. ok is false if the field is missing or not unique, or if the
+// order has changed, which the pairs would hide.
 func namedPairs(a, b []any, key string) (pairs []pair, ok bool) {
 	namesA, byNameA := indexByName(a, key)
 	namesB, byNameB := indexByName(b, key)

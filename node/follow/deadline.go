@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// fixedPromotionTimeout applies if the promote command does not renew.
+	// fixedPromotionTimeout applies if the promote command sends no renewals.
 	fixedPromotionTimeout = 5 * time.Minute
-	// freezeWindow is how long a renewal permits raising the alarm.
+	// freezeWindow is how long a renewal permits raising the CORRUPT alarm that freezes the source.
 	freezeWindow = 3 * time.Second
 )
 
@@ -46,7 +46,7 @@ func (d *deadline) observe(f *statemachine.Following, now port.Instant) {
 		}
 	}
 	if f.Phase == statemachine.Freezing && d.phase > statemachine.Freezing {
-		d.expiresAt = now // data format 12 returns to Freezing when the frozen source changes
+		d.expiresAt = now // in data format 12, this means that the frozen source has changed
 		d.freezeBy = now
 	}
 	d.observedAt = now

@@ -39,7 +39,7 @@ func (o *outboundMessage) begin(m Message, compressed bool) error {
 	return nil
 }
 
-// Send sets the next response, which Push then transmits. The previous one must be sent.
+// Send sets the next response, which Push then transmits. The previous one must be fully sent.
 func (s *Stream) Send(m Message) (err error) {
 	if err := s.out.begin(m, false); err != nil {
 		return err

@@ -20,8 +20,9 @@ import (
 	"github.com/detcd/detcd/node/serve"
 )
 
-// Stream carries the bytes of one gRPC call. Its methods never block; if one cannot proceed, the
-// call's owner is woken later. The owner must call Finish exactly once, even if the client is gone.
+// Stream carries the bytes of one gRPC call. Its methods never wait for the client; if one cannot
+// proceed, the call's owner is woken later. The owner must call Finish exactly once, even if the
+// client is gone.
 //
 // One goroutine at a time receives, and one sends. Any goroutine may call Ended and Soon.
 type Stream struct {
@@ -34,11 +35,11 @@ type Stream struct {
 	hasOwner   atomic.Bool
 	canceled   atomic.Bool
 
-	// single is the message of a Single method, until Receive returns it.
+	// single is the request of a method without client streaming, until Receive returns it.
 	single    inboundMessage
 	hasSingle bool
 	out       outboundMessage
-	// memory is reserved for that message, if it arrived in chunks.
+	// memory is reserved for single, if it arrived in chunks.
 	memory serve.Reservation
 	sent   int64 // bytes of all responses
 
@@ -50,7 +51,7 @@ type Stream struct {
 	header, trailer []hpack.HeaderField
 	// headerSet forces a separate header frame, even if header is empty.
 	headerSet, headerSent bool
-	// index is its position in Conn.streams.
+	// index is the position in Conn.streams.
 	index int
 }
 
@@ -98,7 +99,8 @@ func (s *Stream) Copies() int64 {
 	return 0
 }
 
-// Soon schedules a task. Those of watches come last, as thousands may follow one write.
+// Soon schedules a task. Client-streaming calls have low priority, as one write may wake thousands
+// of watches.
 func (s *Stream) Soon(t Task) { s.conn.transport.Soon(t, s.method.Single) }
 
 // Ended returns an error once the call is canceled or has timed out. It implements node.Patience.
@@ -157,7 +159,8 @@ func (s *Stream) Receive() (message []byte, ok bool, err error) {
 // TakeMemory transfers the request's reservation to the caller. Otherwise Finish releases it.
 func (s *Stream) TakeMemory() serve.Reservation { return s.memory.Take() }
 
-// Progress returns how many bytes of responses have entered the connection's output.
+// Progress returns how many bytes of responses have entered the connection's output. blocked is
+// always true: a stalled Push waits only for the client.
 func (s *Stream) Progress() (sent int64, blocked bool) { return s.sent, true }
 
 func (s *Stream) dequeue() (msg inboundMessage, ok bool, _ error) {

@@ -8,9 +8,9 @@ import (
 
 var markEvicted = mark.Rare("a stalled transfer is ended, as another call needs its memory")
 
-// Stall reports that a held reservation waits for its client, which has moved progress bytes so
-// far. Unless that number grows, or Resume is called, the owner is evicted after the stall timeout,
-// as soon as another call lacks memory.
+// Stall records that a held reservation waits for its client, which has transferred progress bytes
+// so far. After the stall timeout, the owner is evicted as soon as another call lacks memory.
+// Progress of at least Small/progressDivisor bytes restarts the timeout, and Resume cancels it.
 func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	if !r.Held() {
 		return
@@ -54,8 +54,8 @@ func (b *Budget) unstall(cs *claimState) {
 	}
 }
 
-// expireStalled returns the owners that have stalled for too long. It is called when memory is
-// short.
+// expireStalled removes and returns the owners whose stall timeout has expired. It is called when
+// memory is short.
 func (b *Budget) expireStalled() (evicted []Owner) {
 	c := &b.config
 	for b.stalled.Len() > 0 {

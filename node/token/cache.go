@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// tokenCache holds verified tokens with the time of their last use, which extends their TTL and
-// saves verifying them again. It is lock-free: a bucket's list is copied on write.
+// tokenCache holds verified tokens, to avoid verifying them again. A cached token's TTL counts from
+// its last use. The cache is lock-free: a bucket's list is copied on write.
 type tokenCache struct {
 	buckets [1024]atomic.Pointer[cacheEntry]
 }

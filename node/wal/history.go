@@ -130,7 +130,7 @@ func openSegment(d port.Disk, seq uint64) (*reader, error) {
 	return &reader{file: f, name: name, seq: seq, size: size}, nil
 }
 
-// ErrGone is returned by EntryReader.Read when no segment has the entries any more.
+// ErrGone means that no segment has the requested entries any more.
 var ErrGone = errors.New("wal: the entries are no longer in the WAL segments")
 
 // EntryReader reads entries from the segments of an open Log, concurrently with writes. It reads

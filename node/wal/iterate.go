@@ -75,8 +75,8 @@ func ReplayAfter(
 }
 
 // emitUncommitted emits the uncommitted entries, unless the WAL has another term at the committed
-// entry. In that case a leader had replaced them, and that write was lost, or had yet to follow its
-// snapshot.
+// entry. In that case a leader had replaced them, and the WAL write that records this was lost, or
+// was still due after the snapshot.
 func (re *replay) emitUncommitted(committed LogEnd) error {
 	mark := SnapshotMark{Index: committed.Index, Term: committed.Term}
 	if mark.Term != 0 && mark.Index <= re.state.last && re.state.contradicts(&mark) {

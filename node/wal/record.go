@@ -16,7 +16,7 @@ const (
 	kindSnapshot                  // index, term, conf state; sub is 1 if it resets the log
 	kindHardState                 // term, vote, commit
 	kindStart                     // incarnation
-	kindSettled                   // no payload
+	kindSettled                   // no payload; proves that all earlier records were synced
 	kindEnd
 )
 

@@ -21,8 +21,8 @@ func (r *reservedIDs) release(id int64) {
 	delete(r.older, id)
 }
 
-// trim is called for each new watcher, not by add: one compaction may end any number of watchers,
-// and each of their cancels needs a response.
+// trim drops the older ids once recent is full. It is called for each new watcher, not by add: one
+// compaction may cancel any number of watchers, and each client cancel still needs a response.
 func (r *reservedIDs) trim() {
 	if len(r.recent) >= minReservedIDs {
 		*r = reservedIDs{older: r.recent}

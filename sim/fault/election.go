@@ -36,7 +36,8 @@ func injectLeaderChange(in *Injector, f *injection) bool {
 	return true
 }
 
-// hasOnlyLeaderChanges reports whether the run uses injectLeaderChange.
+// hasOnlyLeaderChanges reports whether the run uses injectLeaderChange, which excludes other
+// faults.
 func hasOnlyLeaderChanges(in *Injector) bool { return in.Setup.Faults["depose"] > 0 }
 
 // newLeaderCrashLoops crashes leaders as soon as they are elected, so that terms grow and logs
@@ -60,7 +61,7 @@ func newLeaderCrashLoops(in *Injector) actions {
 		current = f
 		kills = 1 + f.intn("more", 3)
 		isolateLeader := f.boolean("cut-off", 600)
-		if f.boolean("slow", 400) { // it may be elected before its own vote is durable
+		if f.boolean("slow", 400) { // the member may be elected before its own vote is durable
 			in.slowDisk(f.anyMember("who"), f.between("percent", 500, 5000),
 				f.timeBetween("slow-for", 2*sec, 8*sec))
 		}
@@ -78,8 +79,8 @@ var (
 )
 
 // powerLossAfter returns a fault that slows all disks, and cuts the power of the next member that
-// sends a vote or an acknowledgement. After its restart, that vote or entry must be on disk
-// (check/restarts.go).
+// sends a message of msgType: a vote request, a vote or an acknowledgement. After its restart, that
+// vote or entry must be on disk (check/restarts.go).
 func powerLossAfter(msgType raftpb.MessageType, crashMark *mark.Mark) func(*Injector) actions {
 	return func(in *Injector) actions {
 		var armedRNG *prng.Source

@@ -127,7 +127,7 @@ type Broken struct {
 	Diverged string `json:"diverged,omitempty"`
 }
 
-// Reel is a chunk of a film: the events after the previous reel.
+// Reel is a chunk of a recording: the events after the previous reel.
 type Reel struct {
 	Until       Time    `json:"until"`
 	Fingerprint string  `json:"fingerprint"`

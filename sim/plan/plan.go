@@ -54,7 +54,7 @@ type Plan struct {
 	Title  string   // an optional comment for the first line
 	Path   string   // of its file, if any
 	Set    []string // each a field's path and its value
-	With   []string
+	With   []string // names of the enabled parts (sim.Part)
 	Events []Event
 	// Until, if not 0, is when a run that has not failed may be aborted. It is for shrinking, and
 	// is not in the text.

@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// transport simulates netio/transport for one process. It dials, greets and accepts as package
-// links directs.
+// transport simulates netio/transport for one process. Package links decides when it dials, and
+// which handshakes it accepts.
 type transport struct {
 	ways     *Ways
 	host     *Host
@@ -269,7 +269,7 @@ func (t *transport) handleConnClosed(p *remotePeer, c *connection) {
 	}
 }
 
-// accept takes an incoming connection. Its greeting follows one round trip later.
+// accept takes an incoming connection. Its handshake request follows one round trip later.
 func (t *transport) accept(a *dialAttempt, rtt time.Duration, g links.Greeting) {
 	if a.conn.ends[0].abandoned() {
 		return
@@ -295,7 +295,7 @@ func (t *transport) enterLobby(n *links.Newcomer[*connection]) (wait time.Durati
 	return wait
 }
 
-// handleGreeting validates a greeting, and responds to it.
+// handleGreeting validates a handshake request, and responds to it.
 func (t *transport) handleGreeting(n *links.Newcomer[*connection], a *dialAttempt, g links.Greeting) {
 	if evicted := t.lobby.Leave(n); evicted || a.conn.ends[0].abandoned() {
 		return

@@ -84,7 +84,7 @@ func (c *console) detcd(p *shell.Process, args []string) error {
 	return nil
 }
 
-// remove removes files, and wipes the members whose directories it names.
+// remove implements rm. It deletes files, and wipes a member whose data directory is named.
 func (c *console) remove(p *shell.Process, names []string) (err error) {
 	for _, name := range names {
 		_, readErr := p.ReadFile(name)

@@ -14,7 +14,7 @@ import (
 
 // A scene queries the run with these commands:
 //
-//	await PATTERN               waits for a matching event, and prints its Who
+//	await PATTERN               waits for a matching event, and prints its actor (film.Event.Who)
 //	saw [--ever] PATTERN...     succeeds if matching events occurred in this order
 //	never [--ever] PATTERN      succeeds if no event matched
 //	count [--ever] PATTERN      prints the number of matches

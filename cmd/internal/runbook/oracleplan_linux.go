@@ -7,17 +7,17 @@ import (
 	"strings"
 )
 
-// action is one operator action. Its text is "VERB [mN] [FORM]":
+// action is one operator action. Its text is "VERB [mN] [ARG]":
 //
 //	bootstrap static|grown    three members at once, or m1 alone, as kubeadm does
 //	stop, kill, restart mN    a killed member is restarted automatically
-//	upgrade mN                a machine that is upgraded begins with the previous release
-//	wipe mN FORM              see wipePaths; a running member is restarted on the remaining data
+//	upgrade mN                installs this release; the machine ran the previous one until then
+//	wipe mN PATH              see wipePaths; a running member is restarted on the remaining data
 //	remove, promote mN
 //	add mN voter|learner|late a late voter is not started yet
 //	snapshot
 //	restore [mN] TOKEN        all members but mN, which stays stopped with its old data
-//	force mN                  the flag is deleted afterwards, without a restart
+//	force mN                  starts with --force-new-cluster, then unsets it without a restart
 type action struct {
 	verb    string
 	machine int // 0: none
@@ -68,7 +68,7 @@ const oracleMachines = 4
 type diskState int
 
 const (
-	unused  diskState = iota // nothing of the member that was or will be added here
+	unused  diskState = iota // no data yet of this machine's current or next member
 	current                  // the cluster's data
 	wiped
 	foreign // the data of a removed member, or from before a restore
@@ -80,7 +80,7 @@ type expectedMachine struct {
 	enabled         bool // systemd keeps it running
 	disk            diskState
 	bootstraps      bool // it has --initial-cluster-state=new
-	refused         bool // since its wipe, it has run beside a peer that knows it
+	refused         bool // since its wipe, it has run while a peer that knows it was up
 }
 
 func (m expectedMachine) votes() bool           { return m.member && !m.learner }
@@ -89,8 +89,8 @@ func (m expectedMachine) healthy() bool         { return m.member && m.enabled &
 func (m expectedMachine) serves() bool          { return m.votes() && m.healthy() }
 func (m expectedMachine) isMember() bool        { return m.member }
 
-// expectation follows a sequence by etcd's rules. It never looks at a server, so a seed gives both
-// servers the same sequence.
+// expectation models the cluster during a sequence, by etcd's rules. It never queries a server, so
+// a seed gives detcd and etcd the same sequence.
 type expectation struct {
 	machines    [1 + oracleMachines]expectedMachine // by number
 	hasSnapshot bool
@@ -209,7 +209,8 @@ func (e *expectation) allows(a action) bool {
 	return true
 }
 
-// withinGuarantees excludes the states in which the manual allows a second cluster or total loss.
+// withinGuarantees is false in the states that are documented to risk a second cluster or the loss
+// of all data.
 func (e *expectation) withinGuarantees() bool {
 	mayBootstrap := func(m expectedMachine) bool {
 		return m.enabled && m.disk == wiped && m.bootstraps && !m.refused
@@ -252,7 +253,7 @@ func (e expectation) cleanup() (s sequence) {
 // Grown is the sequence that grows one member to three, as kubeadm does.
 const Grown = "bootstrap grown; add m2 learner; promote m2; add m3 learner; promote m3"
 
-// DrawSequence returns a seed's random bootstrap and ten actions.
+// DrawSequence returns a seed's random bootstrap and at least ten actions.
 func DrawSequence(seed uint64) string {
 	random := rand.New(rand.NewPCG(seed, 0))
 	pick := func(all ...string) string { return all[random.IntN(len(all))] }

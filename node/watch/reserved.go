@@ -1,7 +1,7 @@
 package watch
 
-// reservedMin is the minimum number of recently reserved ids that a stream remembers.
-const reservedMin = 4096
+// minReservedIDs is the minimum number of recently reserved ids that a stream remembers.
+const minReservedIDs = 4096
 
 // reservedIDs is a set of watch ids that forgets old ones, as some clients never cancel a compacted
 // watch. The zero value is empty.
@@ -21,10 +21,10 @@ func (r *reservedIDs) release(id int64) {
 	delete(r.older, id)
 }
 
-// trim is called for each new watcher, not by add: one compaction may end any number of watchers,
-// and each of their cancels needs a response.
+// trim drops the older ids once recent is full. It is called for each new watcher, not by add: one
+// compaction may cancel any number of watchers, and each client cancel still needs a response.
 func (r *reservedIDs) trim() {
-	if len(r.recent) >= reservedMin {
+	if len(r.recent) >= minReservedIDs {
 		*r = reservedIDs{older: r.recent}
 	}
 }

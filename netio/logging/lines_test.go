@@ -80,10 +80,10 @@ var composed = map[string]string{
 	"progress.go: msg":       "how far a start is", `progress.go: fmt.Sprintf("the member is starting: it has applied %d %% of its WAL", 100*status.Applied/status.Committed)`: "a number",
 	"server.go: warning": "the path of the data directory", "server.go: msg": "fixed texts", "server.go: ready": "a fixed text",
 	`server.go: "serving on " + strings.Join(urls, ", ") + ": " + ready`: "addresses of this member",
-	"rejections.go: r.message": "a fixed text, and the port's kind", "events.go: r.text": "fixed texts",
-	"raftlogger.go: line":  "raft's words: ids of members, terms and indexes",
-	"receiver.go: why":     "fixed texts",
-	"bootstrap.go: asking": "fixed texts", "bootstrap.go: waiting": "as quorumwarning.go",
+	"rejections.go: r.message": "a fixed text, and the port's kind", "events.go: event.text": "fixed texts",
+	"raftlogger.go: line":        "raft's words: ids of members, terms and indexes",
+	"receiver.go: reason":        "fixed texts",
+	"bootstrap.go: msg":          "fixed texts, and as quorumwarning.go",
 	"takeover.go: FrozenWarning": "a fixed text",
 
 	// These pass a message on.

@@ -222,7 +222,7 @@ func TestAddress_SaysWhatIsWrong(t *testing.T) {
 		"t=soon":                          "invalid time",
 		"plan=%zz":                        "copy it again",
 		"plan=set+Members+9":              "use 1 to 7",
-		"plan=set+Members+99999999999":    "64 at most",
+		"plan=set+Members+99999999999":    "1 to 64 members",
 		"plan=set+Node.TickInterval+0s":   "only Seed and Members",
 		"plan=1s+crash":                   "only input to the terminals",
 		"plan=1s+type+story+echo":         "only input to the terminals",

@@ -17,7 +17,7 @@ func MessageText(payload []byte) string {
 			return text
 		}
 	case "newborn":
-		return "my disk is empty: is the cluster bootstrapped, and am I admitted?"
+		return "bootstrap probe from an uninitialized member"
 	case "newborn-answer":
 		if text, err := membership.DescribeProbeResp(payload); err == nil {
 			return text

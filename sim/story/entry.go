@@ -28,22 +28,22 @@ type Entry struct {
 
 // NewEntry decodes an entry.
 func NewEntry(e node.LogEntry) *Entry {
-	entry := &Entry{Term: e.Term, Data: bytes.Clone(e.Data), Text: "raft's own"}
+	entry := &Entry{Term: e.Term, Data: bytes.Clone(e.Data), Text: "no-op"}
 	if len(e.Data) == 0 {
 		return entry
 	}
 	b, err := statemachine.Decode(e.Data, format.Newest)
 	switch {
 	case err != nil && proto.Unmarshal(e.Data, &raftpb.ConfChange{}) == nil:
-		entry.Text = "changes raft's members"
+		entry.Text = "Raft configuration change"
 	case err != nil:
-		entry.Text = "can't be read: " + err.Error()
+		entry.Text = "undecodable: " + err.Error()
 	case b.Raise != 0:
-		entry.Text = fmt.Sprintf("raises the format version to %d", b.Raise)
+		entry.Text = fmt.Sprintf("format upgrade to version %d", b.Raise)
 	case b.Note != nil:
 		entry.Text = b.Note.String()
 	case b.Change != nil:
-		entry.Text = "changes the membership"
+		entry.Text = "membership change"
 	default:
 		entry.Requests = b.Requests
 		entry.Proposer = port.MemberID(b.Proposer)

@@ -26,24 +26,24 @@ func MessageText(m *raftpb.Message) string {
 		if len(e) == 0 {
 			return ""
 		}
-		return fmt.Sprintf("append %s; committed is %d", EntriesText(e[0].GetIndex(), e[len(e)-1].GetIndex()), m.GetCommit())
+		return fmt.Sprintf("append %s, commit index %d", EntriesText(e[0].GetIndex(), e[len(e)-1].GetIndex()), m.GetCommit())
 	case raftpb.MsgAppResp:
-		return choose(fmt.Sprintf("I have all up to entry %d", m.GetIndex()),
-			fmt.Sprintf("I lack what comes before entry %d, and have up to %d", m.GetIndex()+1, m.GetRejectHint()))
+		return choose(fmt.Sprintf("log matches up to entry %d", m.GetIndex()),
+			fmt.Sprintf("log mismatch before entry %d, reject hint %d", m.GetIndex()+1, m.GetRejectHint()))
 	case raftpb.MsgPreVote:
-		return fmt.Sprintf("would you vote for me? I have up to entry %d of term %d", m.GetIndex(), m.GetLogTerm())
+		return fmt.Sprintf("pre-vote request, last entry %d of term %d", m.GetIndex(), m.GetLogTerm())
 	case raftpb.MsgPreVoteResp:
-		return choose("I would vote for you", "I would not vote for you")
+		return choose("pre-vote granted", "pre-vote rejected")
 	case raftpb.MsgVote:
-		return fmt.Sprintf("vote for me; I have up to entry %d of term %d", m.GetIndex(), m.GetLogTerm())
+		return fmt.Sprintf("vote request, last entry %d of term %d", m.GetIndex(), m.GetLogTerm())
 	case raftpb.MsgVoteResp:
-		return choose("you have my vote", "you don't have my vote")
+		return choose("vote granted", "vote rejected")
 	case raftpb.MsgReadIndex:
-		return fmt.Sprintf("which entry must read round %s wait for?", readRoundText(m))
+		return fmt.Sprintf("ReadIndex request %s", readRoundText(m))
 	case raftpb.MsgReadIndexResp:
-		return fmt.Sprintf("read round %s must wait for entry %d", readRoundText(m), m.GetIndex())
+		return fmt.Sprintf("ReadIndex response %s: entry %d", readRoundText(m), m.GetIndex())
 	case raftpb.MsgTimeoutNow:
-		return "stand for election now"
+		return "leadership transfer: campaign now"
 	case raftpb.MsgSnap:
 		return fmt.Sprintf("snapshot of entry %d", m.GetSnapshot().GetMetadata().GetIndex())
 	}

@@ -26,7 +26,7 @@ import (
 
 // eventLine returns "KIND CLASS WHO TO: TEXT", without the empty fields:
 //
-//	message vote m1 m2: vote for me; I have up to entry 9 of term 2 (term 3)
+//	message vote m1 m2: vote request, last entry 9 of term 2 (term 3)
 func eventLine(e *film.Event) string {
 	fields := []string{string(e.Kind), e.Class, e.Who, e.To}
 	fields = slices.DeleteFunc(fields, func(f string) bool { return f == "" })

@@ -95,7 +95,7 @@ func (r *request) text() string {
 			texts[i] = fmt.Sprintf("get the TTL of lease %x", op.id)
 		}
 	}
-	return fmt.Sprintf("question %d.%d: %s", r.incarnation, r.Sequence, strings.Join(texts, "; "))
+	return fmt.Sprintf("lease request %d.%d: %s", r.incarnation, r.Sequence, strings.Join(texts, "; "))
 }
 
 // response is the leader's response to a request.
@@ -156,7 +156,7 @@ func (r *response) text() string {
 				t.Granted, t.Remaining)
 		}
 	}
-	return fmt.Sprintf("to question %d.%d: %s",
+	return fmt.Sprintf("lease response %d.%d: %s",
 		r.incarnation, r.sequence, strings.Join(texts, "; "))
 }
 

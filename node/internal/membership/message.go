@@ -170,18 +170,18 @@ func (r *ProbeResp) text() string {
 	switch l := r.Lineage; {
 	case l == nil || l.Verdict == identity.Unrecorded:
 	case l.Initialized:
-		return fmt.Sprintf("my history is %x, and your member id is %v",
+		return fmt.Sprintf("probe response: cluster history %x, member id is %v",
 			uint64(l.Genesis.History()), l.Verdict)
 	case l.Genesis.IsZero():
-		return "I am uninitialized too"
+		return "probe response: uninitialized"
 	default:
-		return fmt.Sprintf("I have pledged history %x, with %d founders",
+		return fmt.Sprintf("probe response: accepted the bootstrap of history %x by %d members",
 			uint64(l.Genesis.History()), len(l.Genesis.Founders))
 	}
-	text := fmt.Sprintf("you have participated: %v; bootstrapped: %v; the newest term is %d",
+	text := fmt.Sprintf("probe response: known member: %v, bootstrapped: %v, highest term %d",
 		r.Known, r.Bootstrapped, r.Term)
 	if r.AdmittedAt != 0 {
-		text += fmt.Sprintf("; I lead, and admit you in entry %d", r.AdmittedAt)
+		text += fmt.Sprintf(", admitted by this leader in entry %d", r.AdmittedAt)
 	}
 	return text
 }

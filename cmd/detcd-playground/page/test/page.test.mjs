@@ -143,7 +143,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     const { events } = natively('-to-end', 'scene=write');
     await go({ scene: 'write', t: (events.find((e) => e.kind === 'answer').at + 10_000) / 1e6 });
     await page.locator('.flight.answer').click();
-    for (const cause of ['I have all up to entry', 'has synced entry', 'append entry', 'put colour=green']) await see('#panel li', cause);
+    for (const cause of ['log matches up to entry', 'has synced entry', 'append entry', 'put colour=green']) await see('#panel li', cause);
     await page.locator('#panel li', { hasText: 'append entry' }).click();
     await see('#panel pre', 'func (m *Member) sendRaft');
     assert.match(await page.getByLabel('debugger').inputValue(), /detcd-sim debug -at=\d+ -address='scene=write/);

@@ -12,11 +12,11 @@ given [ $(of $N Term) = $term ]
 say "$N times out first. It sends a pre-vote request, which does not change the term."
 upon "message vote $N"
 sleep 0.008
-given saw "message yes m. $N: I would vote" "message vote $N"
+given saw "message yes m. $N: pre-vote granted" "message vote $N"
 given [ $(of $N Term) -gt $term ]
 say "The pre-vote succeeds. $N starts a new term, persists its own vote, and requests votes from its peers."
 upon "role leader"
-given saw "message yes m. $N: you have my vote" "role leader $N"
+given saw "message yes m. $N: vote granted" "role leader $N"
 say "Two of three votes are a quorum, so $N is the leader. Each member votes once per term, so a term never has two leaders."
 sleep 0.4
 mend $L

@@ -99,6 +99,7 @@ var scenarios = []Part{
 	weightedPart(2, "late renewal", Strikes, scenario.LateRenewal),
 	weightedPart(5, "failover", Strikes, scenario.Failover),
 	weightedPart(3, "hung leader", Strikes, scenario.HungLeader),
+	weightedPart(3, "hung catch-up", Strikes, scenario.HungCatchUp),
 	weightedPart(300, "flood", Asks, scenario.Flood),
 	weightedPart(100, "lag", Asks, scenario.Lag),
 	weightedPart(5, "clean stop", Strikes, scenario.StopsCleanly),

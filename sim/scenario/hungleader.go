@@ -42,12 +42,15 @@ func HungLeader(r *Run) {
 
 // hangWAL stalls a leader's WAL, and gives it an entry to write.
 func hangWAL(r *Run, p *cluster.Process) effect.Handle {
+	proposeNoop(p, func(node.Applied, error) {})
+	return r.Effects.StallLane(p.Seat.Host, cluster.WALLane)
+}
+
+// proposeNoop adds an entry without effect to the log. It needs no user and no space.
+func proposeNoop(p *cluster.Process, done func(node.Applied, error)) {
 	noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
 	statemachine.Itself.Sign(noop)
-	p.Seat.Host.Do(0, world.Request, func() {
-		p.Member.Propose(node.Rank{}, noop, func(node.Applied, error) {})
-	})
-	return r.Effects.StallLane(p.Seat.Host, cluster.WALLane)
+	p.Seat.Host.Do(0, world.Request, func() { p.Member.Propose(node.Rank{}, noop, done) })
 }
 
 // Unproved makes a leader fail to confirm its leadership for a lease renewal through each member,

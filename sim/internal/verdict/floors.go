@@ -75,6 +75,7 @@ var Floors = []Floor{
 	{"removed under load", 20, 80},
 	{"failover", 20, 100},
 	{"hung leader", 24, 100},
+	{"hung catch-up", 8, 100},
 	{"flood", 20, 100},
 	{"lag", 20, 75},
 	{"clean stop", 20, 90},

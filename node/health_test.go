@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/sim/world"
@@ -74,6 +75,7 @@ func TestHandover_OutlastsTheBacklogOfASlowLeader(t *testing.T) {
 }
 
 func TestHandover_HealthOutranksAvoidance(t *testing.T) {
+	mark.Named("a leader that avoids leadership hands it over").Expect(t)
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
 	c.seat(1).member.env.Config().AvoidLeadership = true

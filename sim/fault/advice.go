@@ -43,10 +43,13 @@ var knownAdvice = []advice{
 			s.Flags.WALDir = cmp.Or(m.movedWALDir, s.Flags.WALDir)
 			return m.movedWALDir != ""
 		}),
-	newAdvice("to create a lost --wal-dir", "If the WAL is lost, create that directory",
-		func(s *cluster.Seat, m *mistake, _ []string, _ error) bool {
+	{
+		pattern: regexp.MustCompile("If the WAL is lost, create that directory"),
+		apply: func(s *cluster.Seat, m *mistake, _ []string, _ error) bool {
 			return m.onLoss != nil && s.Host.Tree().MakeDir(s.Flags.WALDir) == nil
-		}),
+		},
+		mark: mark.Staged("an operator follows advice to create a lost --wal-dir"),
+	},
 	newAdvice("to remove a metadata file", `(\S*(?:FORMAT|IDENTITY))\b.*remove (?:it|this file)`,
 		func(s *cluster.Seat, _ *mistake, match []string, _ error) bool {
 			return s.Host.Tree().Remove(match[1]) == nil

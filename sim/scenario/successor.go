@@ -176,7 +176,11 @@ func (sc *successor) copyDamaged(r *Run) {
 	}
 	if sc.rng.Permille(300) {
 		description = "has lost its WAL and its snapshots"
-		_ = errors.Join(s.Host.Tree().RemoveAll(fault.LogDir(s)), s.Host.Tree().RemoveAll(snapshots))
+		lost := fault.LogDir(s)
+		if s.Flags.WALDir != "" && sc.rng.Permille(500) {
+			lost = s.Flags.WALDir // as when its disk is not mounted
+		}
+		_ = errors.Join(s.Host.Tree().RemoveAll(lost), s.Host.Tree().RemoveAll(snapshots))
 	}
 	s.MayBeDamaged = true
 	fault.MayLose(s, description, func(revision int64) { sc.minRevision = min(sc.minRevision, revision) })

@@ -76,7 +76,7 @@ var (
 		"a disk")
 	markSlowLeader  = mark.Rare("a slow leader hands leadership to a faster member")
 	markNoneFaster  = mark.Rare("a survey finds no better leader")
-	markAvoidLeader = mark.Rare("a leader that avoids leadership hands it over")
+	markAvoidLeader = mark.Staged("a leader that avoids leadership hands it over")
 )
 
 // BeginTerm implements core.Task.

@@ -105,7 +105,8 @@ func TestVerdict_FailsIfManySeedsMissAFloorOrAMark(t *testing.T) {
 	} {
 		m := &coordinator{flags: flags{from: 1, seeds: seeds}}
 		m.sum.Totals = sim.Totals{Runs: seeds, Marks: sim.Marks{{Name: "never reached"}}}
-		if got := m.verdict(); !strings.HasPrefix(got, "\n"+want) {
+		got := m.verdict()
+		if !strings.HasPrefix(got, "\n"+want) || seeds >= 500 && !strings.Contains(got, "too little") {
 			t.Errorf("%d seeds: %s", seeds, got)
 		}
 	}

@@ -93,16 +93,20 @@ const maxFailedListed = 10
 // verdict returns the last lines of the output.
 func (c *coordinator) verdict() string {
 	ran := c.sum.Totals.Runs + c.sum.Hung
-	missed := len(c.missedMarks())
+	failures := ""
+	if missed := len(c.missedMarks()); missed > 0 {
+		failures += fmt.Sprintf("\nFAIL: all %d seeds passed, but missed %d of the coverage marks. "+
+			"See \"What the seeds reach\" in sim/DESIGN.md\n", ran, missed)
+	}
+	if missed := c.missedFloors(); len(missed) > 0 {
+		failures += fmt.Sprintf("\nFAIL: all %d seeds passed, but checked too little:\n  %s\n", ran,
+			strings.Join(missed, "\n  "))
+	}
 	switch {
 	case ran == 0:
 		return "\nNo seeds were run.\n"
-	case len(c.missedFloors()) > 0: // before the marks, which are also listed on stderr
-		return fmt.Sprintf("\nFAIL: all %d seeds passed, but checked too little:\n  %s\n", ran,
-			strings.Join(c.missedFloors(), "\n  "))
-	case missed > 0:
-		return fmt.Sprintf("\nFAIL: all %d seeds passed, but missed %d of the coverage marks. "+
-			"See \"What the seeds reach\" in sim/DESIGN.md\n", ran, missed)
+	case failures != "":
+		return failures
 	case len(c.failed) == 0:
 		return fmt.Sprintf("\nPASS: %d of %d seeds (%d to %d)\n",
 			ran, c.flags.seeds, c.flags.from, c.flags.from+ran-1)

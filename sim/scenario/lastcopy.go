@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/internal/verdict"
@@ -28,6 +29,13 @@ type survivorState struct {
 
 // damageSurvivor damages a survivor's disks so that it cannot start. It reports whether it did.
 func (b *splitBrain) damageSurvivor(s *cluster.Seat) bool {
+	// Without a snapshot, the damage may leave no data to protect. An added member then rightly
+	// joins under an unused id that the second history lists at its URL: see node/boot/markers.go.
+	disk, _ := s.Host.Disk("snap").Peek()
+	snapshots, _ := snapshot.List(disk) // Peek never fails
+	if s.Flags.JoinExisting && len(snapshots) == 0 {
+		return false
+	}
 	s.Crash(false)
 	_, damaged := fault.DamageFatally(s, b.rng)
 	state := cluster.Local[survivorState](s)

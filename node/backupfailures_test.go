@@ -60,6 +60,7 @@ func TestShipper_ReportsEachFailureWhileItLasts(t *testing.T) {
 	} {
 		t.Run(cause, func(t *testing.T) {
 			c, l := newShippingCluster(t, 1)
+			l.uploadsFullBackups(2)
 			c.run(time.Minute)
 			l.member.ports.Backup.Bucket = &denying{Bucket: c.bucket, what: what}
 			l.member.env.Config().Limits.SurveyInterval = time.Hour

@@ -194,7 +194,11 @@ func TestShipped_VerifyComparesHashesAfterAWrongFirstBase(t *testing.T) {
 	}
 	s := lastHistory(t, c)
 	s.Catalog.Bases = s.Catalog.Bases[len(bases)-1:]
-	if found, err := s.Verify(offline.Means{}); err != nil || found.Hashes < logs {
+	found, err := s.Verify(offline.Means{})
+	if err != nil || found.Hashes < logs {
 		t.Errorf("%d hashes are equal: %v", found.Hashes, err)
+	}
+	if len(found.Bad) != 1 || found.Bad[0].Object != s.Catalog.Bases[0] {
+		t.Errorf("got bad objects %v, want only %s", found.Bad, s.Catalog.Bases[0].Name())
 	}
 }

@@ -39,3 +39,21 @@ func TestShipper_AClockThatWasAheadStopsNoPruning(t *testing.T) {
 		}
 	}
 }
+
+func TestShipper_AClockThatJumpsAheadPrunesNothingRecent(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.member.env.Config().BackupKeep = 7 * 24 * time.Hour
+	l.uploadsFullBackups(5)
+	c.bucket.Changed = func(name string, _ int64, removed bool) {
+		if removed {
+			t.Errorf("%s is pruned", name)
+		}
+	}
+	for range 10 { // as if two leaders alternated
+		for _, ahead := range []time.Duration{365 * 24 * time.Hour, 0} {
+			l.Skew(ahead)
+			l.overwrites(1)
+			c.run(time.Minute)
+		}
+	}
+}

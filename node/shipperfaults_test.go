@@ -24,6 +24,46 @@ func (c *cluster) survey() archive.Survey {
 	return found
 }
 
+// uploadsFullBackups makes the leader upload n full backups of different states.
+func (s *seat) uploadsFullBackups(n int) {
+	for range n {
+		s.overwrites(1)
+		s.c.until("there is another full backup", func() bool {
+			if s.c.survey().Base.Revision == s.member.machine.Revision() {
+				return true
+			}
+			s.member.shipper.RequestFullBackup()
+			return false
+		})
+	}
+}
+
+// The clone continues the series between two surveys of the idle original, which then writes more.
+func TestShipper_DoesNotContinueASeriesAfterAClone(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.member.env.Config().Limits.SurveyInterval = time.Hour
+	c.run(time.Minute)
+	series := l.member.machine.Shipping().History
+
+	other, clone := newShippingCluster(t, 1)
+	clone.kill()
+	other.bucket.Take(c.bucket)
+	clone.disk = l.disk.Clone()
+	clone.open()
+	other.leader().overwrites(1)
+	clone.ships()
+	c.bucket.Take(other.bucket)
+
+	c.bucket.Changed = func(name string, _ int64, _ bool) {
+		if strings.HasPrefix(name, series+"/") {
+			t.Errorf("%s follows the clone's entries", name)
+		}
+	}
+	l.overwrites(10)
+	l.ships()
+	c.wantSpans(1, 1)
+}
+
 // The one entry that the copy lacks is at the place where the copy's term begins.
 func TestShipper_ACopyThatLacksOneEntryBeginsANewHistory(t *testing.T) {
 	c, l := newShippingCluster(t, 1)
@@ -102,10 +142,8 @@ func TestShipper_AListThatHangsKeepsNothingFromBeingShipped(t *testing.T) {
 // A bucket that is full, and slow to say so, gets room only by pruning.
 func TestShipper_PrunesWhileUploadsAreSlow(t *testing.T) {
 	c, l := newShippingCluster(t, 1)
-	l.member.env.Config().Limits.BaseAfterBytes = 1
 	first := c.survey().Base
-	l.overwrites(10)
-	c.until("there is another base", func() bool { return c.survey().Base != first })
+	l.uploadsFullBackups(3)
 	c.run(time.Minute)
 	l.member.env.Config().Limits.SurveyInterval = time.Hour
 	c.run(time.Minute)

@@ -38,7 +38,8 @@ func TestBackup_WhatIsPrunedWhileItIsVerifiedIsNotBad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if removed, err := archive.Prune(b, history, time.Now(), 0, 99); removed == 0 || err != nil {
+	removed, err := archive.Retention{}.Prune(b, history, time.Now(), 99)
+	if removed == 0 || err != nil {
 		t.Fatalf("%d objects are pruned: error %v", removed, err)
 	}
 	from := &offline.Shipped{Bucket: b, Catalog: all[0]}

@@ -129,6 +129,32 @@ func TestPrune(t *testing.T) {
 	}
 }
 
+func TestRetention_Guards(t *testing.T) {
+	const all = "b10 e10 l11-20 b20 e20 l21-30 b30 e30 l31-40 b40 e40 l41-50 b50 e50"
+	steps := archive.Retention{Period: 25 * time.Second, MaxStep: 10 * time.Second}
+	for name, c := range map[string]struct {
+		archive.Retention
+		now    int64
+		oldest string
+	}{
+		"a correct clock":       {steps, 51, "b20"},
+		"a jump costs one step": {steps, 1e9, "b30"},
+		"a minimum":             {archive.Retention{MinBackups: 3}, 99, "b30"},
+		"below the minimum":     {archive.Retention{MinBackups: 9}, 99, "b10"},
+	} {
+		b := bucketOf(all)
+		want := bucketOf(all[strings.Index(all, c.oldest):])
+		retried := object("b50")
+		retried.UnixMs++
+		b.Set(retried.Name(), []byte("x"))
+		want.Set(retried.Name(), []byte("x"))
+		_, err := c.Prune(b, "h", time.Unix(c.now, 0), 99)
+		if err != nil || !slices.Equal(names(b), names(want)) {
+			t.Errorf("%s: got %v, error %v; want all from %s on", name, names(b), err, c.oldest)
+		}
+	}
+}
+
 func TestLog_NoDamagedEntryIsTold(t *testing.T) {
 	o, file := object("l3-5"), &bytes.Buffer{}
 	w := archive.NewLogWriter(file, o)

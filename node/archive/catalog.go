@@ -211,6 +211,16 @@ func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
 	return s, nil
 }
 
+// HasLogAfter reports whether a log segment of a backup series ends after an entry. It costs one
+// request.
+func HasLogAfter(b port.Bucket, history string, index uint64) (found bool, err error) {
+	err = forEachObject(b, history, Log, index+1, func(Object) bool {
+		found = true
+		return false
+	})
+	return found, err
+}
+
 func matchAll(Object) bool { return true }
 
 func last(objects []Object) (o Object) {

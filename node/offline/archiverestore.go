@@ -213,8 +213,11 @@ type backupReplay struct {
 	unixMs  int64 // of the full backup, or the last entry with a timestamp
 	// mismatch is the first of the latest consecutive segments whose state hash differs from the
 	// replay's. A later matching hash shows that the leader was wrong, and clears it.
-	mismatch  *ObjectError
-	reclaimer *reclaimer
+	mismatch *ObjectError
+	// matchTerm is the term of the last segment whose hash matched, or else of the full backup.
+	// mismatchTerm is that of mismatch. A term identifies the leader that uploaded an object.
+	matchTerm, mismatchTerm uint64
+	reclaimer               *reclaimer
 }
 
 func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*backupReplay, error) {
@@ -225,8 +228,9 @@ func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*back
 			return err
 		}
 		if history := r.machine.Shipping().History; r.point() != base.Point || history != base.History {
-			return fmt.Errorf("%w: it holds %v of history %q", port.ErrGarbled, r.point(), history)
+			return fmt.Errorf("%w: it holds %v of series %q", port.ErrGarbled, r.point(), history)
 		}
+		_, r.matchTerm = r.machine.Applied()
 		return nil
 	})
 }
@@ -289,7 +293,9 @@ func (r *backupReplay) replayObject(in io.Reader, o archive.Object, target Momen
 	partial := target.Revision != 0 && r.machine.Revision() >= target.Revision
 	if replayed := r.machine.StateHash(); hash == replayed {
 		r.mismatch = nil
+		_, r.matchTerm = r.machine.Applied()
 	} else if !partial && r.mismatch == nil {
+		_, r.mismatchTerm = r.machine.Applied()
 		r.mismatch = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
 			"but replay yields %016x", port.ErrGarbled, hash, replayed)}
 	}

@@ -90,7 +90,7 @@ type verifier struct {
 	Replayed
 	valid   *archive.Catalog        // the catalog without bad objects
 	visited map[archive.Object]bool // never iterated
-	// matched are the segments whose hash matched a replay. Some are replayed twice.
+	// matched are the objects whose hash matched a replay. Some segments are replayed twice.
 	matched map[archive.Object]bool
 	// reached is where the last replay ended.
 	reached node.StateMark
@@ -123,8 +123,10 @@ func (v *verifier) replayFrom(re *replayer, bases []archive.Object) error {
 			return v.recordIfBad(&ObjectError{base, fmt.Errorf("%w: its state hash is %016x, but the "+
 				"preceding log yields %016x", port.ErrGarbled, hash, v.reached.Hash)})
 		}
+		v.matched[base] = true
 		v.Hashes++
 	}
+	baseTerm := r.matchTerm
 	err = v.replayTo(r, bases[1:], false)
 	reached := node.StateMark{Index: r.point().Index, Hash: r.machine.StateHash()}
 	if err == nil && r.mismatch != nil && len(bases) > 1 {
@@ -132,9 +134,16 @@ func (v *verifier) replayFrom(re *replayer, bases []archive.Object) error {
 		// read again after it.
 		_ = v.replayTo(r, bases[2:], true)
 	}
-	if r.mismatch != nil {
+	switch {
+	case r.mismatch != nil && !v.matched[base] && r.matchTerm == baseTerm &&
+		r.mismatchTerm > baseTerm:
+		// Only the leader that uploaded this state agrees with it. Had the later leader been
+		// corrupt instead, it would have been replaced, and the hashes would match again.
+		_ = v.recordIfBad(&ObjectError{base, fmt.Errorf("%w: no later leader's state hash "+
+			"confirms it, from %s on", port.ErrGarbled, r.mismatch.Object.Name())})
+	case r.mismatch != nil:
 		_ = v.recordIfBad(r.mismatch) // always an ObjectError
-	} else if err == nil {
+	case err == nil:
 		v.reached = reached
 	}
 	return v.recordIfBad(err)

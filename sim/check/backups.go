@@ -96,6 +96,11 @@ func (c *Checks) handleBucketChange(name string, storedBytes int64, removed bool
 	before := catalog.Spans()
 	*catalog = *catalog.Without(o)
 	c.Counts.Pruned++
+	sameState := func(a, b archive.Object) bool { return a.Index == b.Index }
+	left := len(slices.CompactFunc(slices.Clone(catalog.Bases), sameState))
+	if o.Kind == archive.Base && left < 3 {
+		c.Failf("pruning keeps three full backups", "without %s, %d are left", name, left)
+	}
 	after := catalog.Spans()
 	for i, old := range before {
 		covers := func(s archive.Span) bool {

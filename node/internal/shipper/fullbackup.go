@@ -17,6 +17,9 @@ const (
 	retryDelayFactor = 2
 	// pruneBatchSize is the number of objects to delete before a full backup may use the lane.
 	pruneBatchSize = 200
+	// minFullBackups is archive.Retention.MinBackups. A corrupt leader can upload two before the
+	// hash check stops it.
+	minFullBackups = 3
 )
 
 // baseUploader does the work of BackupPorts.BaseLane: it uploads full backups and etcd snapshot
@@ -201,17 +204,21 @@ func (u *baseUploader) prune(r *run) {
 	bucket := &removalRecorder{Bucket: u.ports.Backup.Bucket}
 	history := r.history
 	now := time.UnixMilli(u.ports.unixMs())
-	keep := u.env.Config().BackupKeep
+	retention := archive.Retention{
+		Period:     u.env.Config().BackupKeep,
+		MaxStep:    u.env.Config().Limits.BaseInterval,
+		MinBackups: minFullBackups,
+	}
 	var removed int
 	var err error
 	u.busy = true
 	u.ports.Backup.BaseLane.Run(func() {
-		removed, err = archive.Prune(bucket, history, now, keep, pruneBatchSize)
+		removed, err = retention.Prune(bucket, history, now, pruneBatchSize)
 	}, func() {
 		markPruned.HitIf(removed > 0)
 		if removed > 0 {
 			u.env.Log(port.Info, "pruned backups older than --backup-keep",
-				"retention", keep.String(), "objects", removed,
+				"retention", retention.Period.String(), "objects", removed,
 				"first", bucket.first, "last", bucket.last)
 		}
 		delay := u.env.Config().Limits.SurveyInterval

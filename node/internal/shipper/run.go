@@ -23,6 +23,8 @@ type run struct {
 	maxUploaded uint64
 	// forked is set if the bucket has entries that were never in this member's log.
 	forked bool
+	// advancedAt is when this leader's last log upload succeeded, or 0.
+	advancedAt port.Instant
 	// unnotedTip is the Tip of the first survey, if no note covered it. Usually a leader crashed
 	// before its note. But the entries may be from another log, so a full backup must follow them.
 	unnotedTip uint64

@@ -304,13 +304,8 @@ func (s *Shipper) survey(r *run) {
 			s.endFlush() // a successor may have uploaded more, which is not a fork
 			return
 		}
-		r.forked = found.Highest > r.maxUploaded
-		if r.forked {
-			// Either there is a newer leader, and this one can commit no more notes, or a cluster
-			// was started from copies of the disks.
-			markForked.Hit()
-			s.env.Log(port.Warn, "the bucket has entries that are not in this leader's Raft log; "+
-				"if it is still the leader, backups continue as a new history", "history", history)
+		if found.Highest > r.maxUploaded {
+			s.leaveSeries(r)
 			return
 		}
 		if !r.surveyed && found.Tip.Index > s.env.Machine().Shipping().Shipped {
@@ -334,6 +329,15 @@ func (s *Shipper) survey(r *run) {
 		r.probeAt = s.env.Now().Add(s.bases.probeInterval())
 		r.surveyAt = s.env.Now().Add(s.env.Config().Limits.SurveyInterval)
 	})
+}
+
+// leaveSeries ends the uploads to a backup series that has another writer. Either there is a newer
+// leader, and this one can commit no more notes, or a cluster was started from copies of the disks.
+func (s *Shipper) leaveSeries(r *run) {
+	markForked.Hit()
+	r.forked = true
+	s.env.Log(port.Warn, "the bucket has entries that are not in this leader's Raft log; "+
+		"if it is still the leader, backups continue in a new series", "history", r.history)
 }
 
 // ship uploads the entries up to the published view, and then the view itself if that is due. After
@@ -387,13 +391,30 @@ func (s *Shipper) uploadLog(r *run, to archive.Point, stateHash uint64, pinned b
 	bucket := s.ports.Backup.Bucket
 	var err error
 	s.busy = true
+	// While the series advances, a clone finds entries that it lacks, and leaves. During a pause it
+	// finds none, and may continue the series first.
+	paused := r.advancedAt == 0 ||
+		s.env.Now().Sub(r.advancedAt) > 2*s.env.Config().Limits.ShipInterval
+	known := r.maxUploaded
+	forked := false
 	r.maxUploaded = max(r.maxUploaded, to.Index)
-	upload := func() { o.Stored, err = bucket.Put(o.Name(), content.write) }
+	upload := func() {
+		if paused {
+			// A failed listing must not stop the backups. If it persists, the survey reports it.
+			forked, _ = archive.HasLogAfter(bucket, o.History, known)
+		}
+		if !forked {
+			o.Stored, err = bucket.Put(o.Name(), content.write)
+		}
+	}
 	done := func() {
 		s.busy = false
 		var readErr *walReadError
 		switch {
-		case s.run != r || r.sent != from:
+		case s.run != r:
+		case forked:
+			s.leaveSeries(r)
+		case r.sent != from:
 		case errors.As(err, &readErr):
 			r.readFailures++
 			if r.readFailures >= maxReadFailures || errors.Is(readErr.error, wal.ErrGone) {
@@ -404,6 +425,7 @@ func (s *Shipper) uploadLog(r *run, to archive.Point, stateHash uint64, pinned b
 		default:
 			r.report(s.env, taskLog, nil)
 			r.readFailures = 0
+			r.advancedAt = s.env.Now()
 			r.sent = to
 			r.LogStored += o.Stored
 			if r.Tip == from {

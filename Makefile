@@ -3,16 +3,23 @@ GO      ?= go
 BIN     := bin
 # The commit that detcd --version prints (netio/build), even with -buildvcs=false.
 COMMIT  ?= $(shell git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null)
-LDFLAGS := -X github.com/detcd/detcd/netio/build.commit=$(COMMIT)
+LDFLAGS := -w -X github.com/detcd/detcd/netio/build.commit=$(COMMIT)
 # gRPC's trace pages, which detcd never serves, make the linker keep every method of every type.
 # That costs a member 4 MB of memory.
-TAGS    := -tags grpcnotrace
-# Releases are built without cgo, which costs CPU time: see cmd/detcd/slack.
-PURE    := CGO_ENABLED=0
+NOTRACE := grpcnotrace
+TAGS    := -tags $(NOTRACE)
 
-# -trimpath lets all clones share the build cache. PGO (cmd/detcd-sim/default.pgo) recompiles all of
-# a program's imports, which pays only for long runs.
-export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath -pgo=off)
+# All targets use one build configuration, the release's, so that a dependency is compiled once per
+# platform. So a further -tags must repeat $(NOTRACE), and tools start with `go run`: `go tool`
+# ignores these flags.
+# - cgo costs a member CPU time: see cmd/detcd/slack.
+# - -trimpath lets all clones share the build cache.
+# - PGO (cmd/detcd-sim/default.pgo) recompiles all imports, which pays only for long runs.
+# - Omitting DWARF and collecting less garbage save a fifth of the compiler's time. Stack traces and
+#   profiles need no DWARF. For a debugger, use plain `go build`.
+export CGO_ENABLED := 0
+export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -tags=$(NOTRACE) \
+	-gcflags=all=-dwarf=false -ldflags=-w '-toolexec=env GOGC=400')
 
 # The supported platforms. systems_test.go has the same list.
 BINARY_TARGETS := linux/amd64 linux/arm64 darwin/arm64 windows/amd64
@@ -23,10 +30,12 @@ help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  %-18s %s\n", $$1, $$2}'
 
 build: ## build the binaries into ./bin
-	$(PURE) $(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/...
+	$(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/...
 
 run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag ...")
-	$(PURE) $(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/detcd ./cmd/detcd
+	@echo "Building $(BIN)/detcd and $(BIN)/detcdctl. The first build takes a few minutes."
+	@$(GO) build $(TAGS) -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/detcd ./cmd/detcdctl
+	@echo "Starting one member. Ctrl-C stops it."
 	exec $(BIN)/detcd $(ARGS)
 
 # The target that `test` runs. TestMake_EndsWithWhatFailed overrides it.
@@ -36,11 +45,24 @@ SUITE := tests
 test: ## run the checks, unit tests, race detector and simulator; list failures and leaked processes
 	@+out=$$(mktemp -d) || exit 1; trap 'rm -r "$$out"' EXIT; \
 	{ $(MAKE) --no-print-directory none-left RUN="$(MAKE) --no-print-directory $(SUITE)" 2>&1 && touch "$$out/passed"; } | tee "$$out/log"; \
-	[ -e "$$out/passed" ] || { awk -f .ci/failures.awk "$$out/log"; exit 1; }
+	[ -e "$$out/passed" ]; failed=$$?; \
+	awk -v failed=$$failed -v reruns=$(RERUN) -f .ci/summary.awk "$$out/log"; exit $$failed
 
-# Two targets run at a time, as some mostly wait and others compute. The slowest start first.
-tests: check ui-check
-	@$(MAKE) --no-print-directory -k -j2 unit-real unit-rest race sim-wasm-test interleave sim-test torture-test canary playground-test
+# Two phases run at a time, as some mostly wait and others compute. The slowest starts first.
+PHASES := unit-real unit-rest check race sim-wasm-test interleave sim-test torture-test canary \
+	playground-test
+
+tests: phase-compile phase-ui-check
+	@$(MAKE) --no-print-directory -k -j2 $(PHASES:%=phase-%)
+
+# Runs a target, and prints its duration for .ci/summary.awk.
+phase-%:
+	@echo "--> $* started"; start=$$(date +%s); $(MAKE) --no-print-directory $*; code=$$?; \
+	echo "--> $* took $$(($$(date +%s) - start)) s"; exit $$code
+
+# Compiles what the phases and their tests share. Concurrent go commands would each compile it.
+compile:
+	$(GO) list -export -test -deps ./... tool go.etcd.io/etcd/server/v3 >/dev/null
 
 # The seconds that a signaled process has to exit.
 PATIENCE ?= 10
@@ -56,8 +78,8 @@ none-left:
 check: ## check formatting, vet, staticcheck, import rules, API compatibility and types on all platforms
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
-	$(GO) test . -systems
+	GOGC=200 $(GO) run honnef.co/go/tools/cmd/staticcheck ./...
+	GOGC=200 $(GO) test $(VETTED) . -systems
 
 cross: ## cross-compile the binaries for all supported platforms
 	@for t in $(BINARY_TARGETS); do echo "build the binaries for $$t"; GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcd && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcdctl && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcdutl && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcd-proxy || exit 1; done
@@ -65,19 +87,20 @@ cross: ## cross-compile the binaries for all supported platforms
 # The packages that use real disks, networks and processes. The others are deterministic. The
 # slowest, which mostly waits, comes first.
 REAL := ./netio/e2e ./cmd/... ./netio/...
-UNIT := $$($(GO) list ./... | grep -v -e /sim$$ -e /bench -e /cmd/ -e /netio/)
+# `check` runs the tests of the root package, and `sim-test` those of sim.
+UNIT := $$($(GO) list ./... | grep -v -e /detcd$$ -e /sim$$ -e /bench -e /cmd/ -e /netio/)
 
 # A shared machine may stall a disk or process for seconds, so a failed test of those packages is
 # rerun once, alone. Its first failure stays in the output: investigate it. RERUN=0 disables the
 # rerun, as in the nightly workflow.
 RERUN ?= 1
-AGAIN := $(GO) tool gotestsum --format standard-quiet $(if $(filter-out 0,$(RERUN)),--rerun-fails=$(RERUN) \
+AGAIN := gotest.tools/gotestsum --format standard-quiet $(if $(filter-out 0,$(RERUN)),--rerun-fails=$(RERUN) \
 	--rerun-fails-max-failures=5 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race)
 
-# `check` has already run vet. go test would repeat it, with -race for all dependencies too.
+# `check` runs vet. go test would repeat it, with -race for all dependencies too.
 VETTED := -vet=off
 
-unit: ## run the unit and end-to-end tests, without the simulator's seeds
+unit: compile ## run the unit and end-to-end tests, without the simulator's seeds
 	@$(MAKE) --no-print-directory -j2 unit-rest unit-real
 
 unit-rest:
@@ -85,7 +108,7 @@ unit-rest:
 
 unit-real: # they mostly wait
 	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backup tests use an in-process S3 fake."
-	$(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 30m
+	$(GO) run $(AGAIN) --packages="$(REAL)" -- $(VETTED) -timeout 30m
 
 e2e: ## run the end-to-end tests (E2E=full for long variants, SERVER=/path/to/etcd to test etcd)
 	DETCD_E2E=$(E2E) DETCD_E2E_SERVER=$(SERVER) $(GO) test -count=1 -timeout 40m ./netio/e2e
@@ -123,10 +146,14 @@ STARTING = $$(grep -lE 'go func|\.Go\(' $(PASSIVE:%=%/*_test.go) | xargs sed -n 
 CONCURRENT := ./netio/driver/... ./netio/transport/... ./netio/door/... ./netio/server/... \
 	./netio/source/... ./netio/bucket/... ./netio/disk/...
 
+# The race detector needs cgo. The programs that these tests build do not.
+RACE_FLAGS := -race $(VETTED) -exec='env CGO_ENABLED=0'
+
 race: ## run the concurrent packages under the race detector
-	$(GO) test -race $(VETTED) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
-	$(GO) test -race $(VETTED) -timeout 6m -run '^Test(Run_InParallel|Run_LeavesNo|Start_)' ./sim/detcdtest
-	$(AGAIN) --packages="$(CONCURRENT)" -- -race $(VETTED) -timeout 20m -skip $(AT_REST)
+	CGO_ENABLED=1 $(GO) test $(RACE_FLAGS) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
+	CGO_ENABLED=1 $(GO) test $(RACE_FLAGS) -timeout 6m -run '^Test(Run_InParallel|Run_LeavesNo|Start_)' ./sim/detcdtest
+	$(GO) run -exec='env CGO_ENABLED=1' $(AGAIN) --packages="$(CONCURRENT)" -- \
+		$(RACE_FLAGS) -timeout 20m -skip $(AT_REST)
 
 FUZZTIME ?= 30m
 
@@ -149,8 +176,8 @@ INTERLEAVED := ./interleave/... ./statemachine ./statemachine/store ./node/value
 SCHEDULES   ?= 0
 
 interleave: ## explore goroutine interleavings (SCHEDULES=100000 per scenario; 0 runs a few seconds each)
-	$(GO) vet -tags detcd_interleave $(INTERLEAVED)
-	$(GO) test -tags detcd_interleave $(VETTED) -count=1 -run Interleave $(INTERLEAVED) -schedules=$(SCHEDULES)
+	$(GO) vet -tags $(NOTRACE),detcd_interleave $(INTERLEAVED)
+	$(GO) test -tags $(NOTRACE),detcd_interleave $(VETTED) -count=1 -run Interleave $(INTERLEAVED) -schedules=$(SCHEDULES)
 
 model: ## check bootstrap, membership and repair exhaustively, and print each rule's counterexample
 	$(GO) test -v -count=1 -timeout=2h ./node/internal/model -full
@@ -183,4 +210,4 @@ include netio/processtest/stock/stock.mk
 clean: ## remove build and test output
 	rm -rf $(BIN) tmp dist/playground
 
-.PHONY: help build run test tests none-left check cross unit unit-rest unit-real e2e runbooks oracle kube-test race fuzz fuzz-all interleave model ui ui-test ui-check clean
+.PHONY: help build run test tests compile none-left check cross unit unit-rest unit-real e2e runbooks oracle kube-test race fuzz fuzz-all interleave model ui ui-test ui-check clean

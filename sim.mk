@@ -33,7 +33,7 @@ $(BIN)/wasm: FORCE
 	$(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim
 	$(GO) run -exec cp ./cmd/wasmrun $(BIN)/wasm/wasmrun
 	GOOS=wasip1 GOARCH=wasm $(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.wasi.wasm
-	GOOS=js GOARCH=wasm $(GO) run $(TAGS) -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm
+	GOOS=js GOARCH=wasm $(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm
 
 sim-wasm: $(BIN)/wasm ## run one seed natively, in wasip1 under wazero, and in js under node (SEED=42)
 	@$(MAKE) --no-print-directory sim-wasm-compare WASM_SEEDS="$(SEED)"
@@ -56,7 +56,7 @@ detcdtest-test: ## test package detcdtest from another module: the tutorial, 500
 	$(GO) test $(VETTED) -count=1 -v -timeout 60m ./sim/detcdtest -run '^TestModule' -module
 
 canary: ## check that the simulator catches a planted bug
-	@if out=$$($(GO) run -tags canary ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks missed the planted bug"; exit 1; \
+	@if out=$$($(GO) run -tags $(NOTRACE),detcd_simonly,canary ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks missed the planted bug"; exit 1; \
 	elif seed=$$(echo "$$out" | grep -m1 'result=FAILED'); then echo "canary: ok, the planted bug was caught ($${seed%% *})"; \
 	else echo "$$out"; echo "the canary failed for another reason"; exit 1; fi
 

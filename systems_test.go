@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -38,6 +39,9 @@ func TestSystems_AllHaveWhatTheCodeNeeds(t *testing.T) {
 	}
 	goroot := filepath.Join(strings.TrimSpace(string(said)), "src") + string(filepath.Separator)
 	for system, rooms := range systems {
+		if system == runtime.GOOS+"/"+runtime.GOARCH && os.Getenv("CGO_ENABLED") == "0" {
+			continue // `make check` has compiled and vetted exactly this
+		}
 		t.Run(system, func(t *testing.T) {
 			os, arch, _ := strings.Cut(system, "/")
 			found, err := packages.Load(typesOf(os, arch, goroot), rooms...)
@@ -61,7 +65,7 @@ func TestSystems_AllHaveWhatTheCodeNeeds(t *testing.T) {
 
 func typesOf(system, arch, goroot string) *packages.Config {
 	return &packages.Config{
-		Mode: packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo | packages.NeedTypesSizes,
+		Mode: packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesSizes,
 		Env:  append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0"),
 		ParseFile: func(set *token.FileSet, name string, text []byte) (*ast.File, error) {
 			file, err := parser.ParseFile(set, name, text, parser.AllErrors|parser.SkipObjectResolution)

@@ -42,7 +42,7 @@ e2e-kube: ## test kube-apiserver on detcd with TLS (KUBE=1.37 for one version, S
 	cd deploy/kubernetes/e2e && DETCD_E2E_SERVER=$(or $(SERVER),$(CURDIR)/$(BIN)/detcd) KUBE_APISERVERS="$(KUBE:%=$(APISERVERS)/kube-apiserver-%)" $(GO) test -count=1 -timeout 60m -v .
 
 $(DIST)/%: FORCE # OS-ARCH, with the released binaries
-	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) CGO_ENABLED=0 $(GO) build $(TAGS) -buildvcs=false -ldflags "-s -w $(LDFLAGS)" -o $@/ ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy
+	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) CGO_ENABLED=0 $(GO) build $(TAGS) -buildvcs=false -ldflags "-s $(LDFLAGS)" -o $@/ ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy
 FORCE:
 
 # The programs generate their own man pages and completions, so this needs Linux.

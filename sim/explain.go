@@ -67,12 +67,12 @@ func (r *Result) command(args ...string) string {
 	return command
 }
 
-// buildTags returns this program's build tags.
+// buildTags returns this program's build tags, except the Makefile's, which affects no run.
 func buildTags() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			if s.Key == "-tags" {
-				return s.Value
+				return strings.TrimPrefix(strings.TrimPrefix(s.Value, "grpcnotrace"), ",")
 			}
 		}
 	}

@@ -7,7 +7,7 @@ $(TORTURE): FORCE
 	@mkdir -p $@
 	$(GO) run -exec cp ./cmd/detcd-torture $@/detcd-torture
 	$(GO) run -exec cp ./cmd/detcdutl $@/detcdutl
-	$(GO) run $(if $(RACE),-race) -exec cp ./cmd/detcd $@/detcd
+	$(if $(RACE),CGO_ENABLED=1) $(GO) run $(if $(RACE),-race) -exec cp ./cmd/detcd $@/detcd
 
 FOR ?= 10m
 

@@ -24,7 +24,8 @@ func TestUpgrade_FromOneFormatVersionLess(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
 	old := filepath.Join(t.TempDir(), "detcd-oldformat")
-	if err := processtest.Build(old, "github.com/detcd/detcd/cmd/detcd", "-tags=detcd_oldformat"); err != nil {
+	if err := processtest.Build(old, "github.com/detcd/detcd/cmd/detcd",
+		"-tags=grpcnotrace,detcd_oldformat"); err != nil {
 		t.Fatal(err)
 	}
 	upgrade(t, old, holdBack, func(late *member) {

@@ -34,6 +34,8 @@ func TestMake_EndsWithWhatFailed(t *testing.T) {
 bad:
 	@printf '%b\n' '--- FAIL: TestA (0.1s)' 'FAIL\tsome/pkg\t1s' '--- FAIL: TestA (0.2s)' \
 		'=== FAIL: some/pkg TestA (re-run 1) (0.2s)'; exit 1
+flaky:
+	@printf '%s\n' '=== FAIL: some/pkg TestC (0.1s)' 'DONE 2 runs, 9 tests' '--> flaky took 61 s'
 slow:
 	@printf '\trunning tests:\n\t\tTestB (1m0s)\n'; exit 1
 `
@@ -43,13 +45,26 @@ slow:
 	}
 	run := func(targets string) (string, error) {
 		suite := "SUITE=-k -f " + makefile + " " + targets
-		cmd := exec.Command("make", "-C", "../..", "--no-print-directory", "test", suite)
+		cmd := exec.Command("make", "-C", "../..", "--no-print-directory", "test", "RERUN=1", suite)
 		cmd.Env = append(os.Environ(), "MAKEFLAGS=") // of the make that runs this test
 		out, err := cmd.Output()
 		return string(out), err
 	}
 	if out, err := run("good"); err != nil || out != "fine\n" {
 		t.Errorf("without a failure: %v\n%s", err, out)
+	}
+	const flaky = `  flaky              1:01
+
+PASSED ONLY ON A RERUN (the first failure is above, and may be a bug):
+  some/pkg TestC
+`
+	for _, targets := range []string{"flaky good", "bad flaky"} {
+		out, err := run(targets)
+		phase, last, _ := strings.Cut(flaky, "\n")
+		if (err == nil) != (targets == "flaky good") || !strings.Contains(out, phase) ||
+			!strings.HasSuffix(out, last) {
+			t.Errorf("%s: error %v, output:\n%s\nwant:\n%s", targets, err, out, flaky)
+		}
 	}
 	const want = `FAILED:
   target   bad

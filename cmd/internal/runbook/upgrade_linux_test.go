@@ -20,7 +20,8 @@ func olderDetcd(t *testing.T) string {
 	if old := os.Getenv("DETCD_E2E_OLD"); old != "" {
 		err = os.Symlink(old, server)
 	} else {
-		err = processtest.Build(server, "github.com/detcd/detcd/cmd/detcd", "-tags=detcd_oldformat")
+		err = processtest.Build(server, "github.com/detcd/detcd/cmd/detcd",
+			"-tags=grpcnotrace,detcd_oldformat")
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -59,6 +59,7 @@ DOCS := README.md CHANGELOG.md SECURITY.md LICENSE docs/*.md docs/*.png deploy/R
 dist-docs:
 	@rm -rf "$(DIST)/doc" && mkdir -p "$(DIST)/doc"
 	@cp --parents $(DOCS) "$(DIST)/doc"
+	@sh deploy/release/unlink.sh "$(DIST)/doc"
 	@chmod -R u=rwX,go=rX "$(DIST)/doc"
 	@find "$(DIST)/doc" -exec touch -d @$(SOURCE_DATE_EPOCH) {} +
 

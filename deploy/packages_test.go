@@ -1,8 +1,11 @@
 package deploy_test
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
+	"runtime"
 	"testing"
 )
 
@@ -29,5 +32,34 @@ func TestPackages_AreOrderedByVersion(t *testing.T) {
 		if err := exec.Command("dpkg", "--compare-versions", order[0], order[1], order[2]).Run(); err != nil {
 			t.Errorf("to apt, it is not so that %s %s %s", order[0], order[1], order[2])
 		}
+	}
+}
+
+func TestPackages_ManualHasNoBrokenLinks(t *testing.T) {
+	if _, err := exec.LookPath("make"); err != nil || runtime.GOOS != "linux" {
+		t.Skip("packaging needs make and Linux")
+	}
+	dist := t.TempDir()
+	out, err := exec.Command("make", "-C", "..", "dist-docs", "DIST="+dist).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	top, _ := filepath.Glob(dist + "/doc/*.md")
+	nested, _ := filepath.Glob(dist + "/doc/*/*.md")
+	links := 0
+	for _, page := range append(top, nested...) {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, link := range regexp.MustCompile(`\]\(([^):# ]+)[#)]`).FindAllSubmatch(text, -1) {
+			links++
+			if _, err := os.Stat(filepath.Join(filepath.Dir(page), string(link[1]))); err != nil {
+				t.Errorf("%s: %v", filepath.Base(page), err)
+			}
+		}
+	}
+	if links < 100 {
+		t.Errorf("only %d links are left", links)
 	}
 }

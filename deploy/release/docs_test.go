@@ -60,6 +60,12 @@ func pack(t *testing.T) map[string]string {
 	return files
 }
 
+// equalOrUnlinked compares a shipped line with its source, and allows for unlink.sh.
+func equalOrUnlinked(shipped, source string) bool {
+	return shipped == source ||
+		strings.Contains(source, "](") && strings.Contains(shipped, "` in the source tree")
+}
+
 func TestPackages_ShipThePagesThatMessagesName(t *testing.T) {
 	pages := strings.Fields(output(t, "grep", "-rohE", `\b(docs|deploy)/[A-Za-z-]+\.md`,
 		"--include=*.go", "--include=*.yaml", "--exclude-dir=node_modules",
@@ -71,7 +77,9 @@ func TestPackages_ShipThePagesThatMessagesName(t *testing.T) {
 	}
 	compare := func(t *testing.T, dir string) {
 		for _, page := range pages {
-			if !bytes.Equal(read(t, dir, page), read(t, root, page)) {
+			shipped := strings.Split(string(read(t, dir, page)), "\n")
+			source := strings.Split(string(read(t, root, page)), "\n")
+			if !slices.EqualFunc(shipped, source, equalOrUnlinked) {
 				t.Errorf("%s differs from its source", page)
 			}
 		}

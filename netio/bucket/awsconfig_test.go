@@ -308,6 +308,43 @@ func TestS3_AmazonHosts(t *testing.T) {
 	}
 }
 
+func TestS3_RegionsThatTheClientLacks(t *testing.T) {
+	for _, c := range []struct{ region, dualStack, style, host string }{
+		{"eu-east-9", "false", "auto", "backups.s3.eu-east-9.amazonaws.com"},
+		{"eu-east-9", "true", "path", "s3.dualstack.eu-east-9.amazonaws.com"},
+		{"cn-south-9", "false", "path", "s3.cn-south-9.amazonaws.com.cn"},
+		{"eusc-fr-west-9", "false", "path", "s3.eusc-fr-west-9.amazonaws.eu"},
+		{"us-east-1", "false", "path", "s3.us-east-1.amazonaws.com"},
+		{"auto", "false", "path", "s3.us-east-1.amazonaws.com"},
+	} {
+		mock := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Host != c.host || !signedFor(r, c.region) {
+				t.Errorf("%v: host %s, signature valid: %t", c, r.Host, signedFor(r, c.region))
+			}
+			w.WriteHeader(http.StatusNoContent)
+		}))
+		t.Cleanup(mock.Close)
+		serveKey(t, "")
+		useProfile(t, "[default]\n"+fileKeys+"use_dualstack_endpoint = "+c.dualStack)
+		buckettest.Setenv(t, "AWS_REGION="+c.region, "AWS_ENDPOINT_URL=")
+		s := open(t, s3URL+"?addressing-style="+c.style, Options{}).store.(*s3Store)
+		session, err := s.sessions.get(t.Context())
+		check(t, err)
+		session.transport = &http.Transport{ // reaches only the mock
+			DialTLSContext: func(_ context.Context, network, address string) (net.Conn, error) {
+				if address != c.host+":443" {
+					t.Errorf("%v: dialed %s", c, address)
+				}
+				return net.Dial(network, mock.Listener.Addr().String())
+			},
+		}
+		remove := func(ctx context.Context, m *minio.Core) error {
+			return m.RemoveObject(ctx, s.bucket, "a", minio.RemoveObjectOptions{})
+		}
+		check(t, session.send(t.Context(), c.region, remove))
+	}
+}
+
 func TestS3_CABundle(t *testing.T) {
 	s := httptest.NewUnstartedServer(httputil.NewSingleHostReverseProxy(
 		&url.URL{Scheme: "http", Host: buckettest.StartFake(t).Address}))

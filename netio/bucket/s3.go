@@ -106,8 +106,8 @@ func (s *session) send(ctx context.Context, region string, op operation) error {
 	return op(ctx, client)
 }
 
-// roundTripper adds two things that the client lacks: a context for every call, and endpoints
-// with a path.
+// roundTripper adds three things that the client lacks: a context for every call, endpoints with a
+// path, and new AWS regions.
 type roundTripper struct {
 	ctx     context.Context
 	session *session
@@ -116,9 +116,16 @@ type roundTripper struct {
 
 func (t roundTripper) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(t.ctx)
+	signed := *r.URL
+	if host := regionalHost(r.URL.Host, t.region); host != r.URL.Host {
+		r.URL.Host = host
+		r.Host = host
+	}
 	if base := t.session.customEndpoint; base != nil && base.Path != "" {
 		r.URL.RawPath = base.EscapedPath() + r.URL.EscapedPath()
 		r.URL.Path = base.Path + r.URL.Path
+	}
+	if *r.URL != signed {
 		keys := t.session.credentials
 		r = signer.SignV4(*r, keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken,
 			cmp.Or(t.region, defaultRegion))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync/atomic"
 
@@ -87,3 +88,23 @@ func (t *target) endpoint(region string) *url.URL {
 
 // host names the server in error messages.
 func (t *target) host() string { return t.endpoint(*t.region.Load()).Host }
+
+var (
+	fallbackHost = regexp.MustCompile(`^((?:.+\.)?s3\.(?:dualstack\.)?)us-east-1\.amazonaws\.com$`)
+	awsRegion    = regexp.MustCompile(`^[a-z]+(-[a-z]+)+-\d+$`)
+)
+
+// regionalHost corrects the S3 client, which uses us-east-1 for any region that its table lacks.
+// A name such as "auto" stays there, so that the server can report the bucket's region.
+func regionalHost(host, region string) string {
+	match := fallbackHost.FindStringSubmatch(host)
+	switch {
+	case match == nil || !awsRegion.MatchString(region):
+		return host
+	case strings.HasPrefix(region, "cn-"):
+		return match[1] + region + ".amazonaws.com.cn"
+	case strings.HasPrefix(region, "eusc-"):
+		return match[1] + region + ".amazonaws.eu"
+	}
+	return match[1] + region + ".amazonaws.com"
+}

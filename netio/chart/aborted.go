@@ -23,7 +23,7 @@ func isMarkedStale(c *server.Config) bool {
 
 // clearAbortedBootstrap moves away the empty WAL of a start that never bootstrapped. Taken for
 // data, it would make this member start empty while its peers restore the snapshot.
-func clearAbortedBootstrap(c *server.Config, restoring bool) (err error) {
+func clearAbortedBootstrap(c *server.Config) (err error) {
 	if !boot.NeverBootstrapped(disk.System, c.DataDir, c.WALDir) {
 		return nil
 	}
@@ -39,8 +39,8 @@ func clearAbortedBootstrap(c *server.Config, restoring bool) (err error) {
 	if c.WALDir == "" {
 		return moveAside(c, member)
 	}
-	// A restore needs the WAL directory itself gone, which may be a mount point.
-	if restoring || dir.LogPath() == c.WALDir {
+	// Only an operator puts segments directly into --wal-dir, which may be a mount point.
+	if dir.LogPath() == c.WALDir {
 		return fmt.Errorf("the empty WAL of an earlier start is in the way: move %s and %s away",
 			c.DataDir, c.WALDir)
 	}

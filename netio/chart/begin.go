@@ -64,9 +64,9 @@ func (e *Environment) Begin(ctx context.Context, c *server.Config) error {
 	case err != nil:
 		return err
 	case joined:
-		return clearAbortedBootstrap(c, false)
+		return clearAbortedBootstrap(c)
 	case snapshot != "":
-		err = clearAbortedBootstrap(c, true)
+		err = clearAbortedBootstrap(c)
 		if err != nil {
 			return err
 		}
@@ -161,8 +161,14 @@ func (e *Environment) newestSnapshot(existed bool) (string, error) {
 
 // restore creates the data directory for a new cluster. Every member does the same.
 func restore(snapshot string, c *server.Config) error {
+	// A restore refuses an existing --wal-dir, which may be a mount point. If that holds no WAL,
+	// restore into the data directory: the member moves the WAL at its first start.
+	walDir := c.WALDir
+	if _, hasWAL := datadir.FindLog(disk.System, walDir); !hasWAL && disk.System.Exists(walDir) {
+		walDir = ""
+	}
 	result, err := atrest.RestoreBackup(atrest.Restoration{
-		Path: snapshot, Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
+		Path: snapshot, Name: c.Name, DataDir: c.DataDir, WALDir: walDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, AdvertisePeerURLs: c.AdvertisePeerURLs,
 	})
 	if err != nil {

@@ -34,11 +34,12 @@ func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 	defer cancel()
 	e := &Environment{snapshotDir: t.TempDir()}
 	dir := t.TempDir()
-	var dataDir string
+	var dataDir, walDir string
 	start := func() *embed.Member {
 		m, err := embed.Start(ctx, embed.Config{Dir: dir, Logger: zap.NewNop(),
 			Adjust: func(c *server.Config) {
 				dataDir = c.DataDir
+				c.WALDir = walDir
 				check(t, e.Begin(ctx, c))
 			}})
 		check(t, err)
@@ -106,6 +107,23 @@ func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 			t.Fatalf("a start after a verdict returns %v", err)
 		}
 	}
+
+	// A --wal-dir may be a mount point, so it stays in place.
+	walDir = t.TempDir()
+	c.WALDir = walDir
+	neverBootstraps()
+	startsWith("saved")
+	startsWith("saved")
+	if kept, _ := filepath.Glob(filepath.Join(walDir, "unused-*", "wal")); len(kept) != 1 {
+		t.Errorf("the earlier WAL is kept in %v", kept)
+	}
+
+	// A WAL with entries may have later writes than the snapshot.
+	check(t, os.RemoveAll(dataDir))
+	err = e.Begin(ctx, &c)
+	if _, hasWAL := datadir.FindLog(disk.System, walDir); err == nil || !hasWAL {
+		t.Errorf("a restore beside a used WAL returns %v; the WAL is kept: %t", err, hasWAL)
+	}
 }
 
 // besideSilentPeer configures a member that can't bootstrap, as its only peer never responds.
@@ -140,9 +158,6 @@ func TestBegin_JoinsAfterAnAbortedBootstrapWithAWALDir(t *testing.T) {
 	check(t, err)
 	check(t, s.Close(ctx))
 	e := &Environment{initSnapshot: filepath.Join(t.TempDir(), "unread")}
-	if err := e.Begin(ctx, &c); err == nil || !strings.Contains(err.Error(), c.WALDir) {
-		t.Fatalf("without a cluster: %v", err)
-	}
 
 	running := onFreePorts(t, besideSilentPeer(t, t.TempDir()))
 	running.Name = "127" // with the domain below, the pod's host is 127.0.0.1

@@ -139,8 +139,8 @@ func (a *app) checkPerf(cmd *cobra.Command, l load, duration time.Duration, f *c
 	ctx, cancel := context.WithTimeout(interrupted, duration)
 	defer cancel()
 	r := a.runLoad(ctx, l, clients)
-	if err := a.cleanUp(clients[0], l.prefix, f); err != nil {
-		fmt.Fprintf(a.stdout, "FAIL: Cleanup failed during key deletion: ERROR(%v)\n", err)
+	if step, err := a.cleanUp(clients[0], l.prefix, f); err != nil {
+		fmt.Fprintf(a.stdout, "FAIL: Cleanup failed during %s: ERROR(%v)\n", step, err)
 	}
 	passed := a.checkPerfResult(r, l)
 	if !passed {
@@ -194,8 +194,9 @@ func (a *app) runLoad(ctx context.Context, l load, clients []*clientv3.Client) l
 	return l.run(ctx, clients, func() { puts.Add(1) })
 }
 
-// cleanUp deletes the test keys, and then compacts and defragments if requested.
-func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
+// cleanUp deletes the test keys, and then compacts and defragments if requested. With an error,
+// it returns the step that failed.
+func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) (string, error) {
 	withTimeout := func(do func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 		defer cancel()
@@ -210,7 +211,7 @@ func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
 		return err
 	})
 	if err != nil {
-		return err
+		return "key deletion", err
 	}
 	if f.autoCompact {
 		fmt.Fprintf(a.stdout, "Compacting with revision %d\n", revision)
@@ -219,7 +220,7 @@ func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
 			return err
 		})
 		if err != nil {
-			return failure{exitError, err}
+			return "compaction", failure{exitError, err}
 		}
 		fmt.Fprintf(a.stdout, "Compacted with revision %d\n", revision)
 	}
@@ -233,11 +234,11 @@ func (a *app) cleanUp(c *clientv3.Client, prefix string, f *checkFlags) error {
 			return err
 		})
 		if err != nil {
-			return failure{exitError, err}
+			return "defragmentation", failure{exitError, err}
 		}
 		fmt.Fprintf(a.stdout, "Defragmented %q\n", endpoint)
 	}
-	return nil
+	return "", nil
 }
 
 func (a *app) checkDataScale(cmd *cobra.Command, l load, f *checkFlags) error {
@@ -256,7 +257,7 @@ func (a *app) checkDataScale(cmd *cobra.Command, l load, f *checkFlags) error {
 	defer stop()
 	r := a.runLoad(interrupted, l, clients)
 	after, memoryErr := a.residentMemory(clients[0].Endpoints()[0])
-	if err := a.cleanUp(clients[0], l.prefix, f); err != nil {
+	if _, err := a.cleanUp(clients[0], l.prefix, f); err != nil {
 		return orFailure(err, exitError)
 	}
 	if memoryErr != nil {

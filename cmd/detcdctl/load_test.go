@@ -103,3 +103,22 @@ func TestCheck_UnknownLoad(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckPerf_NamesTheFailedCleanupStep(t *testing.T) {
+	for i, step := range []string{"key deletion", "compaction", "defragmentation"} {
+		answers := map[string][]proto.Message{}
+		for _, method := range []string{"Range", "Put", "DeleteRange", "Compact"}[:2+i] {
+			answers["/etcdserverpb.KV/"+method] = []proto.Message{&pb.PutResponse{}} // empty
+		}
+		a, stdout, _ := inProcess("etcdctl")
+		root := a.rootCommand()
+		if err := root.ParseFlags([]string{"--endpoints", answering(t, answers)}); err != nil {
+			t.Fatal(err)
+		}
+		err := a.checkPerf(root, load{prefix: "p/", keySize: 8, clients: 1, perSecond: 20},
+			time.Millisecond, &checkFlags{autoCompact: true, autoDefrag: true})
+		if !strings.Contains(stdout.String(), "Cleanup failed during "+step) {
+			t.Errorf("%s: error %v, output %q", step, err, stdout)
+		}
+	}
+}

@@ -29,13 +29,14 @@ func backupCommand(p *printer) *cobra.Command {
 // bucketSource holds the flags that select the backups to read.
 type bucketSource struct {
 	options      bucket.Options
-	history      string // empty for all
+	series       string // empty for all
 	retryTimeout time.Duration
 }
 
 // addListFlags adds the flags for listing objects.
 func (s *bucketSource) addListFlags(f *pflag.FlagSet) {
-	f.StringVar(&s.history, "history", "", "the `id` of one history in the bucket")
+	f.StringVar(&s.series, "series", "", "the `id` of one backup series in the bucket")
+	f.StringVar(&s.series, "history", "", "alias of --series `id`")
 	f.Var(parse.DurationFlag(&s.retryTimeout, 5*time.Minute), "retry-timeout",
 		"how long to retry a request while the bucket is unavailable")
 	f.BoolVar(&s.options.MetadataCredentials, "metadata-credentials", false,
@@ -80,20 +81,21 @@ func (s *bucketSource) withCatalogs(url string, fromIndex uint64, stderr io.Writ
 }
 
 func (s *bucketSource) catalogs(b retryingBucket, fromIndex uint64) ([]*archive.Catalog, error) {
-	if s.history != "" {
-		c, err := archive.ListFrom(b, s.history, fromIndex)
+	if s.series != "" {
+		c, err := archive.ListFrom(b, s.series, fromIndex)
 		if err != nil || newestPoint(c).Index > 0 {
 			return []*archive.Catalog{c}, err
 		}
 	}
 	catalogs, err := allCatalogs(b, fromIndex)
 	switch {
-	case err != nil || s.history == "":
+	case err != nil || s.series == "":
 		return catalogs, err
 	case len(catalogs) == 0:
 		return nil, errNoBackups(b)
 	}
-	return nil, fmt.Errorf("%s has no history %q. It has:%s", b, s.history, formatChoices(catalogs))
+	return nil, fmt.Errorf("%s has no backup series %q. It has:%s",
+		b, s.series, formatChoices(catalogs))
 }
 
 func allCatalogs(b port.Bucket, fromIndex uint64) ([]*archive.Catalog, error) {
@@ -123,7 +125,7 @@ func errNoBackups(b retryingBucket) error {
 func formatChoices(catalogs []*archive.Catalog) string {
 	var b strings.Builder
 	for _, c := range catalogs {
-		fmt.Fprintf(&b, "\n  --history %s  %s, up to %v", c.History, formatBytes(c.Stored()), newestPoint(c))
+		fmt.Fprintf(&b, "\n  --series %s  %s, up to %v", c.History, formatBytes(c.Stored()), newestPoint(c))
 	}
 	return b.String()
 }

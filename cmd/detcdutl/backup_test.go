@@ -1,8 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net/url"
 	"path/filepath"
 	"regexp"
@@ -26,7 +29,7 @@ func TestBackup_OfARealMember(t *testing.T) {
 			len(history.Gaps) > 0 || history.Beyond != nil || history.Bytes < 3000 {
 			t.Fatalf("it lists %+v", history)
 		}
-		mentions(t, says(t, "backup list", from), "History "+history.History+": ",
+		mentions(t, says(t, "backup list", from), "Series "+history.History+": ",
 			"from revision 2 (entry ", "to   revision 7 (entry ", "with 1 full backup\n",
 			"etcdutl  "+history.History+"/etcd/")
 	})
@@ -48,9 +51,31 @@ func TestBackup_OfARealMember(t *testing.T) {
 	t.Run("the newest", func(t *testing.T) {
 		made := vacant(t)
 		mentions(t, says(t, "restore --from", from, "--data-dir", made), "up to revision 7 (",
-			fmt.Sprintf("with: --history %s --to-entry %d\n", history.History, history.Spans[0].To.Entry))
+			fmt.Sprintf("with: --series %s --to-entry %d\n", history.History, history.Spans[0].To.Entry))
 		mentions(t, refuses(t, "restore --from", from, "--data-dir", made), "not empty")
 		hasWholeStory(t, startedWith(t, configFor(made)))
+	})
+	t.Run("as JSON", func(t *testing.T) {
+		restore := func(args ...string) (result restoreResult) {
+			var out bytes.Buffer
+			root := rootCommand("detcdutl", &out)
+			root.SetErr(io.Discard)
+			root.SetArgs(append([]string{"restore", "-w=json", "--data-dir", vacant(t)}, args...))
+			succeed(t, root.Execute())
+			succeed(t, json.Unmarshal(out.Bytes(), &result))
+			return result
+		}
+		first := restore("--from", from, "--bump-revision=100", "--mark-compacted")
+		second := restore(append(first.SameStateFlags, "--from", from)...)
+		for _, r := range []restoreResult{first, second} {
+			if r.Series != history.History || r.Entry != history.Spans[0].To.Entry ||
+				r.Revision != storyEnd || r.StartRevision != storyEnd+100 {
+				t.Errorf("from a bucket: %+v", r)
+			}
+		}
+		if r := restore("--from", dir, "--to-revision=7"); r.StartRevision != 7 || r.Entry == 0 {
+			t.Errorf("from a directory: %+v", r)
+		}
 	})
 	t.Run("by time", func(t *testing.T) {
 		made := vacant(t)
@@ -136,11 +161,11 @@ func beginsHistories(t *testing.T, bucket, dir string) {
 	if after := listed(t, bucket)[0]; fmt.Sprint(after) != fmt.Sprint(before) {
 		t.Errorf("the first history was %v, and is %v", before, after)
 	}
-	mentions(t, unrestored(t, bucket), "has 4 histories", "--history "+before.History,
-		"--history "+second.History, "--history "+third.History, "--history "+wiped.History)
-	mentions(t, unrestored(t, bucket, "--history=other"), `no history "other"`, before.History)
+	mentions(t, unrestored(t, bucket), "has 4 backup series", "--series "+before.History,
+		"--series "+second.History, "--series "+third.History, "--series "+wiped.History)
+	mentions(t, unrestored(t, bucket, "--history=other"), `no backup series "other"`, before.History)
 	for flags, want := range map[string]int{"": 4, "--history " + second.History: 1} {
-		if out := says(t, "backup verify "+flags, urlOf(bucket)); strings.Count(out, "History ") != want {
+		if out := says(t, "backup verify "+flags, urlOf(bucket)); strings.Count(out, "Series ") != want {
 			t.Errorf("verify %s tells not of %d histories:\n%s", flags, want, out)
 		}
 	}

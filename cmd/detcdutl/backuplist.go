@@ -23,9 +23,9 @@ func backupListCommand(p *printer) *cobra.Command {
 		Short: "Show what can be restored from a bucket, and the gaps",
 		Long: `Show what can be restored from a bucket, and the gaps.
 
-URL is the members' --backup-to. A cluster starts a new history when it is bootstrapped, restored
-or force-started. The most recent history is listed last. Any point within a span can be restored,
-and none within a gap. A base is a full backup.
+URL is the members' --backup-to. A cluster starts a new backup series when it is bootstrapped,
+restored or force-started. The most recent series is listed last. Any point within a span can be
+restored, and none within a gap. A base is a full backup.
 
 Only object names are read, so this needs no key and detects no corruption.
 Output formats: simple, json.`,
@@ -133,7 +133,7 @@ func missingAfter(c *archive.Catalog, end archive.Point) string {
 }
 
 func (l *seriesListing) write(w io.Writer) {
-	fmt.Fprintf(w, "History %s: %s, %s\n", l.History, pluralize(l.Objects, "object"), formatBytes(l.Bytes))
+	fmt.Fprintf(w, "Series %s: %s, %s\n", l.History, pluralize(l.Objects, "object"), formatBytes(l.Bytes))
 	for i, s := range l.Spans {
 		if i > 0 {
 			gap := l.Gaps[i-1]

@@ -83,7 +83,7 @@ func changedFlags(f *pflag.FlagSet, names ...string) (found []string) {
 
 // run creates one member's data directory, and prints the flags that give the others the same
 // state.
-func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Writer) error {
+func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stderr io.Writer) error {
 	fromIndex := cmp.Or(target.Index, math.MaxUint64)
 	if target.Revision != 0 || !target.Time.IsZero() {
 		fromIndex = fromOldestBackup // only the whole log shows whether a leader's clock or revision went back
@@ -93,8 +93,9 @@ func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Wr
 			return errNoBackups(b)
 		}
 		if len(catalogs) > 1 {
-			return fmt.Errorf("%s has %d histories: choose one. The last may belong to a cluster "+
-				"that was wiped and started empty.%s", b, len(catalogs), formatChoices(catalogs))
+			return fmt.Errorf("%s has %d backup series: choose one. The last may belong to a "+
+				"cluster that was wiped and started empty.%s",
+				b, len(catalogs), formatChoices(catalogs))
 		}
 		series := catalogs[0]
 		if target == (offline.Moment{}) {
@@ -104,7 +105,7 @@ func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Wr
 			fmt.Fprintf(b.stderr, "To restore other members in parallel, use: %s\n",
 				r.sameStateFlags(series, target.Revision, target.Index))
 		}
-		err := r.restore(b, series, target, out)
+		err := r.restore(b, series, target, p)
 		if !errors.As(err, new(*offline.UnreachableError)) && !errors.As(err, new(*offline.ObjectError)) {
 			return err
 		}
@@ -113,7 +114,7 @@ func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Wr
 			return errors.Join(err, listErr)
 		}
 		fmt.Fprintln(b.stderr, "An object is corrupt or missing. Retrying with older full backups.")
-		return r.restore(b, full, target, out)
+		return r.restore(b, full, target, p)
 	})
 }
 
@@ -121,7 +122,7 @@ func (r *bucketRestore) run(url string, target offline.Moment, out, stderr io.Wr
 const fromOldestBackup = 1
 
 func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, target offline.Moment,
-	out io.Writer) error {
+	p *printer) error {
 	shipped, stop := withProgress(b, series)
 	result, reached, err := atrest.RestoreShipped(r.restoration, shipped, target)
 	stop()
@@ -133,14 +134,20 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 		fmt.Fprintf(b.stderr, "Note: changes to users, roles, authentication and leases have no "+
 			"revision. Any made after the write of revision %d are not restored.\n", target.Revision)
 	}
-	fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has history %s up to %v.\n",
+	out := &strings.Builder{}
+	fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has series %s up to %v.\n",
 		r.restoration.DataDir, uint64(result.Member), result.Cluster, series.History, reached)
 	if r.restoration.RevisionBump > 0 {
 		printBumped(out, result.Revision)
 	}
-	_, err = fmt.Fprintf(out, "Other members get the same state with: %s\n",
-		r.sameStateFlags(series, target.Revision, reached.Index))
-	return err
+	flags := r.sameStateFlags(series, target.Revision, reached.Index)
+	fmt.Fprintf(out, "Other members get the same state with: %s\n", flags)
+	return p.printRestored(out.String(), restoreResult{
+		DataDir: r.restoration.DataDir, Cluster: fmt.Sprintf("%x", result.Cluster),
+		Member: fmt.Sprintf("%x", uint64(result.Member)),
+		Entry:  reached.Index, Revision: reached.Revision, StartRevision: result.Revision,
+		Series: series.History, SameStateFlags: strings.Fields(flags),
+	})
 }
 
 // sameStateFlags returns the flags that pin the restored state, even if the bucket still grows.
@@ -152,5 +159,5 @@ func (r *bucketRestore) sameStateFlags(c *archive.Catalog, revision int64, index
 	if bump := r.restoration.RevisionBump; bump > 0 {
 		flags += fmt.Sprintf(" --bump-revision %d --mark-compacted", bump)
 	}
-	return "--history " + c.History + " " + flags
+	return "--series " + c.History + " " + flags
 }

@@ -136,7 +136,7 @@ func TestBackup_OutlastsAnUnreliableBucket(t *testing.T) {
 	})
 	made := vacant(t)
 	mentions(t, says(t, "restore --from", url, "--data-dir", made), "Retrying: ",
-		"in parallel, use: --history a --to-entry 301\n")
+		"in parallel, use: --series a --to-entry 301\n")
 	hasK(t, made, 300, "300")
 	if proxy.MaxInFlight() < 2 {
 		t.Error("nothing was prefetched")
@@ -153,7 +153,7 @@ func TestBackup_OutlastsAnUnreliableBucket(t *testing.T) {
 
 func TestBackup_ListsOnlyWhatARestoreNeeds(t *testing.T) {
 	url, proxy := behindProxy(t, trickle{"a", 3, 0, time.Second}, trickle{"b", 9, 5, time.Second})
-	mentions(t, says(t, "backup list", url), "History a: 3 objects", "History b: 10 objects")
+	mentions(t, says(t, "backup list", url), "Series a: 3 objects", "Series b: 10 objects")
 	proxy.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
 		query := r.URL.Query()
 		prefix := query.Get("prefix")

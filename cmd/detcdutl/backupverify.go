@@ -21,7 +21,7 @@ func backupVerifyCommand(p *printer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "verify URL",
 		Short: "Read all backups in a bucket, replay them, and compare the hashes",
-		Long: `Read all backups in a bucket, or one --history. The log is replayed from each full backup to
+		Long: `Read all backups in a bucket, or one --series. The log is replayed from each full backup to
 the next, and the state hash is compared with the leader's after each object. Nothing is changed.
 
 This needs about as much memory as a member. Large values go to temporary files in $TMPDIR.
@@ -67,7 +67,7 @@ func warnIfOverdue(stderr io.Writer, c *archive.Catalog) {
 		return o.Time().Sub(base.Time()) > interval
 	})
 	if due >= 0 && c.End().Time().Sub(segments[due].Time()) > grace {
-		fmt.Fprintf(stderr, "Warning: history %s has had no full backup since %v. "+
+		fmt.Fprintf(stderr, "Warning: series %s has had no full backup since %v. "+
 			"The leader's server log says why.\n", c.History, base.Point)
 	}
 }

@@ -89,7 +89,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 	// This fails only for an unknown flag.
 	_ = root.RegisterFlagCompletionFunc("write-out", cobra.FixedCompletions(show.Formats, cobra.ShellCompDirectiveDefault))
 	root.AddCommand(
-		verifyCommand(p), walCommand(p), hashKVCommand(p), recoverCommand(out), restoreCommand(out), snapshotCommand(p),
+		verifyCommand(p), walCommand(p), hashKVCommand(p), recoverCommand(out), restoreCommand(p), snapshotCommand(p),
 		backupCommand(p), importCommand(out), exportCommand(out),
 		defragCommand(out), migrateCommand(out), versionCommand(out), completionCommand(name, out),
 	)

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 	"time"
 	_ "time/tzdata" // the container image has no zone files
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/bucket"
@@ -21,7 +23,7 @@ import (
 )
 
 // restoreCommand performs a point-in-time recovery into a new data directory.
-func restoreCommand(out io.Writer) *cobra.Command {
+func restoreCommand(p *printer) *cobra.Command {
 	var opts atrest.WindingBack
 	var toTime string
 	var markCompacted bool
@@ -33,7 +35,7 @@ func restoreCommand(out io.Writer) *cobra.Command {
 		Long: `Restore a point in time into the data directory of a new cluster. Later compactions do not matter.
 
 --from URL reads a continuous backup. URL is the members' --backup-to. The default target is the
-latest state. If the bucket has several histories, select one with --history. Run the command once
+latest state. If the bucket has several series, select one with --series. Run the command once
 per member, with the same --initial-cluster and --initial-cluster-token, and the member's own
 --name and --initial-advertise-peer-urls. The first run prints the flags that give the other
 members the same state. See docs/backup-restore.md.
@@ -46,7 +48,8 @@ entries. The result is a single-member cluster. Start it with the old member's f
 --data-dir, then add the other members. See docs/undo.md.
 
 Clients may have seen later revisions. --bump-revision N --mark-compacted advances the revision
-by N and compacts the history, so that watchers reload. Always use both for Kubernetes.`,
+by N and compacts the history, so that watchers reload. Always use both for Kubernetes.
+Output formats: simple, json.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if location, found := backupLocation(opts.From); found {
@@ -54,7 +57,7 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 				if err = cmp.Or(err, checkBump(opts.RevisionBump, markCompacted)); err != nil {
 					return err
 				}
-				return fromBucket.run(location, target, out, c.ErrOrStderr())
+				return fromBucket.run(location, target, p, c.ErrOrStderr())
 			}
 			if err := rejectBucketFlags(bucketFlags); err != nil {
 				return err
@@ -76,15 +79,25 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 			if err != nil {
 				return err
 			}
-			printCompared(out, result.Compared, result.Uncompared())
-			printDropped(out, &result.Dropped)
+			notes := p.out
+			if p.format == "json" {
+				notes = c.ErrOrStderr()
+			}
+			printCompared(notes, result.Compared, result.Uncompared())
+			printDropped(notes, &result.Dropped)
+			out := &strings.Builder{}
 			fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
 				opts.DataDir, result.Cluster, uint64(result.Member))
 			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", result.Revision, result.Index, result.Term, result.Before)
 			if opts.RevisionBump > 0 {
 				printBumped(out, result.Revision+int64(opts.RevisionBump))
 			}
-			return nil
+			return p.printRestored(out.String(), restoreResult{
+				DataDir: opts.DataDir, Cluster: fmt.Sprintf("%x", result.Cluster),
+				Member: fmt.Sprintf("%x", uint64(result.Member)),
+				Entry:  result.Index, Revision: result.Revision,
+				StartRevision: result.Revision + int64(opts.RevisionBump),
+			})
 		},
 	}
 	f := c.Flags()
@@ -103,6 +116,30 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 	addBumpFlags(f, &opts.RevisionBump, &markCompacted, "the restored data")
 	_, _ = c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir") // the flags exist
 	return c
+}
+
+// restoreResult is the JSON output of restore. IDs are hexadecimal, as commands take them.
+type restoreResult struct {
+	DataDir string `json:"dataDir"`
+	Cluster string `json:"cluster"`
+	Member  string `json:"member"`
+	// Entry and Revision are the restored point. StartRevision includes --bump-revision.
+	Entry         uint64 `json:"entry"`
+	Revision      int64  `json:"revision"`
+	StartRevision int64  `json:"startRevision"`
+	// Series and SameStateFlags are set only for a bucket.
+	Series         string   `json:"series,omitempty"`
+	SameStateFlags []string `json:"sameStateFlags,omitempty"`
+}
+
+// printRestored prints text for every format but JSON. The data directory exists by now, so an
+// unsupported format must not fail the command.
+func (p *printer) printRestored(text string, result restoreResult) error {
+	if p.format == "json" {
+		return p.print(show.Told(text, result))
+	}
+	_, err := io.WriteString(p.out, text)
+	return err
 }
 
 // rejectBucketFlags returns an error if any of the flags is set.

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 )
 
-var spanEnd = regexp.MustCompile(`(?s).*History (\w+):.* to +revision (\d+) \(entry (\d+),`)
+var spanEnd = regexp.MustCompile(`(?s).*Series (\w+):.* to +revision (\d+) \(entry (\d+),`)
 
 // lastUpload parses the last history in the output of `backup list`.
 func lastUpload(listing string) (history, entry string, revision int64) {

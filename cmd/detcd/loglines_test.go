@@ -2,14 +2,17 @@ package main
 
 import (
 	"crypto/tls"
+	"fmt"
 	"io"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Tools, scripts and tests of etcd's users wait for these lines, to the letter. ("finished
@@ -96,4 +99,23 @@ func (in input) log(t *testing.T) string {
 	}
 	text, _ := os.ReadFile(path)
 	return string(text)
+}
+
+func TestLog_HasTheDataFormatAndRealCallers(t *testing.T) {
+	s, log := startLine(t, nil, append(quiet(t.TempDir()), "--log-level=info")...)
+	serves(t, s, log)
+	version := fmt.Sprintf(`"detcd-version":%q,"data-format":%d`, build.Version, format.Newest)
+	var text string
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(text, version); {
+		if time.Now().After(deadline) {
+			t.Fatalf("the log lacks %s:\n%s", version, text)
+		}
+		time.Sleep(10 * time.Millisecond)
+		content, _ := os.ReadFile(log)
+		text = string(content)
+	}
+	if strings.Contains(text, "core/logging.go") || strings.Contains(text, "raftlogger.go") ||
+		!strings.Contains(text, "/raft.go:") {
+		t.Errorf("wrappers are logged as callers:\n%s", text)
+	}
 }

@@ -131,7 +131,7 @@ type Port struct{ log *zap.Logger }
 
 var _ port.Logger = Port{}
 
-// NewPort wraps l. Each line names the caller of Log as its caller.
+// NewPort wraps l. Each line names the caller of Log as its caller, skipping wrappers.
 func NewPort(l *zap.Logger) Port { return Port{l.WithOptions(zap.AddCallerSkip(1))} }
 
 // Log implements port.Logger.
@@ -140,6 +140,7 @@ func (p Port) Log(level port.Level, msg string, kv ...any) {
 	if entry == nil {
 		return
 	}
+	entry.Caller = skipWrappers(entry.Caller)
 	fields := make([]zap.Field, 0, (len(kv)+1)/2)
 	for i := 0; i < len(kv); i += 2 {
 		fields = append(fields, toField(kv[i:]))

@@ -40,7 +40,9 @@ func (c personCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapco
 
 // Write implements zapcore.Core. The caller is known only here, not in Check.
 func (c personCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
-	if e.Level == zapcore.InfoLevel && strings.Contains(e.Caller.Function, "(*raftLogger)") {
+	fromRaft := strings.HasPrefix(e.Caller.Function, "go.etcd.io/raft/") ||
+		strings.Contains(e.Caller.Function, "(*raftLogger)")
+	if e.Level == zapcore.InfoLevel && fromRaft {
 		e.Level = zapcore.DebugLevel
 		if !c.Enabled(e.Level) {
 			return nil

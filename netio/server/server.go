@@ -378,6 +378,7 @@ func (s *Server) serveWhenJoined() {
 	s.serving.Store(true)
 	s.apiServer.Ready()
 	s.serve(door.All)
+	s.logVersion()
 	s.logWebUI()
 	s.logReady()
 	close(s.ready)

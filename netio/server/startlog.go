@@ -8,12 +8,22 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/door"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/ui"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine/format"
 )
+
+// logVersion logs the data format, which decides whether a rollback is possible. It is known only
+// once the member has replayed its WAL.
+func (s *Server) logVersion() {
+	s.log.Info("member version", zap.String("detcd-version", build.Version),
+		zap.Int("data-format", int(s.driver.Status().Format)),
+		zap.Int("newest-data-format", int(format.Newest)))
+}
 
 // logWebUI logs the URLs of the web UI, if it is enabled.
 func (s *Server) logWebUI() {

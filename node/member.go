@@ -86,6 +86,7 @@ type Member struct {
 	shipper     *shipper.Shipper
 	shadow      *shadow.Shadow
 	sourceReads *shadow.SourceReads
+	renewalAge  renewalAge
 
 	shutdown  shutdown
 	revisions revisionSampler

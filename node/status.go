@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
@@ -79,6 +80,8 @@ type Status struct {
 	Backup BackupStatus
 	// Follow is this member's state as part of a shadow.
 	Follow FollowStatus
+	// RenewalAge is the time since this member saw a promotion's deadline restart.
+	RenewalAge time.Duration
 	// Format is the cluster's format version at the applied index.
 	Format format.Version
 	// Failed is the error that halted the member, or nil.
@@ -109,6 +112,7 @@ func (m *Member) Status() Status {
 		Lately:           m.revisions.oldest,
 		Backup:           m.shipper.Status(),
 		Follow:           m.sourceReads.Status(),
+		RenewalAge:       m.renewalAge.age,
 		Format:           m.machine.Format(),
 		SlowReads:        m.reads.Retries(),
 		ReadsFailed:      m.reads.Failures(),

@@ -87,6 +87,7 @@ func (m *Member) listTasks() tasks {
 		m.leaderWait,
 		m.noQuorum,
 		&m.revisions,
+		&m.renewalAge,
 	}
 }
 

@@ -238,6 +238,7 @@ func (m *Member) wireServices(env *core.Env) {
 	m.shipper = shipper.New(env, &m.layers.shipper, hooks, m.log, m.views, m.proposals)
 
 	m.shadow = shadow.New(env, &m.layers.shadow, m.views, m.proposals, m.startup)
+	m.renewalAge.env = env
 	m.sourceReads = shadow.NewSourceReads(env, &m.layers.shadow, m.views, m.startup, m.Linearize)
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"net"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -86,4 +87,19 @@ func TestFollow_PromoteDoesNotWaitForeverForAQuorum(t *testing.T) {
 	shadow.running[1].End()
 	survivor.begin("follow promote --yes --deadline=3s").ends(exitError, "could not be renewed")
 	source.begin("put k w").ends(exitSuccess)
+}
+
+func TestFollow_StatusCountsDownToTheDeadline(t *testing.T) {
+	t.Parallel()
+	_, shadow := following(t)
+	r, typing := promoteOnTerminal(t, shadow, "--deadline=100s")
+	r.says(stopThem, 1)
+	shadow.comesTo("follow status", exitSuccess, "Deadline:  in about 100 s")
+	typing("\x03")
+	r.ends(exitInterrupted)
+	above97 := regexp.MustCompile(`about (100|99|98) s`)
+	shadow.until("the time decreases", func() (bool, string) {
+		status := shadow.comesTo("follow status", exitSuccess, "Deadline:")
+		return !above97.MatchString(status), status
+	})
 }

@@ -97,6 +97,9 @@ func shadowStatus[Req any](_ Req, o Outcome) (*inspectpb.ShadowStatus, error) {
 	}
 	s.Cancelled = validUTF8(f.Promotion.Cancelled)
 	s.Dissent = validUTF8(f.Promotion.Dissent)
+	if f.Phase.Promoting() && f.Phase != statemachine.Confirmed && f.Promotion.DeadlineMs > 0 {
+		s.ExpiresInMs = new(max(f.Promotion.DeadlineMs-o.Status.RenewalAge.Milliseconds(), 0))
+	}
 	local := o.Status.Follow
 	s.SourceRevision, s.SourceProblem = local.SourceRevision, validUTF8(local.Problem)
 	s.BehindMs, s.Stopped, s.Trouble = local.Behind.Milliseconds(), validUTF8(f.Stopped), validUTF8(f.Trouble)

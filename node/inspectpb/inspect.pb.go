@@ -89,7 +89,7 @@ func (x ShadowCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ShadowCommand_Action.Descriptor instead.
 func (ShadowCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{25, 0}
+	return file_inspect_proto_rawDescGZIP(), []int{26, 0}
 }
 
 type UsageRequest struct {
@@ -1037,8 +1037,10 @@ type ActivityResponse struct {
 	Others []*Numbers `protobuf:"bytes,8,rep,name=others,proto3" json:"others,omitempty"`
 	// The replication lag, set only in a shadow. See ShadowStatus.behind_ms.
 	ShadowBehindMs *int64 `protobuf:"varint,9,opt,name=shadow_behind_ms,json=shadowBehindMs,proto3,oneof" json:"shadow_behind_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Unset if the serving member is older than 0.2.0.
+	Details       *MemberDetails `protobuf:"bytes,10,opt,name=details,proto3" json:"details,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ActivityResponse) Reset() {
@@ -1134,19 +1136,101 @@ func (x *ActivityResponse) GetShadowBehindMs() int64 {
 	return 0
 }
 
+func (x *ActivityResponse) GetDetails() *MemberDetails {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+// MemberDetails has the facts about a member that etcd's Status lacks.
+type MemberDetails struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// detcd's own version. Status reports the version of etcd's API.
+	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	// The data format that the member uses.
+	Format uint32 `protobuf:"varint,2,opt,name=format,proto3" json:"format,omitempty"`
+	// The earliest expiry of its certificates and their CAs, in Unix milliseconds; 0 without TLS.
+	CertificateExpiryUnixMs int64 `protobuf:"varint,3,opt,name=certificate_expiry_unix_ms,json=certificateExpiryUnixMs,proto3" json:"certificate_expiry_unix_ms,omitempty"`
+	// The problems that report an expiry.
+	CertificateProblems []*Problem `protobuf:"bytes,4,rep,name=certificate_problems,json=certificateProblems,proto3" json:"certificate_problems,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *MemberDetails) Reset() {
+	*x = MemberDetails{}
+	mi := &file_inspect_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberDetails) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberDetails) ProtoMessage() {}
+
+func (x *MemberDetails) ProtoReflect() protoreflect.Message {
+	mi := &file_inspect_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberDetails.ProtoReflect.Descriptor instead.
+func (*MemberDetails) Descriptor() ([]byte, []int) {
+	return file_inspect_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *MemberDetails) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *MemberDetails) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *MemberDetails) GetCertificateExpiryUnixMs() int64 {
+	if x != nil {
+		return x.CertificateExpiryUnixMs
+	}
+	return 0
+}
+
+func (x *MemberDetails) GetCertificateProblems() []*Problem {
+	if x != nil {
+		return x.CertificateProblems
+	}
+	return nil
+}
+
 // Numbers holds the time series of one member, with timestamps from its own clock.
 type Numbers struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Member        uint64                 `protobuf:"varint,1,opt,name=member,proto3" json:"member,omitempty"`
-	UnixMs        []int64                `protobuf:"varint,2,rep,packed,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
-	Series        []*Series              `protobuf:"bytes,3,rep,name=series,proto3" json:"series,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Member uint64                 `protobuf:"varint,1,opt,name=member,proto3" json:"member,omitempty"`
+	UnixMs []int64                `protobuf:"varint,2,rep,packed,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	Series []*Series              `protobuf:"bytes,3,rep,name=series,proto3" json:"series,omitempty"`
+	// Unset if the member is older than 0.2.0.
+	Details       *MemberDetails `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Numbers) Reset() {
 	*x = Numbers{}
-	mi := &file_inspect_proto_msgTypes[14]
+	mi := &file_inspect_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1242,7 @@ func (x *Numbers) String() string {
 func (*Numbers) ProtoMessage() {}
 
 func (x *Numbers) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[14]
+	mi := &file_inspect_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1255,7 @@ func (x *Numbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Numbers.ProtoReflect.Descriptor instead.
 func (*Numbers) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{14}
+	return file_inspect_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Numbers) GetMember() uint64 {
@@ -1195,6 +1279,13 @@ func (x *Numbers) GetSeries() []*Series {
 	return nil
 }
 
+func (x *Numbers) GetDetails() *MemberDetails {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
 type Series struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Such as puts, ranges, events, write_p50_ms, write_p99_ms, memory_bytes, disk_bytes.
@@ -1207,7 +1298,7 @@ type Series struct {
 
 func (x *Series) Reset() {
 	*x = Series{}
-	mi := &file_inspect_proto_msgTypes[15]
+	mi := &file_inspect_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1310,7 @@ func (x *Series) String() string {
 func (*Series) ProtoMessage() {}
 
 func (x *Series) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[15]
+	mi := &file_inspect_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1323,7 @@ func (x *Series) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Series.ProtoReflect.Descriptor instead.
 func (*Series) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{15}
+	return file_inspect_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Series) GetName() string {
@@ -1262,7 +1353,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_inspect_proto_msgTypes[16]
+	mi := &file_inspect_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1365,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[16]
+	mi := &file_inspect_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1378,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{16}
+	return file_inspect_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Problem) GetText() string {
@@ -1321,7 +1412,7 @@ type Busy struct {
 
 func (x *Busy) Reset() {
 	*x = Busy{}
-	mi := &file_inspect_proto_msgTypes[17]
+	mi := &file_inspect_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1424,7 @@ func (x *Busy) String() string {
 func (*Busy) ProtoMessage() {}
 
 func (x *Busy) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[17]
+	mi := &file_inspect_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1437,7 @@ func (x *Busy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Busy.ProtoReflect.Descriptor instead.
 func (*Busy) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{17}
+	return file_inspect_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Busy) GetName() []byte {
@@ -1382,7 +1473,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_inspect_proto_msgTypes[18]
+	mi := &file_inspect_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1485,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[18]
+	mi := &file_inspect_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1498,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{18}
+	return file_inspect_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Peer) GetId() uint64 {
@@ -1467,7 +1558,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_inspect_proto_msgTypes[19]
+	mi := &file_inspect_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1570,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[19]
+	mi := &file_inspect_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1583,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{19}
+	return file_inspect_proto_rawDescGZIP(), []int{20}
 }
 
 type ReportResponse struct {
@@ -1514,7 +1605,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_inspect_proto_msgTypes[20]
+	mi := &file_inspect_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1617,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[20]
+	mi := &file_inspect_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1630,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{20}
+	return file_inspect_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReportResponse) GetAbout() []*Setting {
@@ -1594,7 +1685,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_inspect_proto_msgTypes[21]
+	mi := &file_inspect_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1697,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[21]
+	mi := &file_inspect_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1710,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{21}
+	return file_inspect_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Setting) GetName() string {
@@ -1644,7 +1735,7 @@ type ShadowStatusRequest struct {
 
 func (x *ShadowStatusRequest) Reset() {
 	*x = ShadowStatusRequest{}
-	mi := &file_inspect_proto_msgTypes[22]
+	mi := &file_inspect_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1747,7 @@ func (x *ShadowStatusRequest) String() string {
 func (*ShadowStatusRequest) ProtoMessage() {}
 
 func (x *ShadowStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[22]
+	mi := &file_inspect_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1760,7 @@ func (x *ShadowStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStatusRequest.ProtoReflect.Descriptor instead.
 func (*ShadowStatusRequest) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{22}
+	return file_inspect_proto_rawDescGZIP(), []int{23}
 }
 
 type ShadowStatus struct {
@@ -1704,14 +1795,17 @@ type ShadowStatus struct {
 	// The reason why the shadow itself cancelled the latest promotion, or empty.
 	Cancelled string `protobuf:"bytes,16,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// Names the minority of source members whose hash differs, if any.
-	Dissent       string `protobuf:"bytes,17,opt,name=dissent,proto3" json:"dissent,omitempty"`
+	Dissent string `protobuf:"bytes,17,opt,name=dissent,proto3" json:"dissent,omitempty"`
+	// The serving member's estimate of the time until the promotion expires, unless it is renewed.
+	// Unset if no promotion with a renewable deadline is running.
+	ExpiresInMs   *int64 `protobuf:"varint,18,opt,name=expires_in_ms,json=expiresInMs,proto3,oneof" json:"expires_in_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShadowStatus) Reset() {
 	*x = ShadowStatus{}
-	mi := &file_inspect_proto_msgTypes[23]
+	mi := &file_inspect_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +1817,7 @@ func (x *ShadowStatus) String() string {
 func (*ShadowStatus) ProtoMessage() {}
 
 func (x *ShadowStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[23]
+	mi := &file_inspect_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +1830,7 @@ func (x *ShadowStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStatus.ProtoReflect.Descriptor instead.
 func (*ShadowStatus) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{23}
+	return file_inspect_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ShadowStatus) GetPhase() string {
@@ -1858,6 +1952,13 @@ func (x *ShadowStatus) GetDissent() string {
 	return ""
 }
 
+func (x *ShadowStatus) GetExpiresInMs() int64 {
+	if x != nil && x.ExpiresInMs != nil {
+		return *x.ExpiresInMs
+	}
+	return 0
+}
+
 type SourceMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1870,7 +1971,7 @@ type SourceMember struct {
 
 func (x *SourceMember) Reset() {
 	*x = SourceMember{}
-	mi := &file_inspect_proto_msgTypes[24]
+	mi := &file_inspect_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +1983,7 @@ func (x *SourceMember) String() string {
 func (*SourceMember) ProtoMessage() {}
 
 func (x *SourceMember) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[24]
+	mi := &file_inspect_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +1996,7 @@ func (x *SourceMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceMember.ProtoReflect.Descriptor instead.
 func (*SourceMember) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{24}
+	return file_inspect_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SourceMember) GetId() uint64 {
@@ -1937,7 +2038,7 @@ type ShadowCommand struct {
 
 func (x *ShadowCommand) Reset() {
 	*x = ShadowCommand{}
-	mi := &file_inspect_proto_msgTypes[25]
+	mi := &file_inspect_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1949,7 +2050,7 @@ func (x *ShadowCommand) String() string {
 func (*ShadowCommand) ProtoMessage() {}
 
 func (x *ShadowCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[25]
+	mi := &file_inspect_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2063,7 @@ func (x *ShadowCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowCommand.ProtoReflect.Descriptor instead.
 func (*ShadowCommand) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{25}
+	return file_inspect_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ShadowCommand) GetAction() ShadowCommand_Action {
@@ -2075,7 +2176,7 @@ const file_inspect_proto_rawDesc = "" +
 	"\aunix_ms\x18\x03 \x01(\x03R\x06unixMs\"C\n" +
 	"\x0fActivityRequest\x12\x18\n" +
 	"\aseconds\x18\x01 \x01(\x03R\aseconds\x12\x16\n" +
-	"\x06others\x18\x02 \x01(\bR\x06others\"\x8b\x03\n" +
+	"\x06others\x18\x02 \x01(\bR\x06others\"\xbe\x03\n" +
 	"\x10ActivityResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +
@@ -2085,12 +2186,20 @@ const file_inspect_proto_rawDesc = "" +
 	"\x05users\x18\x06 \x03(\v2\x0e.detcd.v1.BusyR\x05users\x12(\n" +
 	"\amembers\x18\a \x03(\v2\x0e.detcd.v1.PeerR\amembers\x12)\n" +
 	"\x06others\x18\b \x03(\v2\x11.detcd.v1.NumbersR\x06others\x12-\n" +
-	"\x10shadow_behind_ms\x18\t \x01(\x03H\x00R\x0eshadowBehindMs\x88\x01\x01B\x13\n" +
-	"\x11_shadow_behind_ms\"d\n" +
+	"\x10shadow_behind_ms\x18\t \x01(\x03H\x00R\x0eshadowBehindMs\x88\x01\x01\x121\n" +
+	"\adetails\x18\n" +
+	" \x01(\v2\x17.detcd.v1.MemberDetailsR\adetailsB\x13\n" +
+	"\x11_shadow_behind_ms\"\xc4\x01\n" +
+	"\rMemberDetails\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
+	"\x06format\x18\x02 \x01(\rR\x06format\x12;\n" +
+	"\x1acertificate_expiry_unix_ms\x18\x03 \x01(\x03R\x17certificateExpiryUnixMs\x12D\n" +
+	"\x14certificate_problems\x18\x04 \x03(\v2\x11.detcd.v1.ProblemR\x13certificateProblems\"\x97\x01\n" +
 	"\aNumbers\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +
-	"\x06series\x18\x03 \x03(\v2\x10.detcd.v1.SeriesR\x06series\"4\n" +
+	"\x06series\x18\x03 \x03(\v2\x10.detcd.v1.SeriesR\x06series\x121\n" +
+	"\adetails\x18\x04 \x01(\v2\x17.detcd.v1.MemberDetailsR\adetails\"4\n" +
 	"\x06Series\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\x01R\x06values\"M\n" +
@@ -2120,7 +2229,7 @@ const file_inspect_proto_rawDesc = "" +
 	"\aSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"\x15\n" +
-	"\x13ShadowStatusRequest\"\xbf\x04\n" +
+	"\x13ShadowStatusRequest\"\xfa\x04\n" +
 	"\fShadowStatus\x12\x14\n" +
 	"\x05phase\x18\x01 \x01(\tR\x05phase\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\x04R\x04step\x12\x1a\n" +
@@ -2139,7 +2248,9 @@ const file_inspect_proto_rawDesc = "" +
 	"\x06forced\x18\x0e \x01(\bR\x06forced\x12\x1c\n" +
 	"\tobstacles\x18\x0f \x03(\tR\tobstacles\x12\x1c\n" +
 	"\tcancelled\x18\x10 \x01(\tR\tcancelled\x12\x18\n" +
-	"\adissent\x18\x11 \x01(\tR\adissent\"N\n" +
+	"\adissent\x18\x11 \x01(\tR\adissent\x12'\n" +
+	"\rexpires_in_ms\x18\x12 \x01(\x03H\x00R\vexpiresInMs\x88\x01\x01B\x10\n" +
+	"\x0e_expires_in_ms\"N\n" +
 	"\fSourceMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -2183,7 +2294,7 @@ func file_inspect_proto_rawDescGZIP() []byte {
 }
 
 var file_inspect_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_inspect_proto_goTypes = []any{
 	(ShadowCommand_Action)(0),   // 0: detcd.v1.ShadowCommand.Action
 	(*UsageRequest)(nil),        // 1: detcd.v1.UsageRequest
@@ -2200,18 +2311,19 @@ var file_inspect_proto_goTypes = []any{
 	(*Author)(nil),              // 12: detcd.v1.Author
 	(*ActivityRequest)(nil),     // 13: detcd.v1.ActivityRequest
 	(*ActivityResponse)(nil),    // 14: detcd.v1.ActivityResponse
-	(*Numbers)(nil),             // 15: detcd.v1.Numbers
-	(*Series)(nil),              // 16: detcd.v1.Series
-	(*Problem)(nil),             // 17: detcd.v1.Problem
-	(*Busy)(nil),                // 18: detcd.v1.Busy
-	(*Peer)(nil),                // 19: detcd.v1.Peer
-	(*ReportRequest)(nil),       // 20: detcd.v1.ReportRequest
-	(*ReportResponse)(nil),      // 21: detcd.v1.ReportResponse
-	(*Setting)(nil),             // 22: detcd.v1.Setting
-	(*ShadowStatusRequest)(nil), // 23: detcd.v1.ShadowStatusRequest
-	(*ShadowStatus)(nil),        // 24: detcd.v1.ShadowStatus
-	(*SourceMember)(nil),        // 25: detcd.v1.SourceMember
-	(*ShadowCommand)(nil),       // 26: detcd.v1.ShadowCommand
+	(*MemberDetails)(nil),       // 15: detcd.v1.MemberDetails
+	(*Numbers)(nil),             // 16: detcd.v1.Numbers
+	(*Series)(nil),              // 17: detcd.v1.Series
+	(*Problem)(nil),             // 18: detcd.v1.Problem
+	(*Busy)(nil),                // 19: detcd.v1.Busy
+	(*Peer)(nil),                // 20: detcd.v1.Peer
+	(*ReportRequest)(nil),       // 21: detcd.v1.ReportRequest
+	(*ReportResponse)(nil),      // 22: detcd.v1.ReportResponse
+	(*Setting)(nil),             // 23: detcd.v1.Setting
+	(*ShadowStatusRequest)(nil), // 24: detcd.v1.ShadowStatusRequest
+	(*ShadowStatus)(nil),        // 25: detcd.v1.ShadowStatus
+	(*SourceMember)(nil),        // 26: detcd.v1.SourceMember
+	(*ShadowCommand)(nil),       // 27: detcd.v1.ShadowCommand
 }
 var file_inspect_proto_depIdxs = []int32{
 	3,  // 0: detcd.v1.UsageResponse.total:type_name -> detcd.v1.Amount
@@ -2221,37 +2333,40 @@ var file_inspect_proto_depIdxs = []int32{
 	8,  // 4: detcd.v1.FindResponse.keys:type_name -> detcd.v1.FoundKey
 	11, // 5: detcd.v1.HistoryResponse.versions:type_name -> detcd.v1.KeyVersion
 	12, // 6: detcd.v1.KeyVersion.author:type_name -> detcd.v1.Author
-	16, // 7: detcd.v1.ActivityResponse.series:type_name -> detcd.v1.Series
-	17, // 8: detcd.v1.ActivityResponse.problems:type_name -> detcd.v1.Problem
-	18, // 9: detcd.v1.ActivityResponse.prefixes:type_name -> detcd.v1.Busy
-	18, // 10: detcd.v1.ActivityResponse.users:type_name -> detcd.v1.Busy
-	19, // 11: detcd.v1.ActivityResponse.members:type_name -> detcd.v1.Peer
-	15, // 12: detcd.v1.ActivityResponse.others:type_name -> detcd.v1.Numbers
-	16, // 13: detcd.v1.Numbers.series:type_name -> detcd.v1.Series
-	22, // 14: detcd.v1.ReportResponse.about:type_name -> detcd.v1.Setting
-	22, // 15: detcd.v1.ReportResponse.settings:type_name -> detcd.v1.Setting
-	17, // 16: detcd.v1.ReportResponse.problems:type_name -> detcd.v1.Problem
-	25, // 17: detcd.v1.ShadowStatus.source_members:type_name -> detcd.v1.SourceMember
-	0,  // 18: detcd.v1.ShadowCommand.action:type_name -> detcd.v1.ShadowCommand.Action
-	1,  // 19: detcd.v1.Inspect.Usage:input_type -> detcd.v1.UsageRequest
-	6,  // 20: detcd.v1.Inspect.Find:input_type -> detcd.v1.FindRequest
-	9,  // 21: detcd.v1.Inspect.History:input_type -> detcd.v1.HistoryRequest
-	13, // 22: detcd.v1.Inspect.Activity:input_type -> detcd.v1.ActivityRequest
-	20, // 23: detcd.v1.Inspect.Report:input_type -> detcd.v1.ReportRequest
-	23, // 24: detcd.v1.Shadow.Status:input_type -> detcd.v1.ShadowStatusRequest
-	26, // 25: detcd.v1.Shadow.Command:input_type -> detcd.v1.ShadowCommand
-	2,  // 26: detcd.v1.Inspect.Usage:output_type -> detcd.v1.UsageResponse
-	7,  // 27: detcd.v1.Inspect.Find:output_type -> detcd.v1.FindResponse
-	10, // 28: detcd.v1.Inspect.History:output_type -> detcd.v1.HistoryResponse
-	14, // 29: detcd.v1.Inspect.Activity:output_type -> detcd.v1.ActivityResponse
-	21, // 30: detcd.v1.Inspect.Report:output_type -> detcd.v1.ReportResponse
-	24, // 31: detcd.v1.Shadow.Status:output_type -> detcd.v1.ShadowStatus
-	24, // 32: detcd.v1.Shadow.Command:output_type -> detcd.v1.ShadowStatus
-	26, // [26:33] is the sub-list for method output_type
-	19, // [19:26] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	17, // 7: detcd.v1.ActivityResponse.series:type_name -> detcd.v1.Series
+	18, // 8: detcd.v1.ActivityResponse.problems:type_name -> detcd.v1.Problem
+	19, // 9: detcd.v1.ActivityResponse.prefixes:type_name -> detcd.v1.Busy
+	19, // 10: detcd.v1.ActivityResponse.users:type_name -> detcd.v1.Busy
+	20, // 11: detcd.v1.ActivityResponse.members:type_name -> detcd.v1.Peer
+	16, // 12: detcd.v1.ActivityResponse.others:type_name -> detcd.v1.Numbers
+	15, // 13: detcd.v1.ActivityResponse.details:type_name -> detcd.v1.MemberDetails
+	18, // 14: detcd.v1.MemberDetails.certificate_problems:type_name -> detcd.v1.Problem
+	17, // 15: detcd.v1.Numbers.series:type_name -> detcd.v1.Series
+	15, // 16: detcd.v1.Numbers.details:type_name -> detcd.v1.MemberDetails
+	23, // 17: detcd.v1.ReportResponse.about:type_name -> detcd.v1.Setting
+	23, // 18: detcd.v1.ReportResponse.settings:type_name -> detcd.v1.Setting
+	18, // 19: detcd.v1.ReportResponse.problems:type_name -> detcd.v1.Problem
+	26, // 20: detcd.v1.ShadowStatus.source_members:type_name -> detcd.v1.SourceMember
+	0,  // 21: detcd.v1.ShadowCommand.action:type_name -> detcd.v1.ShadowCommand.Action
+	1,  // 22: detcd.v1.Inspect.Usage:input_type -> detcd.v1.UsageRequest
+	6,  // 23: detcd.v1.Inspect.Find:input_type -> detcd.v1.FindRequest
+	9,  // 24: detcd.v1.Inspect.History:input_type -> detcd.v1.HistoryRequest
+	13, // 25: detcd.v1.Inspect.Activity:input_type -> detcd.v1.ActivityRequest
+	21, // 26: detcd.v1.Inspect.Report:input_type -> detcd.v1.ReportRequest
+	24, // 27: detcd.v1.Shadow.Status:input_type -> detcd.v1.ShadowStatusRequest
+	27, // 28: detcd.v1.Shadow.Command:input_type -> detcd.v1.ShadowCommand
+	2,  // 29: detcd.v1.Inspect.Usage:output_type -> detcd.v1.UsageResponse
+	7,  // 30: detcd.v1.Inspect.Find:output_type -> detcd.v1.FindResponse
+	10, // 31: detcd.v1.Inspect.History:output_type -> detcd.v1.HistoryResponse
+	14, // 32: detcd.v1.Inspect.Activity:output_type -> detcd.v1.ActivityResponse
+	22, // 33: detcd.v1.Inspect.Report:output_type -> detcd.v1.ReportResponse
+	25, // 34: detcd.v1.Shadow.Status:output_type -> detcd.v1.ShadowStatus
+	25, // 35: detcd.v1.Shadow.Command:output_type -> detcd.v1.ShadowStatus
+	29, // [29:36] is the sub-list for method output_type
+	22, // [22:29] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_inspect_proto_init() }
@@ -2260,13 +2375,14 @@ func file_inspect_proto_init() {
 		return
 	}
 	file_inspect_proto_msgTypes[13].OneofWrappers = []any{}
+	file_inspect_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inspect_proto_rawDesc), len(file_inspect_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

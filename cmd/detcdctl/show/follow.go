@@ -47,6 +47,10 @@ func shadowRows(s *inspectpb.ShadowStatus, now time.Time) (rows [][2]string) {
 	if phase == "none" {
 		return rows
 	}
+	if s.ExpiresInMs != nil {
+		add("Deadline:", "in about "+formatLag(s.GetExpiresInMs())+
+			", unless a running promote command renews it")
+	}
 	add("Source:", strings.Join(s.GetSourceEndpoints(), ","))
 	for _, m := range s.GetSourceMembers() {
 		add("", formatSourceMember(m))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -177,6 +178,11 @@ func (m *Member) collectState(s sampleSink) {
 	s.gauge("etcd_debugging_mvcc_current_revision", v.Revision(), "The current revision of store.")
 	s.gauge("etcd_debugging_mvcc_compact_revision", v.CompactRevision(), "The revision of the last compaction in store.")
 	s.gauge("etcd_debugging_auth_revision", int64(authRevision), "The current revision of auth store.")
+	for _, member := range v.Members() { // for top, which cannot log in without quorum
+		s.boolGauge("detcd_member_info", true, "The ID and name of each member. Always 1.",
+			"member_id", formatID(port.MemberID(member.ID)),
+			"member_name", strings.ToValidUTF8(member.Name, "?"))
+	}
 	raised := map[pb.AlarmType]int64{}
 	for _, a := range v.Alarms() {
 		raised[a.GetAlarm()]++

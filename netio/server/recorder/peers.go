@@ -38,7 +38,9 @@ type peerCache struct {
 // public at /metrics.
 func (r *Recorder) Numbers() *inspectpb.Numbers {
 	times, series := toSeries(r.recentPoints(time.Hour))
-	return &inspectpb.Numbers{Member: uint64(r.source.ID), UnixMs: times, Series: series}
+	return &inspectpb.Numbers{
+		Member: uint64(r.source.ID), UnixMs: times, Series: series, Details: r.details(),
+	}
 }
 
 // Others returns the time series of the peers that respond. It implements call.Recorder.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server/capacity"
@@ -135,7 +136,7 @@ func (r *Recorder) recentPoints(d time.Duration) (points []point) {
 func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recentRev int64) {
 	points := r.recentPoints(time.Hour)
 	current := points[len(points)-1]
-	a = &inspectpb.ActivityResponse{Members: r.members()}
+	a = &inspectpb.ActivityResponse{Members: r.members(), Details: r.details()}
 	d := r.newDiagnosis(points, a.GetMembers())
 	d.includeNames = !d.starting
 	a.Problems = d.problems()
@@ -153,6 +154,22 @@ func (r *Recorder) Activity(seconds int64) (a *inspectpb.ActivityResponse, recen
 	}
 	a.UnixMs, a.Series = toSeries(points)
 	return a, recentRev
+}
+
+// details describes this member. Peers fetch it too, so that one web UI covers all members.
+func (r *Recorder) details() *inspectpb.MemberDetails {
+	d := diagnosis{now: time.Now(), certExpiries: r.source.Certificates()}
+	d.checkCertificates()
+	var earliest int64
+	for _, expiry := range d.certExpiries {
+		if earliest == 0 || expiry.UnixMilli() < earliest {
+			earliest = expiry.UnixMilli()
+		}
+	}
+	return &inspectpb.MemberDetails{
+		Version: build.Version, Format: uint32(r.source.Driver.Status().Format),
+		CertificateExpiryUnixMs: earliest, CertificateProblems: d.found,
+	}
 }
 
 // toSeries converts points to the format of a response.

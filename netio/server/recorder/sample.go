@@ -36,6 +36,7 @@ const (
 	applyBacklog
 	leaderChanges
 	backupLag
+	residentBytes
 	seriesCount
 )
 
@@ -66,6 +67,7 @@ var series = [seriesCount]struct {
 	applyBacklog:  {name: "behind_entries"},
 	leaderChanges: {"leader_changes", "etcd_server_leader_changes_seen_total", false},
 	backupLag:     {"unshipped_seconds", "detcd_backup_unshipped_age_seconds", false},
+	residentBytes: {"resident_bytes", "process_resident_memory_bytes", false},
 }
 
 // sample holds the recorded metrics at one instant.

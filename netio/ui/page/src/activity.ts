@@ -3,9 +3,17 @@
 export interface Problem { text: string; advice?: string; urgent?: boolean }
 export interface Busy { name?: string; writes?: string }
 /** A peer, as the responding member sees it. */
-export interface Peer { id: string; name?: string; reached?: boolean; match?: string }
+export interface Peer {
+  id: string; name?: string; reached?: boolean; match?: string; pending?: boolean;
+}
+/** A member's build and certificates. Members before 0.2.0 send none. */
+export interface Details {
+  version?: string; format?: number;
+  certificate_expiry_unix_ms?: string; certificate_problems?: Problem[];
+}
 /** One member's time series. */
 export interface Recorded {
+  details?: Details;
   unix_ms?: string[]; series?: { name: string; values?: (number | string)[] }[];
 }
 export interface Activity extends Recorded {

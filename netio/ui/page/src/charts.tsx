@@ -1,10 +1,9 @@
 // The cluster's charts: all members side by side, or all series of one member.
 import { useEffect, useState } from 'preact/hooks';
 import { type Activity, numbers, type Recorded } from './activity';
-import { own } from './api';
 import { count, duration, size } from './bytes';
 import { type Member, type Status } from './health';
-import { Card, Command, useAsked } from './parts';
+import { Card, Command } from './parts';
 import { type Line, Plot } from './plot';
 
 const rate = (n: number) => (n >= 1000 ? (n / 1000).toFixed(n < 10000 ? 1 : 0) + 'k/s' : (n < 10 && n % 1 ? n.toFixed(1) : Math.round(n)) + '/s');
@@ -19,7 +18,8 @@ interface Drawn { times: number[]; plots: (Chart & { lines: Line[] })[] }
 const ofOne: (Chart & { lines: Record<string, string> })[] = [
   { title: 'Request rate', show: rate, least: 1, lines: { puts: 'puts', deletes: 'deletes', ranges: 'reads', events: 'watch events' } },
   { title: 'Latency', show: ms, lines: { write_p50_ms: 'write p50', write_p99_ms: 'write p99', sync_p99_ms: 'fsync p99' } },
-  { title: 'Memory', show: size, lines: { memory_bytes: 'in use', memory_limit_bytes: 'limit' } },
+  { title: 'Memory', show: size,
+    lines: { resident_bytes: 'RSS', memory_bytes: 'live', memory_limit_bytes: 'limit' } },
   { title: 'Disk usage', show: size, lines: { disk_bytes: 'on disk', data_bytes: 'database size' } },
   { title: 'Clients, watchers and leases', show: few, least: 4, lines: { clients: 'clients', watchers: 'watchers', leases: 'leases' } },
   { title: 'CPU usage (cores)', show: few, least: 0.5, lines: { processors: 'in use' } },
@@ -31,7 +31,8 @@ const ofAll: (Chart & { series: string })[] = [
   { title: 'Read requests', series: 'ranges', show: rate, least: 1 },
   { title: 'Write latency (p99)', series: 'write_p99_ms', show: ms, least: 1 },
   { title: 'fsync latency (p99)', series: 'sync_p99_ms', show: ms, least: 1 },
-  { title: 'Memory', series: 'memory_bytes', show: size },
+  { title: 'Memory (RSS)', series: 'resident_bytes', show: size },
+  { title: 'Memory (live heap and runtime)', series: 'memory_bytes', show: size },
   { title: 'CPU usage (cores)', series: 'processors', show: few, least: 0.5 },
   { title: 'Clients', series: 'clients', show: few, least: 4 },
   { title: 'Watchers', series: 'watchers', show: few, least: 4 },
@@ -78,10 +79,10 @@ function drawAll(all: { name: string; recorded: Recorded }[]): Drawn {
   return { times, plots: plots.filter((p) => p.lines.some(known)) };
 }
 
-/** The last hour. activity is from the serving member, whose id is me. */
-export function Hour({ activity, members, me }: { activity: Activity; members: Member[]; me: string }) {
-  // A separate call, as it waits for unresponsive members.
-  const fetched = useAsked((stop) => own<Activity>('activity', { others: true }, stop), [], 5000).data;
+/** The last hour. activity is from the serving member, me. fetched adds the others. */
+export function Hour({ activity, fetched, members, me }: {
+  activity: Activity; fetched: Activity | null; members: Member[]; me: string;
+}) {
   const [chosen, choose] = useState('');
   const all = members.filter((m) => m.name).map((m) => ({
     id: m.ID, name: m.name!,

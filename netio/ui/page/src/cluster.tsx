@@ -1,5 +1,5 @@
 // The cluster view: members, health and problems.
-import { type Activity, newest, type Peer, type Problem } from './activity';
+import { type Activity, type Details, newest, type Peer, type Problem } from './activity';
 import { own } from './api';
 import { type Bytes, count, duration, fromBase64, plural, readable, size } from './bytes';
 import { Hour, SinceOpened } from './charts';
@@ -44,14 +44,26 @@ export function Cluster() {
   // The calls are independent, so that none waits for a slower one.
   const [status, members] = [health.status.value, health.members.value];
   const activity = useAsked((stop) => own<Activity>('activity', {}, stop), [null, !outage.value], 2000);
+  // A separate call, as it waits for unresponsive members.
+  const fetched = useAsked(
+    async (stop) => activity.data && own<Activity>('activity', { others: true }, stop),
+    [null, !activity.data], 5000).data;
   if (!status) return <><h1>Cluster</h1><Trouble error={health.refusal.value} /></>;
   const peers = activity.data?.members ?? [];
   const told = activity.data?.problems;
-  const problems = told?.length ? told : problemsOf(status, members, alarmsOf(status), peers);
+  const isMe = (m: Member) => m.ID === status.header.member_id;
+  const details = (m: Member) =>
+    (isMe(m) ? activity.data : fetched?.others?.find((o) => o.member === m.ID))?.details;
+  const problems = [
+    ...(told?.length ? told : problemsOf(status, members, alarmsOf(status), peers)),
+    ...members.filter((m) => !isMe(m)).flatMap((m) => certificateProblems(m, details(m))),
+  ];
+  const expiryColumn = members.some((m) => details(m)?.certificate_expiry_unix_ms)
+    ? [{ head: 'TLS expiry', cell: (m: Member) => <Expiry details={details(m)} /> }] : [];
   const quota = Number(status.dbSizeQuota ?? 0);
   const stored = Number(status.dbSizeInUse ?? 0);
   const leader = members.find((m) => m.ID === status.leader);
-  const me = members.find((m) => m.ID === status.header.member_id);
+  const me = members.find(isMe);
   const [keys, free] = [newest(activity.data, 'keys'), newest(activity.data, 'disk_free_bytes')];
   const unshipped = newest(activity.data, 'unshipped_seconds');
   const behind = activity.data?.shadow_behind_ms;
@@ -66,7 +78,7 @@ export function Cluster() {
       <Problems list={problems} members={members.length} sure={activity.data !== null} />
       <dl class="tiles">
         <div><dt>Leader</dt><dd data-test="leader">{leader?.name ?? (Number(status.leader ?? 0) ? 'unknown' : 'none')}</dd><small>term {count(status.raftTerm ?? 0)}</small></div>
-        <div><dt>Revision</dt><dd>{count(status.header.revision ?? 0)}</dd><small>{keys === null ? 'increases with each write' : plural(keys, 'key')}</small></div>
+        <div><dt>Revision</dt><dd>{status.header.revision ?? 0}</dd><small>{keys === null ? 'increases with each write' : plural(keys, 'key')}</small></div>
         <div><dt>Database size</dt><dd>{size(stored)}</dd>{quota > 0 ? <><Bar part={stored / quota} label="Quota usage" /><small>of {size(quota)} quota</small></> : <small>no quota</small>}</div>
         {free === null ? <div><dt>API</dt><dd>{status.version}</dd><small>compatible etcd version</small></div>
           : <div><dt>Free disk space</dt><dd>{size(free)}</dd><small>on member {me?.name}</small></div>}
@@ -79,8 +91,11 @@ export function Cluster() {
       <Card title="Members" wide>
         <Table label="Members" rows={members} id={(m) => m.ID} columns={[
           { head: 'Name', by: (m) => m.name ?? '', cell: (m) => <><strong>{m.name || '(not started)'}</strong>{m.ID === status.header.member_id && <span class="dim"> (this member)</span>}</> },
-          { head: 'Role', cell: (m) => <Role member={m} leader={leader?.ID} /> },
+          { head: 'Role', cell: (m) => <Role member={m} leader={leader?.ID} peers={peers} /> },
           { head: 'Status', cell: (m) => <Progress member={m} peer={peers.find((p) => p.id === m.ID)} status={status} /> },
+          { head: 'Version', cell: (m) => details(m)?.version ?? '-' },
+          { head: 'Format', cell: (m) => details(m)?.format ?? '-' },
+          ...expiryColumn,
           { head: 'Client URLs', cell: (m) => <code>{(m.clientURLs ?? []).join(' ')}</code> },
           { head: 'Peer URLs', cell: (m) => <code>{(m.peerURLs ?? []).join(' ')}</code> },
           { head: 'ID', cell: (m) => <code class="dim">{BigInt(m.ID).toString(16)}</code> },
@@ -88,7 +103,7 @@ export function Cluster() {
         {/* `endpoint status --cluster` needs a quorum for its member list. */}
         <Command line={outage.value ? 'detcdctl top --cluster' : 'detcdctl endpoint status --cluster -w table'} />
       </Card>
-      {activity.data ? <Hour activity={activity.data} members={members} me={status.header.member_id} /> : <SinceOpened status={status} />}
+      {activity.data ? <Hour activity={activity.data} fetched={fetched} members={members} me={status.header.member_id} /> : <SinceOpened status={status} />}
       {activity.data && <Busiest activity={activity.data} />}
     </>
   );
@@ -107,7 +122,22 @@ function Problems({ list, members, sure }: { list: Problem[]; members: number; s
   );
 }
 
-function Role({ member, leader }: { member: Member; leader?: string }) {
+/** Another member's warnings, under its name: in the web UI, "this member" is the serving one. */
+function certificateProblems(member: Member, details?: Details): Problem[] {
+  return (details?.certificate_problems ?? []).map((p) => (
+    { ...p, text: p.text.replace('This member', () => member.name || 'A new member') }));
+}
+
+function Expiry({ details }: { details?: Details }) {
+  if (!details?.certificate_expiry_unix_ms) return <>-</>;
+  const at = new Date(Number(details.certificate_expiry_unix_ms)).toISOString();
+  const style = details.certificate_problems?.length ? 'badge bad' : 'badge';
+  return <time class={style} dateTime={at} title={at}>{at.slice(0, 10)}</time>;
+}
+
+function Role({ member, leader, peers }: { member: Member; leader?: string; peers: Peer[] }) {
+  const pending = peers.some((p) => p.id === member.ID && p.pending);
+  if (pending) return <span class="badge">pending voter</span>;
   if (member.ID === leader) return <span class="badge accent">leader</span>;
   return <span class="badge">{member.isLearner ? 'learner' : leader ? 'follower' : 'voter'}</span>;
 }

@@ -92,7 +92,7 @@ export function Key({ name }: { name: Bytes }) {
       {data?.means?.kubernetes && <Managers object={data.means.object} />}
       <Command line={`detcdctl get ${quoted(name)}`} />
       {history.data && <History name={name} kv={kv} first={history.data} hidden={hidden}
-        putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, lease: v.lease, why: `Restore revision ${count(v.mod)}` }) : null} />}
+        putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, lease: v.lease, why: `Restore revision ${v.mod}` }) : null} />}
       <Trouble error={history.error} />
     </article>
   );
@@ -110,8 +110,8 @@ function Facts({ kv, latest }: { kv: KeyValue; latest?: Version }) {
   return (
     <dl class="facts">
       <div><dt>Version</dt><dd>{count(kv.version)}</dd></div>
-      <div><dt>Mod revision</dt><dd data-test="revision">{count(kv.mod)}</dd></div>
-      <div><dt>Create revision</dt><dd>{count(kv.create)}</dd></div>
+      <div><dt>Mod revision</dt><dd data-test="revision">{kv.mod}</dd></div>
+      <div><dt>Create revision</dt><dd>{kv.create}</dd></div>
       <div><dt>Value size</dt><dd>{size(kv.value.length)}</dd></div>
       {kv.lease !== noLease && <div><dt>Lease</dt><dd><a href={link('leases')}>{leaseName(kv.lease)}</a></dd></div>}
       {author && <div><dt>Last modified</dt><dd><By author={author} /></dd></div>}
@@ -195,7 +195,7 @@ function Entry({ version: v, before, hidden, authors, now, putBack }: {
     <li>
       <div class="row">
         <button type="button" class="quiet turn-button" aria-expanded={open} disabled={hidden} onClick={() => setOpen(!open)}>
-          <span class="turn" aria-hidden="true">{open ? '▾' : '▸'}</span> Revision {count(v.mod)}
+          <span class="turn" aria-hidden="true">{open ? '▾' : '▸'}</span> Revision {v.mod}
         </button>
         {v.deleted ? <span class="badge bad">deleted</span> : v.version === 1 ? <span class="badge">created</span> : null}
         {now && <span class="badge accent">current</span>}

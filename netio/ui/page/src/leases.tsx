@@ -69,7 +69,7 @@ export function Leases() {
             empty={queues.data ? 'No active locks or elections.' : 'Loading…'} columns={[
             { head: 'Name', by: (q) => q.name, cell: (q) => <KeyLink name={q.waiting[0].key} short={q.name.slice(0, -1)} /> },
             { head: 'Holder', cell: (q) => <Holder kv={q.waiting[0]} /> },
-            { head: 'Create revision', number: true, by: (q) => q.waiting[0].create, cell: (q) => count(q.waiting[0].create) },
+            { head: 'Create revision', number: true, by: (q) => q.waiting[0].create, cell: (q) => q.waiting[0].create },
             { head: 'Waiters', by: (q) => q.waiting.length, cell: (q) => q.waiting.length < 2 ? <span class="dim">none</span>
               : <details><summary>{count(q.waiting.length - 1)}</summary><ol>{q.waiting.slice(1).map((k) => <li key={k.key}><Holder kv={k} /></li>)}</ol></details> },
           ]} />

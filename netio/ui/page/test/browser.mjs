@@ -139,6 +139,24 @@ const steps = {
     await page.context().close();
   },
 
+  async 'the cluster view shows versions, certificates and a plain revision'() {
+    const page = await open(members.m0);
+    await logIn(page, root);
+    const row = (name) => page.getByRole('row').filter({ hasText: name });
+    for (const name of Object.keys(members)) {
+      await row(name).getByRole('cell', { name: /^\d+\.\d+\.\d+(-dev)?$/ }).waitFor();
+      await row(name).locator('time.bad').waitFor();
+    }
+    await page.getByText("m2's TLS certificate for clients expires").waitFor();
+    // An older member sends no details.
+    await page.route('**/activity', (route) => route.fulfill({ json: {} }));
+    await row('m2').getByRole('cell', { name: '-', exact: true }).first().waitFor();
+    await page.route('**/maintenance/status', (route) => route.fulfill({
+      json: { header: { member_id: '1', revision: '1234567' }, leader: '1' } }));
+    await page.getByText('1234567', { exact: true }).waitFor();
+    await page.context().close();
+  },
+
   async 'each view opens'() {
     const page = await open(members.m0);
     await logIn(page, root);

@@ -57,6 +57,8 @@ blame --prefix users/ --limit=20`,
 	"downgrade validate": `downgrade validate 3.6`,
 	"downgrade enable":   `downgrade enable 3.6`,
 	"downgrade cancel":   `downgrade cancel`,
+	"upgrade begin":      `upgrade begin`,
+	"upgrade finish":     `upgrade finish`,
 
 	"lock": `lock report ./report.sh             # runs a command while it holds the lock
 lock report                         # holds it until Ctrl-C`,

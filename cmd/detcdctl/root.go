@@ -51,7 +51,7 @@ func (a *app) rootCommand() *cobra.Command {
 		a.findCommand(), a.historyCommand(), a.blameCommand(), a.restoreCommand())
 	a.addCommands(root, groupMaintenance, a.endpointCommand(), a.memberCommand(), a.alarmCommand(), a.defragCommand(), a.moveLeaderCommand(),
 		a.snapshotCommand(), a.downgradeCommand(), a.topCommand(), a.duCommand(), a.reportCommand(),
-		a.followCommand())
+		a.followCommand(), a.upgradeCommand())
 	a.addCommands(root, groupConcurrency, a.lockCommand(), a.electCommand())
 	a.addCommands(root, groupAuth, a.authCommand(), a.userCommand(), a.roleCommand())
 	a.addCommands(root, groupUtility, a.checkCommand(), a.makeMirrorCommand(), a.uiCommand(), a.versionCommand(), a.completionCommand(), a.optionsCommand())

@@ -65,8 +65,8 @@ func TestRollingUpgrade(t *testing.T) {
 		up := s.Open("upgrading.md#rolling-upgrade")
 		upgrade := func() {
 			up.Step(1).On(m[0])
-			if interrupted && !strings.Contains(up.Step(1).Fails(m[0]), "downgrade job in progress") {
-				s.T.Error("repeating step 1 does not give the documented error")
+			if interrupted {
+				up.Step(1).On(m[0])
 			}
 			up.Step(2).Do(func() { s.Install(s.Detcd()) })
 			restartAll(up.Step(3))

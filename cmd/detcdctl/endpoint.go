@@ -170,11 +170,13 @@ func alarmText(r *clientv3.AlarmResponse) string {
 
 func (a *app) endpointStatus(cmd *cobra.Command, cluster bool) error {
 	var statuses []show.Status
+	var notes string
 	var timedOut []string
 	err := a.forEachEndpoint(cmd, cluster, "status", func(ctx context.Context, c *clientv3.Client, endpoint string) error {
 		r, err := c.Status(ctx, endpoint)
 		if err == nil {
 			statuses = append(statuses, show.Status{Endpoint: endpoint, Status: (*pb.StatusResponse)(r)})
+			notes += versionNote(endpoint, a.notesActivity(ctx, c).GetDetails())
 		} else if isTimeout(err) {
 			timedOut = append(timedOut, endpoint)
 		}
@@ -187,6 +189,7 @@ func (a *app) endpointStatus(cmd *cobra.Command, cluster bool) error {
 	if printErr := a.print(show.EndpointStatus(statuses)); printErr != nil {
 		return printErr
 	}
+	fmt.Fprint(a.stderr, notes)
 	if err != nil {
 		a.showStarting(timedOut)
 		return failure{code: exitError} // already reported

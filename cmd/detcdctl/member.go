@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ func (a *app) memberCommand() *cobra.Command {
 
 func (a *app) memberListCommand() *cobra.Command {
 	var f request.MemberList
+	var notes string
 	c := requestCommand(a, "list", "List the members", f.Request,
 		func(ctx context.Context, c *clientv3.Client, r *pb.MemberListRequest) (show.Answer, error) {
 			var options []clientv3.OpOption
@@ -26,8 +28,12 @@ func (a *app) memberListCommand() *cobra.Command {
 				options = append(options, clientv3.WithSerializable())
 			}
 			response, err := c.MemberList(ctx, options...)
+			if err == nil {
+				notes = pendingVoterNotes(a.notesActivity(ctx, c))
+			}
 			return show.MemberList((*pb.MemberListResponse)(response)), err
 		})
+	c.PostRun = func(*cobra.Command, []string) { fmt.Fprint(a.stderr, notes) }
 	c.Long = "List the members. A line of the simple format holds: ID, status, name, peer URLs, client URLs, is learner."
 	f.Register(c.Flags())
 	return c

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -80,6 +81,16 @@ func (m memberMetrics) memberID() (id uint64) {
 	return id
 }
 
+// memberName returns a member's name, or "" if the metrics lack it, as before 0.2.0.
+func (m memberMetrics) memberName(id uint64) string {
+	for _, metric := range m["detcd_member_info"].GetMetric() {
+		if labelValue(metric, "member_id") == strconv.FormatUint(id, 16) {
+			return labelValue(metric, "member_name")
+		}
+	}
+	return ""
+}
+
 func labelValue(metric *dto.Metric, name string) string {
 	for _, l := range metric.GetLabel() {
 		if l.GetName() == name {
@@ -114,7 +125,15 @@ func (m memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityRes
 			a.Series = append(a.Series, &inspectpb.Series{Name: pair[0], Values: []float64{value}})
 		}
 	}
-	a.Members = []*inspectpb.Peer{{Id: m.memberID(), Learner: s.IsLearner, Reached: true}}
+	format, _ := m.value("detcd_format_version")
+	for _, build := range m["detcd_build_info"].GetMetric() {
+		a.Details = &inspectpb.MemberDetails{
+			Version: labelValue(build, "version"), Format: uint32(format),
+		}
+	}
+	a.Members = []*inspectpb.Peer{
+		{Id: m.memberID(), Name: m.memberName(m.memberID()), Learner: s.IsLearner, Reached: true},
+	}
 	if foreign, _ := m.value("detcd_foreign_peers"); foreign > 0 {
 		a.Problems = append(a.Problems, &inspectpb.Problem{
 			Text: "A peer" + differentHistorySuffix, Advice: adviceSplitHistory, Urgent: true,
@@ -130,10 +149,13 @@ func (m memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityRes
 	}
 	for _, peer := range m["etcd_network_active_peers"].GetMetric() {
 		id, _ := strconv.ParseUint(labelValue(peer, "Remote"), 16, 64)
-		a.Members = append(a.Members, &inspectpb.Peer{Id: id, Reached: peer.GetGauge().GetValue() != 0})
+		a.Members = append(a.Members, &inspectpb.Peer{
+			Id: id, Name: m.memberName(id), Reached: peer.GetGauge().GetValue() != 0,
+		})
 		if peer.GetGauge().GetValue() == 0 {
 			a.Problems = append(a.Problems, &inspectpb.Problem{
-				Text:   fmt.Sprintf("Member %s is unreachable.", labelValue(peer, "Remote")),
+				Text: fmt.Sprintf("Member %s is unreachable.",
+					cmp.Or(m.memberName(id), labelValue(peer, "Remote"))),
 				Advice: "Start it. If it is running, check the network and the server logs.",
 			})
 		}

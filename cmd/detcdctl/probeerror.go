@@ -124,9 +124,9 @@ func (pr *prober) problems(pending []uint64) (problems []show.TopProblem) {
 	for _, member := range pr.members {
 		if downgrade := member.status.GetDowngradeInfo(); downgrade.GetEnabled() {
 			problems = append(problems, show.TopProblem{
-				Text: fmt.Sprintf("A downgrade to %s is enabled, which blocks format upgrades.",
+				Text: fmt.Sprintf("The data format is held for a rollback (downgrade target %s).",
 					downgrade.GetTargetVersion()),
-				Advice: "Once you no longer need a rollback, run `" + pr.app.name + " downgrade cancel`.",
+				Advice: "Once you no longer need a rollback, run `" + pr.app.name + " upgrade finish`.",
 			})
 			break
 		}

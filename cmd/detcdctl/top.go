@@ -22,7 +22,8 @@ busiest keys. On a terminal the display refreshes until you press q; < and > sel
 Piped output is printed once.
 
 P50 and P99 are write latency, and SYNC P99 is fsync latency. With continuous backup, UNSHIPPED is
-the age of the oldest write that is not backed up.
+the age of the oldest write that is not backed up. MEMORY excludes garbage and the binary, so it is
+below the RSS. VERSION is detcd's, and FORMAT is the data format.
 
 It works without quorum. A member counts as down after 1.5 s, unless --command-timeout is set.`
 
@@ -169,6 +170,8 @@ func topMember(resp memberResponse, info *pb.Member) show.TopMember {
 	row := show.TopMember{
 		Endpoint: resp.endpoint, ID: id, Name: cmp.Or(info.GetName(), resp.name()), Version: resp.status.Version, Leader: resp.status.Leader == id, Learner: resp.status.IsLearner,
 		Revision: resp.activity.GetRevision(), Numbers: map[string]float64{},
+		DetcdVersion: resp.activity.GetDetails().GetVersion(),
+		DataFormat:   resp.activity.GetDetails().GetFormat(),
 	}
 	for _, s := range resp.activity.GetSeries() {
 		if n := len(s.GetValues()); n > 0 && !math.IsNaN(s.GetValues()[n-1]) {

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -110,7 +111,7 @@ func TestQuorumLoss_IsDiagnosedAndReportedOnce(t *testing.T) {
 	left := servers[0].ClientAddr().String()
 	awaitOutput(t, "use http://", "https://"+left, "get", "k", "--command-timeout=200ms")
 	awaitOutput(t, "success", left, "downgrade", "enable", "3.6")
-	awaitOutput(t, "A downgrade to 3.6.0 is enabled", left, "top")
+	awaitOutput(t, "held for a rollback (downgrade target 3.6.0)", left, "top")
 	awaitOutput(t, "success", left, "downgrade", "cancel")
 	for _, s := range servers[1:] {
 		if err := s.Close(t.Context()); err != nil {
@@ -129,5 +130,25 @@ func TestQuorumLoss_IsDiagnosedAndReportedOnce(t *testing.T) {
 	_, piped, stderr := undoing{t, left, nil}.try("top")
 	if !strings.HasPrefix(piped, "MEMBER") || !strings.HasPrefix(stderr, "Quorum lost") {
 		t.Errorf("piped: stdout %q, stderr %q", piped, stderr)
+	}
+}
+
+func TestTop_NamesMembersWithoutQuorumForALogin(t *testing.T) {
+	servers, _ := startServers(t)
+	left := servers[0].ClientAddr().String()
+	awaitOutput(t, " "+build.Version+" ", left, "top")
+	u := undoing{t, left, nil}
+	u.ctl("user", "add", "root:pw")
+	u.ctl("user", "grant-role", "root", "root")
+	u.ctl("auth", "enable")
+	for _, s := range servers[1:] {
+		if err := s.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := awaitOutput(t, "Quorum lost: PRIVATE-1 and PRIVATE-2 are unreachable from PRIVATE-0",
+		left, "top", "--user=root:pw")
+	if !strings.Contains(got, "Only /metrics") || !strings.Contains(got, " "+build.Version+" ") {
+		t.Errorf("want the version from /metrics:\n%s", got)
 	}
 }

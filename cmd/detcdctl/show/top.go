@@ -3,6 +3,7 @@ package show
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -41,6 +42,9 @@ type TopMember struct {
 	Revision int64  `json:"revision,omitempty"`
 	// Numbers maps series names to their newest values.
 	Numbers map[string]float64 `json:"numbers,omitempty"`
+	// DetcdVersion and DataFormat are zero for members before 0.2.0. Version is that of etcd's API.
+	DetcdVersion string `json:"detcd_version,omitempty"`
+	DataFormat   uint32 `json:"data_format,omitempty"`
 }
 
 // TopProblem is a problem with advice. Members names the affected members, and is empty for a
@@ -319,9 +323,47 @@ func (t *Top) table(width, sortColumn int) []string {
 			}
 		}
 		if rendered := alignColumns(rows); width == 0 || maxRank == 0 || runewidth.StringWidth(rendered[0]) <= width {
-			return rendered
+			return t.withVersions(rows, width)
 		}
 	}
+}
+
+// withVersions renders the member table with the versions as its last columns, so that scripts find
+// the others in place. If they do not fit, they follow the table, and displace no measurement.
+func (t *Top) withVersions(table rows, width int) []string {
+	if !slices.ContainsFunc(t.Members, func(m TopMember) bool { return m.DetcdVersion != "" }) {
+		return alignColumns(table)
+	}
+	wide := rows{slices.Concat(table[0], []string{"VERSION", "FORMAT"})}
+	names := map[string][]string{} // by version and format
+	for _, m := range t.Members {
+		if m.Error != "" {
+			continue
+		}
+		row := table[len(wide)]
+		cells := m.versionCells()
+		wide = append(wide, slices.Concat(row, cells))
+		label := "detcd before 0.2.0"
+		if m.DetcdVersion != "" {
+			label = "detcd " + cells[0] + ", data format " + cells[1]
+		}
+		names[label] = append(names[label], row[0])
+	}
+	if lines := alignColumns(wide); width == 0 || runewidth.StringWidth(lines[0]) <= width {
+		return lines
+	}
+	lines := alignColumns(table)
+	for _, label := range slices.Sorted(maps.Keys(names)) {
+		lines = append(lines, wrapText(label+": "+strings.Join(names[label], ", "), width)...)
+	}
+	return lines
+}
+
+func (m *TopMember) versionCells() []string {
+	if m.DetcdVersion == "" {
+		return []string{"-", "-"}
+	}
+	return []string{Plain(m.DetcdVersion), fmt.Sprint(m.DataFormat)}
 }
 
 // alignColumns renders a borderless table: two left-aligned columns, then right-aligned ones.
@@ -369,9 +411,9 @@ func TopOnce(t Top) Answer {
 					}
 					row = append(row, text)
 				}
-				rows = append(rows, row)
+				rows = append(rows, append(row, m.versionCells()...))
 			}
-			return header, rows
+			return append(header, "version", "format"), rows
 		},
 	}
 }

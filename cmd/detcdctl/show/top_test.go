@@ -51,3 +51,21 @@ func TestTop_ShowsTheAgeOfBackupsWhereThereAreAny(t *testing.T) {
 		t.Errorf("once the column has gone, the order is %v", top.Members)
 	}
 }
+
+func TestTop_ShowsVersionsAtAnyWidth(t *testing.T) {
+	top := Top{Members: []TopMember{
+		{Name: "down", Error: "refused"}, {Name: "m1", DetcdVersion: "0.2.0", DataFormat: 12},
+		{Name: "old"},
+	}}
+	for width, ends := range map[int][]string{
+		0:  {"BEHIND  VERSION  FORMAT", "0.2.0      12", "-       -"},
+		60: {"", "", "", "detcd 0.2.0, data format 12: m1", "detcd before 0.2.0: old"},
+	} {
+		lines := top.Lines(width, 0)
+		for i, want := range ends {
+			if !strings.HasSuffix(lines[i].Text, want) {
+				t.Errorf("width %d: %q does not end with %q", width, lines[i].Text, want)
+			}
+		}
+	}
+}

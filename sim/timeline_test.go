@@ -63,7 +63,7 @@ func TestTimeline_ShowsTheStateAfterEachEvent(t *testing.T) {
 		`m\d +2 +7  m\d is elected leader`,
 		` 5.0s  2/3  - +2 +\d+  m\d is paused for 6.0s`,
 		`2/3  m\d +\d +\d+  m\d is elected leader`,
-		`20.0s  3/3 .* partition for 2.0s: m1 \| m0 m2`,
+		`20.0s  3/3 .* partition for 2.0s: m1 \| m0 m2 \[m\d resumed\]`,
 		`30.0s .* random faults stop`, `3/3  m\d .* recovered`, "1 pause, 1 partition")
 }
 

@@ -20,12 +20,13 @@ const (
 type selection struct {
 	events []event
 	chosen []int
+	limit  int
 }
 
-// choose returns at most maxRows of the events, in order. A run has up to hundreds, so it prefers
+// choose returns at most limit of the events, in order. A run has up to hundreds, so it prefers
 // kinds and times that are not shown yet.
-func choose(events []event, failed bool) []event {
-	s := &selection{events: events}
+func choose(events []event, failed bool, limit int) []event {
+	s := &selection{events: events, limit: limit}
 	for i, e := range events {
 		if e.class == milestone || failed && i >= len(events)-failureRows {
 			s.take(i)
@@ -63,7 +64,7 @@ func choose(events []event, failed bool) []event {
 // take gives an event a row if one is left. An election brings along the fault that most likely
 // caused it.
 func (s *selection) take(i int) {
-	if i < 0 || len(s.chosen) == maxRows || slices.Contains(s.chosen, i) {
+	if i < 0 || len(s.chosen) == s.limit || slices.Contains(s.chosen, i) {
 		return
 	}
 	s.chosen = append(s.chosen, i)

@@ -28,11 +28,12 @@ const (
 const electedFormat = "%s is elected leader"
 
 type event struct {
-	at    time.Duration
-	class class
-	kind  string // equal for events that differ only in members and numbers
-	text  string
-	state // after the event
+	at     time.Duration
+	class  class
+	kind   string // equal for events that differ only in members and numbers
+	text   string
+	state              // after the event
+	before []condition // of each seat, at the end of the previous step
 }
 
 // state is the cluster at a glance.
@@ -40,13 +41,15 @@ type state struct {
 	leader       string // "-" if no running member considers itself the leader
 	term, commit uint64
 	up, members  int
+	seats        []condition
 }
 
 // Recorder collects the events of one run.
 type Recorder struct {
 	run     *client.Clients
 	events  []event
-	settled int // the events before this one have their state
+	settled int         // the events before this one have their state
+	seats   []condition // at the end of the previous step
 
 	term        uint64 // of the latest election
 	part        string // the latest scenario
@@ -117,18 +120,20 @@ func (r *Recorder) add(c class, format string, args ...any) {
 func (r *Recorder) settle() {
 	for ; r.settled < len(r.events); r.settled++ {
 		r.events[r.settled].state = r.state()
+		r.events[r.settled].before = r.seats
 	}
+	r.seats = r.conditions()
 }
 
 func (r *Recorder) state() state {
-	now := state{leader: "-", term: r.term, commit: r.run.Checks.Next - 1}
-	for _, s := range r.run.Seats {
-		if s.Removed || s.Gone {
+	now := state{leader: "-", term: r.term, commit: r.run.Checks.Next - 1, seats: r.conditions()}
+	for i, s := range r.run.Seats {
+		if now.seats[i] == absent {
 			continue
 		}
 		now.members++
 		p := s.Process
-		if p == nil || p.Failed || s.Host.Paused() {
+		if now.seats[i] != running {
 			continue
 		}
 		now.up++

@@ -57,13 +57,14 @@ func (r *Recorder) writeEvents(b *strings.Builder) {
 		end = explain.FailedAt(r.run)
 		events = slices.DeleteFunc(slices.Clone(events), func(e event) bool { return e.at > end })
 	}
-	rows := choose(events, failed)
+	rows := choose(events, failed, maxRows)
+	for len(r.lines(rows)) > maxRows {
+		rows = choose(events, failed, len(rows)-1)
+	}
 	fmt.Fprintf(b, "\n   time  up   leader term commit  event (%d of %d; -story=FILE has all)\n",
 		len(rows), len(events))
-	for _, e := range rows {
-		up := fmt.Sprintf("%d/%d", e.up, e.members)
-		fmt.Fprintln(b, clip(fmt.Sprintf("%6.1fs  %-4s %-6s %4d %6d  %s",
-			e.at.Seconds(), up, e.leader, e.term, e.commit, e.text)))
+	for _, line := range r.lines(rows) {
+		fmt.Fprintln(b, line)
 	}
 	if failed {
 		fmt.Fprintf(b, "%6.1fs%27s-- INVARIANT VIOLATED\n", end.Seconds(), "")

@@ -263,7 +263,7 @@ func (c *Conn) refuse(id uint32, code Code) {
 }
 
 // setPseudoHeader sets a pseudo-header (RFC 9113, section 8.3). It returns false if the field is
-// unknown, already has a value, or is empty. Only :authority may be empty.
+// unknown, repeated or empty. Only :authority may be empty.
 func (r *Request) setPseudoHeader(f hpack.HeaderField) bool {
 	var field *string
 	switch f.Name {
@@ -272,6 +272,9 @@ func (r *Request) setPseudoHeader(f hpack.HeaderField) bool {
 	case ":scheme":
 		field = &r.Scheme
 	case ":authority":
+		if r.HasAuthority {
+			return false
+		}
 		field = &r.Authority
 		r.HasAuthority = true
 	case ":path":

@@ -230,6 +230,10 @@ func TestRFC9113(t *testing.T) {
 			p.request(1, false, "content-length", "4")
 			p.Headers(1, true, "sum", "3")
 		}, "begin 1 POST /a content-length=4; aborted 1 PROTOCOL_ERROR; > reset 1 PROTOCOL_ERROR"},
+		{"8.3", "a second :authority after an empty one", func(p *peer) {
+			p.request(1, false, ":authority", "")
+			p.request(3, false, ":authority", "", ":authority", "a:1")
+		}, "begin 1 POST /a; > reset 3 PROTOCOL_ERROR"},
 		{"8.5", "CONNECT", func(p *peer) {
 			p.Headers(1, false, ":method", "CONNECT", ":authority", "a:1")
 			p.Headers(3, false, ":method", "CONNECT", ":authority", "a:1", ":path", "/")

@@ -96,6 +96,11 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 		if err != nil && damage != nil {
 			return nil, fmt.Errorf("%w; --repair-from-peers does not help: %w", damage, err)
 		}
+		// The old WAL of an interrupted repair is unusable too, and waiting corrects no flag. An
+		// empty or intact disk starts without peers, as the only member of a cluster must.
+		if err != nil && st.Disk == identity.Damaged {
+			return nil, err
+		}
 		old := st.ownID
 		switch identity.DecideRepair(st.RepairFacts) {
 		case identity.Open:

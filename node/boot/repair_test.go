@@ -248,6 +248,11 @@ func (*addedByHand) AskToBeReplaced(string, uint64, port.MemberID, Wish) (string
 // beginBesideOldWAL begins that member, whose data directory was emptied, but not its --wal-dir.
 func beginBesideOldWAL(t *testing.T, old Identity) (Identity, error) {
 	t.Helper()
+	return besideOldWAL(t, old).Begin(nil)
+}
+
+func besideOldWAL(t *testing.T, old Identity) *Start {
+	t.Helper()
 	s, _ := beginFounder(t, "/wal")
 	log, _, err := wal.Open(s.Machine.Disk(s.Dir.LogPath()), old.OfLog(),
 		wal.Options{SegmentBytes: 1 << 16})
@@ -261,7 +266,24 @@ func beginBesideOldWAL(t *testing.T, old Identity) (Identity, error) {
 	s.Others = &addedByHand{}
 	s.Flags = Flags{Name: "e", DataDir: s.DataDir, WALDir: "/wal", JoinExisting: true,
 		RepairFromPeers: true, InitialCluster: "a=http://a:1,e=http://e:1"}
-	return s.Begin(nil)
+	return s
+}
+
+func TestRepair_FlagsWithoutPeers(t *testing.T) {
+	for _, interrupted := range []bool{false, true} {
+		s := besideOldWAL(t, Identity{Self: 2, Cluster: 7})
+		s.InitialCluster = "e=http://e:1"
+		if interrupted {
+			note := repairRecord{cluster: 7, old: 2, urls: []string{"http://e:1"}}
+			if err := s.WriteNote(repairName, note.text()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		_, err := s.maybeRepair(0, 0, nil)
+		if (err != nil) != interrupted || interrupted && !strings.Contains(err.Error(), "no other") {
+			t.Errorf("after an interrupted repair: %v; error %v", interrupted, err)
+		}
+	}
 }
 
 // No peer can replace a member of another cluster. Open refuses its WAL, and says whose it is.

@@ -3,6 +3,7 @@ package follow
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -55,6 +56,12 @@ type rig struct {
 	// refusal answers every request. snapshot is the source's database; nil: fetching it fails.
 	refusal  error
 	snapshot []byte
+	dbSize   int64
+	// leases maps the source's leases to their TTLs.
+	leases map[int64]int64
+	// hashes are the results of HashKV, by endpoint. hanging endpoints never return one.
+	hashes  map[string]uint32
+	hanging []string
 }
 
 const sourceID = 7
@@ -153,6 +160,9 @@ func (r *rig) Run(work, done func()) {
 }
 
 func (r *rig) Ask(endpoint string, request proto.Message, done func(proto.Message, error)) {
+	if _, hash := request.(*pb.HashKVRequest); hash && slices.Contains(r.hanging, endpoint) {
+		return
+	}
 	r.later(func() {
 		m, err := r.answer(endpoint, request)
 		r.asked(request)
@@ -193,7 +203,7 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 			alarms = append(alarms, "alarm:CORRUPT ")
 		}
 		return &pb.StatusResponse{Header: h, Leader: 1, Version: r.version, Errors: alarms,
-			IsLearner: endpoint == "learner"}, nil
+			IsLearner: endpoint == "learner", DbSize: r.dbSize}, nil
 	case *pb.MemberListRequest:
 		members := slices.Clone(r.added)
 		for i, e := range r.Endpoints {
@@ -203,7 +213,15 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 		}
 		return &pb.MemberListResponse{Header: h, Members: members}, nil
 	case *pb.LeaseLeasesRequest:
-		return &pb.LeaseLeasesResponse{Header: h}, nil
+		list := &pb.LeaseLeasesResponse{Header: h}
+		for _, id := range slices.Sorted(maps.Keys(r.leases)) {
+			list.Leases = append(list.Leases, &pb.LeaseStatus{ID: id})
+		}
+		return list, nil
+	case *pb.LeaseTimeToLiveRequest:
+		return &pb.LeaseTimeToLiveResponse{Header: h, GrantedTTL: r.leases[q.GetID()]}, nil
+	case *pb.HashKVRequest:
+		return &pb.HashKVResponse{Header: h, Hash: r.hashes[endpoint]}, nil
 	case *pb.AuthenticateRequest:
 		if r.auth {
 			return nil, rpctypes.ErrGRPCAuthFailed

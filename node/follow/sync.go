@@ -40,8 +40,39 @@ func (l *Leader) syncLeases(step uint64, refreshTTLs bool, done func(error)) {
 				}
 				leases = append(leases, known)
 			}
-			l.fetchTTLs(endpoint, leases, then(done, func() { l.proposeLeases(step, leases, done) }))
+			propose := then(done, func() { l.proposeLeases(step, leases, done) })
+			fetchRest := func(error) { l.fetchTTLs(endpoint, leases, propose) }
+			size := l.statuses[endpoint].GetDbSize()
+			if refreshTTLs && size < snapshotBytesPerLease*int64(len(leases)) {
+				l.readTTLsFromSnapshot(endpoint, leases, fetchRest) // a failure only costs time
+				return
+			}
+			fetchRest(nil)
 		})
+	})
+}
+
+// snapshotBytesPerLease is how much of a snapshot takes at most as long to download as one
+// LeaseTimeToLive request adds to fetchTTLs.
+const snapshotBytesPerLease = 8 << 10
+
+var markLeasesFromSnapshot = mark.Rare("a promotion reads the TTLs of leases from a snapshot")
+
+// readTTLsFromSnapshot fills in TTLs from a snapshot, the only call that returns all of them.
+func (l *Leader) readTTLsFromSnapshot(
+	endpoint string, leases []statemachine.Lease, done func(error),
+) {
+	l.fetchSnapshot(endpoint, done, func(s *sourceSnapshot, done func(error)) {
+		markLeasesFromSnapshot.Hit()
+		s.close()
+		ttls := make(map[int64]int64, len(s.Leases)) // never iterated
+		for _, lease := range s.Leases {
+			ttls[lease.ID] = lease.TTL
+		}
+		for i := range leases {
+			leases[i].TTL = ttls[leases[i].ID]
+		}
+		done(nil)
 	})
 }
 

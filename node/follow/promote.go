@@ -33,6 +33,8 @@ type stepProgress struct {
 	// usersCopied is set once a snapshot was read for users, and alarmRaised once the alarm was
 	// active.
 	usersCopied, alarmRaised bool
+	// thawCheck is nil until a thaw finds the alarm.
+	thawCheck *thawCheck
 }
 
 // errCancel is why a promotion must be cancelled.
@@ -234,7 +236,7 @@ func (l *Leader) awaitSourceStop(f *statemachine.Following, done func(error)) {
 }
 
 // thaw clears the alarm repeatedly, until no request to raise it can be in flight. It does so even
-// if the source has diverged, but never clears another cluster's alarm.
+// if the source has diverged from the shadow, but never clears another cluster's alarm.
 func (l *Leader) thaw(step uint64, done func(error)) {
 	endpoint := l.Endpoints[l.thawIndex]
 	settled := l.Now() >= l.alarmSettlesAt
@@ -264,7 +266,7 @@ func (l *Leader) thaw(step uint64, done func(error)) {
 		case slices.Contains(others, pb.AlarmType_NOSPACE) && !l.allAtLeast(6):
 			l.fetchVersions(func(error) { // an unknown version counts as old
 				if l.allAtLeast(6) {
-					l.setAlarm(endpoint, step, pb.AlarmRequest_DEACTIVATE, done)
+					l.clearFreeze(endpoint, step, done)
 					return
 				}
 				done(errors.New("the source also has a NOSPACE alarm, and etcd before 3.6 can " +
@@ -272,7 +274,7 @@ func (l *Leader) thaw(step uint64, done func(error)) {
 					"member restarts"))
 			})
 		default:
-			l.setAlarm(endpoint, step, pb.AlarmRequest_DEACTIVATE, done)
+			l.clearFreeze(endpoint, step, done)
 		}
 	})
 }

@@ -126,6 +126,8 @@ func (s sourcePort) checkHarmless(request proto.Message) {
 	case *pb.AlarmRequest:
 		if r.GetAction() == pb.AlarmRequest_ACTIVATE {
 			s.checkFreezeRequested()
+		} else {
+			s.checkAlarmKept()
 		}
 	default:
 		return

@@ -48,6 +48,7 @@ type pair struct {
 	history
 	operator
 	interruptions
+	splitHashes
 }
 
 const (
@@ -67,6 +68,7 @@ func Move(r *scenario.Run) {
 		sourceLost: rng.Permille(150), sourceBug: sourceBug(rng.Weighted([]int{14, 2, 2, 1, 1}))}
 	p.watchLag = []time.Duration{100 * time.Millisecond, 2 * time.Second}[rng.Intn(2)]
 	p.losesAddress = rng.Permille(250)
+	p.splitsHashes = r.World.Stream("split hashes").Permille(500)
 	p.gate = &call.Gate{Limits: call.DefaultLimits()}
 	p.source, p.shadow = p.newRun(), p.newRun()
 	defer p.source.Close()

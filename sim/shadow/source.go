@@ -76,7 +76,7 @@ func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.
 	case *pb.MemberListRequest:
 		forward(s, endpoint, &call.MemberList, r, done)
 	case *pb.HashKVRequest:
-		forward(s, endpoint, &call.HashKV, r, done)
+		forward(s, endpoint, &call.HashKV, r, s.forwardHash(endpoint, r, done))
 	case *pb.LeaseLeasesRequest:
 		forward(s, endpoint, &call.LeaseLeases, r, done)
 	case *pb.LeaseTimeToLiveRequest:

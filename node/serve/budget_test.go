@@ -217,3 +217,41 @@ func TestBudget_SlowClientsDoNotStopWrites(t *testing.T) {
 		t.Error("the write waits")
 	}
 }
+
+func TestBudget_DropsUnreadResponsesOnlyForBlockedWrites(t *testing.T) {
+	for name, c := range map[string]struct {
+		bytes         int64
+		waiter        Share
+		reading, want bool
+	}{
+		"a write waits":                  {100, Writes, false, true},
+		"a read waits":                   {100, LargeReads, false, false},
+		"the responses are small":        {60, Writes, false, false},
+		"the client reads another first": {100, Writes, true, false},
+	} {
+		b := newTestBudget()
+		var first, second, waiter holder
+		for _, h := range []*holder{&first, &second} {
+			b.Reserve(&h.Reservation, Claim{Share: Writes, Bytes: c.bytes, Mode: Wait, Client: "a"})
+			h.stallWrite(h, "a", 0)
+		}
+		running := b.claim("b", 100, Wait)
+		b.Reserve(&waiter.Reservation, Claim{Share: c.waiter, Bytes: 200, Mode: Wait, Client: "c"})
+		for sent := range int64(20) {
+			if c.reading {
+				first.stallWrite(&first, "a", sent)
+			}
+			b.host.pass(3 * time.Second)
+		}
+		if !waiter.Waits() || first.evicted != c.want || second.evicted != c.want {
+			t.Errorf("%s: waits %v, evicted %v and %v", name, waiter.Waits(), first.evicted,
+				second.evicted)
+		}
+		for _, h := range []*holder{&first, &second, &waiter, running} {
+			h.Release()
+		}
+		if b.used.Load() != 0 || len(b.queues)+b.stalled.Len() > 0 {
+			t.Errorf("%s: %d bytes and %d queues are left", name, b.used.Load(), len(b.queues))
+		}
+	}
+}

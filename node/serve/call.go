@@ -35,7 +35,7 @@ type Call struct {
 	effort call.Effort
 	// inBurst keeps a watch stream's permit through the brief steps between two requests.
 	inBurst bool
-	// hasEffect is set if the call may have changed state, so its response is never dropped.
+	// hasEffect is set if the call may have changed state, so its client must not retry it.
 	hasEffect bool
 	// stalled reports that the call holds memory while it waits for its client. See Evict.
 	stalled bool
@@ -175,6 +175,9 @@ func (c *Call) advance() (done bool, err error) {
 		}
 		if c.stalled && c.evicted.Load() {
 			c.carrier.Budget.Evicted.Add(1)
+			if c.hasEffect {
+				return true, ErrResponseDropped
+			}
 			return true, ErrStalled
 		}
 		if steps == maxInlineSteps && !c.offloaded {

@@ -14,6 +14,11 @@ import (
 var ErrStalled = status.Error(codes.Unavailable, "detcd: the client stopped reading this "+
 	"response while other requests were waiting for memory; retry")
 
+// ErrResponseDropped ends a write whose unread response blocks other writes. No client retries its
+// code automatically.
+var ErrResponseDropped = status.Error(codes.DataLoss, "detcd: the write was applied, do not "+
+	"retry it; the client stopped reading its response while other writes were waiting for memory")
+
 // Meter is implemented by a Link to support a Budget. Without it, a request counts as empty, and a
 // stalled response as making no progress.
 type Meter interface {
@@ -253,11 +258,6 @@ func (c *Call) stall() {
 	if m.backlog != nil && m.backlog.Held() {
 		m.backlog.Release() // it is useless until the client reads again
 	}
-	if c.hasEffect {
-		m.parkUpload()
-		m.response.park()
-		return
-	}
 	if c.carrier.Budget == nil || c.effort == call.Backup { // a backup holds almost no memory
 		return
 	}
@@ -265,14 +265,27 @@ func (c *Call) stall() {
 	if meter, ok := c.link.(Meter); ok {
 		sent, blocked = meter.Progress()
 	}
-	if blocked {
-		if !c.stalled {
-			c.stalled = true
-			c.evicted.Store(false) // that was for an earlier stall
-		}
-		m.request.Stall(c, c.client, sent)
-		m.response.Stall(c, c.client, sent)
+	if c.hasEffect && (!c.isWrite || !blocked) {
+		m.parkUpload()
+		m.response.park()
+		return
 	}
+	if !blocked {
+		return
+	}
+	if !c.stalled {
+		c.stalled = true
+		c.evicted.Store(false) // that was for an earlier stall
+	}
+	if c.hasEffect {
+		if m.request.stage != resident {
+			m.request.stallWrite(c, c.client, sent)
+		}
+		m.response.stallWrite(c, c.client, sent)
+		return
+	}
+	m.request.Stall(c, c.client, sent)
+	m.response.Stall(c, c.client, sent)
 }
 
 // resume is called when the response moves.

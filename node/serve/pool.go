@@ -66,8 +66,8 @@ type queueKey struct {
 	magnitude uint8
 }
 
-// claimQueue tracks one kind of claims of one client, while they wait, or hold uploads or some of
-// the reserve.
+// claimQueue tracks one kind of claims of one client, while they wait, or hold uploads, unread
+// responses or some of the reserve.
 type claimQueue struct {
 	queueKey
 	held      int64
@@ -76,6 +76,8 @@ type claimQueue struct {
 	// hasStalled is set once a stalled call of the client was evicted. More of its queue may stall,
 	// each for a timeout, so every other grant goes to its newest claim.
 	hasStalled, grantNewest bool
+	// movedAt is when the client last took a part of a write's response (stage parked only).
+	movedAt port.Instant
 }
 
 // claimState is the shared state of a Reservation.
@@ -86,6 +88,9 @@ type claimState struct {
 	queue         *claimQueue
 	granted       atomic.Bool
 	inReserve     bool
+	// unread marks the parked memory of a write whose response has stalled. Its queueKey is that of
+	// the original claim, and its queue covers all such memory of the client.
+	unread bool
 	// overtook is the waiting claim that this one passed. overtakenBytes is held by the claims that
 	// passed this one.
 	overtook       *claimState
@@ -156,6 +161,14 @@ func (b *Budget) keyOf(client string, r *Reservation) queueKey {
 	return key
 }
 
+// queueOf returns a queue, which it creates if necessary. It needs the lock.
+func (b *Budget) queueOf(key queueKey) *claimQueue {
+	if b.queues[key] == nil {
+		b.queues[key] = &claimQueue{queueKey: key}
+	}
+	return b.queues[key]
+}
+
 // reserveSlow is Reserve under contention.
 func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 	cs := &claimState{queueKey: b.keyOf(c.Client, r), bytes: c.Bytes}
@@ -168,11 +181,7 @@ func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 	}
 	var woken, evicted []Owner
 	b.config.Host.Lock()
-	cs.queue = b.queues[cs.queueKey]
-	if cs.queue == nil {
-		cs.queue = &claimQueue{queueKey: cs.queueKey}
-		b.queues[cs.queueKey] = cs.queue
-	}
+	cs.queue = b.queueOf(cs.queueKey)
 	if c.Mode >= Wait {
 		b.enqueue(cs)
 		if woken = b.dispatch(nil); cs.priority && cs.queueElem != nil {

@@ -79,7 +79,7 @@ func (r *Reservation) free(bytes int64) {
 	if cs != nil {
 		b.excess.Add(-cs.excess)
 		cs.excess = 0
-		if cs.inReserve || cs.stage == upload {
+		if cs.inReserve || cs.stage == upload || cs.unread {
 			cs.queue.held -= bytes
 			b.deleteIfIdle(cs.queue)
 		}
@@ -95,8 +95,7 @@ func (r *Reservation) free(bytes int64) {
 	b.used.Add(-bytes)
 }
 
-// park marks memory that cannot be evicted and may never be released, so that no claim waits for
-// it.
+// park marks memory that may never be released, so that no claim waits for it.
 func (r *Reservation) park() {
 	if !r.Held() || r.stage == parked || r.state != nil && r.state.inReserve {
 		return

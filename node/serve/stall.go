@@ -21,7 +21,8 @@ func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	}
 	b, cs := r.budget, r.state
 	c := &b.config
-	if cs.stalling && progress-cs.progress < c.Small/progressDivisor {
+	moved := cs.unread && cs.stalling && progress > cs.progress
+	if cs.stalling && progress-cs.progress < c.Small/progressDivisor && !moved {
 		return
 	}
 	cs.stalling = true
@@ -31,8 +32,52 @@ func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	b.unstall(cs)
 	cs.owner = o
 	cs.since = c.Host.Now()
+	if moved {
+		cs.queue.movedAt = cs.since
+	}
 	cs.stalledElem = b.stalled.PushBack(cs)
 	b.armStallTimer()
+}
+
+// stallWrite is Stall for the memory of an applied write. The client cannot request that response
+// again, so the memory is parked, and evicted only as a last resort: see Budget.mustDrop.
+func (r *Reservation) stallWrite(o Owner, client string, progress int64) {
+	if !r.Held() || r.state != nil && r.state.inReserve {
+		return
+	}
+	if r.state == nil || !r.state.unread {
+		b := r.budget
+		cs := &claimState{queueKey: b.keyOf(client, r), unread: true}
+		if r.state != nil {
+			cs.queueKey = r.state.queueKey
+		}
+		cs.granted.Store(true)
+		r.park()
+		b.config.Host.Lock()
+		cs.queue = b.queueOf(queueKey{client: client, stage: parked})
+		cs.queue.held += r.bytes
+		b.config.Host.Unlock()
+		r.state = cs
+	}
+	r.Stall(o, client, progress)
+}
+
+// mustDrop reports whether a write's unread response must be evicted: parked memory blocks a write,
+// and the client takes none of its responses. On a slow link they wait for each other.
+func (b *Budget) mustDrop(cs *claimState) bool {
+	c := &b.config
+	if b.heldIn(parked) <= b.sixteenths(maxParkedFraction) ||
+		c.Host.Now().Sub(cs.queue.movedAt) < c.StallTimeout {
+		return false
+	}
+	for s := range b.roundRobin {
+		for e := b.roundRobin[s].Front(); e != nil; e = e.Next() {
+			if e.Value.(*claimQueue).share == Writes {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Resume undoes Stall. An eviction may still be in flight.
@@ -44,6 +89,9 @@ func (r *Reservation) Resume() {
 	host := r.budget.config.Host
 	host.Lock()
 	defer host.Unlock()
+	if r.state.unread {
+		r.state.queue.movedAt = host.Now()
+	}
 	r.budget.unstall(r.state)
 }
 
@@ -62,6 +110,11 @@ func (b *Budget) expireStalled() (evicted []Owner) {
 		cs := b.stalled.Front().Value.(*claimState)
 		if c.Host.Now().Sub(cs.since) < c.StallTimeout {
 			break
+		}
+		if cs.unread && !b.mustDrop(cs) {
+			cs.since = c.Host.Now()
+			b.stalled.MoveToBack(cs.stalledElem)
+			continue
 		}
 		markEvicted.Hit()
 		b.unstall(cs)

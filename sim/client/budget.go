@@ -24,7 +24,7 @@ const (
 	invariantSmallCalls   = "a small call does not wait behind large ones"
 	invariantUploads      = "an upload is refused only if there is no memory for it to wait"
 	invariantStalledReads = "a stalled read does not keep memory for which others wait"
-	invariantEviction     = "only a read whose client has stalled is ended to free memory"
+	invariantEviction     = "only a call whose client has stalled is ended to free memory"
 )
 
 // budget is the memory budget of one process. It is zero in runs without one.
@@ -167,13 +167,14 @@ func (l *Link) checkReserved(bytes int) {
 	}
 }
 
-// checkEviction checks that only a stalled read ends with ErrStalled.
+// checkEviction checks that only a stalled read ends with ErrStalled, and only a stalled write with
+// ErrResponseDropped.
 func (l *Link) checkEviction(err error) {
-	if !errors.Is(err, serve.ErrStalled) {
+	if !errors.Is(err, serve.ErrStalled) && !l.dropped {
 		return
 	}
 	stalled := l.runtime.Now().Sub(l.stalledAt)
-	if l.front.Call.Writes() || l.stalledAt == 0 || stalled < stallTimeout {
+	if l.front.Call.Writes() != l.dropped || l.stalledAt == 0 || stalled < stallTimeout {
 		l.runtime.fail(l, invariantEviction, "it was evicted after %v (write: %v)", stalled, l.front.Call.Writes())
 	}
 }

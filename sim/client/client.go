@@ -202,7 +202,11 @@ func (c *Client) startCall(rpc *Call, op int, msg proto.Message, cred credential
 			a.Response = nil
 		}
 		if errors.Is(err, serve.ErrStalled) {
-			a.index, a.Certain = 0, true // only reads are evicted
+			a.index, a.Certain = 0, true // only reads get this error
+		}
+		if l.dropped {
+			a.index = 0
+			a.Certain = false
 		}
 		rpc.Answer(a)
 	}

@@ -2,9 +2,11 @@ package client
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -65,7 +67,9 @@ type Link struct {
 	stalledUntil, wakeAt time.Duration
 	// stalledAt is since when Push has found the client stalled, or 0.
 	stalledAt port.Instant
-	blocking  blockingStall
+	// dropped is set if the member has dropped the response of an applied write.
+	dropped  bool
+	blocking blockingStall
 	// stepsUntilQuit counts down to the client's cancellation; 0: never.
 	stepsUntilQuit int
 }
@@ -307,10 +311,14 @@ func (l *Link) Finish(err error) {
 		l.runtime.fail(l, invariantResponseOrder, "unexpected Finish with %v (already finished: %v)", err, l.finished)
 		return
 	}
+	l.dropped = errors.Is(err, serve.ErrResponseDropped)
 	l.checkEviction(err)
 	l.finished = true
 	delete(l.runtime.links, &l.front.Call)
 	l.front.Finish(err)
+	if l.dropped {
+		err = rpctypes.ErrGRPCTimeout // after a truncated response, the outcome is unknown
+	}
 	l.Finished(err)
 }
 

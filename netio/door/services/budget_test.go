@@ -153,6 +153,38 @@ func TestBudget_AStalledReadIsEndedAndAStalledWriteIsNot(t *testing.T) {
 	}
 }
 
+// None of these clients retries.
+func TestBudget_UnreadResponsesDoNotBlockWrites(t *testing.T) {
+	b := doortest.NewSingle()
+	value := strings.Repeat("v", 1<<20)
+	b.Put("k", value)
+	srv, address := withLeastBudget(t, b)
+	put := &pb.PutRequest{Key: []byte("k"), Value: []byte(value), PrevKv: true}
+	const unreadWrites = 8 // more than the pool holds
+	var reads []func() error
+	for range unreadWrites {
+		read := unread(t, address, pb.KV_Put_FullMethodName, put, new(pb.PutResponse))
+		reads = append(reads, read)
+	}
+	dropped := 0
+	resp, err := pb.NewKVClient(bare(t, address)).Put(doortest.Bounded(t), put)
+	for _, read := range reads {
+		switch code := status.Code(read()); code {
+		case codes.OK:
+		case codes.DataLoss, codes.Internal: // gRPC reports a truncated message as Internal
+			dropped++
+		default:
+			t.Errorf("an applied write has ended with %v, which clients may retry", code)
+		}
+	}
+	if version := resp.GetPrevKv().GetVersion(); err != nil || version != 1+unreadWrites {
+		t.Errorf("the last write follows version %d, error %v", version, err)
+	}
+	if evicted := srv.budget.Evicted.Load(); dropped == 0 || evicted != int64(dropped) {
+		t.Errorf("%d responses were dropped, and %d counted", dropped, evicted)
+	}
+}
+
 // The stream's other watcher waits for memory to catch up, as behind lists.
 func TestBudget_LiveEventsDoNotWaitBehindLists(t *testing.T) {
 	b, ctx := doortest.NewSingle(), doortest.Bounded(t)

@@ -154,7 +154,8 @@ func (p *pipe) Push() (port.Progress, error) {
 
 func (p *pipe) Finish(s *status.Status) {
 	p.memory.Release()
-	if p.delivery != nil && errors.Is(s.Err(), serve.ErrStalled) {
+	evicted := errors.Is(s.Err(), serve.ErrStalled) || errors.Is(s.Err(), serve.ErrResponseDropped)
+	if p.delivery != nil && evicted {
 		p.delivery.Abort()
 	}
 	p.status = s

@@ -2,10 +2,17 @@ package node
 
 import (
 	"fmt"
+	"math"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // rangeIf is putIf for all keys of a range, and any value.
@@ -92,5 +99,65 @@ func TestFindings_DeletesStarveNoCompare(t *testing.T) {
 	f.turn(func() { f.member.Propose(Rank{}, rangeIf("q/", "q0", pb.Compare_LESS, "\x00"), o.is(c)) })
 	if c.until("it is answered", o.come); o.err != nil || next > 500 {
 		t.Errorf("error %v after %d deletes", o.err, next)
+	}
+}
+
+// More values change during each attempt than the state keeps copies of.
+func TestContested_WritersThatOutrunTheCopies(t *testing.T) {
+	mark.Named("a starved request has its values read while it is applied").Expect(t)
+	const keys = 13
+	value := strings.Repeat("v", 1<<20)
+	for name, test := range map[string]struct {
+		compares, bursts int
+		want             error
+	}{
+		"13 MiB":                    {1, 6, nil},
+		"130 MiB":                   {10, 6, statemachine.ErrContended},
+		"130 MiB, the writers stop": {10, 3, nil},
+	} {
+		c := newCluster(t, 1, nil)
+		s := c.leader().raised()
+		write := func() {
+			for i := range keys {
+				s.apply(putValue(fmt.Sprint("r/", i), value))
+			}
+		}
+		write()
+		request := rangeIf("r/", "r0", pb.Compare_GREATER, "")
+		request.Txn.Compare = slices.Repeat(request.Txn.Compare, test.compares)
+		lane := &heldLane{Lane: s.member.ports.ValueLane}
+		s.member.ports.ValueLane = lane
+		s.member.env.Config().Limits.ColdReadBytes = math.MaxInt32 // one step per attempt
+		o := &outcome[Applied]{}
+		s.turn(func() { s.member.Propose(Rank{}, request, o.is(c)) })
+		attempts := 0
+		for ; !o.come(); attempts++ {
+			if attempts < test.bursts {
+				write()
+			}
+			s.turn(lane.release)
+			c.until("the attempt ends", func() bool { return o.come() || lane.held != nil })
+		}
+		if o.err != test.want || attempts > 5 {
+			t.Errorf("%s: error %v after %d attempts", name, o.err, attempts)
+		}
+		if o.err != nil && !CertainlyNotApplied(o.err) {
+			t.Errorf("%s: the outcome is unknown", name)
+		}
+	}
+}
+
+// heldLane delays one job until release.
+type heldLane struct {
+	port.Lane
+	held func()
+}
+
+func (l *heldLane) Run(work, done func()) { l.held = func() { l.Lane.Run(work, done) } }
+
+func (l *heldLane) release() {
+	if run := l.held; run != nil {
+		l.held = nil
+		run()
 	}
 }

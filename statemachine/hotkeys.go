@@ -155,6 +155,17 @@ func putAndEvict[T expiringRow](t *table.Table[T], row T) {
 	}
 }
 
+// copiesMayOverflow reports whether copies may have been evicted lately. An eviction stops less
+// than one value below evictToWeight.
+func (v *View) copiesMayOverflow() bool {
+	weight := 0
+	v.copies.Scan(func(c valueCopy) bool {
+		weight += c.weight()
+		return true
+	})
+	return weight > evictToWeight/2
+}
+
 // expireHotKeys is called after each new revision.
 func (m *Machine) expireHotKeys() {
 	if m.Revision()%expiryInterval == 0 && m.hotRanges.Len()+m.copies.Len() > 0 {

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
@@ -24,6 +26,11 @@ const (
 	maxReadSetBytes = 16 << 20
 	// versionCost is the charge against a step's budget for visiting a version, in bytes.
 	versionCost = 64
+	// A request is starved after starvedConflicts conflicts, if the copies of hot keys overflow.
+	// All members then read its values while applying, which blocks their event loops. So a request
+	// that needs more than maxApplyReadBytes is retried instead, and fails at maxStarvedConflicts.
+	starvedConflicts, maxStarvedConflicts = 2, 4
+	maxApplyReadBytes                     = 128 << 20
 )
 
 // Finder builds the read set of one request. It reads the large values that a put or a transaction
@@ -44,6 +51,10 @@ type Finder struct {
 	// holds the puts of the other branches.
 	predict bool
 	skipped []entry.Dependency
+	// starved is set if the request gets a read set that covers no value, and so cannot conflict.
+	starved bool
+	// err fails the request without any reading.
+	err error
 }
 
 // NewFinder returns a Finder for a request that has been aborted conflicts times. The view must
@@ -56,7 +67,40 @@ func (v *View) NewFinder(r *pb.InternalRaftRequest, conflicts int) *Finder {
 	f := newFinder(v.keys.Reader, largeValueSize(v.store), r, maxFailures)
 	f.view = v
 	f.predict = conflicts == 0 && r.Put == nil && len(f.keptPuts) > 0 && v.format >= format.Findings
+	if conflicts >= starvedConflicts && v.copiesMayOverflow() {
+		f.endStarvation(conflicts)
+	}
 	return f
+}
+
+// ErrContended fails a request whose values change faster than they can be read.
+var ErrContended = status.Error(codes.Aborted, "detcd: the request had no effect: it depends on "+
+	"more than 128 MiB of values, which keep changing; compare revisions, or a smaller range")
+
+var markStarved = mark.Staged("a starved request has its values read while it is applied")
+
+// endStarvation handles a request whose writers outrun the copies of hot keys. Any further read set
+// would conflict too.
+func (f *Finder) endStarvation(conflicts int) {
+	size := 0
+	for _, d := range slices.Concat(f.compares, f.keptPuts) {
+		f.eval.Scan(mvcc.NewSpan(d.Key, d.End), func(v *store.Version) bool {
+			if v.ValueSize() >= f.readSet.LargeSize {
+				size += v.ValueSize()
+			}
+			return size <= maxApplyReadBytes
+		})
+	}
+	switch {
+	case size <= maxApplyReadBytes:
+		markStarved.Hit()
+		f.starved = true
+		f.maxFailures = math.MaxInt // all values must be readable: see Request
+	case conflicts >= maxStarvedConflicts:
+		f.err = ErrContended
+		f.compares = nil
+		f.keptPuts = nil
+	}
 }
 
 // WithFindings returns r with its read set. It runs all steps of a first attempt.
@@ -129,12 +173,12 @@ func (f *Finder) Step(budget int) (more bool) {
 	// steps holds none in memory.
 	for ; budget > 0 && len(f.keptPuts) > 0; f.keptPuts = f.keptPuts[1:] {
 		read := f.readKeptValue(f.keptPuts[0].Key)
-		if f.tooLarge() {
+		if f.coversNothing() {
 			budget = budget - read
 			f.readSet.Kept = nil
 		}
 	}
-	if f.tooLarge() && len(f.skipped) > 0 {
+	if f.coversNothing() && len(f.skipped) > 0 {
 		// The entry will carry no verdicts or values, and is never aborted. So the values of all
 		// branches must be readable.
 		f.keptPuts = append(f.keptPuts, f.skipped...)
@@ -185,7 +229,8 @@ func (e *evaluator) collectKeptKeys(r *pb.TxnRequest, keys map[string]bool) {
 	}
 }
 
-func (f *Finder) tooLarge() bool { return f.bytes > maxReadSetBytes }
+// coversNothing reports whether the entry will carry no verdicts or values.
+func (f *Finder) coversNothing() bool { return f.starved || f.bytes > maxReadSetBytes }
 
 // stepCompare continues the first compare, and returns the remaining budget.
 func (f *Finder) stepCompare(budget int) int {
@@ -258,17 +303,20 @@ func (f *Finder) recordError(err error) {
 }
 
 // Request returns the request to propose, after the last step. Its error is a ValueError if the
-// request needs an unreadable value.
+// request needs an unreadable value, or ErrContended.
 //
-// An entry cannot carry a read set in older format versions, or if it is too large. All members
-// then read while applying, and would exit at a lost value. So such a request is rejected if any
-// value that it might need is unreadable.
+// An entry cannot carry a read set in older format versions, if it is too large, or if the request
+// is starved. All members then read while applying, and would exit at a lost value. So such a
+// request is rejected if any value that it might need is unreadable.
 func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
+	if f.err != nil {
+		return nil, f.err
+	}
 	r, hasReadSets := f.request, f.view.format >= format.Findings
-	if len(f.valueErrs) > 0 && (!hasReadSets || f.tooLarge() || !f.isSufficient()) {
+	if len(f.valueErrs) > 0 && (!hasReadSets || f.coversNothing() || !f.isSufficient()) {
 		return nil, f.valueErrs[0]
 	}
-	if f.tooLarge() {
+	if f.coversNothing() {
 		f.readSet = entry.ReadSet{Revision: f.readSet.Revision, LargeSize: entry.NoLargeValues}
 	}
 	out := &pb.InternalRaftRequest{Header: r.Header, ID: r.ID, Put: r.Put, Txn: r.Txn}

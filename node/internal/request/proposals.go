@@ -475,6 +475,7 @@ func CertainlyNotApplied(err error) bool {
 		rpctypes.ErrGRPCUnhealthy,
 		rpctypes.ErrGRPCLearnerNotReady,
 		statemachine.ErrNotEnoughStarted,
+		statemachine.ErrContended,
 	} {
 		if errors.Is(err, certain) {
 			return true

@@ -43,8 +43,8 @@ type valueReads struct {
 
 // valueRead is the read of one read set or one response.
 type valueRead struct {
-	// step runs in the lane, and may block on the disk. Its error is a *statemachine.ValueError.
-	// After an error, the next step starts over.
+	// step runs in the lane, and may block on the disk. After a *statemachine.ValueError, the next
+	// step starts over. Any other error is final.
 	step func(*statemachine.View) (more bool, err error)
 	// view is pinned until the read ends. A read set takes the newest view whenever it starts over.
 	view *statemachine.View

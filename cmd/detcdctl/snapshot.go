@@ -5,10 +5,15 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/snapshot"
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 func (a *app) snapshotCommand() *cobra.Command {
@@ -51,7 +56,7 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
 	}
 	defer cancel()
 	progress := a.startProgress(func() string { return "saving " + path + savedSizeText(path+".part") })
-	version, err := snapshot.SaveWithVersion(ctx, a.logger(), *config, path)
+	version, err := saveWithRetries(ctx, a.logger(), *config, path)
 	progress.stop()
 	if err != nil {
 		return failure{exitInterrupted, err}
@@ -60,6 +65,29 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
 		return orFailure(err, exitError)
 	}
 	return a.printer.Printf("Server version %s\n", version)
+}
+
+// The pause lets the member apply the compaction that its peers have applied.
+const maxSaveAttempts, saveRetryPause = 3, time.Second
+
+// saveWithRetries starts over if the member cannot read a value. Its peers may have compacted that
+// version before they could repair it, and a newer snapshot then omits it. The member cannot start
+// over itself, as the client already has a part of the file.
+func saveWithRetries(
+	ctx context.Context, logger *zap.Logger, config clientv3.Config, path string,
+) (version string, err error) {
+	for attempt := 1; ; attempt++ {
+		version, err = snapshot.SaveWithVersion(ctx, logger, config, path)
+		if status.Code(err) != codes.DataLoss || attempt == maxSaveAttempts {
+			return version, err
+		}
+		logger.Warn("the member cannot read a value; restarting the snapshot", zap.Error(err))
+		select {
+		case <-time.After(saveRetryPause):
+		case <-ctx.Done():
+			return version, err
+		}
+	}
 }
 
 // savedSizeText describes the size of the temporary file that receives a snapshot.

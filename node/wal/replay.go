@@ -342,12 +342,19 @@ func (re *replay) dropEntries(index uint64, all bool) {
 	re.entries = re.entries[:kept]
 }
 
+// An entry above maxSlabEntryBytes ends its slab. One entry in use keeps the data of its whole slab
+// in memory, which no memory estimate counts.
+const maxSlabEntryBytes = 64 << 10
+
 func (re *replay) newEntry(index, term uint64, kind raftpb.EntryType, data []byte) *raftpb.Entry {
 	if len(re.slab) == 0 {
 		re.slab = make([]entrySlot, 64)
 	}
 	s := &re.slab[0]
 	re.slab = re.slab[1:]
+	if len(data) > maxSlabEntryBytes {
+		re.slab = nil
+	}
 	s.index = index
 	s.term = term
 	s.kind = kind

@@ -133,6 +133,8 @@ var (
 	ErrDataLost = core.ErrDataLost
 	// ErrStaleData is the case of ErrDataLost that proves this member's own disk stale.
 	ErrStaleData = core.ErrStaleData
+	// ErrReopen means that the member must be closed and opened again, to load a received snapshot.
+	ErrReopen = core.ErrReopen
 	// ErrOutdated means that this build cannot read the cluster's format version.
 	ErrOutdated = core.ErrOutdated
 	// ErrDiffers means that the member's state hash differs from the majority's.

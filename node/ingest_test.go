@@ -312,6 +312,62 @@ func TestIntake_WaitsForMemory(t *testing.T) {
 	if level(l, f)() || f.failed != nil || len(warnings) != 1 {
 		t.Fatalf("level: %v; it fails with %v, and warns %q", level(l, f)(), f.failed, f.lines[port.Warn])
 	}
-	f.member.ports.BothFit = nil
+	f.member.ports.BothFit = func(int64) error { return nil }
 	l.c.until("the follower is level", level(l, f))
+}
+
+// holdOneState leaves a process too little memory for a second state.
+func (s *seat) holdOneState() {
+	old := s.member.machine.Memory()
+	s.member.ports.BothFit = func(bytes int64) error {
+		if bytes > old+old/2 {
+			return errors.New("give it more")
+		}
+		return nil
+	}
+}
+
+func (s *seat) isSpooling() bool { return snapshot.Unfinished(s.disk) > 0 }
+
+func TestSpool_CatchesUpWithOneRestart(t *testing.T) {
+	mark.Named("a snapshot that does not fit beside the old state is spooled").Expect(t)
+	l, f := lagging(t, format.Newest)
+	f.holdOneState()
+	f.cut = false
+	l.c.run(15 * time.Second)
+	if !errors.Is(f.failed, ErrReopen) {
+		t.Fatalf("the follower fails with %v, and warns %q", f.failed, f.lines[port.Warn])
+	}
+	l.apply(put("later", 0)) // so the leader's next snapshot is not obsolete
+	f.failed = nil
+	f.reopened()
+	f.holdOneState()
+	l.c.run(time.Minute)
+	if f.failed != nil || f.member.machine.StateHash() != l.member.machine.StateHash() {
+		t.Fatalf("level: %v; it fails with %v", level(l, f)(), f.failed)
+	}
+	if size := f.bytesOf("snap-"); size > 2*l.bytesOf("snap-") {
+		t.Errorf("its snapshots still have %d bytes", size)
+	}
+	f.checkSnapshots()
+}
+
+func TestSpool_AnInterruptionKeepsTheOldState(t *testing.T) {
+	for _, crash := range []bool{false, true} {
+		l, f := lagging(t, format.Newest)
+		old := f.member.machine.StateHash()
+		f.holdOneState()
+		f.cut = false
+		l.c.run(9 * time.Second)
+		l.c.until("the spool begins", f.isSpooling)
+		f.cut = true
+		if crash {
+			f.reopened()
+		}
+		l.c.run(time.Minute)
+		if f.failed != nil || f.isSpooling() || f.member.machine.StateHash() != old {
+			t.Errorf("crash %v: error %v, files %q", crash, f.failed, f.names("snap-"))
+		}
+		f.checkSnapshots()
+	}
 }

@@ -30,6 +30,10 @@ var (
 
 // install replaces the state with a received snapshot, which the WAL already records.
 func (m *Member) install(received *transfer.Arrived) {
+	if received.Spooled {
+		m.env.Halt(ErrReopen)
+		return
+	}
 	markInstallCompacting.HitIf(m.machine.CompactedTo() < m.machine.CompactRevision())
 	markInstallReading.HitIf(m.reads.Pending() > 0)
 	markInstallProposing.HitIf(m.proposals.Pending() > 0)

@@ -41,6 +41,9 @@ func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error)
 type Restorer struct {
 	// AfterRecord, if not nil, may move the values of the unfinished machine between its files.
 	AfterRecord func(*Machine) error
+	// SkipKeys omits all keys, and so the check of the state hash. The machine then takes little
+	// memory, and serves only to read the snapshot's metadata.
+	SkipKeys bool
 
 	recordDecoder
 	splitter      *recordSplitter
@@ -68,7 +71,7 @@ func (r *Restorer) Finish() (*Machine, error) {
 	if err != nil {
 		return nil, snapshotError("%v", err)
 	}
-	if got, want := m.StateHash(), r.splitter.stateHash; got != want {
+	if got, want := m.StateHash(), r.splitter.stateHash; got != want && !r.SkipKeys {
 		return nil, snapshotError("the hash of its state is %016x, its trailer says %016x", got, want)
 	}
 	return m, nil
@@ -82,6 +85,9 @@ func (r *Restorer) handleRecord(body []byte) error {
 	case headItem:
 		item.head, err = r.decodeHeader(body[1:])
 	case baseItem, eventItem:
+		if r.SkipKeys {
+			return nil
+		}
 		item.change, err = r.decodeChange(body[1:])
 	case baseItem + referenceKindOffset, eventItem + referenceKindOffset:
 		if !r.hasValueFiles {

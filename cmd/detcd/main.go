@@ -227,7 +227,8 @@ func isTerminal(w io.Writer) bool {
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// serveOnce runs one server, and returns an exit code or mustRejoin. A signal cancels startCtx.
+// serveOnce runs one server, and returns an exit code, mustRejoin or mustReopen. A signal cancels
+// startCtx.
 func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Config,
 	chartEnv *chart.Environment, logger *zap.Logger) int {
 	runCtx, stop := context.WithCancel(context.Background())
@@ -245,6 +246,9 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 	if err != nil && startCtx.Err() != nil {
 		logger.Info("received signal before the member was started")
 		return exitOK
+	}
+	if errors.Is(err, node.ErrReopen) {
+		return mustReopen
 	}
 	removed := errors.Is(err, node.ErrRemoved) || errors.Is(err, call.ErrRemovedBefore)
 	if removed && chartEnv.CanRejoin(&cfg) {
@@ -273,6 +277,12 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 	}()
 	select {
 	case err := <-s.Failed():
+		if errors.Is(err, node.ErrReopen) {
+			ctx, cancel := context.WithTimeout(startCtx, config.StopTimeout(&cfg))
+			defer cancel()
+			_ = s.Close(ctx) // the member has stopped already
+			return mustReopen
+		}
 		if errors.Is(err, node.ErrRemoved) && chartEnv.CanRejoin(&cfg) {
 			return closeRemovedPod(s, signals, logger)
 		}

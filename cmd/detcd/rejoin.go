@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 
 	"go.uber.org/zap"
@@ -20,14 +21,27 @@ import (
 // with a removed member's data.
 const mustRejoin = -1
 
+// mustReopen is returned likewise for a member that has halted with node.ErrReopen.
+const mustReopen = -2
+
 // serve runs the server until a signal or a failure ends it, and returns the exit code.
 func serve(cfg server.Config, chartEnv *chart.Environment, logger *zap.Logger) int {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer cancel()
+	gcLimit := debug.SetMemoryLimit(-1)
 	for {
 		code := serveOnce(ctx, signals, cfg, chartEnv, logger)
+		if code == mustReopen {
+			logger.Warn("restarting the member, as the snapshot that it has received does not " +
+				"fit into memory alongside its old state")
+			cfg.ForceNewCluster = false // that was for the operator's start
+			// The next server would take this one's soft limit for the operator's.
+			debug.SetMemoryLimit(gcLimit)
+			debug.FreeOSMemory()
+			continue
+		}
 		if code != mustRejoin {
 			return code
 		}

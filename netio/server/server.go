@@ -487,7 +487,7 @@ func (s *Server) Ready() <-chan struct{} { return s.ready }
 // Failed delivers the member's fatal error: its disk failed, its data was lost or changed
 // (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers), Config.Follow does not match its
 // cluster (node.ErrFollowFlag), or it was removed from its cluster (node.ErrRemoved). From then on
-// it serves no clients.
+// it serves no clients. After node.ErrReopen, close the server and start it again.
 func (s *Server) Failed() <-chan error { return s.driver.Failed() }
 
 // ClientAddr returns the address of the first client listener, with the actual port if the URL has

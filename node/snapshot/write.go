@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -78,6 +79,22 @@ func (w *Writer) Step() (size int64, err error) {
 	}
 	w.temp = nil
 	return t.publish(w.mark)
+}
+
+// Write adds content that the caller produces piece by piece. It precedes the content that Step
+// reads. After an error, only Abort may be called.
+func (w *Writer) Write(p []byte) (n int, err error) {
+	if w.temp == nil {
+		w.temp, err = createTemp(w.disk, w.id, w.mark, w.options)
+	}
+	piece := bytes.NewReader(p)
+	for err == nil {
+		err = w.temp.readFrom(piece)
+	}
+	if err != io.EOF {
+		return 0, err
+	}
+	return len(p), nil
 }
 
 // Abort closes and removes the file of an unfinished snapshot, if there is one.

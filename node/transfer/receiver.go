@@ -85,6 +85,8 @@ type Arrived struct {
 	Machine *statemachine.Machine
 	Bytes   int64    // file size
 	Files   []uint32 // referenced value files
+	// Spooled reports that Machine has no keys, which are only in the file.
+	Spooled bool
 }
 
 // Receiver receives snapshots from a leader, one at a time.
@@ -298,7 +300,7 @@ func (r *Receiver) maybeWrite(in *incoming) {
 		case noMemory:
 			markReceiveNoMemory.Hit()
 			r.rejectAndBackOff(in, "the snapshot that this member needs to catch up does not fit into "+
-				"memory alongside its current state; add memory")
+				"memory alongside its current state; will retry")
 		case damaged:
 			markReceiveDamaged.Hit()
 			r.rejectAndBackOff(in, "the snapshot that this member needs to catch up arrived damaged; will "+

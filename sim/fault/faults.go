@@ -36,7 +36,7 @@ func New(c *client.Clients) *Injector {
 	in := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c, ledger: c.Damage}
 	in.Excuses = append(in.Excuses, olderBuildExcuse, diskErrorExcuse, in.damageExcuse(verdict.Wiped, isWiped),
 		in.damageExcuse(verdict.OldCopy, isOldCopy), in.damageExcuse(verdict.Corrupt, isCorrupt),
-		operatorErrorExcuse)
+		spooledSnapshotExcuse, operatorErrorExcuse)
 	in.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Seat).mistake = nil })
 	in.On.Sending.Add(func(m cluster.Message) bool { return in.midChange.shouldDrop(m) })
 	addEvidenceChecks(in)

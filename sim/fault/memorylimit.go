@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 const invariantLowSpace = "a member knows whether it is short of space"
@@ -21,6 +22,18 @@ type memoryLimits struct {
 
 // wasLimited records that a process has had a memory limit or a bounded disk.
 type wasLimited bool
+
+// snapshotRefusals counts the snapshots that have not fit beside a process's state.
+type snapshotRefusals int
+
+// spooledSnapshotExcuse lets a member restart only if a retry has lacked memory too.
+var spooledSnapshotExcuse = cluster.Excuse{
+	Why: verdict.SpooledSnapshot.Name,
+	Applies: func(s *cluster.Seat, err error, starting bool) bool {
+		return !starting && errors.Is(err, node.ErrReopen) &&
+			*cluster.Local[snapshotRefusals](s.Process) > 1
+	},
+}
 
 func newMemoryLimits(in *Injector) actions {
 	if in.Setup.Node.AlarmQuota == 0 {
@@ -50,8 +63,10 @@ func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
 		return space.Limit{Bytes: space.Unbounded}
 	}}
 	ports.BothFit = func(int64) error {
-		if m.rejectSnapshot && !m.Healed {
+		refusals := cluster.Local[snapshotRefusals](p)
+		if (m.rejectSnapshot || *refusals == 1) && !m.Healed {
 			m.rejectSnapshot = false
+			*refusals++
 			return errors.New("the limit is too low")
 		}
 		return nil

@@ -44,10 +44,10 @@ func (g *startupGuard) stateFits(stateBytes int64) error {
 	return nil
 }
 
-// checkBothStatesFit returns an error if the current and a received state together exceed the
-// limit.
+// checkBothStatesFit returns an error if the current and a received state together may exceed the
+// limit. It leaves a margin, as a process that is OOM-killed would never try to spool the snapshot.
 func checkBothStatesFit(limit space.Limit, stateBytes int64) error {
-	if !limit.Refuses(stateBytes) {
+	if !limit.Refuses(stateBytes) && !limit.Doubts(stateBytes) {
 		return nil
 	}
 	return fmt.Errorf("the old and the new state need more than %s, and %s. Give it %s",

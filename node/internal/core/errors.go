@@ -38,3 +38,7 @@ const StaleDataAdvice = "If the files it last ran with still exist, put the righ
 	"--repair-from-peers (see docs/disaster-recovery.md#replace-a-member). That needs a quorum: " +
 	"if several members were put back from copies, see " +
 	"docs/disaster-recovery.md#restore-from-volume-snapshots"
+
+// ErrReopen halts a member whose WAL has recorded a received snapshot that does not fit in memory
+// beside the old state. Opening the member again loads only the new state.
+var ErrReopen = errors.New("the member must restart to load the snapshot that it has received")

@@ -80,10 +80,11 @@ func (c *collector) Tick(port.Instant) { c.ticksLeft = max(0, c.ticksLeft-1) }
 
 // AfterApply runs a pass if one is due. It waits while a snapshot is being written, because the
 // files that this snapshot references are not yet known. It cannot starve: there is a turn between
-// any two snapshots, and in that turn the collector runs first.
+// any two snapshots, and in that turn the collector runs first. It also waits for a spool, whose
+// unfinished file it would delete.
 func (c *collector) AfterApply(uint64) {
 	due := c.ticksLeft == 0 || c.history.hasGarbage
-	if !due || c.jobs > 0 || c.env.Stopping() || c.snapshots.saving() {
+	if !due || c.jobs > 0 || c.env.Stopping() || c.snapshots.saving() || c.transfers.spool != nil {
 		return
 	}
 	c.ticksLeft = collectTicks

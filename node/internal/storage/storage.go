@@ -93,6 +93,7 @@ func New(
 		offers:      &s.offers,
 		log:         log,
 		values:      &s.values,
+		history:     &s.history,
 		peerFormat:  hooks.PeerFormat,
 		saving:      s.snapshots.saving,
 		stepPeer:    hooks.StepPeer,
@@ -209,7 +210,9 @@ func (s *Storage) Start() error {
 }
 
 // Close closes the value files and discards an unfinished snapshot. All lanes must have ended.
-func (s *Storage) Close() error { return errors.Join(s.snapshots.abort(), s.values.files.Close()) }
+func (s *Storage) Close() error {
+	return errors.Join(s.snapshots.abort(), s.transfers.spool.abort(), s.values.files.Close())
+}
 
 // Transfers returns the snapshot transfers to and from peers.
 func (s *Storage) Transfers() *Transfers { return &s.transfers }

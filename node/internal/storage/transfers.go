@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/diskspace"
@@ -28,6 +29,7 @@ type Transfers struct {
 	offers   *offers
 	log      *raftlog.Log
 	values   *valueFiles
+	history  *history
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
 
@@ -51,6 +53,13 @@ type Transfers struct {
 	wantedFree int64
 	// arrived is a received, durable snapshot on which Raft is deciding.
 	arrived *transfer.Arrived
+
+	// refusedBytes is the memory that an ingest was refused, or 0. SnapshotLane sets it. It is
+	// valid while the applied index is appliedAtBegin.
+	refusedBytes   atomic.Int64
+	appliedAtBegin uint64
+	// spool is the intake of the incoming snapshot if an ingest was refused, and else nil.
+	spool *spool
 }
 
 var (
@@ -69,6 +78,9 @@ func (t *Transfers) BeginTerm(uint64) {
 func (t *Transfers) Tick(port.Instant) {
 	t.sender.Tick()
 	t.receiver.Tick()
+	if !t.receiver.Installing() {
+		t.discardSpool()
+	}
 }
 
 // AfterApply resumes an incoming transfer that waited for a local snapshot.
@@ -175,7 +187,26 @@ func (t *Transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
 		// Raft responds with this member's commit index.
 		return transfer.Needless, t.stepPeer(o.From, o.Message)
 	}
+	if t.lacksMemory() {
+		return transfer.Take, t.reportCommit(o)
+	}
 	return transfer.Take, nil
+}
+
+// lacksMemory reports whether a snapshot has not fit beside the current state.
+func (t *Transfers) lacksMemory() bool {
+	applied, _ := t.env.Machine().Applied()
+	return t.refusedBytes.Load() > 0 && applied == t.appliedAtBegin && applied > 0
+}
+
+// reportCommit makes Raft send its commit index, as it does for an obsolete snapshot. A spooled
+// snapshot is never acknowledged, so the leader would otherwise follow each one with another.
+func (t *Transfers) reportCommit(o *transfer.Offer) error {
+	index, term := t.env.Machine().Applied()
+	msg := proto.CloneOf(o.Message)
+	msg.Snapshot.Metadata.Index = &index
+	msg.Snapshot.Metadata.Term = &term
+	return t.stepPeer(o.From, msg)
 }
 
 // Busy implements transfer.Follower.
@@ -186,18 +217,61 @@ func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
 	t.incoming = snapshot.Info{Index: o.Mark.Index, Term: o.Mark.Term}
 	t.firstFile = t.values.newest()
 	t.values.outside.Filed = t.values.outside.Filed || o.Filed
-	outside := shareMemory(t.values.machine.Memory(), t.values.outside, t.ports.BothFit)
-	return &ingest{
+	outside := shareMemory(t.values.machine.Memory(), t.values.outside, t.recordingFit())
+	in := &ingest{
 		env:      t.env,
 		ports:    t.ports,
 		mark:     o.Mark,
 		files:    t.values.files,
 		restorer: statemachine.NewRestorer(t.env.Config().KnownFormat, outside),
 	}
+	t.discardSpool()
+	if t.lacksMemory() {
+		t.spool = &spool{ingest: in, refusedBytes: t.refusedBytes.Load()}
+		return t.spool
+	}
+	t.refusedBytes.Store(0)
+	t.appliedAtBegin, _ = t.env.Machine().Applied()
+	return in
+}
+
+// An old state below 1/negligibleDivisor of the refused memory is not worth a restart. The new
+// state would hardly fit by itself, and the member would then refuse to start.
+const negligibleDivisor = 8
+
+// recordingFit wraps Ports.BothFit, to set refusedBytes.
+func (t *Transfers) recordingFit() func(int64) error {
+	fit := t.ports.BothFit
+	if fit == nil {
+		return nil
+	}
+	old := t.values.machine.Memory()
+	return func(bytes int64) error {
+		err := fit(bytes)
+		if err != nil && old >= bytes/negligibleDivisor {
+			t.refusedBytes.Store(bytes)
+		}
+		return err
+	}
+}
+
+// discardSpool releases a spool whose transfer has ended. The collector deletes any file that is
+// left, such as a snapshot that Raft did not use.
+func (t *Transfers) discardSpool() {
+	s := t.spool
+	if s == nil {
+		return
+	}
+	t.spool = nil
+	t.history.hasGarbage = true
+	t.ports.SnapshotLane.Run(func() { _ = s.abort() }, func() {})
 }
 
 // NoRoom implements transfer.Follower. It asks the collector to free space for the next attempt.
 func (t *Transfers) NoRoom(failed transfer.Intake) {
+	if s, ok := failed.(*spool); ok {
+		failed = s.ingest
+	}
 	t.wantedFree = diskspace.IngestRetry(failed.(*ingest).freeAtStart)
 }
 

@@ -19,6 +19,8 @@ var (
 		"a rolled back or absent member cannot read the raised format")
 	DiskError = exemption("disk error",
 		"the member exits with the I/O error that its disk returned")
+	SpooledSnapshot = exemption("spooled snapshot",
+		"the member restarts, as its old and new state do not fit in memory together")
 	FullAtFirstStart = exemption("full disk at first start",
 		"a new member needs space for its lineage file")
 	OperatorError = exemption("operator error",

@@ -1,0 +1,62 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// The state takes more than half of the memory. The process must release the old one before it
+// loads the new one, and needs no supervisor for that.
+func TestCatchUp_WithMemoryForOneState(t *testing.T) {
+	ownFiles(t)
+	long(t)
+	const limit, keys, keyBytes, batch = 160 << 20, 10_000, 8 << 10, 100
+	c := startCluster(t, 3, "--snapshot-catchup-entries=1")
+	lagging := c.others(c.leader())[0]
+	others := c.others(lagging)
+	client, ctx := newClient(t, others...), t.Context()
+	defragment := func(m *member) { // takes a snapshot, and releases the WAL
+		must[*clientv3.DefragmentResponse](t)(client.Defragment(ctx, m.client))
+	}
+	for i := 0; i < keys; i += batch {
+		var puts []clientv3.Op
+		for j := range batch {
+			puts = append(puts, clientv3.OpPut(fmt.Sprintf("%*d", keyBytes, i+j), ""))
+		}
+		must[*clientv3.TxnResponse](t)(client.Txn(ctx).Then(puts...).Commit())
+	}
+	must[*clientv3.GetResponse](t)(newClient(t, lagging).Get(ctx, "k"))
+	defragment(lagging)
+	lagging.kill()
+	for range 180 { // these grow only the WAL
+		must[*clientv3.DeleteResponse](t)(client.Delete(ctx, strings.Repeat("k", 1<<20)))
+	}
+	for _, m := range others {
+		defragment(m)
+	}
+
+	lagging.flags = append(lagging.flags, fmt.Sprint("--memory-limit=", limit))
+	lagging.start()
+	const restart = "restarting the member"
+	for _, line := range []string{"alongside its current state", restart} {
+		eventually(t, "it logs "+line, func() error {
+			put(t, client, "k", "v")
+			if !strings.Contains(lagging.logText(), line) {
+				return fmt.Errorf("its log ends with %s", lagging.logTail())
+			}
+			return nil
+		})
+	}
+	lagging.awaitServing()
+	got := must[*clientv3.GetResponse](t)(
+		newClient(t, lagging).Get(ctx, "", clientv3.WithPrefix(), clientv3.WithCountOnly()))
+	restarts, peak := strings.Count(lagging.logText(), restart), peakOf(lagging.process.Pid)
+	t.Logf("peak: %d MiB", peak>>20)
+	// The limit covers neither the binary's pages nor the collector's delay.
+	if got.Count != keys+1 || restarts != 1 || peak > limit+50<<20 {
+		t.Errorf("%d keys after %d restarts, with %d MiB", got.Count, restarts, peak>>20)
+	}
+}

@@ -53,7 +53,8 @@ func TestSnapshotSave_StartsOverAtAnUnreadableValue(t *testing.T) {
 		written, _ := os.ReadFile(path) // missing after a failure
 		whole := bytes.Equal(written, append(content, sum[:]...))
 		if code != c.code || attempts.Load() != c.attempts || whole != (code == exitSuccess) {
-			t.Errorf("%s: exit %d, %d attempts, %d bytes", name, code, attempts.Load(), len(written))
+			t.Errorf("%s: exit %d, %d attempts, %d bytes",
+				name, code, attempts.Load(), len(written))
 		}
 	}
 }

@@ -280,7 +280,8 @@ func TestRepair_FlagsWithoutPeers(t *testing.T) {
 			}
 		}
 		_, err := s.maybeRepair(0, 0, nil)
-		if (err != nil) != interrupted || interrupted && !strings.Contains(err.Error(), "no other") {
+		if (err != nil) != interrupted ||
+			interrupted && !strings.Contains(err.Error(), "no other") {
 			t.Errorf("after an interrupted repair: %v; error %v", interrupted, err)
 		}
 	}

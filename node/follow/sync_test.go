@@ -58,7 +58,8 @@ func TestPromotion_ReconcilesLeasesInBulk(t *testing.T) {
 			return true
 		})
 		if equal := maps.Equal(got, after); !equal || requests != c.requests {
-			t.Errorf("%s: %d requests, want %d; equal leases: %v", name, requests, c.requests, equal)
+			t.Errorf("%s: %d requests, want %d; equal leases: %v",
+				name, requests, c.requests, equal)
 		}
 	}
 }

@@ -45,7 +45,8 @@ func TestBound_HoldsBothStatesOrSaysWhatToDo(t *testing.T) {
 	if err := errors.Join(checkBothStatesFit(b, 100*mb), checkBothStatesFit(space.Limit{Bytes: unbounded}, 1<<40)); err != nil {
 		t.Error(err)
 	}
-	if err := checkBothStatesFit(b, 115*mb); err == nil || !strings.Contains(err.Error(), "Give it a higher limit") {
+	err := checkBothStatesFit(b, 115*mb)
+	if err == nil || !strings.Contains(err.Error(), "Give it a higher limit") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 // Handover is the task that moves leadership to a better member. Its reasons are, in order:
 //
-//  1. The leader is unhealthy, or its CatchUpLane hangs. It still sends heartbeats, so no election
-//     would start.
+//  1. The leader is unhealthy, its CatchUpLane hangs, or its only quorum has a stalled WAL. It still
+//     sends heartbeats, so no election would start.
 //  2. Its round trip to a quorum is slow, and a survey shows that a follower's takes under half.
 //  3. It is configured to avoid leadership, and a survey shows a follower that would not be slow.
 //
@@ -128,6 +128,11 @@ func (h *Handover) Tick(now port.Instant) {
 	}
 	if h.attempt.to == 0 && m.catchUpStalled && h.hasLaggingFollower() {
 		h.leaveStalled(now)
+		return
+	}
+	if h.attempt.to == 0 && h.needsStalledFollower() {
+		h.maybeStepDown(now, "stepping down because nothing commits: a follower's WAL is stalled, "+
+			"and others are unreachable; check this member's network")
 		return
 	}
 	if cause != Healthy {

@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// This file has the handover of a leader whose CatchUpLane hangs.
+// This file has the handover of a leader that has a quorum for heartbeats, but not for entries.
 
 // abstainTimeouts lets the followers miss their leader, and then campaign at least once.
 const abstainTimeouts = 3
@@ -38,31 +38,54 @@ func (h *Handover) hasLaggingFollower() bool {
 		slices.ContainsFunc(conf.GetLearners(), lags)
 }
 
-// leaveStalled transfers leadership to a member that can catch up the lagging follower.
-//
-// If this member reaches none, the lagging follower may be part of its only quorum. Nothing commits
-// then, but heartbeats succeed, so Raft keeps the leader. It steps down if a survey shows a quorum
-// without it. Otherwise it stays: it still serves reads and renewals, which it could not after
-// winning another election.
+// leaveStalled transfers leadership to a member that can catch up the lagging follower. If this
+// member reaches none, the lagging follower may be part of its only quorum.
 func (h *Handover) leaveStalled(now port.Instant) {
+	to := h.successor(0, func(p *peer) bool { return p.hasReport && isFit(p) && h.hasFastDisk(p) })
+	if to == 0 || now < h.retryAt {
+		h.maybeStepDown(now, "stepping down because disk reads for a lagging follower hang, and "+
+			"nothing commits; check this member's disk")
+		return
+	}
+	markCatchUpStalled.Hit()
+	h.retryAt = now.Add(retryTimeouts * h.env.ElectionTimeout())
+	h.env.Log(port.Warn, "transferring leadership because disk reads for a lagging follower "+
+		"hang; check this member's disk", "to", to)
+	h.begin(to)
+}
+
+// needsStalledFollower reports whether this leader reaches a quorum only with a follower whose WAL
+// is stalled, while another voter is out of its reach.
+func (h *Handover) needsStalledFollower() bool {
+	voters := h.env.ConfState().GetVoters()
+	var stalled, silent int
+	for _, id := range voters {
+		p := h.monitor.peer(port.MemberID(id))
+		switch {
+		case port.MemberID(id) == h.env.ID():
+		case !h.monitor.isFresh(p):
+			silent++
+		case p.report.cause == WALStalled:
+			stalled++
+		}
+	}
+	return stalled > 0 && silent > 0 && len(voters)-stalled-silent <= len(voters)/2
+}
+
+// maybeStepDown ends a leadership under which nothing commits. Heartbeats succeed, so Raft would
+// keep it. The leader steps down if a survey shows a quorum without it. Otherwise it stays: it
+// still serves reads and renewals, which it could not after winning another election.
+func (h *Handover) maybeStepDown(now port.Instant, message string) {
 	m := h.monitor
 	timeout := h.env.ElectionTimeout()
-	to := h.successor(0, func(p *peer) bool { return p.hasReport && isFit(p) && h.hasFastDisk(p) })
 	switch {
-	case to != 0 && now >= h.retryAt:
-		markCatchUpStalled.Hit()
-		h.retryAt = now.Add(retryTimeouts * timeout)
-		h.env.Log(port.Warn, "transferring leadership because disk reads for a lagging follower "+
-			"hang; check this member's disk", "to", to)
-		h.begin(to)
 	case now.Sub(h.progressAt) < timeout || h.hasOlderVoter():
 		m.survey = survey{}
 	case !m.survey.active:
 		m.survey = survey{active: true, since: now}
 	case slices.ContainsFunc(h.env.ConfState().GetVoters(), h.reportsOtherQuorum):
 		markStepDown.Hit()
-		h.env.Log(port.Warn, "stepping down because disk reads for a lagging follower hang, and "+
-			"nothing commits; check this member's disk")
+		h.env.Log(port.Warn, message)
 		m.survey = survey{}
 		h.campaignAt = now.Add(abstainTimeouts * timeout)
 		h.raft.StepDown()

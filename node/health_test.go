@@ -319,3 +319,26 @@ func TestHandover_SlowCatchUpReadsFinish(t *testing.T) {
 		}
 	}
 }
+
+// The leader hears from two of its four followers, and one of those has a hung WAL.
+func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
+	for name, othersRun := range map[string]bool{"steps down": true, "has no successor": false} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 5, nil)
+			l := c.elect(1).raised()
+			term := l.member.Status().Term
+			c.lose = func(from, to port.MemberID, _ []byte) bool { return from == l.id && to > 3 }
+			if !othersRun {
+				c.seat(5).kill()
+			}
+			c.seat(2).stall(time.Hour)
+			write := c.seat(3).propose(put("k", 0))
+			c.run(6 * time.Second)
+			stays := l.leads() && l.member.Status().Term == term
+			applied := write.come() && write.err == nil
+			if applied != othersRun || stays == othersRun {
+				t.Errorf("the write is applied: %v; the leader stays: %v", applied, stays)
+			}
+		})
+	}
+}

@@ -145,6 +145,9 @@ func (l *Leader) Tick() {
 	l.deadline.observe(f, l.Now())
 	l.runIfDue(taskExpire, l.Look/10, l.cancelIfExpired)
 	l.runIfDue(taskReport, l.Look, l.reportErrors)
+	if l.abandonRound != nil && l.step != f.Step {
+		l.abandonRound()
+	}
 	if f.Phase.Promoting() || f.Phase == statemachine.Thawing {
 		l.runIfDue(taskPromote, l.Look/10, l.promote)
 	} else {

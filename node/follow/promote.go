@@ -35,6 +35,8 @@ type stepProgress struct {
 	usersCopied, alarmRaised bool
 	// thawCheck is nil until a thaw finds the alarm.
 	thawCheck *thawCheck
+	// abandonRound, if not nil, ends a round that waits for a download, which would delay a thaw.
+	abandonRound func()
 }
 
 // errCancel is why a promotion must be cancelled.

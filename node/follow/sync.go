@@ -41,13 +41,13 @@ func (l *Leader) syncLeases(step uint64, refreshTTLs bool, done func(error)) {
 				leases = append(leases, known)
 			}
 			propose := then(done, func() { l.proposeLeases(step, leases, done) })
-			fetchRest := func(error) { l.fetchTTLs(endpoint, leases, propose) }
+			fetchRest := func() { l.fetchTTLs(endpoint, leases, propose) }
 			size := l.statuses[endpoint].GetDbSize()
 			if refreshTTLs && size < snapshotBytesPerLease*int64(len(leases)) {
-				l.readTTLsFromSnapshot(endpoint, leases, fetchRest) // a failure only costs time
+				l.readTTLsFromSnapshot(endpoint, leases, done, fetchRest)
 				return
 			}
-			fetchRest(nil)
+			fetchRest()
 		})
 	})
 }
@@ -58,10 +58,23 @@ const snapshotBytesPerLease = 8 << 10
 
 var markLeasesFromSnapshot = mark.Rare("a promotion reads the TTLs of leases from a snapshot")
 
-// readTTLsFromSnapshot fills in TTLs from a snapshot, the only call that returns all of them.
+// readTTLsFromSnapshot fills in TTLs from a snapshot, the only call that returns all of them. It
+// calls next even after a failure, which only costs time. If the step ends first, it calls finish.
 func (l *Leader) readTTLsFromSnapshot(
-	endpoint string, leases []statemachine.Lease, done func(error),
+	endpoint string, leases []statemachine.Lease, finish func(error), next func(),
 ) {
+	abandoned := false
+	l.abandonRound = func() {
+		abandoned = true
+		l.abandonRound = nil
+		finish(errRetry)
+	}
+	done := func(error) {
+		if !abandoned {
+			l.abandonRound = nil
+			next()
+		}
+	}
 	l.fetchSnapshot(endpoint, done, func(s *sourceSnapshot, done func(error)) {
 		markLeasesFromSnapshot.Hit()
 		s.close()

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"errors"
 	"maps"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -61,5 +63,39 @@ func TestPromotion_ReconcilesLeasesInBulk(t *testing.T) {
 			t.Errorf("%s: %d requests, want %d; equal leases: %v",
 				name, requests, c.requests, equal)
 		}
+	}
+}
+
+// slowSnapshots is a source whose downloads last until the test finishes them.
+type slowSnapshots struct {
+	port.Source
+	finish func(port.SourceFile, error)
+}
+
+func (s *slowSnapshots) Snapshot(_ string, done func(port.SourceFile, error)) { s.finish = done }
+
+func TestThaw_DoesNotWaitForTheLeaseSnapshot(t *testing.T) {
+	for name, cancel := range map[string]func(*rig){
+		"aborted": func(r *rig) { r.must(abort) },
+		"expired": func(r *rig) { r.pass(r.deadline.expiresAt.Sub(r.now)) },
+	} {
+		r := newRig(t, "a")
+		r.leases = map[int64]int64{1: 60}
+		r.following()
+		slow := &slowSnapshots{Source: r}
+		r.Source = slow
+		r.must(promote)
+		r.pass(2 * time.Second)
+		if !r.listed || slow.finish == nil {
+			t.Fatalf("%s: no download during the freeze; the shadow is at %+v", name, r.state())
+		}
+		cancel(r)
+		r.pass(time.Second)
+		if r.listed {
+			t.Errorf("%s: the source is still frozen in phase %v", name, r.state().Phase)
+		}
+		slow.finish(nil, errors.New("connection reset"))
+		r.pass(time.Minute)
+		r.want(statemachine.Shadowing)
 	}
 }

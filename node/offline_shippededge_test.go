@@ -202,3 +202,23 @@ func TestShipped_VerifyComparesHashesAfterAWrongFirstBase(t *testing.T) {
 		t.Errorf("got bad objects %v, want only %s", found.Bad, s.Catalog.Bases[0].Name())
 	}
 }
+
+// No hash check replaces a corrupt single member, so its later term is no evidence.
+func TestShipped_VerifyKeepsTheGoodBaseOfASingleMember(t *testing.T) {
+	c, l := node.NewShippingCluster(t, 1)
+	l.Overwrites(1)
+	c.Run(time.Minute)
+	good := l.View().Revision()
+	l.Kill()
+	l.Open()
+	c.Leader().Strays()
+	l.Overwrites(1)
+	c.Run(time.Minute)
+	restoresAs(t, c, offline.Moment{Revision: good}, good)
+	s := lastHistory(t, c)
+	found, err := s.Verify(offline.Means{})
+	if err != nil || len(found.Bad) != 1 || found.Bad[0].Object == s.Catalog.Bases[0] ||
+		len(found.Spans) == 0 {
+		t.Errorf("it blames %v, and offers %v (%v)", found.Bad, found.Spans, err)
+	}
+}

@@ -106,6 +106,9 @@ func (v *verifier) recordIfBad(err error) error {
 	return nil
 }
 
+// minVotersToOutvote is the smallest cluster in which the hash check can stop a corrupt leader.
+const minVotersToOutvote = 3
+
 // replayFrom replays from bases[0] to bases[1]. Only one state is in memory at a time.
 func (v *verifier) replayFrom(re *replayer, bases []archive.Object) error {
 	outside, free, err := re.scratchValues()
@@ -136,7 +139,7 @@ func (v *verifier) replayFrom(re *replayer, bases []archive.Object) error {
 	}
 	switch {
 	case r.mismatch != nil && !v.matched[base] && r.matchTerm == baseTerm &&
-		r.mismatchTerm > baseTerm:
+		r.mismatchTerm > baseTerm && r.machine.Voters() >= minVotersToOutvote:
 		// Only the leader that uploaded this state agrees with it. Had the later leader been
 		// corrupt instead, it would have been replaced, and the hashes would match again.
 		_ = v.recordIfBad(&ObjectError{base, fmt.Errorf("%w: no later leader's state hash "+

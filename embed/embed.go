@@ -141,6 +141,7 @@ func (m *Member) Endpoints() (endpoints []string) {
 }
 
 // Failed delivers an error if the member fails, for example on a disk error. It then stops serving.
+// After node.ErrReopen, which Start may return too, close the member and start it again.
 func (m *Member) Failed() <-chan error { return m.server.Failed() }
 
 // Close stops the member. All acknowledged writes are kept, unless Config.Dir was empty.

@@ -171,8 +171,7 @@ func TestPages_Readme(t *testing.T) {
 	story{
 		page: "../../README.md",
 		before: serving + `make() {
-  if [ "$1" = build ]; then mkdir bin; ln -s "$(command -v detcdctl)" bin/; fi
-  if [ "$1" = run ]; then serve 127.0.0.1; fi
+  if [ "$1" = run ]; then mkdir bin; ln -s "$(command -v detcdctl)" bin/; serve 127.0.0.1; fi
 }
 go() { :; }`,
 		around: [][2]string{

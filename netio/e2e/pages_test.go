@@ -155,7 +155,7 @@ func firstLine(text string) string {
 }
 
 // concatenated is where a long text goes on in the next line of a source file.
-var concatenated = regexp.MustCompile(`" \+\n\s*"`)
+var concatenated = regexp.MustCompile(`" ?\+\n\s*"`)
 
 // Every message in the page about errors is one that somebody says: detcd, or what it is made of.
 func TestPages_ErrorsAreSaid(t *testing.T) {

@@ -337,7 +337,7 @@ func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 			stays := l.leads() && l.member.Status().Term == term
 			applied := write.come() && write.err == nil
 			if applied != othersRun || stays == othersRun {
-				t.Errorf("the write is applied: %v; the leader stays: %v", applied, stays)
+				t.Errorf("applied: %v (error %v); the leader stays: %v", applied, write.err, stays)
 			}
 		})
 	}

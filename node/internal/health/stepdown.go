@@ -113,5 +113,11 @@ func (m *Monitor) reachesOtherQuorum(now port.Instant) bool {
 }
 
 // Abstains reports whether Raft's election timer must rest. A member that has just stepped down has
-// the longest log, and would often win again.
-func (h *Handover) Abstains() bool { return h.env.Leader() == 0 && h.env.Now() < h.campaignAt }
+// the longest log, and would often win again. One with a stalled WAL would win pre-votes, but cannot
+// store its own vote: each campaign would only raise its term, and so abort the others'.
+func (h *Handover) Abstains() bool {
+	if h.env.Leader() != 0 {
+		return false
+	}
+	return h.env.Now() < h.campaignAt || h.monitor.hooks.WALWait() >= h.env.ElectionTimeout()
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -314,6 +315,24 @@ func TestIntake_WaitsForMemory(t *testing.T) {
 	}
 	f.member.ports.BothFit = func(int64) error { return nil }
 	l.c.until("the follower is level", level(l, f))
+}
+
+func TestIntake_ANearlyEmptyMemberTakesAStateThatMayFit(t *testing.T) {
+	l, f := lagging(t, format.Newest)
+	old := f.member.machine.Memory()
+	doubted := false
+	f.member.ports.BothFit = func(bytes int64) error {
+		if bytes < 9*old {
+			return nil
+		}
+		doubted = true
+		return space.ErrDoubtful
+	}
+	f.cut = false
+	l.c.until("the follower is level", level(l, f))
+	if !doubted || f.failed != nil {
+		t.Errorf("doubted: %v; the follower fails with %v", doubted, f.failed)
+	}
 }
 
 // holdOneState leaves a process too little memory for a second state.

@@ -44,7 +44,8 @@ type Ports struct {
 	// after the snapshot, and by the state. An error fails the start. Nil: no limit.
 	LogFits, StateFits func(bytes int64) error
 	// BothFit is called on SnapshotLane with the total memory of the current state and an incoming
-	// snapshot. An error aborts that transfer. Nil: no limit.
+	// snapshot. An error aborts that transfer; space.ErrDoubtful does so only if a restart would
+	// free much of that memory. Nil: no limit.
 	BothFit func(bytes int64) error
 	// Budget returns the current Limits.StoreBytes, without blocking. Nil: it is constant.
 	Budget func() int64

@@ -15,7 +15,7 @@ import (
 )
 
 // outboundMessage is the response that a call is sending. It waits here for a slow client, and not
-// in the connection, so it is never dropped.
+// in the connection, so only the end of its call drops it.
 type outboundMessage struct {
 	message      Message
 	prefix       [5]byte

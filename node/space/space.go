@@ -4,6 +4,7 @@
 package space
 
 import (
+	"errors"
 	"fmt"
 	"math"
 
@@ -50,6 +51,9 @@ func (l Limit) loadBytes(data int64) int64 {
 
 // Refuses reports whether data bytes certainly exceed the limit.
 func (l Limit) Refuses(data int64) bool { return l.loadBytes(data) > l.Bytes }
+
+// ErrDoubtful marks a refusal of data that may fit after all: see Limit.Doubts.
+var ErrDoubtful = errors.New("too little memory to spare")
 
 // Doubts reports whether data bytes may exceed the limit.
 func (l Limit) Doubts(data int64) bool {

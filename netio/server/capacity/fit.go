@@ -50,8 +50,12 @@ func checkBothStatesFit(limit space.Limit, stateBytes int64) error {
 	if !limit.Refuses(stateBytes) && !limit.Doubts(stateBytes) {
 		return nil
 	}
-	return fmt.Errorf("the old and the new state need more than %s, and %s. Give it %s",
+	err := fmt.Errorf("the old and the new state need more than %s, and %s. Give it %s",
 		space.MiB(stateBytes), limit, limit.More)
+	if !limit.Refuses(stateBytes) {
+		return fmt.Errorf("%w: %w", space.ErrDoubtful, err)
+	}
+	return err
 }
 
 // explain describes the memory needed, the limit, and the remedy.

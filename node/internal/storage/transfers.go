@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -250,6 +251,8 @@ func (t *Transfers) recordingFit() func(int64) error {
 		err := fit(bytes)
 		if err != nil && old >= bytes/negligibleDivisor {
 			t.refusedBytes.Store(bytes)
+		} else if errors.Is(err, space.ErrDoubtful) {
+			return nil // there is no safer way to catch up
 		}
 		return err
 	}

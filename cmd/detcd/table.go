@@ -358,7 +358,8 @@ var flagTable = []spec{
 		help: "Enable continuous backup to s3://BUCKET/PREFIX or file:///DIRECTORY. The leader " +
 			"uploads, so use the same value on all members. See docs/backup-restore.md."},
 	{group: groupDetcd, name: "backup-keep", kind: kindPeriod, def: "168h0m0s", field: "BackupKeep",
-		help: "Backup retention period, such as 30d. 0 keeps backups forever."},
+		help: "Backup retention period, such as 30d. At least three full backups stay. " +
+			"0 keeps backups forever."},
 	{group: groupDetcd, name: "backup-recipient", kind: kindList, def: "", field: "BackupRecipients",
 		help: "Encrypt backups to these comma-separated public keys (age1... or ssh-...) or key " +
 			"files. Any one of the private keys can restore them. The flag can be repeated."},

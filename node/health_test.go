@@ -342,3 +342,43 @@ func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 		})
 	}
 }
+
+// Disks this slow could not finish another election.
+func TestHandover_ALeaderStaysWithSlowDisksAndADeadVoter(t *testing.T) {
+	for voters := 3; voters <= 5; voters++ {
+		c := newCluster(t, voters, nil)
+		l := c.elect(1).raised()
+		term := l.member.Status().Term
+		for _, s := range c.seats {
+			s.stall(2500 * time.Millisecond)
+		}
+		c.seats[voters-1].kill()
+		for range 10 {
+			l.apply(put("k", 0))
+		}
+		if !l.leads() || l.member.Status().Term != term {
+			t.Errorf("with %d voters, the leader has left", voters)
+		}
+	}
+}
+
+func TestElection_FollowsAStallOfAllDisks(t *testing.T) {
+	for voters := 2; voters <= 5; voters++ {
+		c := newCluster(t, voters, nil)
+		l := c.elect(1).raised()
+		l.kill()
+		l.open()
+		for _, s := range c.seats {
+			s.stall(10 * time.Second)
+		}
+		c.run(5 * time.Second)
+		for _, s := range c.seats {
+			s.stall(0)
+		}
+		resumesAt := c.now() + 10*time.Second
+		c.leader().apply(put("k", 0))
+		if late := c.now() - resumesAt; late > 3*time.Second {
+			t.Errorf("with %d voters, writes resume %v after the disks", voters, late)
+		}
+	}
+}

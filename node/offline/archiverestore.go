@@ -217,7 +217,9 @@ type backupReplay struct {
 	// matchTerm is the term of the last segment whose hash matched, or else of the full backup.
 	// mismatchTerm is that of mismatch. A term identifies the leader that uploaded an object.
 	matchTerm, mismatchTerm uint64
-	reclaimer               *reclaimer
+	// mismatchVoters is the size of the cluster at mismatch.
+	mismatchVoters int
+	reclaimer      *reclaimer
 }
 
 func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*backupReplay, error) {
@@ -296,6 +298,7 @@ func (r *backupReplay) replayObject(in io.Reader, o archive.Object, target Momen
 		_, r.matchTerm = r.machine.Applied()
 	} else if !partial && r.mismatch == nil {
 		_, r.mismatchTerm = r.machine.Applied()
+		r.mismatchVoters = r.machine.Voters()
 		r.mismatch = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
 			"but replay yields %016x", port.ErrGarbled, hash, replayed)}
 	}

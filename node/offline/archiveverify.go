@@ -139,7 +139,7 @@ func (v *verifier) replayFrom(re *replayer, bases []archive.Object) error {
 	}
 	switch {
 	case r.mismatch != nil && !v.matched[base] && r.matchTerm == baseTerm &&
-		r.mismatchTerm > baseTerm && r.machine.Voters() >= minVotersToOutvote:
+		r.mismatchTerm > baseTerm && r.mismatchVoters >= minVotersToOutvote:
 		// Only the leader that uploaded this state agrees with it. Had the later leader been
 		// corrupt instead, it would have been replaced, and the hashes would match again.
 		_ = v.recordIfBad(&ObjectError{base, fmt.Errorf("%w: no later leader's state hash "+

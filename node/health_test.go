@@ -344,20 +344,57 @@ func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 }
 
 // Disks this slow could not finish another election.
-func TestHandover_ALeaderStaysWithSlowDisksAndADeadVoter(t *testing.T) {
-	for voters := 3; voters <= 5; voters++ {
-		c := newCluster(t, voters, nil)
+func TestHandover_ALeaderStaysIfAllDisksAreSlow(t *testing.T) {
+	faults := map[string]func(*cluster){
+		"a dead voter": func(c *cluster) { c.seats[len(c.seats)-1].kill() },
+		"cut from a minority": func(c *cluster) {
+			quorum := port.MemberID(len(c.seats)/2 + 1)
+			c.lose = func(from, to port.MemberID, _ []byte) bool {
+				return min(from, to) == 1 && max(from, to) > quorum
+			}
+		},
+	}
+	for name, fault := range faults {
+		for voters := 3; voters <= 5; voters++ {
+			for _, ms := range []time.Duration{1200, 1750, 3000} {
+				c := newCluster(t, voters, nil)
+				l := c.elect(1).raised()
+				c.run(time.Second)
+				term := l.member.Status().Term
+				fault(c)
+				jitter := c.world.Stream("jitter")
+				for range 60 {
+					for _, s := range c.seats {
+						s.stall(ms * jitter.Duration(750*time.Microsecond, 1250*time.Microsecond))
+					}
+					c.seat(2).propose(put("k", 0))
+					c.run(500 * time.Millisecond)
+				}
+				if !l.leads() || l.member.Status().Term != term {
+					t.Errorf("%s, %d voters, writes of %d ms: the leader has left", name, voters, ms)
+				}
+			}
+		}
+	}
+}
+
+func TestHealth_OnlyADistantFollowerIsAvoidedAfterItHasLagged(t *testing.T) {
+	for rtt, want := range map[time.Duration]bool{2 * hop: false, 600 * time.Millisecond: true} {
+		c := newCluster(t, 3, nil)
 		l := c.elect(1).raised()
-		term := l.member.Status().Term
-		for _, s := range c.seats {
-			s.stall(2500 * time.Millisecond)
+		f := c.seat(3)
+		c.delay(f.id, rtt)
+		c.lose = func(_, to port.MemberID, b []byte) bool { return to == f.id && isAppend(b) }
+		l.apply(put("k", 0))
+		c.until("it lags", func() bool { return f.health().Cause == Lagging })
+		c.lose = nil
+		c.until("it has caught up", func() bool { return f.health().Cause == Healthy })
+		if h := f.health(); (h.Wait > 0) != want || h.Redirects(5*time.Second) {
+			t.Errorf("round trip of %v: %+v", rtt, h)
 		}
-		c.seats[voters-1].kill()
-		for range 10 {
-			l.apply(put("k", 0))
-		}
-		if !l.leads() || l.member.Status().Term != term {
-			t.Errorf("with %d voters, the leader has left", voters)
+		c.run(4 * time.Second)
+		if h := f.health(); h.Wait != 0 {
+			t.Errorf("round trip of %v, later: %+v", rtt, h)
 		}
 	}
 }

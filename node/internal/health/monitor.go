@@ -39,6 +39,8 @@ type Monitor struct {
 	targets   []target
 	// samples are earlier lags, at least an election timeout apart, the older one first.
 	samples [2]sample
+	// probationEnd is when a member that has lagged has shown that it keeps up.
+	probationEnd port.Instant
 	// quorum is the leader's last summary, and quorumAt when it was made or heard; 0: never.
 	quorum   flags
 	quorumAt port.Instant
@@ -74,6 +76,20 @@ type sample struct {
 type peak struct {
 	value time.Duration
 	at    port.Instant
+	// next is the largest value since then. It replaces an expired peak, as the current value may
+	// be that of a slow write that has just begun.
+	next   time.Duration
+	nextAt port.Instant
+}
+
+func (p *peak) observe(value time.Duration, now port.Instant, keep time.Duration) {
+	if value >= p.next {
+		p.next = value
+		p.nextAt = now
+	}
+	if p.next >= p.value || now.Sub(p.at) > keep {
+		*p = peak{value: p.next, at: p.nextAt}
+	}
 }
 
 // peakTimeouts is for how many election timeouts a peak is remembered.
@@ -126,10 +142,7 @@ func (m *Monitor) Tick(now port.Instant) {
 	}
 	m.readTicks = m.hooks.ReadTicks()
 	m.catchUpStalled = m.lane.tick(m.env.Config().ElectionTicks)
-	wait := m.hooks.WALWait()
-	if wait >= m.walLatency.value || now.Sub(m.walLatency.at) > peakTimeouts*m.env.ElectionTimeout() {
-		m.walLatency = peak{wait, now}
-	}
+	m.walLatency.observe(m.hooks.WALWait(), now, peakTimeouts*m.env.ElectionTimeout())
 	if m.env.IsLeader() {
 		m.lead(now)
 		m.measureRTT(now, elapsed, m.termAt)
@@ -205,6 +218,9 @@ func (m *Monitor) judge(now port.Instant) {
 	m.advance()
 	v := Verdict{Lag: now.Sub(m.currentAt)}
 	v.Cause = m.cause(now, v.Lag)
+	if v.Cause == Lagging {
+		m.probationEnd = now.Add(2 * m.maxLag())
+	}
 	v.Wait = m.expectedWait(now, v)
 	if now.Sub(m.samples[1].at) >= m.env.ElectionTimeout() {
 		m.samples = [2]sample{m.samples[1], {v.Lag, now}}
@@ -243,6 +259,11 @@ func (m *Monitor) cause(now port.Instant, lag time.Duration) Cause {
 // the lag grows by a quarter of the time that passes, they will soon time out.
 func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 	if v.Cause == Healthy {
+		// A follower whose link is too slow for the write rate is current after each snapshot, but
+		// falls behind again before a forwarded write returns.
+		if now < m.probationEnd && v.Lag > m.maxLag()/4 && !m.env.IsLeader() {
+			return v.Lag
+		}
 		return 0
 	}
 	informed := now.Sub(m.quorumAt) <= m.env.ElectionTimeout() && v.Cause != NoQuorum

@@ -174,7 +174,7 @@ func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
 		p.noteEcho(r.echo, m.env.Now())
 		p.walStalled = r.walLatency > m.env.ElectionTimeout()/2
 	default:
-		m.sendPing(from, report{echo: r.stamp, flags: pong, walLatency: m.hooks.WALWait()})
+		m.sendPing(from, report{echo: r.stamp, flags: pong, walLatency: m.walLatency.value})
 	}
 	return err
 }

@@ -98,9 +98,9 @@ func (h *Handover) reportsOtherQuorum(id uint64) bool {
 }
 
 // reachesOtherQuorum reports whether a quorum without the leader responds to this follower's
-// survey. A member with a stalled WAL does not count, as it could not store its vote.
+// survey. A member with a slow WAL does not count, as it could not store its vote in time.
 func (m *Monitor) reachesOtherQuorum(now port.Instant) bool {
-	if !m.survey.active || m.env.IsLeader() || m.hooks.WALWait() > m.env.ElectionTimeout()/2 {
+	if !m.survey.active || m.env.IsLeader() || m.walLatency.value > m.env.ElectionTimeout()/2 {
 		return false
 	}
 	leader := m.peer(m.env.Leader())

@@ -131,8 +131,11 @@ func (h *Handover) Tick(now port.Instant) {
 		return
 	}
 	if h.attempt.to == 0 && h.needsStalledFollower() {
-		h.maybeStepDown(now, "stepping down because nothing commits: a follower's WAL is stalled, "+
-			"and others are unreachable; check this member's network")
+		steppedDown := h.maybeStepDown(now)
+		if steppedDown {
+			h.env.Log(port.Warn, "stepping down because nothing commits: a follower's WAL is "+
+				"stalled, and others are unreachable; check this member's network")
+		}
 		return
 	}
 	if cause != Healthy {

@@ -43,8 +43,11 @@ func (h *Handover) hasLaggingFollower() bool {
 func (h *Handover) leaveStalled(now port.Instant) {
 	to := h.successor(0, func(p *peer) bool { return p.hasReport && isFit(p) && h.hasFastDisk(p) })
 	if to == 0 || now < h.retryAt {
-		h.maybeStepDown(now, "stepping down because disk reads for a lagging follower hang, and "+
-			"nothing commits; check this member's disk")
+		steppedDown := h.maybeStepDown(now)
+		if steppedDown {
+			h.env.Log(port.Warn, "stepping down because disk reads for a lagging follower hang, "+
+				"and nothing commits; check this member's disk")
+		}
 		return
 	}
 	markCatchUpStalled.Hit()
@@ -75,7 +78,7 @@ func (h *Handover) needsStalledFollower() bool {
 // maybeStepDown ends a leadership under which nothing commits. Heartbeats succeed, so Raft would
 // keep it. The leader steps down if a survey shows a quorum without it. Otherwise it stays: it
 // still serves reads and renewals, which it could not after winning another election.
-func (h *Handover) maybeStepDown(now port.Instant, message string) {
+func (h *Handover) maybeStepDown(now port.Instant) (steppedDown bool) {
 	m := h.monitor
 	timeout := h.env.ElectionTimeout()
 	switch {
@@ -85,11 +88,12 @@ func (h *Handover) maybeStepDown(now port.Instant, message string) {
 		m.survey = survey{active: true, since: now}
 	case slices.ContainsFunc(h.env.ConfState().GetVoters(), h.reportsOtherQuorum):
 		markStepDown.Hit()
-		h.env.Log(port.Warn, message)
 		m.survey = survey{}
 		h.campaignAt = now.Add(abstainTimeouts * timeout)
 		h.raft.StepDown()
+		return true
 	}
+	return false
 }
 
 func (h *Handover) reportsOtherQuorum(id uint64) bool {

@@ -76,7 +76,11 @@ func Unproved(r *Run) {
 	})
 	r.Story.Highlight("leader %s's WAL hangs during lease renewals", l.Name)
 	hang := hangWAL(r, l.Process)
-	r.sleep(electionTimeout + 3*tick)
+	// The leader still applies the entries from before its stall. So the confirmation must wait for
+	// a later one, which Raft accepts only once the first transfer has timed out.
+	r.sleep(2*electionTimeout + 2*tick)
+	proposeNoop(l.Process, func(node.Applied, error) {})
+	r.sleep(tick)
 	pending := 0
 	for _, s := range r.Voters() {
 		p := s.Process

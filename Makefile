@@ -102,6 +102,7 @@ VETTED := -vet=off
 
 unit: compile ## run the unit and end-to-end tests, without the simulator's seeds
 	@$(MAKE) --no-print-directory -j2 unit-rest unit-real
+	$(GO) test $(VETTED) .
 
 unit-rest:
 	$(GO) test $(VETTED) -timeout 20m $(UNIT)

@@ -5,8 +5,8 @@
 // fsyncs a second wakes sysmon ten thousand times, which takes a seventh of the member's CPU time.
 // The runtime has no setting for that, but Linux has the timer slack.
 //
-// As a result, a timer may be half a millisecond late, and a goroutine that blocks in a system call
-// may keep its P for a millisecond. No request waits for a timer.
+// As a result, a timer may be 2 ms late, and a goroutine that blocks in a system call may keep its
+// P for twice as long. No request waits for a timer.
 //
 // Concurrency: Allow briefly stops the world. Call it at the start of main.
 package slack

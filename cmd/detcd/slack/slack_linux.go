@@ -6,7 +6,7 @@ import (
 )
 
 // timerSlack is how late timers may be; defaultSlack is Linux's default.
-const timerSlack, defaultSlack = uintptr(500 * time.Microsecond), uintptr(50 * time.Microsecond)
+const timerSlack, defaultSlack = uintptr(2 * time.Millisecond), uintptr(50 * time.Microsecond)
 
 // Allow sets the timer slack of all threads (prctl(2)), because setting it for sysmon alone needs
 // privileges. It keeps a non-default slack, such as systemd's TimerSlackNSec.

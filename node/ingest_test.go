@@ -340,7 +340,7 @@ func (s *seat) holdOneState() {
 	old := s.member.machine.Memory()
 	s.member.ports.BothFit = func(bytes int64) error {
 		if bytes > old+old/2 {
-			return errors.New("give it more")
+			return space.ErrDoubtful
 		}
 		return nil
 	}
@@ -369,6 +369,29 @@ func TestSpool_CatchesUpWithOneRestart(t *testing.T) {
 		t.Errorf("its snapshots still have %d bytes", size)
 	}
 	f.checkSnapshots()
+}
+
+func TestSpool_KeepsTheOldStateIfTheNewOneCannotFit(t *testing.T) {
+	l, f := lagging(t, format.Newest)
+	oldHash := f.member.machine.StateHash()
+	limit := f.member.machine.Memory() * 2
+	for i := range limit/1000 + 1 {
+		l.apply(put(fmt.Sprintf("%01000d", i), 0)) // keys always stay in memory
+	}
+	f.member.ports.BothFit = func(bytes int64) error {
+		if bytes > limit {
+			return errors.New("give it more")
+		}
+		return nil
+	}
+	f.cut = false
+	l.c.run(time.Minute)
+	if f.failed != nil || f.member.machine.StateHash() != oldHash {
+		t.Fatalf("the follower has dropped its state: %v", f.failed)
+	}
+	limit *= 1000
+	l.c.run(time.Minute)
+	l.c.until("the follower is level", level(l, f))
 }
 
 func TestSpool_AnInterruptionKeepsTheOldState(t *testing.T) {

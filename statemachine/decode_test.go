@@ -188,6 +188,39 @@ func TestRestore_RefusesEveryDamage(t *testing.T) {
 	refused("absurd length", 8, append(bytes.Clone(data[:8]), 0xff, 0xff, 0xff, 0xff, 0x0f))
 }
 
+// A sender with corrupt memory computes a valid checksum over wrong data.
+func TestRestorer_SkipKeysRefusesWhatAFullRestoreWould(t *testing.T) {
+	skim := func(data []byte) error {
+		r := statemachine.NewRestorer(format.Newest, statemachine.Outside{})
+		r.SkipKeys = true
+		if _, err := r.Write(data); err != nil {
+			return err
+		}
+		_, err := r.Finish()
+		return err
+	}
+	data := snapshotBytes(t, fullMachine())
+	if err := skim(data); err != nil {
+		t.Fatal(err)
+	}
+	mismatches := 0
+	for i := range len(data) - 8 {
+		damaged := bytes.Clone(data[:len(data)-8])
+		damaged[i] ^= 1
+		damaged = binary.LittleEndian.AppendUint64(damaged, xxhash.Sum64(damaged))
+		_, want := statemachine.Restore(bytes.NewReader(damaged))
+		if want != nil {
+			mismatches++
+		}
+		if got := skim(damaged); (got == nil) != (want == nil) {
+			t.Errorf("byte %d: got %v, but a full restore gives %v", i, got, want)
+		}
+	}
+	if mismatches == 0 {
+		t.Error("no damage was detected")
+	}
+}
+
 func FuzzRestore(f *testing.F) {
 	data := snapshotBytes(f, fullMachine())
 	f.Add(data)

@@ -28,6 +28,33 @@ func nowhere() Outside {
 	}
 }
 
+func TestRestorer_MemoryIsALowerBound(t *testing.T) {
+	for _, valueBytes := range []int{0, 200, 2000} {
+		for _, keys := range []int{10, 10_000} {
+			g := &grown{t: t, m: New()}
+			for i := range 10_000 {
+				put := &pb.PutRequest{Key: fmt.Appendf(nil, "%040d", i%keys)}
+				put.Value = make([]byte, valueBytes)
+				g.apply(&pb.InternalRaftRequest{Put: put})
+			}
+			data := g.snapshot()
+			m, err := RestoreWith(bytes.NewReader(data), format.Newest, nowhere())
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := NewRestorer(format.Newest, Outside{})
+			r.SkipKeys = true
+			if _, err := r.Write(data); err != nil {
+				t.Fatal(err)
+			}
+			if _, loaded := r.Memory(); loaded > m.Memory() || loaded < m.Memory()/4 {
+				t.Errorf("%d keys of %d bytes: estimated %d, loaded %d",
+					keys, valueBytes, loaded, m.Memory())
+			}
+		}
+	}
+}
+
 // What a machine says of its memory is what Go says, for states of each kind: as they have grown, and
 // as a start loads them.
 func TestMemory_IsWhatTheHeapHas(t *testing.T) {

@@ -41,8 +41,8 @@ func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error)
 type Restorer struct {
 	// AfterRecord, if not nil, may move the values of the unfinished machine between its files.
 	AfterRecord func(*Machine) error
-	// SkipKeys omits all keys, and so the check of the state hash. The machine then takes little
-	// memory, and serves only to read the snapshot's metadata.
+	// SkipKeys omits all keys, but still verifies them. The machine then takes little memory, and
+	// serves only to read the snapshot's metadata.
 	SkipKeys bool
 
 	recordDecoder
@@ -71,10 +71,20 @@ func (r *Restorer) Finish() (*Machine, error) {
 	if err != nil {
 		return nil, snapshotError("%v", err)
 	}
-	if got, want := m.StateHash(), r.splitter.stateHash; got != want && !r.SkipKeys {
+	if got, want := m.StateHash(), r.splitter.stateHash; got != want {
 		return nil, snapshotError("the hash of its state is %016x, its trailer says %016x", got, want)
 	}
 	return m, nil
+}
+
+// Memory estimates the bytes that the restorer takes now. loaded is a lower bound of what it would
+// take without SkipKeys.
+func (r *Restorer) Memory() (now, loaded int64) {
+	if r.builder.keys != nil {
+		now, loaded = r.builder.keys.SkippedMemory()
+	}
+	built := r.builder.m.Memory()
+	return built + now, built + loaded
 }
 
 // handleRecord decodes a record, and adds it to the builder.
@@ -85,9 +95,6 @@ func (r *Restorer) handleRecord(body []byte) error {
 	case headItem:
 		item.head, err = r.decodeHeader(body[1:])
 	case baseItem, eventItem:
-		if r.SkipKeys {
-			return nil
-		}
 		item.change, err = r.decodeChange(body[1:])
 	case baseItem + referenceKindOffset, eventItem + referenceKindOffset:
 		if !r.hasValueFiles {
@@ -100,7 +107,7 @@ func (r *Restorer) handleRecord(body []byte) error {
 		item.row = body
 	}
 	if err == nil {
-		err = r.builder.Add(item)
+		err = r.add(item)
 	}
 	if err == nil && r.AfterRecord != nil {
 		return r.AfterRecord(r.builder.m)
@@ -115,6 +122,13 @@ func (r *Restorer) handleRecord(body []byte) error {
 		return writeErr.Unwrap()
 	}
 	return snapshotError("record %d: %v", r.splitter.count, err)
+}
+
+func (r *Restorer) add(item Item) error {
+	if r.SkipKeys && r.builder.keys != nil && (item.kind == baseItem || item.kind == eventItem) {
+		return r.builder.keys.Skip(item.change, item.kind == baseItem)
+	}
+	return r.builder.Add(item)
 }
 
 // SnapshotFiles reads a snapshot, and returns the sorted numbers of the value files that it

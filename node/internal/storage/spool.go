@@ -1,12 +1,14 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -22,6 +24,7 @@ type spool struct {
 	*ingest
 	// refusedBytes is the memory that the earlier ingest was refused.
 	refusedBytes int64
+	oldBytes     int64            // the memory of the current state
 	file         *snapshot.Writer // nil if ingest takes the stream
 	bytes        int64
 }
@@ -41,12 +44,26 @@ func (s *spool) Write(p []byte) (int, error) {
 	if err != nil || s.file == nil {
 		return n, err
 	}
+	if err := s.checkMemory(); err != nil {
+		return 0, err
+	}
 	// The restart copies the values to value files. Without space they would all stay in memory.
 	s.bytes += int64(n)
 	if s.freeAtStart >= 0 && 2*s.bytes > s.freeAtStart {
 		return 0, fmt.Errorf("%w: loading the snapshot needs twice its size", port.ErrNoSpace)
 	}
 	return s.file.Write(p)
+}
+
+// checkMemory fails if the new state certainly cannot fit even by itself. The member could then not
+// restart, whereas with its old state it still votes.
+func (s *spool) checkMemory() error {
+	now, loaded := s.restorer.Memory()
+	err := s.ports.BothFit(max(s.oldBytes+now, loaded))
+	if err == nil || errors.Is(err, space.ErrDoubtful) {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", transfer.ErrNoMemory, err)
 }
 
 // Finish implements transfer.Intake.

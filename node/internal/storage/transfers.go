@@ -228,7 +228,11 @@ func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
 	}
 	t.discardSpool()
 	if t.lacksMemory() {
-		t.spool = &spool{ingest: in, refusedBytes: t.refusedBytes.Load()}
+		t.spool = &spool{
+			ingest:       in,
+			refusedBytes: t.refusedBytes.Load(),
+			oldBytes:     t.values.machine.Memory(),
+		}
 		return t.spool
 	}
 	t.refusedBytes.Store(0)

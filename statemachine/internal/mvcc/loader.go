@@ -14,6 +14,7 @@ type Loader struct {
 	ks        *Keyspace
 	lastKey   []byte         // of the base
 	lastEvent store.Revision // zero before the first event
+	skipped   skipped
 }
 
 // Load sets the revisions of an empty keyspace, and returns a loader for its versions.
@@ -27,19 +28,14 @@ func (ks *Keyspace) Load(rev, compacted int64) *Loader {
 // AddBase adds the first version of a key, which is older than the compact revision. It returns the
 // version's fields.
 func (l *Loader) AddBase(c store.Change) (store.KeyValue, error) {
-	kv, err := store.CheckKeyValue(c.KV)
+	kv, err := l.checkBase(c)
 	if err != nil {
 		return kv, err
 	}
 	ks := l.ks
-	if kv.Number == 0 || kv.Mod >= ks.compacted || l.lastEvent != (store.Revision{}) ||
-		bytes.Compare(kv.Key, l.lastKey) <= 0 {
-		return kv, fmt.Errorf("version %d.%d of the base is out of order", kv.Mod, c.Sub)
-	}
 	chain := ks.store.NewChain()
 	v := ks.store.AddBase(chain, &kv, c, ks.compacted)
-	l.lastKey = v.Key()
-	ks.live.Append(l.lastKey, chain)
+	ks.live.Append(v.Key(), chain)
 	ks.treesDirty = true
 	ks.bytes += VersionBytes(v) + KeyOverhead
 	ks.hash += v.Hash()
@@ -49,17 +45,12 @@ func (l *Loader) AddBase(c store.Change) (store.KeyValue, error) {
 // AddEvent adds a version or tombstone at or after the compact revision. It returns its fields, and
 // the version that it replaces, or nil.
 func (l *Loader) AddEvent(c store.Change) (kv store.KeyValue, prev *store.Version, err error) {
-	kv, err = store.CheckKeyValue(c.KV)
+	kv, err = l.checkEvent(c)
 	if err != nil {
 		return kv, nil, err
 	}
 	ks := l.ks
 	tombstone := kv.Number == 0
-	at := store.Revision{Main: kv.Mod, Sub: int64(c.Sub)}
-	if kv.Mod < ks.compacted || kv.Mod > ks.rev || at.Compare(l.lastEvent) <= 0 {
-		return kv, nil, fmt.Errorf("change %d.%d is out of order", kv.Mod, c.Sub)
-	}
-	l.lastEvent = at
 	chain, live := ks.live.Get(kv.Key)
 	hasChain := live
 	switch {
@@ -71,7 +62,7 @@ func (l *Loader) AddEvent(c store.Change) (kv store.KeyValue, prev *store.Versio
 	case kv.Mod == ks.compacted:
 		// The deleted version is no longer readable, but a watch can still see the tombstone.
 	default:
-		return kv, nil, fmt.Errorf("change %d.%d deletes a key that does not exist", kv.Mod, c.Sub)
+		return kv, nil, missingKeyError(&kv, c)
 	}
 	if !hasChain {
 		chain = ks.store.NewChain()
@@ -92,4 +83,36 @@ func (l *Loader) AddEvent(c store.Change) (kv store.KeyValue, prev *store.Versio
 		ks.hash += v.Hash()
 	}
 	return kv, prev, nil
+}
+
+// checkBase decodes the next version of the base, and verifies its order.
+func (l *Loader) checkBase(c store.Change) (store.KeyValue, error) {
+	kv, err := store.CheckKeyValue(c.KV)
+	if err != nil {
+		return kv, err
+	}
+	if kv.Number == 0 || kv.Mod >= l.ks.compacted || l.lastEvent != (store.Revision{}) ||
+		bytes.Compare(kv.Key, l.lastKey) <= 0 {
+		return kv, fmt.Errorf("version %d.%d of the base is out of order", kv.Mod, c.Sub)
+	}
+	l.lastKey = append(l.lastKey[:0], kv.Key...)
+	return kv, nil
+}
+
+// checkEvent decodes the next event, and verifies its order.
+func (l *Loader) checkEvent(c store.Change) (store.KeyValue, error) {
+	kv, err := store.CheckKeyValue(c.KV)
+	if err != nil {
+		return kv, err
+	}
+	at := store.Revision{Main: kv.Mod, Sub: int64(c.Sub)}
+	if kv.Mod < l.ks.compacted || kv.Mod > l.ks.rev || at.Compare(l.lastEvent) <= 0 {
+		return kv, fmt.Errorf("change %d.%d is out of order", kv.Mod, c.Sub)
+	}
+	l.lastEvent = at
+	return kv, nil
+}
+
+func missingKeyError(kv *store.KeyValue, c store.Change) error {
+	return fmt.Errorf("change %d.%d deletes a key that does not exist", kv.Mod, c.Sub)
 }

@@ -11,7 +11,7 @@ sim: ## simulate one seed (SEED=42)
 	$(GO) test ./sim -seed=$(SEED)
 
 sim-test: ## simulate the fixed set of seeds
-	$(GO) test $(VETTED) ./sim
+	GOGC=400 $(GO) test $(VETTED) ./sim
 
 # Go's size-specialized allocator makes long runs a few percent faster. The variable is empty if Go
 # lacks it.

@@ -117,4 +117,4 @@ jobs:
         with: {node-version: 22}
       - run: go clean -testcache
       - run: make ui-check # installs the packages that the web UI's tests need
-      - run: make unit race -k RERUN=0
+      - run: make unit race -k RERUN=0 LONG=1

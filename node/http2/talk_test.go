@@ -413,7 +413,11 @@ func FuzzTalk(f *testing.F) {
 
 // The same for seeds, where no fuzzer runs.
 func TestTalk_OfManySeeds(t *testing.T) {
-	for seed := range uint64(18_000) { // a minute, with those of package rpc
+	seeds := uint64(18_000) // a minute, with those of package rpc
+	if testing.Short() {
+		seeds = 2000
+	}
+	for seed := range seeds {
 		if converse(t, http2test.Seeded(1000+seed, 400)); t.Failed() {
 			t.Fatalf("seed %d", 1000+seed)
 		}

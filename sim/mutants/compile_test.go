@@ -91,6 +91,12 @@ func listTests(t *testing.T, dir string) (names []string) {
 
 func TestMutants_ApplyAndCompile(t *testing.T) {
 	src, mutants := loadChosen(t)
+	if testing.Short() { // TestMutants_CompileTogether compiles those that share a build
+		mutants = slices.DeleteFunc(mutants, func(m mutant) bool {
+			_, shared := src.mutatedBodies(m)
+			return shared
+		})
+	}
 	overlays := make([]overlay, len(mutants))
 	for i, m := range mutants {
 		files, err := src.mutate(m)

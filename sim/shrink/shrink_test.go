@@ -48,7 +48,11 @@ func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
 // Lines with what clients have asked for take the clients' place when a failure is made small. They
 // must break no promise by themselves, but for those of which canInline knows.
 func TestPlan_ToldClientsKeepTheRules(t *testing.T) {
-	for seed := uint64(1); seed <= toldSeeds; seed++ {
+	seeds := uint64(toldSeeds)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := uint64(1); seed <= seeds; seed++ {
 		r := sim.Simulate(sim.Options{Seed: seed, Noted: true})
 		s := &shrinker{plan: r.Noted, shouldStop: func() bool { return false },
 			recordRequests: func(p *plan.Plan) map[string][]plan.Event { return p.Spare }}

@@ -104,10 +104,10 @@ unit: compile ## run the unit and end-to-end tests, without the simulator's seed
 	@$(MAKE) --no-print-directory -j2 unit-rest unit-real
 	$(GO) test $(VETTED) .
 
-# LONG=1 adds the long variants of these tests, which HACKING.md lists. Their heaps are small, so
-# the default GOGC would collect very often.
+# LONG=1 adds the long variants of these tests, which HACKING.md lists. -short would also cut every
+# rapid test to a fifth. The heaps are small, so the default GOGC would collect very often.
 unit-rest:
-	GOGC=400 $(GO) test $(VETTED) $(if $(LONG),,-short) -timeout 20m $(UNIT)
+	GOGC=400 DETCD_QUICK=$(if $(LONG),,1) $(GO) test $(VETTED) -timeout 20m $(UNIT)
 
 unit-real: # they mostly wait
 	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backup tests use an in-process S3 fake."

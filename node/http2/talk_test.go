@@ -3,6 +3,7 @@ package http2
 import (
 	"bytes"
 	"errors"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -414,7 +415,7 @@ func FuzzTalk(f *testing.F) {
 // The same for seeds, where no fuzzer runs.
 func TestTalk_OfManySeeds(t *testing.T) {
 	seeds := uint64(18_000) // a minute, with those of package rpc
-	if testing.Short() {
+	if os.Getenv("DETCD_QUICK") != "" {
 		seeds = 2000
 	}
 	for seed := range seeds {

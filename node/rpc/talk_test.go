@@ -3,6 +3,7 @@ package rpc
 import (
 	"bytes"
 	"errors"
+	"os"
 	"slices"
 	"strconv"
 	"testing"
@@ -467,7 +468,7 @@ func FuzzTalk(f *testing.F) {
 // The same for seeds, where no fuzzer runs.
 func TestTalk_OfManySeeds(t *testing.T) {
 	seeds := uint64(18_000) // a minute, with those of package http2
-	if testing.Short() {
+	if os.Getenv("DETCD_QUICK") != "" {
 		seeds = 2000
 	}
 	for seed := range seeds {

@@ -91,7 +91,7 @@ func listTests(t *testing.T, dir string) (names []string) {
 
 func TestMutants_ApplyAndCompile(t *testing.T) {
 	src, mutants := loadChosen(t)
-	if testing.Short() { // TestMutants_CompileTogether compiles those that share a build
+	if os.Getenv("DETCD_QUICK") != "" { // TestMutants_CompileTogether has the shared ones
 		mutants = slices.DeleteFunc(mutants, func(m mutant) bool {
 			_, shared := src.mutatedBodies(m)
 			return shared

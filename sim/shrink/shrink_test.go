@@ -2,6 +2,7 @@ package shrink
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -49,7 +50,7 @@ func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
 // must break no promise by themselves, but for those of which canInline knows.
 func TestPlan_ToldClientsKeepTheRules(t *testing.T) {
 	seeds := uint64(toldSeeds)
-	if testing.Short() {
+	if os.Getenv("DETCD_QUICK") != "" {
 		seeds = 2
 	}
 	for seed := uint64(1); seed <= seeds; seed++ {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,9 +19,6 @@ func TestCatchUp_WithMemoryForOneState(t *testing.T) {
 	lagging := c.others(c.leader())[0]
 	others := c.others(lagging)
 	client, ctx := newClient(t, others...), t.Context()
-	defragment := func(m *member) { // takes a snapshot, and releases the WAL
-		must[*clientv3.DefragmentResponse](t)(client.Defragment(ctx, m.client))
-	}
 	for i := 0; i < keys; i += batch {
 		var puts []clientv3.Op
 		for j := range batch {
@@ -29,13 +27,20 @@ func TestCatchUp_WithMemoryForOneState(t *testing.T) {
 		must[*clientv3.TxnResponse](t)(client.Txn(ctx).Then(puts...).Commit())
 	}
 	must[*clientv3.GetResponse](t)(newClient(t, lagging).Get(ctx, "k"))
-	defragment(lagging)
+	must[*clientv3.DefragmentResponse](t)(client.Defragment(ctx, lagging.client))
 	lagging.kill()
-	for range 180 { // these grow only the WAL
-		must[*clientv3.DeleteResponse](t)(client.Delete(ctx, strings.Repeat("k", 1<<20)))
-	}
-	for _, m := range others {
-		defragment(m)
+	newest := []string{slices.Max(others[0].segments(t)), slices.Max(others[1].segments(t))}
+	for i, m := range others {
+		needed := newest[i]
+		eventually(t, m.name+" releases the entries that the member lacks", func() error {
+			for range 10 { // these grow only the WAL
+				must[*clientv3.DeleteResponse](t)(client.Delete(ctx, strings.Repeat("k", 1<<20)))
+			}
+			if slices.Contains(m.segments(t), needed) {
+				return fmt.Errorf("it still has %s", needed)
+			}
+			return nil
+		})
 	}
 
 	lagging.flags = append(lagging.flags, fmt.Sprint("--memory-limit=", limit))

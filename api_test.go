@@ -39,7 +39,8 @@ func TestAPI_IsCompatible(t *testing.T) {
 	case t.Failed():
 		t.Log("Keep the old name working, with an alias or a forwarder in deprecated.go.")
 	case *recordAPI:
-		text := strings.Join(today.list(""), "\n") + "\n"
+		facts := slices.Sorted(slices.Values(slices.Concat(recorded, today.list(""))))
+		text := strings.Join(slices.Compact(facts), "\n") + "\n"
 		if err := os.WriteFile("api.txt", []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}

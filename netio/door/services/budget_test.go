@@ -293,8 +293,34 @@ func TestBudget_AWatchFromThePastIsASmallCall(t *testing.T) {
 	}
 	w := watcher{s, t}
 	w.create(&pb.WatchCreateRequest{Key: []byte("lock"), StartRevision: revision})
-	b.Put("lock", strings.Repeat("v", 100<<10))
-	for events := 0; events < 2; events += len(w.next().Events) {
+	w.wantOnly(revision) // the watcher is now live, so even a large event may use the reserve
+	w.wantOnly(b.Put("lock", strings.Repeat("v", 100<<10)))
+}
+
+func TestBudget_ALargePastEventWaitsForMemory(t *testing.T) {
+	b := doortest.NewSingle()
+	small := b.Put("lock", "v")
+	large := b.Put("lock", strings.Repeat("v", 100<<10))
+	srv, address := withLeastBudget(t, b)
+	release := exhaust(t, srv, serve.LargeReads)
+	ctx := doortest.Bounded(t)
+	s, err := pb.NewWatchClient(bare(t, address)).Watch(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := watcher{s, t}
+	w.create(&pb.WatchCreateRequest{Key: []byte("lock"), StartRevision: small})
+	w.wantOnly(small)
+	doortest.Until(t, ctx, "the watch waits", func() bool { return len(srv.budget.Waiting()) > 0 })
+	release()
+	w.wantOnly(large)
+}
+
+// wantOnly fails unless the next response has exactly the event of this revision.
+func (w watcher) wantOnly(revision int64) {
+	w.t.Helper()
+	if events := w.next().Events; len(events) != 1 || events[0].Kv.ModRevision != revision {
+		w.t.Fatalf("got %d events, want that of revision %d", len(events), revision)
 	}
 }
 

@@ -22,12 +22,16 @@ func (c *Cluster) outage(context.Context) error {
 // member refuses connections, sends GOAWAY, and gives open calls the request timeout to finish. It
 // then closes the connections, and transfers its leadership.
 func (c *Cluster) restart(s *cluster.Seat) {
-	if !accepts(s) {
+	c.emit(FaultEvent, "restart %s gracefully", c.describe(s))
+	if s.Process == nil || serverOf(s.Process).draining {
 		return
 	}
-	c.emit(FaultEvent, "restart %s gracefully", c.describe(s))
 	se := serverOf(s.Process)
 	se.draining = true
+	if !serves(s) { // it is still starting, and has nothing to drain
+		se.After(0, se.respawn)
+		return
+	}
 	se.After(0, func() {
 		for _, session := range se.sessions {
 			session.front.RPC.Shutdown(se.Now())

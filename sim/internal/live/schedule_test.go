@@ -82,3 +82,28 @@ func TestInjectFaults_KeepsToTheGivenKinds(t *testing.T) {
 		t.Errorf("only %q", faults)
 	}
 }
+
+// Whether a member serves again shortly after an outage depends on the election, not on the seed.
+func TestRestart_OfAMemberThatIsStillStarting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		restarts := 0
+		c, err := New(Config{Seed: 1, Members: 3, Observe: func(e Event) {
+			if strings.HasSuffix(e.Text, "exits and starts again") {
+				restarts++
+			}
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = c.outage(t.Context()) // never fails
+		c.do(c.heal)
+		time.Sleep(100 * time.Millisecond)
+		c.do(func() { c.restart(c.sim.Seats[0]) })
+		if err := c.awaitHealthy(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if err := c.Close(); err != nil || restarts != 1 {
+			t.Errorf("%d restarts, error %v", restarts, err)
+		}
+	})
+}

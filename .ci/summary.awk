@@ -40,6 +40,9 @@ timeout && /^\t\tTest/ { note("test", $1 " (timed out)"); next }
 		for (i = 1; i <= tests; i++)
 			if (!final[order[i]])
 				flaky = flaky "  " order[i] "\n"
+	} else {
+		for (i = 1; i <= tests; i++)
+			note("test", order[i])
 	}
 	tests = 0
 	split("", failures)

@@ -36,6 +36,8 @@ bad:
 		'=== FAIL: some/pkg TestA (re-run 1) (0.2s)'; exit 1
 flaky:
 	@printf '%s\n' '=== FAIL: some/pkg TestC (0.1s)' 'DONE 2 runs, 9 tests' '--> flaky took 61 s'
+once:
+	@printf '%s\n' '=== FAIL: some/pkg TestD (0.1s)' 'DONE 9 tests, 1 failure'
 slow:
 	@printf '\trunning tests:\n\t\tTestB (1m0s)\n'; exit 1
 `
@@ -70,11 +72,12 @@ PASSED ONLY ON A RERUN (the first failure is above, and may be a bug):
   target   bad
   target   slow
   package  some/pkg
+  test     some/pkg TestD
   test     TestA
   test     TestB (timed out)
   twice    some/pkg TestA
 `
-	if out, err := run("bad good slow"); err == nil || !strings.HasSuffix(out, want) {
+	if out, err := run("once bad good slow"); err == nil || !strings.HasSuffix(out, want) {
 		t.Errorf("error %v, output:\n%s\nwant it to end with:\n%s", err, out, want)
 	}
 }

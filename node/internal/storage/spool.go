@@ -56,7 +56,8 @@ func (s *spool) Write(p []byte) (int, error) {
 }
 
 // checkMemory fails if the new state certainly cannot fit even by itself. The member could then not
-// restart, whereas with its old state it still votes.
+// restart, whereas with its old state it still votes. It also fails if the digests that verify the
+// keys do not fit beside the old state.
 func (s *spool) checkMemory() error {
 	now, loaded := s.restorer.Memory()
 	err := s.ports.BothFit(max(s.oldBytes+now, loaded))

@@ -186,6 +186,13 @@ func TestCatchUp_FallsBackToASnapshot(t *testing.T) {
 				clear(l.disk.Content(name)[200:])
 			}
 		},
+		"I/O error": func(l *seat) {
+			names, _ := l.disk.List()
+			isSegment := func(name string) bool { return strings.HasPrefix(name, "wal-") }
+			for _, name := range names[slices.IndexFunc(names, isSegment):][:2] {
+				l.disk.Spoil(name, 200)
+			}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, keepOnDisk)

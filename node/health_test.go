@@ -419,3 +419,22 @@ func TestElection_FollowsAStallOfAllDisks(t *testing.T) {
 		}
 	}
 }
+
+// Reports alone make the lag up to two heartbeat intervals, and a late one adds a third.
+func TestHealth_ANearFollowerServesOnceItHasCaughtUp(t *testing.T) {
+	for ticks := 5; ticks <= 10; ticks++ {
+		c := newCluster(t, 3, func(c *Config) { c.ElectionTicks = ticks })
+		l := c.elect(1).raised()
+		f := c.seat(3)
+		c.lose = func(_, to port.MemberID, b []byte) bool { return to == f.id && isAppend(b) }
+		l.apply(put("k", 0))
+		c.until("it lags", func() bool { return f.health().Cause == Lagging })
+		c.lose = nil
+		c.until("it has caught up", func() bool { return f.health().Cause == Healthy })
+		f.cut = true
+		c.until("a heartbeat is late", func() bool { return f.health().Lag > 2*tick })
+		if h := f.health(); h.Wait != 0 {
+			t.Errorf("election timeout of %d ticks: %+v", ticks, h)
+		}
+	}
+}

@@ -201,11 +201,14 @@ func (m *Monitor) advance() {
 }
 
 // maxLag is the lag from which a member is unhealthy. It exceeds the duration of an election, and
-// leaves half of three election timeouts for clients to move. Reports alone take two ticks.
+// leaves half of three election timeouts for clients to move.
 func (m *Monitor) maxLag() time.Duration {
 	timeout := m.env.ElectionTimeout()
-	return timeout + max(timeout/2, 3*m.env.Config().TickInterval)
+	return timeout + max(timeout/2, m.reportLag())
 }
+
+// reportLag bounds the lag of a near follower that is current. Reports alone take two ticks.
+func (m *Monitor) reportLag() time.Duration { return 3 * m.env.Config().TickInterval }
 
 var (
 	markUnhealthy = mark.New("a member finds that it is unhealthy")
@@ -261,7 +264,8 @@ func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 	if v.Cause == Healthy {
 		// A follower whose link is too slow for the write rate is current after each snapshot, but
 		// falls behind again before a forwarded write returns.
-		if now < m.probationEnd && v.Lag > m.maxLag()/4 && !m.env.IsLeader() {
+		distant := v.Lag > max(m.maxLag()/4, m.reportLag())
+		if now < m.probationEnd && distant && !m.env.IsLeader() {
 			return v.Lag
 		}
 		return 0

@@ -65,12 +65,57 @@ func TestHandover_OutlastsTheBacklogOfASlowLeader(t *testing.T) {
 	})
 	l := c.elect(1).raised()
 	c.delay(1, 300*time.Millisecond)
-	for range 150 {
+	for range 50 {
 		l.propose(put("k", 0))
-		c.run(100 * time.Millisecond)
+		c.run(200 * time.Millisecond)
 	}
 	if l.leads() {
 		t.Error("the slow member still leads")
+	}
+}
+
+// The links take one entry per round trip, so the backlog needs half a minute.
+func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
+	mark.Named("a leader steps down, as its backlog delays a transfer").Expect(t)
+	for _, test := range []struct {
+		name      string
+		slow      port.MemberID
+		deadVoter bool
+		stays     bool
+	}{
+		{name: "the leader is slow", slow: 1},
+		{name: "all are slow", stays: true},
+		{name: "the target has no other quorum", deadVoter: true, stays: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := newCluster(t, 3, func(c *Config) {
+				c.Limits.AppendBytes = 1
+				c.Limits.AppendsUnderWay = 1
+				c.RequestTimeout = time.Minute
+			})
+			l := c.elect(1).raised()
+			c.run(10 * time.Second) // until the followers count as stable
+			c.delay(test.slow, 400*time.Millisecond)
+			if test.deadVoter {
+				c.seat(3).kill()
+				l.member.env.Config().AvoidLeadership = true
+			}
+			const writes = 75
+			before := l.member.machine.Revision()
+			for range writes {
+				l.propose(put("k", 0))
+				c.run(20 * time.Millisecond)
+			}
+			c.run(5 * time.Second)
+			replaced := c.seat(2).leads() || !test.deadVoter && c.seat(3).leads()
+			if l.leads() != test.stays || replaced == test.stays {
+				t.Errorf("the old leader leads: %v; another does: %v", l.leads(), replaced)
+			}
+			c.run(40 * time.Second)
+			if n := l.member.machine.Revision() - before; n != writes {
+				t.Errorf("%d writes were applied, want %d", n, writes)
+			}
+		})
 	}
 }
 

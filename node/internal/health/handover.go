@@ -49,6 +49,8 @@ type attempt struct {
 const (
 	// retryTimeouts leaves as much time for writes as a failed transfer takes from them.
 	retryTimeouts = 2
+	// electionTimeouts is how long followers may take to campaign after their leader steps down.
+	electionTimeouts = 2
 	// restTimeouts is the pause after a survey that has found no better member.
 	restTimeouts = 5
 	// stableTimeouts is for how long a follower must be healthy to be preferred without need.
@@ -91,11 +93,16 @@ func (h *Handover) begin(to port.MemberID) {
 	h.raft.TransferLeadership(to)
 }
 
-var markTransferExtended = mark.Rare("a leadership transfer waits for a target that catches up")
+var (
+	markTransferExtended = mark.Rare("a leadership transfer waits for a target that catches up")
+	markLongBacklog      = mark.Staged("a leader steps down, as its backlog delays a transfer")
+)
 
 // ExtendTransfer restarts a transfer whose target still catches up. Raft gives up after an election
 // timeout, which a slow leader may need for its backlog alone. New proposals would wait behind that
 // backlog anyway. It must follow Raft's tick at once, or they would add to it.
+//
+// If the rest of the backlog would take longer than an election, the leader steps down instead.
 func (h *Handover) ExtendTransfer() {
 	a := &h.attempt
 	if a.to == 0 || h.env.Raft().BasicStatus().LeadTransferee != 0 {
@@ -104,6 +111,15 @@ func (h *Handover) ExtendTransfer() {
 	match := h.env.MatchIndex(a.to)
 	if !h.env.IsLeader() || match <= a.match || match >= a.last || !isFit(h.monitor.peer(a.to)) {
 		*a = attempt{}
+		return
+	}
+	backlog := a.last - match
+	if backlog > electionTimeouts*(match-a.match) && h.reportsOtherQuorum(uint64(a.to)) {
+		markLongBacklog.Hit()
+		h.env.Log(port.Warn, "stepping down because replication is too slow for a leadership "+
+			"transfer; check this member's network", "to", a.to, "backlog-entries", backlog)
+		*a = attempt{}
+		h.stepDown(h.env.Now())
 		return
 	}
 	markTransferExtended.Hit()

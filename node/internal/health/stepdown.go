@@ -88,12 +88,16 @@ func (h *Handover) maybeStepDown(now port.Instant) (steppedDown bool) {
 		m.survey = survey{active: true, since: now}
 	case slices.ContainsFunc(h.env.ConfState().GetVoters(), h.reportsOtherQuorum):
 		markStepDown.Hit()
-		m.survey = survey{}
-		h.campaignAt = now.Add(abstainTimeouts * timeout)
-		h.raft.StepDown()
+		h.stepDown(now)
 		return true
 	}
 	return false
+}
+
+func (h *Handover) stepDown(now port.Instant) {
+	h.monitor.survey = survey{}
+	h.campaignAt = now.Add(abstainTimeouts * h.env.ElectionTimeout())
+	h.raft.StepDown()
 }
 
 func (h *Handover) reportsOtherQuorum(id uint64) bool {

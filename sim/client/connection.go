@@ -316,7 +316,11 @@ func (s *Stream) Ask(r proto.Message) {
 		return
 	}
 	s.lastRequestAt = s.nextArrival(s.lastRequestAt, s.conn.Delay())
-	s.runInTurn(s.lastRequestAt, func() { s.handleRequest(r) })
+	s.runInTurn(s.lastRequestAt, func() {
+		if s.processAlive() { // the member may have restarted before the request was sent
+			s.handleRequest(r)
+		}
+	})
 }
 
 // handleRequest passes a request to the stream's call. It runs in a turn.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,18 +23,39 @@ import (
 func standBefore(t *testing.T, s *Server, change func(*pb.HashKVResponse) int) string {
 	t.Helper()
 	pages := &peerHandler{driver: s.driver, memberList: s.encodedMemberList}
-	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	front := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		truth, resp := httptest.NewRecorder(), &pb.HashKVResponse{}
 		pages.ServeHTTP(truth, r)
-		if json.Unmarshal(truth.Body.Bytes(), resp) != nil {
+		if r.URL.Path != hashPath || json.Unmarshal(truth.Body.Bytes(), resp) != nil {
 			w.WriteHeader(truth.Code)
 			return
 		}
 		w.WriteHeader(change(resp))
 		_ = json.NewEncoder(w).Encode(resp)
 	}))
+	front.Listener = httpOnlyListener{front.Listener}
+	front.Start()
 	t.Cleanup(front.Close)
 	return front.URL
+}
+
+// httpOnlyListener makes net/http reject a peer handshake instead of waiting for the end of a line.
+// After a rejection, but not after a timeout, a member sends over the peer's inbound connection.
+type httpOnlyListener struct{ net.Listener }
+
+func (l httpOnlyListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return httpOnlyConn{conn}, err
+}
+
+type httpOnlyConn struct{ net.Conn }
+
+func (c httpOnlyConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if slices.Contains(p[:n], 0) {
+		return n, errors.New("not an HTTP request")
+	}
+	return n, err
 }
 
 func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
@@ -112,6 +135,9 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 				}
 				return
 			case <-time.After(20 * time.Second):
+				for _, line := range lines.All() {
+					t.Log(line.Time.Format(time.StampMilli), line.Message, line.ContextMap())
+				}
 				t.Fatal("it neither serves nor fails")
 			}
 			said := lines.FilterFieldKey("agree").All()

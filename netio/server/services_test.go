@@ -309,7 +309,11 @@ func TestServer_SlowWritesSayWhereTheTimeWent(t *testing.T) {
 		if _, err := dial(t, s).Put(bounded(t), "a", "b"); err != nil {
 			t.Fatal(err)
 		}
-		said := lines.FilterField(zap.String("response type", "/etcdserverpb.KV/Put")).All()
+		// After a stall of the machine, the member redirects an attempt, and logs that one too.
+		said := lines.FilterField(zap.String("response type", "/etcdserverpb.KV/Put")).
+			Filter(func(e observer.LoggedEntry) bool {
+				return e.ContextMap()["error"] != node.ErrElsewhere.Error()
+			}).All()
 		if len(said) != 1 {
 			t.Fatalf("%d lines: %v", len(said), said)
 		}

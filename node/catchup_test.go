@@ -177,19 +177,20 @@ func TestCatchUp_OneSnapshotIsEnough(t *testing.T) {
 
 // Where the disk gives the old entries up, or they are damaged, a snapshot does it.
 func TestCatchUp_FallsBackToASnapshot(t *testing.T) {
+	oldestSegments := func(l *seat) []string {
+		names, _ := l.disk.List()
+		isSegment := func(name string) bool { return strings.HasPrefix(name, "wal-") }
+		return names[slices.IndexFunc(names, isSegment):][:2]
+	}
 	for name, spoil := range map[string]func(l *seat){
 		"no room": func(l *seat) { l.disk.Spare = 1 },
 		"damaged": func(l *seat) {
-			names, _ := l.disk.List()
-			isSegment := func(name string) bool { return strings.HasPrefix(name, "wal-") }
-			for _, name := range names[slices.IndexFunc(names, isSegment):][:2] {
+			for _, name := range oldestSegments(l) {
 				clear(l.disk.Content(name)[200:])
 			}
 		},
 		"I/O error": func(l *seat) {
-			names, _ := l.disk.List()
-			isSegment := func(name string) bool { return strings.HasPrefix(name, "wal-") }
-			for _, name := range names[slices.IndexFunc(names, isSegment):][:2] {
+			for _, name := range oldestSegments(l) {
 				l.disk.Spoil(name, 200)
 			}
 		},

@@ -54,10 +54,19 @@ func (p *pair) pickEndpoint(otherPermille int) *cluster.Seat {
 
 // maxPause returns the longest pause between a client's requests.
 func (p *pair) maxPause() time.Duration {
-	if p.healed && p.now() > p.slowDownAt && p.following.Phase.Follows() {
+	if p.healed && (p.now() > p.slowDownAt || p.isOverloaded()) && p.following.Phase.Follows() {
 		return 8 * time.Second
 	}
 	return 400 * time.Millisecond
+}
+
+// isOverloaded reports whether the shadow has a backlog, and commits it one change at a time. On a
+// slow disk, clients at full rate would queue more than it can commit within migrationTimeout.
+func (p *pair) isOverloaded() bool {
+	const oneChangeBytes, maxBacklog = 32, 50
+	entryBytes := p.shadow.Setup.Node.Limits.FollowBytes // 0 is production's limit
+	return 0 < entryBytes && entryBytes <= oneChangeBytes &&
+		p.sourceState.revision-p.shadowState.revision > maxBacklog
 }
 
 func (p *pair) nextValue() []byte {

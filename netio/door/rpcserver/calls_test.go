@@ -338,7 +338,9 @@ var conversations = []conversation{
 		once("")(a, ctx, c)
 	}, want: "context canceled"},
 	{name: "a deadline", ask: wait, call: func(a *account, ctx context.Context, c *grpc.ClientConn) {
-		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		// Connect first: a deadline that expires during the handshake never reaches the handler.
+		a.says("%v", status.Code(c.Invoke(ctx, "/test.Script/Unknown", &text{}, &text{})))
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		_, err := ask(ctx, c, "")
 		a.says("%v", status.Code(err)) // the words are those of whichever clock is first

@@ -88,14 +88,27 @@ func (in *Injector) recordWipe(s *cluster.Seat, restore func()) {
 	}
 }
 
-// lacksWAL reports whether a fault has deleted a member's disks, or only its WAL. If the WAL had no
+// lacksWAL reports whether a fault has erased a member's disks, or only its WAL. If the WAL had no
 // entries yet, --repair-from-peers treats the two alike.
 func lacksWAL(s *cluster.Seat) bool {
 	if damage.Wiped(s) {
 		return true
 	}
-	_, _, _, err := wal.Whose(s.Host.Disk("wal"))
-	return damage.Corrupt(s) && errors.Is(err, port.ErrNotExist)
+	disk := s.Host.Disk("wal")
+	_, _, term, err := wal.Whose(disk)
+	return damage.Corrupt(s) &&
+		(errors.Is(err, port.ErrNotExist) || err == nil && term == 0 && lacksRaftState(disk))
+}
+
+// lacksRaftState reports whether a WAL is readable, and has no entry, snapshot or hard state.
+// Damage to a new member's first write leaves such a WAL.
+func lacksRaftState(disk port.Disk) bool {
+	found := false
+	err := wal.Dump(disk, func(r wal.Record) error {
+		found = found || r.Kind == "entry" || r.Kind == "snapshot" || r.Kind == "hardstate"
+		return nil
+	})
+	return err == nil && !found
 }
 
 // isWiped reports whether an error is the refusal of a member that has lost its disks.

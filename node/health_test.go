@@ -483,3 +483,39 @@ func TestHealth_ANearFollowerServesOnceItHasCaughtUp(t *testing.T) {
 		}
 	}
 }
+
+// If no other member could lead, the leader must stay, as it still serves renewals.
+func TestHandover_AnUnreadableSnapshotEndsALeaderThatIsNotNeeded(t *testing.T) {
+	for _, otherIsDead := range []bool{false, true} {
+		c := newCluster(t, 3, func(c *Config) {
+			keepLittle(c)
+			c.Limits.ValuesFrom, c.Limits.ValueMemory, c.ScrubInterval = 500, 1, time.Hour
+		})
+		l, other, f := c.elect(1).raised(), c.seat(2), c.seat(3)
+		l.apply(grant(7, 600))
+		f.cut = true
+		l.apply(putValue("cold", longValue))
+		l.outpace()
+		c.run(time.Second)
+		spoilCold(l)
+		if otherIsDead {
+			other.kill()
+		}
+		f.cut = false
+		c.lose = func(from, to port.MemberID, _ []byte) bool { return from != f.id && to != f.id }
+		write := l.propose(put("lost", 0))
+		c.run(12 * time.Second)
+		if write.come() && write.err == nil {
+			t.Fatal("the follower has caught up from the damaged leader")
+		}
+		if !otherIsDead {
+			f.apply(put("k", 0))
+			continue
+		}
+		renewal := l.renew(7)
+		c.run(time.Second)
+		if !renewal.come() || renewal.err != nil {
+			t.Errorf("a renewal has %+v", renewal)
+		}
+	}
+}

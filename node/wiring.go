@@ -248,6 +248,8 @@ func (m *Member) wireHealth(env *core.Env) {
 		ReadTicks: func() int { return m.storage.ValueFiles().ReadTicks() },
 		LowOnDisk: m.spaceMonitor.LowOnDisk,
 		DiskFull:  m.spaceMonitor.DiskFull,
+
+		SnapshotUnreadable: func() bool { return m.storage.Transfers().Unreadable() },
 	})
 	m.handover = health.NewHandover(env, m.health, &m.raft, m.log.LastIndex)
 }

@@ -10,8 +10,8 @@ import (
 
 // Handover is the task that moves leadership to a better member. Its reasons are, in order:
 //
-//  1. The leader is unhealthy, its CatchUpLane hangs, or its only quorum has a stalled WAL. It still
-//     sends heartbeats, so no election would start.
+//  1. The leader is unhealthy, its CatchUpLane hangs, or its only quorum has a stalled WAL or
+//     needs a snapshot that it cannot read. It still sends heartbeats, so no election would start.
 //  2. Its round trip to a quorum is slow, and a survey shows that a follower's takes under half.
 //  3. It is configured to avoid leadership, and a survey shows a follower that would not be slow.
 //
@@ -144,6 +144,13 @@ func (h *Handover) Tick(now port.Instant) {
 	}
 	if h.attempt.to == 0 && m.catchUpStalled && h.hasLaggingFollower() {
 		h.leaveStalled(now)
+		return
+	}
+	if h.attempt.to == 0 && h.needsUnreadableSnapshot(now) {
+		if h.maybeStepDown(now) {
+			h.env.Log(port.Warn, "stepping down because the snapshot for a lagging follower is "+
+				"unreadable, and nothing commits; check this member's disk")
+		}
 		return
 	}
 	if h.attempt.to == 0 && h.needsStalledFollower() {

@@ -17,6 +17,8 @@ type Hooks struct {
 	ReadTicks func() int
 	// LowOnDisk reports a shortage of disk space, and DiskFull that it keeps entries out.
 	LowOnDisk, DiskFull func() bool
+	// SnapshotUnreadable reports that this member cannot read its state for a follower's snapshot.
+	SnapshotUnreadable func() bool
 }
 
 // Monitor is the task that keeps the member's Verdict.

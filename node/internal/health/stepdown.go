@@ -57,6 +57,13 @@ func (h *Handover) leaveStalled(now port.Instant) {
 	h.begin(to)
 }
 
+// needsUnreadableSnapshot reports whether commits wait for a follower whose snapshot this leader
+// cannot read. While entries commit, it reaches a current peer, which can repair a damaged value.
+func (h *Handover) needsUnreadableSnapshot(now port.Instant) bool {
+	return now.Sub(h.progressAt) >= h.env.ElectionTimeout() &&
+		h.monitor.hooks.SnapshotUnreadable() && h.hasLaggingFollower()
+}
+
 // needsStalledFollower reports whether this leader reaches a quorum only with a follower whose WAL
 // is stalled, while another voter is out of its reach.
 func (h *Handover) needsStalledFollower() bool {

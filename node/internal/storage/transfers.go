@@ -87,6 +87,9 @@ func (t *Transfers) Tick(port.Instant) {
 // AfterApply resumes an incoming transfer that waited for a local snapshot.
 func (t *Transfers) AfterApply(uint64) { t.receiver.Resume() }
 
+// Unreadable reports whether a read of the state for an outgoing snapshot has failed recently.
+func (t *Transfers) Unreadable() bool { return t.sender.Paused() }
+
 // Stop stops all outgoing transfers.
 func (t *Transfers) Stop() { t.sender.Stop() }
 

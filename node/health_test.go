@@ -444,6 +444,26 @@ func TestHealth_OnlyADistantFollowerIsAvoidedAfterItHasLagged(t *testing.T) {
 	}
 }
 
+// Until its lag has had time to grow, nothing else shows whether it keeps up with its successor.
+func TestHealth_OnlyADistantLeaderIsAvoidedAfterItsHandover(t *testing.T) {
+	for rtt, want := range map[time.Duration]bool{2 * hop: false, 500 * time.Millisecond: true} {
+		c := newCluster(t, 3, nil)
+		l := c.elect(1).raised()
+		c.delay(l.id, rtt)
+		l.member.env.Config().AvoidLeadership = true
+		c.until("it hands over", func() bool { return !l.leads() })
+		c.run(2 * tick)
+		if h := l.health(); h.Cause != Healthy || (h.Wait > 0) != want || h.Redirects(5*time.Second) {
+			t.Errorf("round trip of %v: %+v", rtt, h)
+		}
+		l.apply(put("k", 0))
+		c.run(5 * time.Second)
+		if h := l.health(); h.Wait != 0 {
+			t.Errorf("round trip of %v, later: %+v", rtt, h)
+		}
+	}
+}
+
 func TestElection_FollowsAStallOfAllDisks(t *testing.T) {
 	for voters := 2; voters <= 5; voters++ {
 		c := newCluster(t, voters, nil)

@@ -59,12 +59,6 @@ const (
 	maxBackoff     = 320
 )
 
-// slowRTT is the round trip time to a quorum from which a leader is slow. It is measured in ticks,
-// so less than two would be noise.
-func (h *Handover) slowRTT() time.Duration {
-	return max(h.env.ElectionTimeout()/5, 2*h.env.Config().TickInterval)
-}
-
 // NewHandover returns the task that gives up leadership.
 func NewHandover(
 	env *core.Env, monitor *Monitor, raft *core.RawNode, lastIndex func() uint64,
@@ -165,7 +159,7 @@ func (h *Handover) Tick(now port.Instant) {
 		m.survey = survey{}
 		return
 	}
-	slow := m.quorumRTT > h.slowRTT()
+	slow := m.isSlowLeader()
 	avoids := h.env.Config().AvoidLeadership && h.successor(0, h.isPreferred) != 0
 	switch {
 	case !slow && !avoids || now < h.surveyAt || h.hasOlderVoter():
@@ -220,7 +214,7 @@ func (h *Handover) leaveSurveyed(now port.Instant, slow bool) {
 		rtt := p.report.quorumRTT
 		faster := slow && 2*rtt < m.quorumRTT
 		preferred := h.env.Config().AvoidLeadership && h.isPreferred(p) &&
-			rtt < max(h.slowRTT()/2, m.quorumRTT*3/2)
+			rtt < max(m.slowRTT()/2, m.quorumRTT*3/2)
 		return p.report.flags.has(surveyed) && isFit(p) && h.hasFastDisk(p) && (faster || preferred)
 	})
 	if to == 0 {

@@ -41,7 +41,7 @@ type Monitor struct {
 	targets   []target
 	// samples are earlier lags, at least an election timeout apart, the older one first.
 	samples [2]sample
-	// probationEnd is when a member that has lagged has shown that it keeps up.
+	// probationEnd is when a member that has lagged, or led slowly, has shown that it keeps up.
 	probationEnd port.Instant
 	// quorum is the leader's last summary, and quorumAt when it was made or heard; 0: never.
 	quorum   flags
@@ -212,6 +212,14 @@ func (m *Monitor) maxLag() time.Duration {
 // reportLag bounds the lag of a near follower that is current. Reports alone take two ticks.
 func (m *Monitor) reportLag() time.Duration { return 3 * m.env.Config().TickInterval }
 
+// slowRTT is the round trip time to a quorum from which a leader is slow. It is measured in ticks,
+// so less than two would be noise.
+func (m *Monitor) slowRTT() time.Duration {
+	return max(m.env.ElectionTimeout()/5, 2*m.env.Config().TickInterval)
+}
+
+func (m *Monitor) isSlowLeader() bool { return m.env.IsLeader() && m.quorumRTT > m.slowRTT() }
+
 var (
 	markUnhealthy = mark.New("a member finds that it is unhealthy")
 	markLagging   = mark.New("a member that hears from the leader lags too far to serve")
@@ -223,7 +231,8 @@ func (m *Monitor) judge(now port.Instant) {
 	m.advance()
 	v := Verdict{Lag: now.Sub(m.currentAt)}
 	v.Cause = m.cause(now, v.Lag)
-	if v.Cause == Lagging {
+	// A slow leader is current only because it limits the write rate. Its successor will not.
+	if v.Cause == Lagging || m.isSlowLeader() {
 		m.probationEnd = now.Add(2 * m.maxLag())
 	}
 	v.Wait = m.expectedWait(now, v)

@@ -464,6 +464,40 @@ func TestHealth_OnlyADistantLeaderIsAvoidedAfterItsHandover(t *testing.T) {
 	}
 }
 
+func TestHealth_AFollowerIsAvoidedBeforeAHandoverCutsItOff(t *testing.T) {
+	for lastCut := port.MemberID(2); lastCut <= 4; lastCut++ {
+		c := newCluster(t, 5, nil)
+		l, f := c.elect(1).raised(), c.seat(5)
+		c.lose = func(from, to port.MemberID, _ []byte) bool {
+			return to == f.id && from != l.id && from <= lastCut
+		}
+		c.delay(l.id, 500*time.Millisecond)
+		c.until("the transfer begins", func() bool {
+			return l.member.env.Raft().BasicStatus().LeadTransferee != 0
+		})
+		if h := f.health(); h.Cause != Healthy || h.Wait == 0 || h.Redirects(5*time.Second) {
+			t.Errorf("cut from members 2 to %d, it has %+v", lastCut, h)
+		}
+	}
+}
+
+// The leader of a wide-area cluster repeats its surveys, and no follower reaches a dead voter.
+func TestHealth_ADeadVoterDivertsNoClientsOfASlowCluster(t *testing.T) {
+	for voters := 3; voters <= 5; voters++ {
+		c := newCluster(t, voters, nil)
+		c.elect(1).raised()
+		c.delay(0, 400*time.Millisecond)
+		c.run(time.Second)
+		c.seat(3).kill()
+		for range 300 {
+			c.run(tick)
+			if h := c.seat(2).health(); h.Wait != 0 {
+				t.Fatalf("with %d voters, at %v: %+v", voters, c.now(), h)
+			}
+		}
+	}
+}
+
 func TestElection_FollowsAStallOfAllDisks(t *testing.T) {
 	for voters := 2; voters <= 5; voters++ {
 		c := newCluster(t, voters, nil)

@@ -41,7 +41,7 @@ type Monitor struct {
 	targets   []target
 	// samples are earlier lags, at least an election timeout apart, the older one first.
 	samples [2]sample
-	// probationEnd is when a member that has lagged, or led slowly, has shown that it keeps up.
+	// probationEnd is when a member that has lagged, or may lag after a handover, is trusted again.
 	probationEnd port.Instant
 	// quorum is the leader's last summary, and quorumAt when it was made or heard; 0: never.
 	quorum   flags
@@ -232,7 +232,7 @@ func (m *Monitor) judge(now port.Instant) {
 	v := Verdict{Lag: now.Sub(m.currentAt)}
 	v.Cause = m.cause(now, v.Lag)
 	// A slow leader is current only because it limits the write rate. Its successor will not.
-	if v.Cause == Lagging || m.isSlowLeader() {
+	if v.Cause == Lagging || m.isSlowLeader() || m.mayMissSuccessor(now) {
 		m.probationEnd = now.Add(2 * m.maxLag())
 	}
 	v.Wait = m.expectedWait(now, v)

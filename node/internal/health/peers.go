@@ -75,6 +75,9 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		r.flags |= m.quorum | surveying.when(m.survey.active)
 		r.commit = m.env.Raft().BasicStatus().GetCommit()
 		r.silence = now.Sub(m.contactAt)
+		if m.survey.active {
+			r.unreachable = m.countVoters(func(p *peer) bool { return !m.isFresh(p) })
+		}
 	}
 	m.buffer = r.appendTo(m.buffer[:0])
 	return m.buffer
@@ -196,6 +199,16 @@ func (m *Monitor) quorumMax(measure func(*peer) time.Duration) time.Duration {
 	}
 	slices.Sort(all)
 	return all[len(all)/2]
+}
+
+// countVoters returns how many other voters match.
+func (m *Monitor) countVoters(match func(*peer) bool) (n uint64) {
+	for _, id := range m.env.ConfState().GetVoters() {
+		if port.MemberID(id) != m.env.ID() && match(m.peer(port.MemberID(id))) {
+			n++
+		}
+	}
+	return n
 }
 
 // spaceTimeouts is for how many election timeouts a quorum with space may be unhealthy.

@@ -23,6 +23,8 @@ type report struct {
 	quorumRTT time.Duration
 	// walLatency is the longest recent WAL write, including the one in flight.
 	walLatency time.Duration
+	// unreachable counts the voters that a surveying leader does not hear. It is omitted if 0.
+	unreachable uint64
 }
 
 type flags uint64
@@ -54,7 +56,7 @@ func (f flags) when(condition bool) flags {
 	return 0
 }
 
-// reportFields is the number of fields in a report.
+// reportFields is the number of fields that every report has.
 const reportFields = 8
 
 func (r *report) appendTo(b []byte) []byte {
@@ -63,6 +65,9 @@ func (r *report) appendTo(b []byte) []byte {
 		uint64(r.silence), uint64(r.quorumRTT), uint64(r.walLatency),
 	} {
 		b = binary.AppendUvarint(b, n)
+	}
+	if r.unreachable > 0 {
+		b = binary.AppendUvarint(b, r.unreachable)
 	}
 	return b
 }
@@ -77,14 +82,16 @@ func decodeReport(b []byte) (report, error) {
 		n[i] = value
 		b = b[size:]
 	}
+	unreachable, _ := binary.Uvarint(b)
 	return report{
-		stamp:      port.Instant(n[0]),
-		echo:       port.Instant(n[1]),
-		cause:      Cause(n[2]),
-		flags:      flags(n[3]),
-		commit:     n[4],
-		silence:    time.Duration(n[5]),
-		quorumRTT:  time.Duration(n[6]),
-		walLatency: time.Duration(n[7]),
+		stamp:       port.Instant(n[0]),
+		echo:        port.Instant(n[1]),
+		cause:       Cause(n[2]),
+		flags:       flags(n[3]),
+		commit:      n[4],
+		silence:     time.Duration(n[5]),
+		quorumRTT:   time.Duration(n[6]),
+		walLatency:  time.Duration(n[7]),
+		unreachable: unreachable,
 	}, nil
 }

@@ -30,6 +30,18 @@ func (m *Monitor) continueSurvey(now port.Instant, elapsed time.Duration) {
 	m.ping(now)
 }
 
+// mayMissSuccessor reports whether this surveyed follower reaches fewer voters than its leader. A
+// handover may then cut it off, with the calls that it has accepted.
+func (m *Monitor) mayMissSuccessor(now port.Instant) bool {
+	if !m.survey.active || m.env.IsLeader() || m.env.Leader() == 0 {
+		return false
+	}
+	unreachable := m.countVoters(func(p *peer) bool {
+		return now.Sub(max(p.echoedAt, m.survey.since)) > m.maxLag()
+	})
+	return unreachable > m.peer(m.env.Leader()).report.unreachable
+}
+
 // measureRTT updates quorumRTT from the round trips that began at each tick after since. One that
 // is overdue counts too, so a process that is starved of CPU is slow even on a fast network.
 //

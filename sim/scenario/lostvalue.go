@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
@@ -87,7 +88,7 @@ func overwritten(s *cluster.Seat, lost *mvccpb.KeyValue) bool {
 	return err == nil && (current.Count != 1 || current.KeyValue(0).GetModRevision() != lost.ModRevision)
 }
 
-// clearAlarms lets the operator clear an alarm that the workload raised in its last moments.
+// clearAlarms lets the operator clear an alarm although the workload has ended.
 func clearAlarms(r *Run, s *cluster.Seat) {
 	cleared := func() bool {
 		v := s.Process.Member.AcquireView()
@@ -132,6 +133,9 @@ func requestWithRetry(r *Run, c *client.Client, m proto.Message, group string) e
 		o := r.request(c, m, group)
 		if r.Failure != nil || o.Response != nil || errors.As(o.Err, new(*statemachine.ValueError)) {
 			return o.Err
+		}
+		if errors.Is(o.Err, rpctypes.ErrGRPCNoSpace) {
+			clearAlarms(r, c.At) // the workload may have ended just below the quota
 		}
 		r.sleep(100 * time.Millisecond)
 	}

@@ -106,6 +106,36 @@ func TestHints_StopACandidateThatCannotWin(t *testing.T) {
 	}
 }
 
+// The hints of learner 5 always stop candidate 3 before those of 4 arrive. Only 4 can win.
+func TestHints_EverySenderLearnsTheTermOfAStoppedCandidate(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.DisablePreVote = true })
+	one, stale := c.elect(1).raised(), c.seat(3)
+	c.run(time.Second)
+	stale.cut = true
+	one.addLearner()
+	one.changed(statemachine.Promote, 4)
+	one.changed(statemachine.Remove, 2)
+	one.addLearner()
+	c.run(3 * time.Minute)
+	one.kill()
+	c.seat(2).kill()
+	c.run(3 * time.Second)
+	stale.cut = false
+	campaignedAt := c.now()
+	c.lose = func(from, to port.MemberID, b []byte) bool {
+		if stale.member.env.Role() == Candidate {
+			campaignedAt = c.now()
+		}
+		justStopped := c.now() > campaignedAt && c.now() < campaignedAt+3*tick
+		return from == 4 && to == stale.id && wire.Kind(b) == wire.KindCommitHint && !justStopped
+	}
+	c.run(6 * time.Second)
+	if !c.seat(4).leads() {
+		t.Errorf("member 4 is in term %d, and member 3 in term %d",
+			c.seat(4).member.Status().Term, stale.member.Status().Term)
+	}
+}
+
 // The leader alone knows that the removal is committed. It is restarted, hears the removed member
 // call, and dies. The other two need that one's vote.
 func TestDepartures_OutliveARestart(t *testing.T) {

@@ -85,9 +85,10 @@ func (h *CommitHints) Tick(now port.Instant) {
 }
 
 // campaignsInLaterTerm reports whether this member campaigns in a later term than a hint's sender.
-// That happens only without pre-votes.
+// That lasts only without pre-votes. It holds after another hint has made the member step down,
+// since every sender must learn the term.
 func campaignsInLaterTerm(s raft.BasicStatus, hint CommitHint) bool {
-	return s.RaftState == raft.StateCandidate && hint.SenderTerm != 0 &&
+	return s.GetVote() == s.ID && s.Lead == 0 && hint.SenderTerm != 0 &&
 		hint.SenderTerm < s.GetTerm() && core.EraOf(hint.SenderTerm) == core.EraOf(s.GetTerm())
 }
 

@@ -127,14 +127,29 @@ func corruptValue(s *cluster.Seat, rng *prng.Source) *mvccpb.KeyValue {
 	return nil
 }
 
+// reachesQuota reports whether a request is a put that raises the NOSPACE alarm, by etcd's rule.
+func reachesQuota(s *cluster.Seat, m proto.Message) bool {
+	put, ok := m.(*pb.PutRequest)
+	quota := s.Cluster.Setup.Limits.QuotaBytes
+	if !ok || quota <= 0 || s.Process == nil || s.Process.Member == nil {
+		return false
+	}
+	v := s.Process.Member.AcquireView()
+	defer v.Release()
+	const keyOverhead = 256
+	size, _ := v.Sizes()
+	return size+keyOverhead+int64(len(put.Key)+len(put.Value)) >= quota
+}
+
 // requestWithRetry retries a request until it succeeds, or fails with a ValueError.
 func requestWithRetry(r *Run, c *client.Client, m proto.Message, group string) error {
 	for until := r.World.Now() + client.ServeWithin; r.World.Now() < until; {
+		overQuota := reachesQuota(c.At, m)
 		o := r.request(c, m, group)
 		if r.Failure != nil || o.Response != nil || errors.As(o.Err, new(*statemachine.ValueError)) {
 			return o.Err
 		}
-		if errors.Is(o.Err, rpctypes.ErrGRPCNoSpace) {
+		if overQuota && errors.Is(o.Err, rpctypes.ErrGRPCNoSpace) {
 			clearAlarms(r, c.At) // the workload may have ended just below the quota
 		}
 		r.sleep(100 * time.Millisecond)

@@ -465,6 +465,7 @@ func TestHealth_OnlyADistantLeaderIsAvoidedAfterItsHandover(t *testing.T) {
 }
 
 func TestHealth_AFollowerIsAvoidedBeforeAHandoverCutsItOff(t *testing.T) {
+	mark.Named("a follower does not reach a likely successor of its leader").Expect(t)
 	for lastCut := port.MemberID(2); lastCut <= 4; lastCut++ {
 		c := newCluster(t, 5, nil)
 		l, f := c.elect(1).raised(), c.seat(5)
@@ -481,18 +482,27 @@ func TestHealth_AFollowerIsAvoidedBeforeAHandoverCutsItOff(t *testing.T) {
 	}
 }
 
-// The leader of a wide-area cluster repeats its surveys, and no follower reaches a dead voter.
-func TestHealth_ADeadVoterDivertsNoClientsOfASlowCluster(t *testing.T) {
-	for voters := 3; voters <= 5; voters++ {
-		c := newCluster(t, voters, nil)
-		c.elect(1).raised()
-		c.delay(0, 400*time.Millisecond)
-		c.run(time.Second)
-		c.seat(3).kill()
-		for range 300 {
-			c.run(tick)
-			if h := c.seat(2).health(); h.Wait != 0 {
-				t.Fatalf("with %d voters, at %v: %+v", voters, c.now(), h)
+// The leader of a wide-area cluster repeats its surveys, but finds no faster follower.
+func TestHealth_SurveysWithoutAHandoverDivertNoClients(t *testing.T) {
+	for name, fault := range map[string]func(*cluster){
+		"a dead voter": func(c *cluster) { c.seat(3).kill() },
+		"a cut between followers": func(c *cluster) {
+			c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 3 && to == 2 }
+		},
+	} {
+		for voters := 3; voters <= 5; voters++ {
+			for _, rtt := range []time.Duration{400 * time.Millisecond, 600 * time.Millisecond} {
+				c := newCluster(t, voters, nil)
+				c.elect(1).raised()
+				c.run(time.Second)
+				fault(c)
+				c.delay(0, rtt)
+				for range 300 {
+					c.run(tick)
+					if h := c.seat(2).health(); h.Wait != 0 {
+						t.Fatalf("%s, %d voters, RTT %v, at %v: %+v", name, voters, rtt, c.now(), h)
+					}
+				}
 			}
 		}
 	}

@@ -166,8 +166,13 @@ func (h *Handover) Tick(now port.Instant) {
 		m.survey = survey{}
 	case !m.survey.active:
 		m.survey = survey{active: true, since: now}
-	case m.survey.complete(now, timeout):
-		h.leaveSurveyed(now, slow)
+	default:
+		m.survey.successors = m.selectVoters(func(p *peer) bool {
+			return m.isFresh(p) && h.isBetter(p, slow)
+		})
+		if m.survey.complete(now, timeout) {
+			h.leaveSurveyed(now, slow)
+		}
 	}
 }
 
@@ -205,17 +210,23 @@ func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
 	h.begin(to)
 }
 
-// leaveSurveyed hands over if the survey shows a better follower. The margins keep the reasons from
-// alternating: a preferred follower will not find this member twice as fast.
+// isBetter reports whether a follower would lead better, by its survey result. The margins keep the
+// reasons from alternating: a preferred follower will not find this member twice as fast.
+func (h *Handover) isBetter(p *peer, slow bool) bool {
+	m := h.monitor
+	rtt := p.report.quorumRTT
+	faster := slow && 2*rtt < m.quorumRTT
+	preferred := h.env.Config().AvoidLeadership && h.isPreferred(p) &&
+		rtt < max(m.slowRTT()/2, m.quorumRTT*3/2)
+	return isFit(p) && h.hasFastDisk(p) && (faster || preferred)
+}
+
+// leaveSurveyed hands over if the survey shows a better follower.
 func (h *Handover) leaveSurveyed(now port.Instant, slow bool) {
 	m := h.monitor
 	timeout := h.env.ElectionTimeout()
 	to := h.successor(0, func(p *peer) bool {
-		rtt := p.report.quorumRTT
-		faster := slow && 2*rtt < m.quorumRTT
-		preferred := h.env.Config().AvoidLeadership && h.isPreferred(p) &&
-			rtt < max(m.slowRTT()/2, m.quorumRTT*3/2)
-		return p.report.flags.has(surveyed) && isFit(p) && h.hasFastDisk(p) && (faster || preferred)
+		return p.report.flags.has(surveyed) && h.isBetter(p, slow)
 	})
 	if to == 0 {
 		// The followers' results take a round trip to arrive.

@@ -181,6 +181,7 @@ func (m *Monitor) followLeader(r *report) {
 		m.survey = survey{active: r.flags.has(surveying), since: now}
 		m.quorumRTT = 0
 	}
+	m.survey.successors = r.successors
 }
 
 func (m *Monitor) addTarget(commit uint64) {

@@ -63,7 +63,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		stamp:      now,
 		echo:       p.report.stamp,
 		cause:      m.verdict.Cause,
-		quorumRTT:  m.quorumRTT,
+		quorumRTT:  m.surveyResult(now),
 		walLatency: m.walLatency.value,
 		flags: lowOnDisk.when(m.hooks.LowOnDisk()) |
 			catchUpStalled.when(m.catchUpStalled) |
@@ -75,9 +75,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		r.flags |= m.quorum | surveying.when(m.survey.active)
 		r.commit = m.env.Raft().BasicStatus().GetCommit()
 		r.silence = now.Sub(m.contactAt)
-		if m.survey.active {
-			r.unreachable = m.countVoters(func(p *peer) bool { return !m.isFresh(p) })
-		}
+		r.successors = m.survey.successors
 	}
 	m.buffer = r.appendTo(m.buffer[:0])
 	return m.buffer
@@ -201,14 +199,14 @@ func (m *Monitor) quorumMax(measure func(*peer) time.Duration) time.Duration {
 	return all[len(all)/2]
 }
 
-// countVoters returns how many other voters match.
-func (m *Monitor) countVoters(match func(*peer) bool) (n uint64) {
-	for _, id := range m.env.ConfState().GetVoters() {
+// selectVoters returns the other voters that match.
+func (m *Monitor) selectVoters(match func(*peer) bool) (set voterSet) {
+	for i, id := range m.env.ConfState().GetVoters() {
 		if port.MemberID(id) != m.env.ID() && match(m.peer(port.MemberID(id))) {
-			n++
+			set |= 1 << i
 		}
 	}
-	return n
+	return set
 }
 
 // spaceTimeouts is for how many election timeouts a quorum with space may be unhealthy.

@@ -19,12 +19,12 @@ type report struct {
 	commit uint64
 	// silence is the time since a leader's last round trip to a quorum began.
 	silence time.Duration
-	// quorumRTT is the result of a follower's survey. It is valid with surveyed.
+	// quorumRTT is the result of a follower's survey. It is final with surveyed.
 	quorumRTT time.Duration
 	// walLatency is the longest recent WAL write, including the one in flight.
 	walLatency time.Duration
-	// unreachable counts the voters that a surveying leader does not hear. It is omitted if 0.
-	unreachable uint64
+	// successors is a leader's survey.successors. It is encoded only with surveying.
+	successors voterSet
 }
 
 type flags uint64
@@ -66,8 +66,8 @@ func (r *report) appendTo(b []byte) []byte {
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
-	if r.unreachable > 0 {
-		b = binary.AppendUvarint(b, r.unreachable)
+	if r.flags.has(surveying) {
+		b = binary.AppendUvarint(b, uint64(r.successors))
 	}
 	return b
 }
@@ -82,16 +82,22 @@ func decodeReport(b []byte) (report, error) {
 		n[i] = value
 		b = b[size:]
 	}
-	unreachable, _ := binary.Uvarint(b)
-	return report{
-		stamp:       port.Instant(n[0]),
-		echo:        port.Instant(n[1]),
-		cause:       Cause(n[2]),
-		flags:       flags(n[3]),
-		commit:      n[4],
-		silence:     time.Duration(n[5]),
-		quorumRTT:   time.Duration(n[6]),
-		walLatency:  time.Duration(n[7]),
-		unreachable: unreachable,
-	}, nil
+	r := report{
+		stamp:      port.Instant(n[0]),
+		echo:       port.Instant(n[1]),
+		cause:      Cause(n[2]),
+		flags:      flags(n[3]),
+		commit:     n[4],
+		silence:    time.Duration(n[5]),
+		quorumRTT:  time.Duration(n[6]),
+		walLatency: time.Duration(n[7]),
+	}
+	if r.flags.has(surveying) && len(b) > 0 { // an older build's report ends here
+		set, size := binary.Uvarint(b)
+		if size <= 0 {
+			return report{}, wire.ErrShortMessage
+		}
+		r.successors = voterSet(set)
+	}
+	return r, nil
 }

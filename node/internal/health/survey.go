@@ -3,6 +3,7 @@ package health
 import (
 	"time"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -11,7 +12,13 @@ import (
 type survey struct {
 	active bool
 	since  port.Instant
+	// successors are the followers to which the leader would hand over, by their results so far.
+	successors voterSet
 }
+
+// voterSet has one bit per voter, in the order of the ConfState. Members may briefly disagree on
+// that after a membership change, so it is only fit for hints.
+type voterSet uint64
 
 // surveyTimeouts is how many election timeouts a measurement takes to settle.
 const surveyTimeouts = 2
@@ -30,16 +37,35 @@ func (m *Monitor) continueSurvey(now port.Instant, elapsed time.Duration) {
 	m.ping(now)
 }
 
-// mayMissSuccessor reports whether this surveyed follower reaches fewer voters than its leader. A
-// handover may then cut it off, with the calls that it has accepted.
+var markMayMissSuccessor = mark.Staged("a follower does not reach a likely successor of its leader")
+
+// mayMissSuccessor reports whether this follower does not reach one of the likely successors of its
+// leader. The handover may then cut it off, with the calls that it has accepted.
 func (m *Monitor) mayMissSuccessor(now port.Instant) bool {
-	if !m.survey.active || m.env.IsLeader() || m.env.Leader() == 0 {
+	if m.survey.successors == 0 || m.env.IsLeader() {
 		return false
 	}
-	unreachable := m.countVoters(func(p *peer) bool {
+	unreachable := m.selectVoters(func(p *peer) bool {
 		return now.Sub(max(p.echoedAt, m.survey.since)) > m.maxLag()
 	})
-	return unreachable > m.peer(m.env.Leader()).report.unreachable
+	mayMiss := unreachable&m.survey.successors != 0
+	markMayMissSuccessor.HitIf(mayMiss)
+	return mayMiss
+}
+
+// surveyResult returns the quorumRTT to report. The average starts at 0, and would make every
+// follower look fast. So the last round trips bound it until it has settled.
+func (m *Monitor) surveyResult(now port.Instant) time.Duration {
+	timeout := m.env.ElectionTimeout()
+	if !m.survey.active || m.env.IsLeader() || m.survey.complete(now, timeout) {
+		return m.quorumRTT
+	}
+	return max(m.quorumRTT, m.quorumMax(func(p *peer) time.Duration {
+		if p.echoedAt < m.survey.since {
+			return timeout
+		}
+		return p.rtt
+	}))
 }
 
 // measureRTT updates quorumRTT from the round trips that began at each tick after since. One that

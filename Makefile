@@ -50,7 +50,7 @@ test: ## run the checks, unit tests, race detector and simulator; list failures 
 
 # Two phases run at a time, as some mostly wait and others compute. The slowest starts first.
 PHASES := unit-real unit-rest check race sim-wasm-test interleave sim-test torture-test canary \
-	playground-test
+	playground-test bench-test
 
 tests: phase-compile phase-ui-check
 	@$(MAKE) --no-print-directory -k -j2 $(PHASES:%=phase-%)

@@ -23,4 +23,3 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: make deploy-test
-      - run: make bench-test

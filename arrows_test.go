@@ -20,7 +20,7 @@ const module = "github.com/detcd/detcd/"
 var rooms = map[string][]string{
 	"cmd":             {"netio", "sim", "node", "statemachine", "linearizability", "decode"},
 	"embed":           {"netio"},
-	"netio":           {"node", "statemachine", "interleave", "decode"},
+	"netio":           {"node", "statemachine", "interleave", "decode", "mark"},
 	"sim":             {"node", "statemachine", "linearizability", "mark"},
 	"node":            {"statemachine", "interleave", "mark"},
 	"statemachine":    {"interleave", "mark"},

@@ -10,11 +10,13 @@
 //		return
 //	}
 //
+// Recycle marks the release of a reused buffer, which tests and seeds then overwrite.
+//
 // No result, ordering or fingerprint may depend on a mark. In production, a hit only reads a
 // variable that is always false.
 //
-// Concurrency: any goroutine may call Hit. Begin, End and Expect are for single-goroutine code,
-// such as the simulator. No other goroutine may hit marks meanwhile.
+// Concurrency: any goroutine may call Hit and Recycle. Begin, End and Expect are for
+// single-goroutine code, such as the simulator. No other goroutine may hit marks meanwhile.
 package mark
 
 import (
@@ -75,7 +77,7 @@ func (m *Mark) HitIf(cond bool) {
 	}
 }
 
-// Test is the part of testing.T that Expect needs. Production code must not import testing.
+// Test is the part of testing.T that Expect needs.
 type Test interface {
 	Cleanup(func())
 	Errorf(format string, args ...any)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/store"
@@ -259,7 +260,8 @@ func (r *recordSplitter) Write(p []byte) (int, error) {
 			return 0, err
 		}
 		if n == 0 {
-			r.pending = append(r.pending[:0], b...)
+			consumed := r.pending[:max(len(r.pending)-len(b), 0)]
+			r.pending = append(mark.Recycle(consumed), b...)
 			return len(p), nil
 		}
 		b = b[n:]

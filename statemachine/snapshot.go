@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/store"
@@ -141,7 +142,7 @@ func (s *SnapshotReader) WriteTo(w io.Writer) (total int64, err error) {
 
 // fill produces the next records.
 func (s *SnapshotReader) fill() {
-	s.buf = s.buf[:0]
+	s.buf = mark.Recycle(s.buf)
 	if s.records == 0 {
 		capacity := min(int64(s.FillBytes), s.view.size()) + fillSlack
 		s.buf = append(make([]byte, 0, capacity), snapshotMagic...)

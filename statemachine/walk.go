@@ -3,6 +3,7 @@ package statemachine
 import (
 	"slices"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/internal/table"
 	"github.com/detcd/detcd/statemachine/store"
@@ -77,7 +78,7 @@ func (w *Walk) Next() (Item, bool) {
 func (w *Walk) nextRow() (Item, bool) {
 	for {
 		if w.rows != nil {
-			if row, ok := w.rows.Next(w.scratch[:0]); ok {
+			if row, ok := w.rows.Next(mark.Recycle(w.scratch)); ok {
 				w.scratch = row
 				return Item{kind: row[0], row: row}, true
 			}

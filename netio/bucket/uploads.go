@@ -3,6 +3,8 @@ package bucket
 import (
 	"context"
 	"time"
+
+	"github.com/detcd/detcd/mark"
 )
 
 // bufferedWrite appends p to a buffer, and calls flush whenever it holds size bytes and more
@@ -13,7 +15,7 @@ func bufferedWrite(buffer *[]byte, p []byte, size func() int, flush func() error
 			if err := flush(); err != nil {
 				return n, err
 			}
-			*buffer = (*buffer)[:0]
+			*buffer = mark.Recycle(*buffer)
 		}
 		chunk := p[n:min(len(p), n+size()-len(*buffer))]
 		if need := len(*buffer) + len(chunk); need > cap(*buffer) {

@@ -1,5 +1,9 @@
 package transport
 
+import (
+	"github.com/detcd/detcd/mark"
+)
+
 // The arena of a peer doubles from minArenaBytes while messages do not fit. The maximum holds two
 // merged appends.
 const (
@@ -34,10 +38,5 @@ func (a *arena) alloc(size int) []byte {
 
 // reset releases all buffers that alloc has returned.
 func (a *arena) reset() {
-	if poisonArena {
-		for i := range a.buffer {
-			a.buffer[i] = 0xDB
-		}
-	}
-	a.buffer = a.buffer[:0]
+	a.buffer = mark.Recycle(a.buffer)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/interleave/sync"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/frame"
 	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/statemachine/format"
@@ -132,7 +133,7 @@ func (p *peer) write(c *connection) error {
 			if err != nil {
 				return err
 			}
-			buffer = buffer[:0]
+			buffer = mark.Recycle(buffer)
 		}
 		buffer = p.appendPending(c, buffer)
 		select {

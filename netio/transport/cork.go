@@ -4,6 +4,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/netio/tls"
 )
 
@@ -73,7 +74,7 @@ func (c *corkedConn) uncork() error {
 			return err
 		}
 	}
-	c.held = c.held[:0]
+	c.held = mark.Recycle(c.held)
 	c.corked = false
 	return nil
 }

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/frame"
 	"github.com/detcd/detcd/node/port"
 )
@@ -18,6 +19,7 @@ func (p *peer) sendDirectly(class port.Class, payload []byte) bool {
 	}
 	f, _ := frame.Cut(class, payload, 0) // maxDirectBytes fits in one frame
 	p.scratch = f.Append(p.scratch[:0])
+	defer mark.Recycle(p.scratch)
 	n, err := p.writeDirect(p.scratch)
 	if err != nil {
 		// The message is lost with the connection.

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
@@ -257,12 +258,12 @@ func (k *keyRows) next() (row, bool) {
 		k.err = err
 		return row{}, false
 	}
-	k.key = appendRevision(k.key[:0], s.Revision)
+	k.key = appendRevision(mark.Recycle(k.key), s.Revision)
 	if s.KeyValue != nil {
 		return row{k.key, s.KeyValue}, true
 	}
 	k.key = append(k.key, tombstoneMark)
-	k.value = pbfield.AppendBytes(k.value[:0], 1, s.Key)
+	k.value = pbfield.AppendBytes(mark.Recycle(k.value), 1, s.Key)
 	return row{k.key, k.value}, true
 }
 
@@ -293,8 +294,8 @@ func (l *leaseRows) next() (row, bool) {
 	}
 	l.lastID = uint64(lease.ID)
 	l.started = true
-	l.key = binary.BigEndian.AppendUint64(l.key[:0], uint64(lease.ID))
-	l.value = l.value[:0]
+	l.key = binary.BigEndian.AppendUint64(mark.Recycle(l.key), uint64(lease.ID))
+	l.value = mark.Recycle(l.value)
 	for i, n := range []int64{lease.ID, lease.TTL, lease.Remaining} {
 		l.value = pbfield.AppendInt(l.value, byte(i+1), n)
 	}

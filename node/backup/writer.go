@@ -6,6 +6,7 @@ import (
 	"hash"
 	"hash/fnv"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -91,7 +92,7 @@ func (w *Writer) Next(n int) []byte {
 		w.writeHeaderPages()
 	}
 	if p := &w.pages; len(p.out)-w.consumed < n { // move the rest to the front, to reuse the buffer
-		p.out = append(p.out[:0], p.out[w.consumed:]...)
+		p.out = append(mark.Recycle(p.out[:w.consumed]), p.out[w.consumed:]...)
 		w.consumed = 0
 	}
 	for len(w.pages.out)-w.consumed < n && w.bucketIndex < len(w.buckets) {

@@ -24,6 +24,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -117,6 +118,7 @@ func NewReader(r io.Reader) *Reader {
 // Next returns the next ping, pong or complete message. The caller owns a message's payload. The
 // payload of a ping or pong is valid until the next call.
 func (r *Reader) Next() (Frame, error) {
+	mark.Recycle(r.ping[:])
 	for {
 		header, err := r.r.Peek(HeaderBytes)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/net/http2/hpack"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -277,6 +278,7 @@ func (c *Conn) readFrame(b []byte) []byte {
 			c.partial = nil
 		}
 		c.handleFrame(h, frame[frameHeaderLen:])
+		mark.Recycle(frame)
 	}
 	return b[n:]
 }

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 )
@@ -135,6 +136,7 @@ func (r *Reader) readBlock(limit int) (payload []byte, kind uint32, err error) {
 	if length > int64(limit) || frameBytes+length > r.size-r.offset {
 		return nil, 0, corrupt(r.name, r.offset, "invalid block length")
 	}
+	mark.Recycle(r.block)
 	if n := frameBytes + int(length); cap(r.block) < n {
 		r.block = make([]byte, n)
 	} else {

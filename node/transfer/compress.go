@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/detcd/detcd/mark"
 )
 
 // Each chunk of a compressed stream is an independent zstd frame. It decompresses to at most
@@ -97,7 +99,7 @@ func (d *decompressor) decompress(data []byte) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, errDamaged // the decoder would accept empty input
 	}
-	content, err := d.decoder.DecodeAll(data, d.content[:0])
+	content, err := d.decoder.DecodeAll(data, mark.Recycle(d.content))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}

@@ -154,7 +154,7 @@ func (f *Files) beginFrame() ([]byte, error) {
 		w.out = out
 		w.published = false
 		w.dirDirty = true
-		w.buffer = appendHeader(w.buffer[:0], f.id, number)
+		w.buffer = appendHeader(mark.Recycle(w.buffer), f.id, number)
 		w.offset = 0
 		w.synced = 0
 	}
@@ -193,7 +193,7 @@ func (f *Files) flush() error {
 		return w.syncErr
 	}
 	w.offset += int64(len(w.buffer))
-	w.buffer = w.buffer[:0]
+	w.buffer = mark.Recycle(w.buffer)
 	if cap(w.buffer) > 2*writeBufferBytes {
 		w.buffer = nil // do not retain the buffer of a huge value
 	}
@@ -254,7 +254,7 @@ func (w *writer) close() error {
 	err := w.out.Close()
 	w.file = nil
 	w.out = nil
-	w.buffer = w.buffer[:0]
+	w.buffer = mark.Recycle(w.buffer)
 	return err
 }
 

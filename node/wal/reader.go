@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -41,8 +42,11 @@ func (r *reader) bytes(off, n int64) ([]byte, error) {
 		// Chunks start small, as a preallocated segment may be almost empty.
 		preferred := min(max(firstChunkBytes, 4*int64(len(r.chunk))), cmp.Or(r.readBytes, readBytesDefault))
 		size := min(max(n, preferred), r.size-off)
-		b := r.chunk[:0]
-		if !r.reuseChunk || int64(cap(b)) < size {
+		var b []byte
+		if r.reuseChunk {
+			b = mark.Recycle(r.chunk)
+		}
+		if int64(cap(b)) < size {
 			b = make([]byte, size)
 		}
 		b = b[:size]

@@ -80,7 +80,7 @@ func (s *Scrubber) scrubSegment(end Reach, limit int64) (read int64, err error) 
 	}
 	defer seg.file.Close() // read-only, so a Close error is harmless
 	seg.readBytes = max(limit, frameBytes)
-	seg.chunk = s.chunk[:0]
+	seg.chunk = mark.Recycle(s.chunk)
 	seg.reuseChunk = true
 	defer func() { s.chunk = seg.chunk }()
 	uncached := limit

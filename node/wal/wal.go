@@ -222,6 +222,7 @@ func (l *Log) mustBeValid(violation string) {
 // writeAndSync writes and syncs the encoder's contents as one batch.
 func (l *Log) writeAndSync() error {
 	data, crc := l.enc.finish()
+	defer mark.Recycle(data)
 	if len(data) == 0 {
 		return nil
 	}
@@ -261,6 +262,7 @@ func (l *Log) Settle() error {
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 	l.enc.begin(kindSettled, 0)
 	data, crc := l.enc.finishRecord()
+	defer mark.Recycle(data)
 	if _, err := l.file.WriteAt(data, l.offset); err != nil {
 		return l.fail("write", err)
 	}

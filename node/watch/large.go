@@ -114,7 +114,7 @@ func (l *Large) Pieces() (size int, next func() ([]byte, error)) {
 	r := &largeReader{Large: l}
 	var piece []byte
 	return l.bytes, func() (_ []byte, err error) {
-		piece, _, err = r.append(piece[:0], min(pieceBytes, l.stream.options.PackBytes))
+		piece, _, err = r.append(mark.Recycle(piece), min(pieceBytes, l.stream.options.PackBytes))
 		return piece, err
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/linearizability/replicas"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/counts"
@@ -213,3 +214,5 @@ func (c *Cluster) Named(text string) string {
 func (c *Cluster) hostName(h *world.Host) string {
 	return c.Seats[h.Index()].Name
 }
+
+func init() { mark.PoisonBuffers() }

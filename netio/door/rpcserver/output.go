@@ -3,6 +3,7 @@ package rpcserver
 import (
 	"sync"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/frontend"
 )
 
@@ -35,6 +36,7 @@ func (c *conn) Grow(b []byte, n int) []byte {
 
 // recycleBuffer keeps a used buffer for reuse. The caller holds the lock.
 func (c *conn) recycleBuffer(b []byte) {
+	mark.Recycle(b)
 	switch {
 	case cap(b) == sharedOutputSize:
 		sharedOutputs.Put((*[sharedOutputSize]byte)(b[:sharedOutputSize]))

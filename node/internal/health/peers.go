@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
@@ -77,7 +78,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		r.silence = now.Sub(m.contactAt)
 		r.successors = m.survey.successors
 	}
-	m.buffer = r.appendTo(m.buffer[:0])
+	m.buffer = r.appendTo(mark.Recycle(m.buffer))
 	return m.buffer
 }
 

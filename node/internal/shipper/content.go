@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/internal/core"
@@ -131,6 +132,7 @@ func (c *stateContent) write(to io.Writer) error {
 		}
 		if err == nil {
 			_, err = to.Write(chunk[:n])
+			mark.Recycle(chunk[:n])
 		}
 		if err != nil {
 			return err

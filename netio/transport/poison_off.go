@@ -1,5 +1,0 @@
-//go:build !race && !detcd_interleave
-
-package transport
-
-const poisonArena = false

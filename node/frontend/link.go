@@ -7,7 +7,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -70,7 +69,7 @@ func (l *Link) Receive(m proto.Message) (bool, error) {
 		return false, rpctypes.ErrGRPCTooManyOps
 	}
 	l.requestBytes = int32(len(b))
-	err = Unreadable(l.server.Codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m))
+	err = Unreadable(l.server.Codec.Decode(b, m))
 	return err == nil, err
 }
 

@@ -68,9 +68,6 @@ func (s *Stream) Method() *rpc.Method { return s.method }
 // Request returns the request, which is valid until Finish.
 func (s *Stream) Request() *rpc.Request { return s.request }
 
-// Retain copies a Single method's message, so that it outlives the bytes given to Conn.Receive.
-func (s *Stream) Retain() { s.single.data = bytes.Clone(s.single.data) }
-
 // Own sets the owner, which Wake notifies.
 func (s *Stream) Own(w Waker) {
 	s.owner = w
@@ -126,7 +123,7 @@ func (s *Stream) TimeLeft() time.Duration {
 func (s *Stream) handleEvent(e *rpc.Event) {
 	switch e.Kind {
 	case rpc.Message:
-		s.inbox = append(s.inbox, inboundMessage{bytes.Clone(e.Data), e.Compressed, e.Size})
+		s.inbox = append(s.inbox, inboundMessage{e.Data, e.Compressed, e.Size})
 		if len(s.inbox) > 1 {
 			return // the owner was already woken
 		}
@@ -141,7 +138,8 @@ func (s *Stream) handleEvent(e *rpc.Event) {
 }
 
 // Receive returns the client's next message, or false if none has arrived. After the last one it
-// returns io.EOF. The client can send at most one window ahead of Receive.
+// returns io.EOF. The client can send at most one window ahead of Receive. The caller owns the
+// message.
 func (s *Stream) Receive() (message []byte, ok bool, err error) {
 	msg := s.single
 	if s.hasSingle {

@@ -117,7 +117,8 @@ type Event struct {
 	// Request has ID 0 if the owner has ended it since the event, as can happen with Call and
 	// Aborted in one batch.
 	Request *Request
-	// Data is valid as long as the input of Receive.
+	// Data of a Call or Message belongs to the owner. That of a Body is valid only as long as the
+	// input of Receive.
 	Data []byte
 	// Size is the amount to pass to Conn.Consumed, unless the request ends first. A Call is already
 	// consumed.
@@ -137,7 +138,7 @@ type Batch struct {
 const maxRetainedEvents = 4096
 
 // Receive processes the client's bytes at time now, and replaces the contents of batch with the
-// resulting events. The events alias b.
+// resulting events. Only Body events alias b.
 func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 	clear(batch.Events)
 	if cap(batch.Events) > maxRetainedEvents {

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"google.golang.org/grpc/codes"
@@ -31,7 +32,8 @@ type messageReader struct {
 	gathered                bool // Gatherer.Gather was called
 }
 
-// read processes a chunk of a gRPC request body. A message that arrives in one chunk is not copied.
+// read processes a chunk of a gRPC request body. b is borrowed from the transport, which reuses
+// it for other connections. So every message is copied here, and no other code need copy one.
 func (c *Conn) read(r *Request, b []byte, end bool) {
 	m := &r.reader
 	m.held += len(b)
@@ -50,7 +52,7 @@ func (c *Conn) read(r *Request, b []byte, end bool) {
 		}
 		missing := m.size - len(m.message)
 		if len(m.message) == 0 && len(b) >= missing {
-			message := b[:missing:missing]
+			message := bytes.Clone(b[:missing])
 			b = b[missing:]
 			c.completeMessage(r, message, len(b), end)
 			continue
@@ -138,9 +140,7 @@ func (c *Conn) completeMessage(r *Request, message []byte, trailing int, end boo
 		c.emitCall(r, message)
 	default: // END_STREAM is in a later frame
 		m.awaitingEnd = true
-		if len(m.message) == 0 {
-			m.message = append(m.message, message...)
-		}
+		m.message = message
 	}
 }
 

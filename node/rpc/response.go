@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/http2"
 )
 
@@ -58,7 +59,7 @@ func (c *Conn) Header(r *Request, fields []hpack.HeaderField) {
 		c.Headers(r.Stream, defaultHeader, false)
 		return
 	}
-	c.block = appendFields(r.appendResponseHeader(c.block[:0], "200"), fields)
+	c.block = appendFields(r.appendResponseHeader(mark.Recycle(c.block), "200"), fields)
 	c.Headers(r.Stream, c.block, false)
 }
 
@@ -83,7 +84,7 @@ func (c *Conn) Drop(r *Request, code http2.Code) {
 }
 
 func (c *Conn) sendStatus(r *Request, httpStatus string, s *status.Status, trailers []hpack.HeaderField) {
-	b := c.block[:0]
+	b := mark.Recycle(c.block)
 	if !r.headerSent {
 		b = r.appendResponseHeader(b, httpStatus)
 	}

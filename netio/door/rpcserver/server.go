@@ -45,9 +45,7 @@ type Config struct {
 	Stream grpc.StreamServerInterceptor
 	// Start, if not nil, starts the calls of frontend.Methods from one read.
 	Start func([]*frontend.Stream, *Peer)
-	// Begin starts calls of the methods passed to Divert. It must not block. If a method has no
-	// client streaming, its request message is valid only until Begin returns, unless the call
-	// Compresses.
+	// Begin starts calls of the methods passed to Divert. It must not block.
 	Begin func([]*Call)
 	// ConnContext, if not nil, modifies the context of Scope.Plain requests, as in http.Server.
 	ConnContext func(context.Context, net.Conn) context.Context

@@ -54,7 +54,6 @@ func (c *conn) startHandler(call *Call) {
 	} else {
 		s.ctx, s.cancel = context.WithCancel(ctx)
 	}
-	call.Retain()
 	call.Own(s)
 	s.Wake() // the client may have gone already
 	c.server.running.Go(s.run)

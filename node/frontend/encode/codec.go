@@ -85,23 +85,26 @@ func marshalGeneric(m proto.Message) (_ mem.BufferSlice, err error) {
 }
 
 // Unmarshal implements encoding.CodecV2. The message shares nothing with data.
-func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
-	c.Received.Add(uint64(data.Len()))
+func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error { return c.Decode(data.Materialize(), v) }
+
+// Decode is Unmarshal without a copy. The message may refer to data, which must never change.
+func (c *Codec) Decode(data []byte, v any) error {
+	c.Received.Add(uint64(len(data)))
 	var err error
 	switch m := v.(type) {
 	case *pb.PutRequest:
-		err = decodePut(flatten(data), m)
+		err = decodePut(data, m)
 	case *pb.TxnRequest:
-		if !decodeTxn(flatten(data), m) {
+		if !decodeTxn(data, m) {
 			m.Reset()
-			return c.proto.Unmarshal(data, v)
+			return c.proto.Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, v)
 		}
 	case *pb.RangeRequest:
-		err = decodeRange(flatten(data), m)
+		err = decodeRange(data, m)
 	case *pb.LeaseKeepAliveRequest:
-		err = decodeKeepAlive(flatten(data), m)
+		err = decodeKeepAlive(data, m)
 	default:
-		return c.proto.Unmarshal(data, v)
+		return c.proto.Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, v)
 	}
 	if err != nil {
 		return fmt.Errorf("failed to unmarshal, message is %T: %w", v, err)

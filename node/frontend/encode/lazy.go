@@ -1,6 +1,7 @@
 package encode
 
 import (
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -46,7 +47,7 @@ func (r *lazyRange) encoded() *Encoded {
 }
 
 func (r *lazyRange) next() (_ []byte, err error) {
-	r.chunk, err = r.append(r.chunk[:0], minChunkBytes)
+	r.chunk, err = r.append(mark.Recycle(r.chunk), minChunkBytes)
 	return r.chunk, err
 }
 

@@ -26,24 +26,15 @@ func readerErr(r *pbfield.Reader) error {
 }
 
 // decodePut decodes a PutRequest like proto.Unmarshal, but drops unknown fields. The key and value
-// are copied into one allocation.
+// refer to data.
 func decodePut(data []byte, m *pb.PutRequest) error {
-	if err := readPut(data, m); err != nil {
-		return err
-	}
-	m.Key, m.Value = copyTwo(m.Key, m.Value)
-	return nil
-}
-
-// readPut is decodePut without the copies.
-func readPut(data []byte, m *pb.PutRequest) error {
 	r := pbfield.Read(data)
 	for m.Key, m.Value, m.Lease = nil, nil, 0; r.Next(); {
 		switch r.Field {
 		case pbfield.Bytes | 1:
-			m.Key = r.Bytes
+			m.Key = nilIfEmpty(r.Bytes)
 		case pbfield.Bytes | 2:
-			m.Value = r.Bytes
+			m.Value = nilIfEmpty(r.Bytes)
 		case pbfield.Int | 3:
 			m.Lease = r.Int
 		case pbfield.Int | 4:
@@ -59,21 +50,13 @@ func readPut(data []byte, m *pb.PutRequest) error {
 
 // decodeRange reads a RangeRequest as decodePut reads a PutRequest.
 func decodeRange(data []byte, m *pb.RangeRequest) error {
-	if err := readRange(data, m); err != nil {
-		return err
-	}
-	m.Key, m.RangeEnd = copyTwo(m.Key, m.RangeEnd)
-	return nil
-}
-
-func readRange(data []byte, m *pb.RangeRequest) error {
 	r := pbfield.Read(data)
 	for m.Key, m.RangeEnd = nil, nil; r.Next(); {
 		switch r.Field {
 		case pbfield.Bytes | 1:
-			m.Key = r.Bytes
+			m.Key = nilIfEmpty(r.Bytes)
 		case pbfield.Bytes | 2:
-			m.RangeEnd = r.Bytes
+			m.RangeEnd = nilIfEmpty(r.Bytes)
 		case pbfield.Int | 3:
 			m.Limit = r.Int
 		case pbfield.Int | 4:
@@ -101,21 +84,12 @@ func readRange(data []byte, m *pb.RangeRequest) error {
 	return readerErr(&r)
 }
 
-// copyTwo copies two slices with one allocation. An empty slice becomes nil, as in proto.Unmarshal.
-func copyTwo(a, b []byte) ([]byte, []byte) {
-	if len(a)+len(b) == 0 {
-		return nil, nil
+// nilIfEmpty makes a field that is present but empty equal to an absent one.
+func nilIfEmpty(b []byte) []byte {
+	if len(b) == 0 {
+		return nil
 	}
-	both := make([]byte, 0, len(a)+len(b))
-	both = append(append(both, a...), b...)
-	var first, second []byte
-	if len(a) > 0 {
-		first = both[:len(a):len(a)]
-	}
-	if len(b) > 0 {
-		second = both[len(a):]
-	}
-	return first, second
+	return b
 }
 
 // Header holds the fields of a ResponseHeader.
@@ -179,7 +153,7 @@ func encodePooled(size int, write func([]byte) []byte) *Encoded {
 	if mem.IsBelowBufferPoolingThreshold(size) || size > chunkSize {
 		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
 	}
-	pool := mem.DefaultBufferPool()
+	var pool bufferPool
 	buf := pool.Get(size)
 	*buf = write((*buf)[:0])
 	return &Encoded{data: mem.BufferSlice{mem.NewBuffer(buf, pool)}}

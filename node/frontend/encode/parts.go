@@ -3,6 +3,7 @@ package encode
 import (
 	"google.golang.org/grpc/mem"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -13,6 +14,16 @@ const (
 	// reservation.
 	chunkSize = 32 << 10
 )
+
+// bufferPool is gRPC's pool, with the release of a buffer marked.
+type bufferPool struct{}
+
+func (bufferPool) Get(size int) *[]byte { return mem.DefaultBufferPool().Get(size) }
+
+func (bufferPool) Put(b *[]byte) {
+	mark.Recycle(*b)
+	mem.DefaultBufferPool().Put(b)
+}
 
 // encodeParts encodes a response of about size bytes: before, the key-values, and after.
 func encodeParts(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
@@ -58,7 +69,7 @@ func encodeShared(before []byte, r *statemachine.RangeResult, after []byte) *Enc
 
 // encodeCopied copies the key-values into pooled buffers. Each is reused as soon as it is sent.
 func encodeCopied(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
-	pool := mem.DefaultBufferPool()
+	var pool bufferPool
 	parts := make(mem.BufferSlice, 0, size/chunkSize+2)
 	chunk := pool.Get(chunkSize)
 	*chunk = (*chunk)[:0]

@@ -1,7 +1,6 @@
 package encode
 
 import (
-	"bytes"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,9 +11,9 @@ import (
 
 // decodeTxn decodes a transaction of puts and ranges, as Kubernetes sends for writes. It returns
 // false for anything else, such as a nested transaction, which is left to the library. The
-// message's slices share one copy of data.
+// message's slices refer to data.
 func decodeTxn(data []byte, m *pb.TxnRequest) bool {
-	r, ok := pbfield.Read(bytes.Clone(data)), true
+	r, ok := pbfield.Read(data), true
 	for ok && r.Next() {
 		switch r.Field {
 		case pbfield.Bytes | 1:
@@ -95,10 +94,10 @@ func readOp(data []byte, op *pb.RequestOp) bool {
 	switch r.Field {
 	case pbfield.Bytes | 1:
 		m := &pb.RangeRequest{}
-		op.Request, err = &pb.RequestOp_RequestRange{RequestRange: m}, readRange(r.Bytes, m)
+		op.Request, err = &pb.RequestOp_RequestRange{RequestRange: m}, decodeRange(r.Bytes, m)
 	case pbfield.Bytes | 2:
 		m := &pb.PutRequest{}
-		op.Request, err = &pb.RequestOp_RequestPut{RequestPut: m}, readPut(r.Bytes, m)
+		op.Request, err = &pb.RequestOp_RequestPut{RequestPut: m}, decodePut(r.Bytes, m)
 	default:
 		return false
 	}

@@ -3,6 +3,7 @@ package encode
 import (
 	"google.golang.org/grpc/mem"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/rpc"
 	"github.com/detcd/detcd/node/watch"
 )
@@ -24,7 +25,7 @@ type WatchEncoder struct {
 func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	withoutEvents := *r
 	withoutEvents.Events = nil
-	e.prefix = withoutEvents.Append(e.prefix[:0], e.headerAt(h, r.Revision))
+	e.prefix = withoutEvents.Append(mark.Recycle(e.prefix), e.headerAt(h, r.Revision))
 	if r.Large != nil {
 		return lazyWatch(e.prefix, r.Large)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
@@ -92,6 +93,7 @@ func (t *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn 
 	}
 	config := r.Setup.Posts.Client
 	config.LeaveOpen = config.EndApart && t.dialed%2 == 1
+	config.Forms *= uint64(t.dialed + 1)
 	conn := &http2Conn{transport: t, slot: number, to: to, rng: r.World.Stream("wire " + strconv.Itoa(t.dialed)), client: rpcclient.New(config)}
 	t.dialed++
 	t.conns = append(t.conns, conn)
@@ -196,6 +198,7 @@ func (c *http2Conn) deliverToServer(b []byte) {
 func (c *http2Conn) read(b []byte) {
 	c.reading = true
 	stateOf(c.process).runtime.receiveChecked(func() { c.front.Receive(c.Now(), b, &c.batch) })
+	mark.Recycle(b)
 	if err := c.server.Err(); err != nil && !errors.Is(err, http2.ErrShutdown) {
 		c.fail("closed by the member: %v", err)
 	}
@@ -203,7 +206,6 @@ func (c *http2Conn) read(b []byte) {
 		n, _ := strconv.Atoi(s.Field(streamField))
 		c.transport.streams[n].accept(c, s)
 	}
-	clear(b) // the server must not retain b
 	c.runTasks()
 	c.armTimer()
 }
@@ -298,7 +300,7 @@ func (c *http2Conn) Flush() {
 			}
 			c.deliverToClient(piece)
 			if end && !buffered {
-				c.buffer = out[:0]
+				c.buffer = mark.Recycle(out)
 				c.writing = false
 				c.resumeServer()
 			}

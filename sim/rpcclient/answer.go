@@ -11,13 +11,14 @@ import (
 func (s *stream) extractMessages(answers []Answer) ([]Answer, error) {
 	for len(s.received) >= 5 {
 		n := 5 + int(binary.BigEndian.Uint32(s.received[1:]))
-		if s.received[0] != 0 {
-			return answers, fmt.Errorf("a message on stream %d is compressed", s.id)
-		}
 		if len(s.received) < n {
 			break
 		}
-		answers = append(answers, Answer{Stream: s.id, More: true, Message: s.received[5:n:n]})
+		message, err := s.unwrap(s.received[:n:n])
+		if err != nil {
+			return answers, err
+		}
+		answers = append(answers, Answer{Stream: s.id, More: true, Message: message})
 		s.received = s.received[n:]
 	}
 	return answers, nil
@@ -56,9 +57,10 @@ func readAnswer(s *stream) (Answer, error) {
 	if len(s.received) == 0 && (a.Code != 0 || s.streaming) {
 		return a, nil
 	}
-	if len(s.received) < 5 || s.received[0] != 0 || int(binary.BigEndian.Uint32(s.received[1:])) != len(s.received)-5 {
+	if len(s.received) < 5 || int(binary.BigEndian.Uint32(s.received[1:])) != len(s.received)-5 {
 		return a, fmt.Errorf("the response on stream %d is not one message: %d bytes", s.id, len(s.received))
 	}
-	a.Message = s.received[5:]
-	return a, nil
+	var err error
+	a.Message, err = s.unwrap(s.received)
+	return a, err
 }

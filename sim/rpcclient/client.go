@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/detcd/detcd/sim/prng"
 )
 
 // Config sets how a client uses the protocol.
@@ -23,11 +25,14 @@ type Config struct {
 	EndApart bool
 	// LeaveOpen stops Call from half-closing its stream.
 	LeaveOpen bool
+	// Forms, unless 0, seeds the choice of each call's framing and compression.
+	Forms uint64
 }
 
 // Client is the client's side of one connection.
 type Client struct {
 	config      Config
+	rng         *prng.Source
 	out         []byte // pending output
 	partial     []byte // an incomplete frame
 	block       []byte // an incomplete header block
@@ -54,6 +59,7 @@ type Client struct {
 // stream is a call in flight.
 type stream struct {
 	id           uint32
+	form         form
 	streaming    bool   // messages are delivered one by one
 	sendOpen     bool   // more requests may follow
 	body         []byte // unsent bytes
@@ -88,6 +94,7 @@ func New(config Config) *Client {
 	}
 	c := &Client{config: config, out: []byte(preface), resets: map[uint32]bool{},
 		sendWindow: defaultWindow, initialSendWindow: defaultWindow, recvWindow: defaultWindow, initialRecvWindow: defaultWindow}
+	c.rng = prng.New(config.Forms, "forms")
 	c.encoder.encoder = hpack.NewEncoder(&c.encoder)
 	c.decoder = hpack.NewDecoder(4096, nil)
 	if config.Window == 0 {
@@ -133,9 +140,10 @@ func (c *Client) Closes() bool { return c.draining }
 // Call starts a unary call, and returns its stream id.
 func (c *Client) Call(path string, fields []hpack.HeaderField, message []byte) uint32 {
 	s := c.startStream(path, fields)
-	s.sendOpen = c.config.LeaveOpen
-	s.queueMessage(message)
+	s.sendOpen = c.config.LeaveOpen || s.form.lateEnd
+	c.queueMessage(s, message)
 	c.flushData()
+	s.sendOpen = c.config.LeaveOpen
 	return s.id
 }
 
@@ -150,7 +158,7 @@ func (c *Client) OpenStream(path string, fields []hpack.HeaderField) uint32 {
 // Say sends a message on a streaming call. It does nothing if the call has ended.
 func (c *Client) Say(id uint32, message []byte) {
 	if i := c.find(id); i >= 0 {
-		c.streams[i].queueMessage(message)
+		c.queueMessage(c.streams[i], message)
 		c.flushData()
 	}
 }
@@ -161,10 +169,6 @@ func (c *Client) SaidAll(id uint32) {
 		c.streams[i].sendOpen = false
 		c.flushData()
 	}
-}
-
-func (s *stream) queueMessage(message []byte) {
-	s.body = append(binary.BigEndian.AppendUint32(append(s.body, 0), uint32(len(message))), message...)
 }
 
 // startStream writes the headers of a call.
@@ -178,13 +182,23 @@ func (c *Client) startStream(path string, fields []hpack.HeaderField) *stream {
 	head := append([]hpack.HeaderField{{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "http"},
 		{Name: ":path", Value: path}, {Name: ":authority", Value: "simulated"},
 		{Name: "content-type", Value: "application/grpc"}, {Name: "te", Value: "trailers"}}, fields...)
-	block := c.encoder.encode(head)
-	kind := byte(frameHeaders)
-	for len(block) > c.config.Frame {
-		c.out = append(appendHeader(c.out, c.config.Frame, kind, 0, s.id), block[:c.config.Frame]...)
-		block, kind = block[c.config.Frame:], frameContinuation
+	s.form = c.drawForm()
+	if s.form.gzip {
+		head = append(head, hpack.HeaderField{Name: "grpc-encoding", Value: "gzip"})
 	}
-	c.out = append(appendHeader(c.out, len(block), kind, flagEndHeaders, s.id), block...)
+	block := c.encoder.encode(head)
+	for h := (frameHeader{kind: frameHeaders, stream: s.id}); len(block) > 0; {
+		n, padding := c.drawFrame(s, len(block), c.config.Frame)
+		if h.kind == frameContinuation {
+			padding = 0 // it has no such flag
+		}
+		if n == len(block) {
+			h.flags = flagEndHeaders
+		}
+		c.out = appendPadded(c.out, h, block[:n], padding)
+		block = block[n:]
+		h.kind = frameContinuation
+	}
 	return s
 }
 
@@ -205,19 +219,21 @@ func (c *Client) find(id uint32) int {
 func (c *Client) flushData() {
 	for _, s := range c.streams {
 		for !s.endSent {
-			n := max(0, min(len(s.body), s.sendWindow, c.sendWindow, c.config.Frame))
-			if n == 0 && (len(s.body) > 0 || s.sendOpen) {
+			limit := max(0, min(s.sendWindow, c.sendWindow, c.config.Frame))
+			if len(s.body) > 0 && limit == 0 || len(s.body) == 0 && s.sendOpen {
 				break
 			}
-			flags := byte(0)
-			s.endSent = !s.sendOpen && n == len(s.body) && (n == 0 || !c.config.EndApart)
+			n, padding := c.drawFrame(s, len(s.body), limit)
+			h := frameHeader{kind: frameData, stream: s.id}
+			endApart := c.config.EndApart || s.form.lateEnd
+			s.endSent = !s.sendOpen && n == len(s.body) && (n == 0 || !endApart)
 			if s.endSent {
-				flags = flagEndStream
+				h.flags = flagEndStream
 			}
-			c.out = append(appendHeader(c.out, n, frameData, flags, s.id), s.body[:n]...)
+			c.out = appendPadded(c.out, h, s.body[:n], padding)
 			s.body = s.body[n:]
-			s.sendWindow -= n
-			c.sendWindow -= n
+			s.sendWindow -= n + padding
+			c.sendWindow -= n + padding
 		}
 	}
 }

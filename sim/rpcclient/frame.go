@@ -31,6 +31,7 @@ const (
 	flagEndStream  = 1
 	flagAck        = 1
 	flagEndHeaders = 4
+	flagPadded     = 8
 )
 
 type frameHeader struct {
@@ -46,6 +47,16 @@ func readHeader(b []byte) frameHeader {
 func appendHeader(b []byte, length int, kind, flags byte, stream uint32) []byte {
 	b = append(b, byte(length>>16), byte(length>>8), byte(length), kind, flags)
 	return binary.BigEndian.AppendUint32(b, stream)
+}
+
+// appendPadded appends a frame. padding includes its length byte, and may be 0.
+func appendPadded(b []byte, h frameHeader, payload []byte, padding int) []byte {
+	if padding == 0 {
+		return append(appendHeader(b, len(payload), h.kind, h.flags, h.stream), payload...)
+	}
+	b = appendHeader(b, len(payload)+padding, h.kind, h.flags|flagPadded, h.stream)
+	b = append(append(b, byte(padding-1)), payload...)
+	return append(b, make([]byte, padding-1)...)
 }
 
 // appendUint32Frame appends a frame whose payload is n.

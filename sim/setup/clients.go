@@ -47,6 +47,9 @@ func (se *Setup) pickHTTP2() {
 	}
 	se.Posts = PostSetup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
 		Client: rpcclient.Config{Window: []int{0, 20_000, 2000, 300}[s.Intn(4)], Frame: []int{0, 3000, 200}[s.Intn(3)], EndApart: s.Permille(300)}}
+	if rng := prng.New(se.Seed, "forms"); rng.Permille(700) {
+		se.Posts.Client.Forms = 1 + rng.Below(1<<20)
+	}
 	// Restarts exercise graceful connection shutdown.
 	if rng := s.Branch("goodbyes"); rng.Permille(400) {
 		se.Faults["restart"] = rng.Duration(4*time.Second, 20*time.Second)

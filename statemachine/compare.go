@@ -46,6 +46,8 @@ func (e *evaluator) evalCompare(c *pb.Compare) (holds bool, evalErr error) {
 		return !fails
 	})
 	switch {
+	case e.Err() != nil:
+		return false, e.Err()
 	case !found:
 		return c.GetTarget() != pb.Compare_VALUE && compareKV(c, store.KeyValue{}), nil
 	case fails:

@@ -31,10 +31,12 @@ func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
 }
 
 // Weigh estimates the bytes of memory that a write loads if it is applied to this view.
-func (v *View) Weigh(r *pb.InternalRaftRequest) int64 {
+func (v *View) Weigh(r *pb.InternalRaftRequest) int64 { return weigh(&v.keys.Reader, r) }
+
+func weigh(rd *mvcc.Reader, r *pb.InternalRaftRequest) int64 {
 	puts := newTxnPuts(r.Txn)
 	return sumValueReads(r, func(rng *pb.RangeRequest) int64 {
-		size, err := v.keys.ResponseBytes(rng)
+		size, err := rd.ResponseBytes(rng)
 		if err != nil {
 			return 0
 		}

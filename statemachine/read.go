@@ -16,13 +16,13 @@ func (v *View) Range(r *pb.RangeRequest) (*RangeResult, error) { return v.keys.R
 
 // Txn serves a read-only transaction, and panics on any other. Its errors are those of Range.
 func (v *View) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	return v.txn(r, func(int64) error { return nil })
+	return v.txn(r, func(int64) error { return nil }, nil)
 }
 
 // TxnIfRoom is like Txn, but calls reserve with an upper bound of the response's size before it
 // loads the response. It returns reserve's error.
 func (v *View) TxnIfRoom(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
-	return v.txn(r, reserve)
+	return v.txn(r, reserve, nil)
 }
 
 // Keys returns the number of live keys.

@@ -60,11 +60,14 @@ func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*p
 }
 
 // txn serves a read-only transaction, and panics on any other. reserve is as for TxnIfRoom.
-func (v *View) txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
+func (v *View) txn(
+	r *pb.TxnRequest, reserve func(bytes int64) error, p *Pacer,
+) (*pb.TxnResponse, error) {
 	if !IsReadOnly(r) {
 		panic("statemachine: View.Txn called with a transaction that writes")
 	}
-	t := txnRun{before: evaluator{Reader: v.keys.Reader}, wantResponse: true, maxBytes: maxUnreservedBytes}
+	before := evaluator{Reader: v.keys.Paced(p)}
+	t := txnRun{before: before, wantResponse: true, maxBytes: maxUnreservedBytes}
 	if err := t.decide(r); err != nil {
 		return nil, err
 	}
@@ -73,6 +76,9 @@ func (v *View) txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnRe
 	}
 	t.next = 0
 	resp := t.exec(r)
+	if err := p.Err(); err != nil {
+		return nil, err
+	}
 	if err := reserve(t.responseBytes); err != nil {
 		return nil, err
 	}
@@ -84,7 +90,7 @@ func (v *View) txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnRe
 		return nil, err
 	}
 	resp.Header.Revision = v.Revision()
-	return resp, nil
+	return resp, p.Err()
 }
 
 // branch returns the operations that the next transaction of the traversal chose.
@@ -192,6 +198,9 @@ func (t *txnRun) execRange(r *pb.RangeRequest) *pb.RangeResponse {
 		rd = t.m.keys.Reader() // sees the transaction's own changes
 	}
 	resp, pending, err := rd.DeferRange(r)
+	if rd.Err() != nil {
+		return nil
+	}
 	if err != nil {
 		panic("statemachine: a validated range failed in its transaction: " + err.Error())
 	}

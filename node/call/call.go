@@ -87,6 +87,7 @@ type Outcome struct {
 	Memory      Memory // Gate.Memory
 	Recorder    Recorder
 	pace        Pace
+	pacer       *statemachine.Pacer // nil for Brief work
 	reservation *reservation
 }
 

@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -35,6 +36,9 @@ func (p *Pending[Req, Resp]) workNeed() Need {
 	n := Need{Kind: Work, Effort: p.step.Effort}
 	if n.Effort == Brief && (p.step.Kind != Propose || p.step.loadsManyValues) {
 		n.Effort = p.estimateEffort()
+	}
+	if n.Effort > Brief {
+		p.startPacer()
 	}
 	// A small read may block a thread on the disk. A nonzero Bytes lets package serve bound the
 	// number of such reads.
@@ -117,3 +121,27 @@ func (o *Outcome) continueFunc(timeout time.Duration) statemachine.GoOn {
 	}
 	return o.pace.GoOnFor(timeout)
 }
+
+// poller is implemented by a Pace that can also suspend or cancel any other read.
+type poller interface{ Continue() bool }
+
+// startPacer makes the call's reads poll its Pace, each time they have done Limits.LongWork. That
+// includes reads that are not Long, as the estimate ignores deleted keys and past revisions.
+func (p *Pending[Req, Resp]) startPacer() {
+	if poller, ok := p.caller.Pace.(poller); ok {
+		p.pacer.Poller = poller
+		p.pacer.Interval = cmp.Or(p.gate.Limits.LongWork, defaultLongWorkBytes)
+		p.outcome.pacer = &p.pacer
+	}
+}
+
+var markReadCanceled = mark.Rare("a read is cancelled in the middle of its work")
+
+// canceledRead returns the client's error for a read that its pacer has cancelled.
+func (p *Pending[Req, Resp]) canceledRead() error {
+	markReadCanceled.Hit()
+	return Impatient(cmp.Or(p.caller.canceledErr(), ErrClientGone), Work)
+}
+
+// paced returns the view's long reads.
+func (o *Outcome) paced() statemachine.PacedView { return o.View.Paced(o.pacer) }

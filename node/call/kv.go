@@ -33,7 +33,7 @@ var Range = Unary[*pb.RangeRequest, RangeAnswer]{
 	},
 	May: authorizeRange, Weigh: weighRange,
 	Finish: func(r *pb.RangeRequest, o Outcome) (RangeAnswer, error) {
-		result, err := o.View.Range(r)
+		result, err := o.paced().Range(r)
 		if err == nil {
 			err = o.loadValues(result)
 		}
@@ -111,7 +111,7 @@ var Txn = Unary[*pb.TxnRequest, *pb.TxnResponse]{
 			fillHeader(resp.GetHeader(), o.Status)
 			return resp, nil
 		}
-		resp, err := o.View.TxnIfRoom(r, o.reservation.reserveMessage)
+		resp, err := o.paced().Txn(r, o.reservation.reserveMessage)
 		if err != nil {
 			return nil, err
 		}

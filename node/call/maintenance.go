@@ -53,7 +53,7 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 				Header: newHeader(o.Status, o.View.Revision()), Hash: p.Hash, CompactRevision: p.Compacted, HashRevision: rev,
 			}, nil
 		}
-		hash, compacted, err := o.View.HashKV(rev)
+		hash, compacted, err := o.paced().HashKV(rev)
 		if err != nil {
 			return nil, err
 		}

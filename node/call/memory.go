@@ -148,7 +148,10 @@ func (p *Pending[Req, Resp]) reserveResponse() error {
 func (p *Pending[Req, Resp]) reserveForValues() (bytes int64, _ error) {
 	v := p.member.AcquireView()
 	defer v.Release()
-	bytes = v.Weigh(p.step.Request)
+	bytes, err := v.Paced(p.outcome.pacer).Weigh(p.step.Request)
+	if err != nil {
+		return 0, p.canceledRead()
+	}
 	return bytes, p.reservation.reserve(bytes, 2*bytes, true)
 }
 

@@ -193,6 +193,7 @@ type Pending[Req, Resp any] struct {
 	repairWait   repairWait
 	outcome      Outcome
 	reservation  reservation
+	pacer        statemachine.Pacer
 	response     Resp
 	err          error
 }
@@ -311,6 +312,8 @@ func (p *Pending[Req, Resp]) finish() {
 	}
 	if p.err == nil {
 		p.err = p.reserveResponse()
+	} else if p.pacer.Err() != nil {
+		p.err = p.canceledRead()
 	}
 }
 

@@ -40,7 +40,8 @@ type RangeStream struct {
 	first        Chunk // read with the view that the call waited for
 	firstPending bool  // Read has not returned first yet
 	repairWait   repairWait
-	reservation  *reservation // of the call that opened the stream, or nil
+	reservation  *reservation        // of the call that opened the stream, or nil
+	pacer        *statemachine.Pacer // likewise
 }
 
 // OpenRangeStream starts a stream and reads its first chunk (KV.RangeStream). As in etcd, a learner
@@ -59,6 +60,7 @@ var OpenRangeStream = Unary[*pb.RangeRequest, *RangeStream]{
 			return nil, err
 		}
 		s.reservation = o.reservation
+		s.pacer = o.pacer
 		s.first, err = s.Next(o.View)
 		s.firstPending = true
 		return s, err
@@ -142,7 +144,7 @@ func (s *RangeStream) Next(v *statemachine.View) (Chunk, error) {
 		s.next.Revision = s.request.Revision
 	}
 	c, err := s.read(v)
-	markStreamCompacted.HitIf(err != nil && s.sent > 0)
+	markStreamCompacted.HitIf(err != nil && s.sent > 0 && s.pacer.Err() == nil)
 	s.done = c.Last || err != nil && err != ErrMemoryWait
 	return c, err
 }
@@ -161,7 +163,7 @@ func (s *RangeStream) read(v *statemachine.View) (Chunk, error) {
 
 // readInKeyOrder reads the next chunk of a stream in ascending key order.
 func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
-	result, err := v.RangePart(&s.next, 2*s.targetBytes)
+	result, err := v.Paced(s.pacer).RangePart(&s.next, 2*s.targetBytes)
 	if err == nil {
 		err = s.reservation.reserveRange(result, false, false)
 	}
@@ -200,7 +202,7 @@ func (s *RangeStream) readInKeyOrder(v *statemachine.View) (Chunk, error) {
 // readSorted takes the next chunk from the sorted range, which the first call reads.
 func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 	if s.sorted == nil {
-		all, err := v.Range(s.request)
+		all, err := v.Paced(s.pacer).Range(s.request)
 		if err == nil {
 			err = s.reservation.reserveRange(all, false, false)
 		}
@@ -222,7 +224,9 @@ func (s *RangeStream) readSorted(v *statemachine.View) (Chunk, error) {
 
 // count returns the number of keys in the range, starting at from.
 func (s *RangeStream) count(v *statemachine.View, from []byte) (int64, error) {
-	res, err := v.Range(&pb.RangeRequest{Key: from, RangeEnd: s.request.RangeEnd, Revision: s.request.Revision, CountOnly: true})
+	res, err := v.Paced(s.pacer).Range(&pb.RangeRequest{
+		Key: from, RangeEnd: s.request.RangeEnd, Revision: s.request.Revision, CountOnly: true,
+	})
 	if err != nil {
 		return 0, err
 	}

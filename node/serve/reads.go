@@ -51,6 +51,26 @@ func (r *chunkedRead[M, Req, From]) ready(c *Call) (ready bool, err error) {
 type rangeStreamJob struct {
 	chunkedRead[pb.RangeRequest, *pb.RangeRequest, call.RangeStream]
 	chunkSent bool // by the last step
+	// hasRead is set if chunk and readErr have a result that no step has handled.
+	hasRead bool
+	chunk   call.Chunk
+	readErr error
+}
+
+// read reads the next chunk. Unless it is done, the step must pause.
+func (s *rangeStreamJob) read(c *Call) (done bool, _ error) {
+	if ready, err := s.ready(c); !ready {
+		return false, err
+	}
+	read := func() {
+		s.chunk, s.readErr = s.source.Read(c.carrier.Member)
+		s.hasRead = true
+	}
+	if s.effort == call.Long { // a filter or the final count may scan the whole range
+		return c.startRead(read)
+	}
+	read()
+	return true, nil
 }
 
 func (s *rangeStreamJob) step(c *Call) (stepResult, error) {
@@ -58,10 +78,15 @@ func (s *rangeStreamJob) step(c *Call) (stepResult, error) {
 		s.chunkSent = false
 		s.source.Sent()
 	}
-	if ready, err := s.ready(c); !ready {
-		return stepPause, err
+	if !s.hasRead {
+		done, err := s.read(c)
+		if !done {
+			return stepPause, err
+		}
 	}
-	chunk, err := s.source.Read(c.carrier.Member)
+	chunk, err := s.chunk, s.readErr
+	s.chunk = call.Chunk{}
+	s.hasRead = false
 	switch {
 	case err == nil && s.source.Done():
 		return c.send(&chunk, stepDone)

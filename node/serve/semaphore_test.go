@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/prng"
 )
 
 // stopwatch is a host whose time passes when the test says so, and that runs nothing.
@@ -86,5 +87,54 @@ func TestPlaces_ABackupWaitsOnlyForBackups(t *testing.T) {
 	}
 	if first, second := may(backup.Effort), may(backup.Effort); !first || second {
 		t.Errorf("the first backup works: %v; the second: %v", first, second)
+	}
+}
+
+// patient is the link of a client that never leaves.
+type patient struct{ Link }
+
+func (patient) Ended() error { return nil }
+
+// Two reads run until all others have finished. Few are ever begun and not finished.
+func TestPlaces_SuspendedReadsAreFewAndStarveNone(t *testing.T) {
+	const endless = 2
+	for seed := range uint64(50) {
+		h, chance := new(stopwatch), prng.New(seed, "reads")
+		k, clients := New(Config{Host: h, Places: 1}), 1+chance.Intn(20)
+		calls := make([]Call, 60)
+		begun, left := 0, len(calls)
+		for round := 0; left > 0; round++ {
+			if round == 10_000 || begun > min(maxSuspended, clients*maxSuspendedPerClient) {
+				t.Fatalf("seed %d, round %d: %d reads are begun, %d left", seed, round, begun, left)
+			}
+			for i := range calls {
+				c := &calls[i]
+				if round == 0 {
+					client := strconv.Itoa(chance.Intn(clients))
+					*c = Call{carrier: k, link: patient{}, offloaded: true, client: client}
+				}
+				switch {
+				case c.jobDone || !c.tryStart(call.Long) || round == 0:
+				case c.permit.read != nil:
+					c.jobDone, _ = c.runRead()
+				default:
+					c.jobDone, _ = c.startRead(func() {
+						begun++
+						for n := chance.Intn(20); n > 0 || i < endless && left > endless; n-- {
+							h.now = h.now.Add(readSlice / 2)
+							(*callPace)(c).Continue()
+							if time.Duration(h.now) > time.Hour {
+								t.Fatalf("seed %d: a read keeps its permit", seed)
+							}
+						}
+						begun--
+						left--
+					})
+				}
+				if c.jobDone {
+					c.permit.release()
+				}
+			}
+		}
 	}
 }

@@ -82,6 +82,16 @@ func (a *admission[M, Req, Resp]) open(c *Call) (resp Resp, _ stepResult, _ erro
 		if !ok {
 			return resp, stepPause, nil
 		}
+		if need.Kind == call.Work && need.Effort == call.Long {
+			done, err := c.startRead(func() {
+				a.pending.Resume(call.Result{})
+				c.link.Resumed(0)
+			})
+			if !done {
+				return resp, stepPause, err
+			}
+			continue
+		}
 		a.pending.Resume(result)
 		if need.Kind == call.Work {
 			c.link.Resumed(0)

@@ -29,9 +29,19 @@ func (s *Store) CanPack() bool {
 // may wait for the disk. packed reports whether some are still compressed; those are shorter than
 // their version's Size. firstErr is a ValueError.
 func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, firstErr error) {
+	return s.LoadPackedWhile(versions, bodies, func(*Version) bool { return true })
+}
+
+// LoadPackedWhile is like LoadPacked, but stops at the first version for which proceed is false.
+func (s *Store) LoadPackedWhile(
+	versions []*Version, bodies [][]byte, proceed func(*Version) bool,
+) (packed bool, firstErr error) {
 	files := s.external.Files.(PackedFiles)
 	for _, p := range s.inFileOrder(versions) {
 		v := versions[p.index]
+		if !proceed(v) {
+			break
+		}
 		handle := v.handle()
 		if kv := s.external.slot(handle.slot).resident(); kv != nil {
 			bodies[p.index] = kv

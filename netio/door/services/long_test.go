@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -189,6 +190,78 @@ func TestLong_AReadIsGivenUpBeforeItsTurn(t *testing.T) {
 			takePlaces(t, d)()
 		})
 	}
+}
+
+// Each transaction would take minutes. All clients have the same address, and none retries.
+func TestLong_ATransactionSharesItsPermitAndEndsWithItsClient(t *testing.T) {
+	const keys, width = 20_000, 40
+	b := doortest.NewSingle()
+	for i := range keys {
+		b.Put(fmt.Sprint("k", i), fmt.Sprint(i*7919%keys))
+	}
+	from, to := []byte("k"), []byte("l")
+	sorted := &pb.RangeRequest{Key: from, RangeEnd: to, Limit: 2,
+		SortTarget: pb.RangeRequest_MOD, SortOrder: pb.RangeRequest_DESCEND}
+	sort := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: sorted}}
+	compare := &pb.Compare{Key: from, RangeEnd: to, Result: pb.Compare_GREATER}
+	for name, inner := range map[string]*pb.TxnRequest{
+		"sorts":    {Success: slices.Repeat([]*pb.RequestOp{sort}, width)},
+		"compares": {Compare: slices.Repeat([]*pb.Compare{compare}, width)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx := doortest.Bounded(t)
+			d, address := openedServer(t, b, nil)
+			defer closed(d, ctx)
+			kv := pb.NewKVClient(bare(t, address))
+			impatient, cancel := context.WithCancel(ctx)
+			defer cancel()
+			txns := d.frontend.Places + 1 // so one of them is always suspended
+			for range txns {
+				go kv.Txn(impatient, nest(nest(inner, width), width))
+			}
+			doortest.Until(t, ctx, "all permits are taken", func() bool { return queued(d) == 1 })
+
+			got, err := kv.Range(ctx, sorted)
+			if err != nil || string(got.Kvs[0].Key) != fmt.Sprint("k", keys-1) {
+				t.Fatalf("a list beside them: %v, %v", got, err)
+			}
+			chunks, err := kv.RangeStream(ctx, &pb.RangeRequest{Key: from, RangeEnd: to})
+			streamed := 0
+			for err == nil {
+				var chunk *pb.RangeStreamResponse
+				chunk, err = chunks.Recv()
+				streamed += len(chunk.GetRangeResponse().GetKvs())
+			}
+			if err != io.EOF || streamed != keys {
+				t.Fatalf("a stream beside them: %d keys, %v", streamed, err)
+			}
+			stream, err := pb.NewWatchClient(bare(t, address)).Watch(impatient)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 20 {
+				watcher{stream, t}.create(&pb.WatchCreateRequest{Key: from})
+			}
+
+			cancel()
+			canceled := &d.methods.byName[pb.KV_Txn_FullMethodName].handled[codes.Canceled]
+			doortest.Until(t, ctx, "the transactions end", func() bool {
+				return int(canceled.Load()) == txns && d.frontend.PlacesTaken() == 0
+			})
+			b.Put("x", "")
+			b.InTurn(func() {
+				if n, _ := b.Machine.PinnedViews(); n != 0 {
+					t.Errorf("%d views are held", n)
+				}
+			})
+		})
+	}
+}
+
+// nest returns a transaction of n copies of r.
+func nest(r *pb.TxnRequest, n int) *pb.TxnRequest {
+	op := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}
+	return &pb.TxnRequest{Success: slices.Repeat([]*pb.RequestOp{op}, n)}
 }
 
 func TestLong_WatchesThatCatchUpWaitForTheirTurn(t *testing.T) {

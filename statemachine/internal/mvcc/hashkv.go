@@ -3,6 +3,7 @@ package mvcc
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -31,7 +32,7 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 	if rev == 0 {
 		rev = v.rev
 	}
-	h := rowHasher{crc: crc32.Update(0, castagnoli, []byte("key"))}
+	h := rowHasher{pacer: v.pacer, crc: crc32.Update(0, castagnoli, []byte("key"))}
 	kept := v.keptAt(rev)
 	for ; len(kept) > 0 && kept[0].Main() < bumped; kept = kept[1:] {
 		h.add(kept[0])
@@ -42,14 +43,14 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 	for _, ver := range kept {
 		h.add(ver)
 	}
-	for pos := v.log.Find(v.compacted + 1); pos < v.log.End(); pos++ {
+	for pos := v.log.Find(v.compacted + 1); pos < v.log.End() && v.Err() == nil; pos++ {
 		ver := v.log.At(pos)
 		if ver.Main() > rev {
 			break
 		}
 		h.add(ver)
 	}
-	return h.crc, v.compacted, nil
+	return h.crc, v.compacted, v.Err()
 }
 
 // keptAt returns the versions up to the compact revision that a read at rev sees, in revision
@@ -73,19 +74,28 @@ func (v *View) keptAt(rev int64) (kept []*store.Version) {
 			return true
 		})
 	}
-	sortByRevision(kept)
+	slices.SortFunc(kept, func(a, b *store.Version) int {
+		if !v.pacer.spend(visitBytes) {
+			return 0
+		}
+		return a.Revision().Compare(b.Revision())
+	})
 	return kept
 }
 
 // rowHasher hashes versions as rows of etcd's key bucket.
 type rowHasher struct {
-	crc uint32
-	buf []byte
+	crc   uint32
+	buf   []byte
+	pacer *Pacer
 }
 
 // add hashes one row. The row's key is the revision, followed by 't' for a tombstone. The value of
 // a tombstone has only the deleted key.
 func (h *rowHasher) add(v *store.Version) {
+	if !h.pacer.spend(visitBytes) {
+		return
+	}
 	b := h.rowKey(v.Revision())
 	if v.Deleted() {
 		row := store.KeyValue{Key: v.Key()}

@@ -1,5 +1,7 @@
 package mvcc
 
+import "cmp"
+
 // A list of Kubernetes objects takes five times as much memory as its compressed form in the value
 // files. So a large result keeps its values compressed, and decompresses each one as it is sent.
 // All disk reads happen first. A disk error is therefore known before the response starts, and a
@@ -12,8 +14,8 @@ func (r *RangeResult) LoadPacked() (err error) {
 	}
 	loaded := make([][]byte, len(r.versions))
 	r.loaded = &loaded
-	r.packed, err = r.store.LoadPacked(r.versions, loaded)
-	return err
+	r.packed, err = r.store.LoadPackedWhile(r.versions, loaded, r.pacer.spendValue)
+	return cmp.Or(r.pacer.Err(), err)
 }
 
 // Packed reports whether some values are still compressed. If so, only AppendUnpacked can return

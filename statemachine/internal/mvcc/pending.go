@@ -54,6 +54,9 @@ func (ks *Keyspace) DeferPrevKVs(resp *pb.DeleteRangeResponse, prev []*store.Ver
 func (p PendingRead) ResponseBytes() int64 { return p.result.messageBytes() }
 
 func (p PendingRead) load() error {
+	if !p.result.pacer.spend(visitBytes * min(p.result.Len(), smallResultLen)) {
+		return errCanceled
+	}
 	err := p.result.sortByValue()
 	if err != nil {
 		return err

@@ -50,7 +50,7 @@ func (rd *Reader) RangePart(req *pb.RangeRequest, maxBytes int) (*RangeResult, e
 	if rev == 0 {
 		rev = rd.rev
 	}
-	res := &RangeResult{Revision: rd.rev, store: rd.store, keysOnly: req.GetKeysOnly()}
+	res := &RangeResult{Revision: rd.rev, store: rd.store, pacer: rd.pacer, keysOnly: req.GetKeysOnly()}
 	s := NewSpan(req.GetKey(), req.GetRangeEnd())
 	if s.point {
 		rd.collectOne(res, s.start, rev)
@@ -74,7 +74,7 @@ func (rd *Reader) RangePart(req *pb.RangeRequest, maxBytes int) (*RangeResult, e
 		res.add(v, size)
 		return true
 	})
-	return res, nil
+	return res, rd.Err()
 }
 
 // ResponseBytes returns an upper bound of the memory that the response to req takes. It reads no
@@ -114,7 +114,10 @@ func (rd *Reader) selectVersions(req *pb.RangeRequest) (*RangeResult, error) {
 		return nil, rpctypes.ErrGRPCCompacted
 	}
 	markRangeAtCompacted.HitIf(rev == rd.compacted)
-	res := &RangeResult{Revision: rd.rev, store: rd.store}
+	if !rd.pacer.spend(visitBytes) {
+		return nil, errCanceled
+	}
+	res := &RangeResult{Revision: rd.rev, store: rd.store, pacer: rd.pacer}
 	s := NewSpan(req.GetKey(), req.GetRangeEnd())
 	switch {
 	case s.point:
@@ -125,7 +128,7 @@ func (rd *Reader) selectVersions(req *pb.RangeRequest) (*RangeResult, error) {
 		}
 	case req.GetCountOnly():
 		res.Count = rd.countAt(s, rev)
-		return res, nil
+		return res, rd.Err()
 	default:
 		rd.collect(res, s, rev, scanLimit(req))
 	}
@@ -142,11 +145,11 @@ func (rd *Reader) selectVersions(req *pb.RangeRequest) (*RangeResult, error) {
 	res.withLease = req.GetSortTarget() == pb.RangeRequest_VALUE
 	if req.GetSortTarget() == pb.RangeRequest_VALUE && len(res.versions) > 1 {
 		res.unsorted = req
-		return res, nil
+		return res, rd.Err()
 	}
-	sortVersions(req, res.versions, lessBy(req.GetSortTarget()))
+	sortVersions(req, res.versions, lessBy(req.GetSortTarget()), rd.pacer)
 	res.truncate(req.GetLimit())
-	return res, nil
+	return res, rd.Err()
 }
 
 func (rd *Reader) collectOne(res *RangeResult, key []byte, rev int64) {

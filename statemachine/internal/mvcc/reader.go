@@ -23,6 +23,7 @@ type Reader struct {
 	live, dead *keytree.Tree
 	rev        int64 // the current revision, which revision 0 in a request stands for
 	compacted  int64 // the oldest readable revision; -1 before the first compaction
+	pacer      *Pacer
 }
 
 // KeySet selects the live or the deleted keys.
@@ -113,7 +114,12 @@ func (rd *Reader) Visible(newest *store.Version) (v *store.Version, rev int64, t
 func (rd *Reader) Prev(v *store.Version) *store.Version { return rd.store.Before(v) }
 
 // Value returns a version's value. It may wait for the disk. Its error is a store.ValueError.
-func (rd *Reader) Value(v *store.Version) ([]byte, error) { return rd.store.Value(v) }
+func (rd *Reader) Value(v *store.Version) ([]byte, error) {
+	if !rd.pacer.spendValue(v) {
+		return nil, errCanceled
+	}
+	return rd.store.Value(v)
+}
 
 // KeyValue is like Value, but returns the whole key-value.
 func (rd *Reader) KeyValue(v *store.Version) (*mvccpb.KeyValue, error) {
@@ -124,7 +130,7 @@ func (rd *Reader) KeyValue(v *store.Version) (*mvccpb.KeyValue, error) {
 func (rd *Reader) Scan(s Span, f func(v *store.Version) bool) {
 	if !s.point {
 		rd.scanAt(s, rd.rev, f)
-	} else if v := rd.Get(s.start); v != nil {
+	} else if v := rd.Get(s.start); v != nil && rd.pacer.spend(visitBytes) {
 		f(v)
 	}
 }
@@ -160,12 +166,15 @@ func (rd *Reader) scanAt(s Span, rev int64, f func(v *store.Version) bool) {
 	if rev == rd.rev {
 		rd.store.NewestFrom(rd.live, s.start, func(newest *store.Version) bool {
 			v, _ := rd.store.Seen(newest, rev)
-			return !s.endsBefore(v.Key()) && f(v)
+			return !s.endsBefore(v.Key()) && f(v) && rd.pacer.spend(visitBytes)
 		})
 		return
 	}
 	it := newMergeIterator(rd, s.start)
 	for chain, ok := it.next(); ok && !s.endsBefore(rd.store.KeyOf(chain)); chain, ok = it.next() {
+		if !rd.pacer.spend(visitBytes) {
+			return
+		}
 		if v := rd.store.At(chain, rev); v != nil {
 			more := f(v)
 			if !more {

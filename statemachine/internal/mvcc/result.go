@@ -28,6 +28,7 @@ type RangeResult struct {
 
 	versions []*store.Version
 	store    *store.Store
+	pacer    *Pacer // of the reader
 	// size caches Size; 0 means not computed. Versions are scattered in memory, so visiting them
 	// again costs as much as finding them.
 	size int
@@ -57,6 +58,9 @@ func (r *RangeResult) Load() (firstErr error) {
 	for i, v := range r.versions {
 		if !v.Outside() {
 			continue
+		}
+		if !r.pacer.spendValue(v) {
+			return errCanceled
 		}
 		if r.loaded == nil {
 			r.loaded = new(make([][]byte, len(r.versions)))

@@ -15,23 +15,25 @@ type lessFunc func(a, b *store.Version) bool
 
 // sortVersions sorts versions, which are in key order, as far as req requires. Like etcd, it uses
 // sort.Sort and compares only the sort target, so that ties come out in the same order as in etcd.
-func sortVersions(req *pb.RangeRequest, versions []*store.Version, less lessFunc) {
+func sortVersions(req *pb.RangeRequest, versions []*store.Version, less lessFunc, p *Pacer) {
 	descending := req.GetSortOrder() == pb.RangeRequest_DESCEND
 	inKeyOrder := req.GetSortTarget() == pb.RangeRequest_KEY && !descending
 	if less == nil || len(versions) < 2 || inKeyOrder {
 		return
 	}
 	if req.GetLimit() == 1 { // as for lock waiters; this needs no full sort
-		first, unique := findFirst(versions, descending, less)
+		first, unique := findFirst(versions, descending, func(a, b *store.Version) bool {
+			return p.spend(visitBytes) && less(a, b)
+		})
 		if unique {
 			versions[0] = first
 			return
 		}
 	}
 	if descending {
-		sort.Sort(sort.Reverse(&versionSorter{versions, less}))
+		sort.Sort(sort.Reverse(&versionSorter{versions, less, p}))
 	} else {
-		sort.Sort(&versionSorter{versions, less})
+		sort.Sort(&versionSorter{versions, less, p})
 	}
 }
 
@@ -76,13 +78,18 @@ func findFirst(
 }
 
 type versionSorter struct {
-	vs   []*store.Version
-	less lessFunc
+	vs    []*store.Version
+	less  lessFunc
+	pacer *Pacer
 }
 
-func (s *versionSorter) Len() int           { return len(s.vs) }
-func (s *versionSorter) Less(i, j int) bool { return s.less(s.vs[i], s.vs[j]) }
-func (s *versionSorter) Swap(i, j int)      { s.vs[i], s.vs[j] = s.vs[j], s.vs[i] }
+func (s *versionSorter) Len() int      { return len(s.vs) }
+func (s *versionSorter) Swap(i, j int) { s.vs[i], s.vs[j] = s.vs[j], s.vs[i] }
+
+// Less finds all versions equal after a cancellation, which ends the sort in linear time.
+func (s *versionSorter) Less(i, j int) bool {
+	return s.pacer.spend(visitBytes) && s.less(s.vs[i], s.vs[j])
+}
 
 // sortByValue performs a pending sort by value, and applies the limit. It may wait for the disk.
 func (r *RangeResult) sortByValue() error {
@@ -90,11 +97,11 @@ func (r *RangeResult) sortByValue() error {
 		return nil
 	}
 	// The order of ties depends on the initial order. Sort a copy, so that a failure preserves it.
-	c := newValueComparer(r.store, r.versions)
+	c := newValueComparer(r.store, r.versions, r.pacer)
 	sorted := slices.Clone(r.versions)
-	sortVersions(r.unsorted, sorted, c.less)
-	if c.err != nil {
-		return c.err
+	sortVersions(r.unsorted, sorted, c.less, r.pacer)
+	if err := cmp.Or(r.pacer.Err(), c.err); err != nil {
+		return err
 	}
 	r.versions = sorted
 	r.truncate(r.unsorted.GetLimit())
@@ -113,6 +120,7 @@ const (
 // prefix of each. If two prefixes are equal, it reads both values again.
 type valueComparer struct {
 	store    *store.Store
+	pacer    *Pacer
 	prefixes map[*store.Version][]byte // of values that are not in memory; never iterated
 	// recent caches the last two values read, newest first. A sort compares many with one pivot.
 	recent [2]cachedValue
@@ -125,11 +133,11 @@ type cachedValue struct {
 }
 
 // newValueComparer reads the prefixes.
-func newValueComparer(s *store.Store, versions []*store.Version) *valueComparer {
-	c := &valueComparer{store: s, prefixes: map[*store.Version][]byte{}}
+func newValueComparer(s *store.Store, versions []*store.Version, p *Pacer) *valueComparer {
+	c := &valueComparer{store: s, pacer: p, prefixes: map[*store.Version][]byte{}}
 	prefixLen := max(prefixBudget/len(versions), minPrefixLen)
 	for _, v := range versions {
-		if !s.InMemory(v) {
+		if p.Err() == nil && !s.InMemory(v) {
 			value := c.value(v)
 			c.prefixes[v] = bytes.Clone(value[:min(len(value), prefixLen)])
 		}
@@ -166,6 +174,7 @@ func (c *valueComparer) value(v *store.Version) []byte {
 	}
 	c.recent[0], c.recent[1] = c.recent[1], c.recent[0]
 	if c.recent[0].version != v {
+		c.pacer.spend(v.Size()) // the next comparison notices a cancellation
 		value, err := c.store.Value(v)
 		c.recent[0] = cachedValue{version: v, value: value}
 		c.err = cmp.Or(c.err, err)

@@ -1,0 +1,91 @@
+package serve
+
+import (
+	"iter"
+	"time"
+
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// readSlice is how long a read keeps a contended permit. It exceeds timeSlice, so that most reads
+// finish in one run: a suspended one keeps its view and its partial result.
+const readSlice = 10 * time.Millisecond
+
+// longRead is Long work on a view. It is a coroutine, as a sort or a nested transaction cannot be
+// cut into steps. It runs only while the call's runner waits for it, so it is deterministic.
+type longRead struct {
+	resume    func() (_ struct{}, suspended bool)
+	suspend   func(struct{}) bool
+	resumedAt port.Instant
+	err       error // ErrBug after a panic
+}
+
+// startRead runs read, for which the call holds a Long permit. Unless it is done, the step must
+// pause. The job's next step follows once the read has returned, even if the call is interrupted.
+func (c *Call) startRead(read func()) (done bool, _ error) {
+	r := new(longRead)
+	r.resume, _ = iter.Pull(func(suspend func(struct{}) bool) {
+		defer func() {
+			if value := recover(); value != nil {
+				c.carrier.Host.Panicked(value) // only this stack shows the cause
+				r.err = ErrBug
+			}
+		}()
+		r.suspend = suspend
+		read()
+	})
+	c.permit.read = r
+	return c.runRead()
+}
+
+// runRead continues the read until it returns, or loses its permit.
+func (c *Call) runRead() (done bool, _ error) {
+	for r := c.permit.read; ; {
+		r.resumedAt = c.carrier.Host.Now()
+		_, suspended := r.resume()
+		if !suspended {
+			c.permit.read = nil
+			return r.err == nil, r.err
+		}
+		held := c.carrier.long.acquire(&c.permit, c)
+		if !held {
+			return false, nil
+		}
+	}
+}
+
+// resumeRead is the step of a call whose read is suspended. An interrupted read only unwinds, so it
+// needs no permit.
+func (c *Call) resumeRead() (stepResult, error) {
+	if c.Ended() == nil && !c.tryStart(call.Long) {
+		return stepPause, nil
+	}
+	done, err := c.runRead()
+	if !done {
+		return stepPause, err
+	}
+	return c.job.step(c)
+}
+
+// callPace is the call.Pace of a call.
+type callPace Call
+
+// GoOnFor implements call.Pace.
+func (p *callPace) GoOnFor(timeout time.Duration) statemachine.GoOn {
+	return (*Call)(p).GoOnFor(timeout)
+}
+
+// Continue reports whether the client still waits for a read. It first lets other calls have the
+// permit, if it is their turn.
+func (p *callPace) Continue() bool {
+	c := (*Call)(p)
+	r := c.permit.read
+	if r != nil && c.carrier.long.waiting.Load() > 0 && c.Ended() == nil &&
+		c.carrier.Host.Now().Sub(r.resumedAt) >= readSlice {
+		r.suspend(struct{}{})
+	}
+	c.readCanceled = c.Ended() != nil
+	return !c.readCanceled
+}

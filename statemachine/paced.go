@@ -1,0 +1,53 @@
+package statemachine
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
+)
+
+// Pacer lets the caller of a long read suspend or cancel it.
+type Pacer = mvcc.Pacer
+
+// PacedView has the reads of a View whose time depends on the data. They, and the loading of their
+// results, fail with Pacer.Err once they are cancelled.
+type PacedView struct {
+	view  *View
+	pacer *Pacer
+}
+
+// Paced returns the view's reads under p, which may be nil.
+func (v *View) Paced(p *Pacer) PacedView { return PacedView{v, p} }
+
+func (v PacedView) reader() mvcc.Reader { return v.view.keys.Paced(v.pacer) }
+
+// Range is like View.Range.
+func (v PacedView) Range(r *pb.RangeRequest) (*RangeResult, error) {
+	rd := v.reader()
+	return rd.Range(r)
+}
+
+// RangePart is like View.RangePart.
+func (v PacedView) RangePart(r *pb.RangeRequest, maxBytes int) (*RangeResult, error) {
+	rd := v.reader()
+	return rd.RangePart(r, maxBytes)
+}
+
+// Txn is like View.TxnIfRoom.
+func (v PacedView) Txn(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
+	return v.view.txn(r, reserve, v.pacer)
+}
+
+// HashKV is like View.HashKV.
+func (v PacedView) HashKV(rev int64) (hash uint32, compactRevision int64, err error) {
+	keys := v.view.keys
+	keys.Reader = v.reader()
+	return keys.HashKV(rev, 0)
+}
+
+// Weigh is like View.Weigh.
+func (v PacedView) Weigh(r *pb.InternalRaftRequest) (int64, error) {
+	rd := v.reader()
+	bytes := weigh(&rd, r)
+	return bytes, rd.Err()
+}

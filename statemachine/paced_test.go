@@ -1,0 +1,101 @@
+package statemachine
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// pollCounter cancels a read at its last poll.
+type pollCounter struct{ polls, last int }
+
+func (p *pollCounter) Continue() bool {
+	p.polls++
+	return p.polls != p.last
+}
+
+// Each read polls in proportion to its work. Cancelled at any poll, it fails: a partial result must
+// not pass for a complete one.
+func TestPaced_EveryLongReadCanBeCancelled(t *testing.T) {
+	const keys = 64
+	var writes []*pb.InternalRaftRequest
+	for i := range keys {
+		for _, prefix := range []string{"deleted", "k"} {
+			put := &pb.PutRequest{Key: fmt.Append(nil, prefix, i*37%keys), Value: []byte{byte(i)}}
+			writes = append(writes, &pb.InternalRaftRequest{Put: put})
+		}
+	}
+	from, to, deleted := []byte("k"), []byte("l"), []byte("deleted")
+	writes = append(writes,
+		&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: deleted, RangeEnd: from}},
+		&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: to}},
+		&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: keys}})
+	m := New()
+	m.Apply(1, 1, NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
+	view := m.Publish()
+	past := view.Revision() - 1
+
+	type read func(PacedView) error
+	list := func(r *pb.RangeRequest) read {
+		return func(v PacedView) error {
+			_, err := v.Range(r)
+			return err
+		}
+	}
+	nested := func(r *pb.TxnRequest) read {
+		op := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}
+		outer := &pb.TxnRequest{Success: []*pb.RequestOp{op, op}}
+		return func(v PacedView) error {
+			_, err := v.Txn(outer, func(int64) error { return nil })
+			return err
+		}
+	}
+	sorted := func(by pb.RangeRequest_SortTarget) *pb.RangeRequest {
+		return &pb.RangeRequest{Key: from, RangeEnd: to, SortTarget: by}
+	}
+	ranges := func(r *pb.RangeRequest, n int) *pb.TxnRequest {
+		op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
+		return &pb.TxnRequest{Success: slices.Repeat([]*pb.RequestOp{op}, n)}
+	}
+	count := &pb.RangeRequest{Key: from, RangeEnd: to, CountOnly: true, Revision: past}
+	exist := []*pb.Compare{{Key: from, RangeEnd: to, Result: pb.Compare_GREATER}}
+	for name, c := range map[string]struct {
+		pollsPerKey int
+		read        read
+	}{
+		"list":          {1, list(sorted(pb.RangeRequest_KEY))},
+		"sort":          {4, list(sorted(pb.RangeRequest_MOD))},
+		"sort by value": {4, list(sorted(pb.RangeRequest_VALUE))},
+		"past count":    {1, list(count)},
+		"deleted keys":  {1, list(&pb.RangeRequest{Key: deleted, RangeEnd: from, Revision: past})},
+		"nested sorts":  {8, nested(ranges(sorted(pb.RangeRequest_VALUE), 1))},
+		"nested gets":   {2, nested(ranges(&pb.RangeRequest{Key: to}, keys))},
+		"compares":      {2, nested(&pb.TxnRequest{Compare: exist})},
+		"filtered part": {1, func(v PacedView) error {
+			_, err := v.RangePart(&pb.RangeRequest{Key: from, RangeEnd: to, MaxModRevision: 1}, 1)
+			return err
+		}},
+		"hash": {3, func(v PacedView) error {
+			_, _, err := v.HashKV(0)
+			return err
+		}},
+		"estimate of a write": {4, func(v PacedView) error {
+			_, err := v.Weigh(&pb.InternalRaftRequest{Txn: ranges(sorted(pb.RangeRequest_MOD), 1)})
+			return err
+		}},
+	} {
+		var whole pollCounter
+		err := c.read(view.Paced(&Pacer{Poller: &whole}))
+		if err != nil || whole.polls < c.pollsPerKey*keys {
+			t.Errorf("%s: %d polls, error %v", name, whole.polls, err)
+		}
+		for last := 1; last <= whole.polls; last++ {
+			pacer := &Pacer{Poller: &pollCounter{last: last}}
+			if err := c.read(view.Paced(pacer)); err == nil || err != pacer.Err() {
+				t.Fatalf("%s: cancelled at poll %d, it returns %v", name, last, err)
+			}
+		}
+	}
+}

@@ -69,6 +69,9 @@ func (u *upload) reserve(size int64) bool {
 	}
 	claim.Mode = serve.Wait
 	claim.Upload = true
+	if c.uploads.Len() > 1 { // single uploads share a queue, so connections gain no extra turns
+		claim.Connection = c
+	}
 	held := c.budget.Reserve(&u.memory, claim)
 	markUploadWaits.HitIf(!held)
 	c.RPC.Pause(u.request.Stream, !held)

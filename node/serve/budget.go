@@ -60,13 +60,17 @@ type Budget struct {
 	// waiting counts queued claims. It rises before used is read, and a release lowers used before
 	// it reads waiting, so no wakeup is lost.
 	waiting atomic.Int64
-	nextLog atomic.Int64 // a port.Instant
+	// wakeLevel is the highest value of used at which a waiting claim may fit. Above it, the end of
+	// a small call need not visit the queues. It is unlimited while dispatch runs.
+	wakeLevel atomic.Int64
+	nextLog   atomic.Int64 // a port.Instant
 
 	// The host's lock guards the rest, and every claimState and claimQueue.
-	queues     map[queueKey]*claimQueue // never iterated
-	roundRobin [work + 1]list.List      // of the queues with waiters
-	stalled    list.List                // of *claimState, the longest stalled first
-	timerArmed bool                     // a timer will check stalled
+	queues        map[queueKey]*claimQueue // never iterated
+	roundRobin    [work + 1]list.List      // of the queues with waiters
+	stalled       list.List                // of *claimState, the longest stalled first
+	timerArmed    bool                     // a timer will check stalled
+	nextWakeLevel int64                    // collected by dispatch
 }
 
 // NewBudget returns a budget with nothing reserved.
@@ -87,7 +91,12 @@ func (b *Budget) Resize(bytes int64) {
 
 // SetCeiling sets how much all calls may hold while an oversized response exceeds the pool. The
 // part beyond the pool's size is the headroom.
-func (b *Budget) SetCeiling(bytes int64) { b.ceiling.Store(max(bytes, 1)) }
+func (b *Budget) SetCeiling(bytes int64) {
+	previous := b.ceiling.Swap(max(bytes, 1))
+	if bytes > previous {
+		b.update(func() {})
+	}
+}
 
 // Usage returns the reserved bytes of a share, and the size of the pool.
 func (b *Budget) Usage(s Share) (used, size int64) {
@@ -167,6 +176,9 @@ type Claim struct {
 	Owner  Owner
 	// Upload marks a request that is not yet received. Its call may wait again while it holds this.
 	Upload bool
+	// Connection, unless nil, is a comparable value that gives an upload a queue apart from the
+	// client's others. Unrelated programs can share an address.
+	Connection any
 }
 
 // Owner holds a Reservation. Its methods are called without the host's lock, and must not block.

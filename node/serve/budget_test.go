@@ -11,8 +11,11 @@ import (
 // timers is a stopwatch with one-shot timers, which fire when the test lets time pass.
 type timers struct {
 	stopwatch
-	due []func()
+	due   []func()
+	locks int
 }
+
+func (h *timers) Lock() { h.locks++ }
 
 func (h *timers) After(_ time.Duration, fn func()) func() {
 	h.due = append(h.due, fn)
@@ -253,5 +256,44 @@ func TestBudget_DropsUnreadResponsesOnlyForBlockedWrites(t *testing.T) {
 		if b.used.Load() != 0 || len(b.queues)+b.stalled.Len() > 0 {
 			t.Errorf("%s: %d bytes and %d queues are left", name, b.used.Load(), len(b.queues))
 		}
+	}
+}
+
+// Otherwise each small call would cost time in proportion to the waiting clients.
+func TestBudget_ASmallCallVisitsTheQueuesOnlyIfAClaimMayFit(t *testing.T) {
+	b := newTestBudget()
+	b.claim("a", 200, Wait)
+	first, second := b.claim("b", 8, NoWait), b.claim("b", 8, NoWait)
+	list := b.claim("c", 152, Wait)
+	locks := b.host.locks
+	first.Release()
+	if b.host.locks != locks || list.Held() {
+		t.Error("the queues were visited, although the list does not fit")
+	}
+	second.Release()
+	if !list.Held() {
+		t.Error("the list fits, but still waits")
+	}
+}
+
+// A small call, and a turn of a list, while many clients wait for memory.
+func BenchmarkBudget_BesideWaitingClients(b *testing.B) {
+	for _, clients := range []int{500, 5000} {
+		budget := newTestBudget()
+		lists := make([]*holder, clients)
+		for i := range lists {
+			lists[i] = budget.claim(strconv.Itoa(i), 200, Wait)
+		}
+		b.Run("small/"+strconv.Itoa(clients), func(b *testing.B) {
+			for b.Loop() {
+				budget.claim("small", 8, NoWait).Release()
+			}
+		})
+		b.Run("list/"+strconv.Itoa(clients), func(b *testing.B) {
+			for i := 0; b.Loop(); i = (i + 1) % clients {
+				lists[i].Release()
+				lists[i] = budget.claim(strconv.Itoa(i), 200, Wait)
+			}
+		})
 	}
 }

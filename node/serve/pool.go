@@ -59,6 +59,7 @@ func (c *Claim) stage() stage {
 // queueKey separates the claims that must not queue behind each other.
 type queueKey struct {
 	client          string
+	connection      any // Claim.Connection
 	share           Share
 	stage           stage
 	small, priority bool
@@ -173,6 +174,7 @@ func (b *Budget) queueOf(key queueKey) *claimQueue {
 func (b *Budget) reserveSlow(r *Reservation, c *Claim) (held bool) {
 	cs := &claimState{queueKey: b.keyOf(c.Client, r), bytes: c.Bytes}
 	cs.priority = c.Mode == WaitFirst || c.Mode == Exempt
+	cs.connection = c.Connection
 	r.state = cs
 	if cs.stage == work {
 		r.bytes = min(c.Bytes, b.sixteenths(maxClaimFraction))
@@ -228,6 +230,8 @@ func notify(woken, evicted []Owner) {
 // dispatch grants claims round-robin, and appends their owners. The first claim of a stage that
 // does not fit is its head, which the others must not starve.
 func (b *Budget) dispatch(woken []Owner) []Owner {
+	b.wakeLevel.Store(math.MaxInt64)
+	b.nextWakeLevel = -1
 	for _, s := range [...]stage{work, upload} {
 		queues := &b.roundRobin[s]
 		var head *claimState
@@ -248,6 +252,9 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 				if s == upload {
 					q.held += cs.bytes
 				}
+				if s == upload && cs.connection != nil {
+					b.addClientUploads(cs, cs.bytes)
+				}
 				q.grantNewest = q.hasStalled && !q.grantNewest
 				queues.MoveToBack(e)
 				b.dequeue(cs)
@@ -262,6 +269,7 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 			e = next
 		}
 	}
+	b.wakeLevel.Store(b.nextWakeLevel)
 	return woken
 }
 
@@ -275,15 +283,14 @@ func (b *Budget) tryGrant(cs, head *claimState) bool {
 		level = math.MaxInt64
 	}
 	if cs.stage == upload {
-		if capacity = b.sixteenths(maxUploadsFraction); cs.queue.held > 0 {
-			capacity -= b.sixteenths(minWritesFraction) // for other clients, as this one may be slow
-		}
+		capacity = b.uploadCapacity(cs)
 	}
 	if head != nil && head.overtakenBytes+cs.bytes > capacity-head.bytes ||
 		cs.stage == upload && b.heldIn(upload)+cs.bytes > capacity {
 		return false
 	}
 	if !b.tryCharge(cs.stage, cs.share, cs.bytes, level) {
+		b.nextWakeLevel = max(b.nextWakeLevel, level-cs.bytes)
 		return false
 	}
 	cs.overtook = head
@@ -292,6 +299,36 @@ func (b *Budget) tryGrant(cs, head *claimState) bool {
 		head.overtakenBytes += cs.bytes
 	}
 	return true
+}
+
+// uploadCapacity returns how much all uploads may hold once cs is granted. Uploads may be slow. So
+// a client that has some leaves space for other clients, and a connection for its neighbours.
+func (b *Budget) uploadCapacity(cs *claimState) int64 {
+	fraction := int64(maxUploadsFraction)
+	client := cs.queue
+	if cs.connection != nil {
+		client = b.queues[cs.clientKey()]
+		if cs.queue.held > 0 {
+			fraction -= minWritesFraction
+		}
+	}
+	if client != nil && client.held > 0 {
+		fraction -= minWritesFraction
+	}
+	return b.sixteenths(fraction)
+}
+
+// clientKey returns the key of the queue that a client's connections share.
+func (k queueKey) clientKey() queueKey {
+	k.connection = nil
+	return k
+}
+
+// addClientUploads counts a connection's upload for its client too.
+func (b *Budget) addClientUploads(cs *claimState, bytes int64) {
+	q := b.queueOf(cs.clientKey())
+	q.held += bytes
+	b.deleteIfIdle(q)
 }
 
 // forceGrant charges a claim beyond its level, as there is nothing left to wait for.

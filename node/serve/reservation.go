@@ -47,7 +47,7 @@ func (r *Reservation) Shrink(bytes int64) {
 		b.update(func() { r.free(freed) })
 	default:
 		r.free(freed)
-		if b.waiting.Load() > 0 {
+		if b.waiting.Load() > 0 && (r.stage != resident || b.used.Load() <= b.wakeLevel.Load()) {
 			b.update(func() {})
 		}
 	}
@@ -82,6 +82,9 @@ func (r *Reservation) free(bytes int64) {
 		if cs.inReserve || cs.stage == upload || cs.unread {
 			cs.queue.held -= bytes
 			b.deleteIfIdle(cs.queue)
+		}
+		if cs.connection != nil && cs.stage == upload && !cs.unread {
+			b.addClientUploads(cs, -bytes)
 		}
 		if cs.inReserve {
 			b.held[reserve][r.share].Add(-bytes)

@@ -144,6 +144,9 @@ func (m *bodyMemory) beforeRead() *status.Status {
 		claim.Owner = m
 		claim.Mode = serve.Wait
 		claim.Upload = true
+		if m.shared != nil {
+			claim.Connection = m.ctx.Value(connKey{})
+		}
 		if !m.budget.Reserve(r, claim) {
 			var window serve.Reservation
 			defer window.Release()

@@ -25,6 +25,20 @@ func (c *Conn) Room(id Stream) int {
 	return max(available, 0)
 }
 
+// Progress returns a byte count that grows while the client reads a stream's response. Streams take
+// turns, and on a slow link a round can take long. So the DATA of all streams counts, as long as
+// this one's own window is open.
+func (c *Conn) Progress(id Stream) int64 {
+	s := c.streams.get(id)
+	if s == nil {
+		return 0
+	}
+	if s.sendWindow > 0 {
+		s.progress = c.out.dataBytes
+	}
+	return s.progress
+}
+
 // SetMaxOutput changes Config.MaxOutput, for an owner that has no memory for a large buffer.
 func (c *Conn) SetMaxOutput(bytes int) { c.config.MaxOutput = bytes }
 

@@ -12,6 +12,7 @@ type output struct {
 	window        int    // connection-level send window
 	initialWindow int    // send window of a new stream
 	queuedBytes   int    // queued DATA of all streams
+	dataBytes     int64  // DATA of all streams that has entered buf
 	// Streams that wait for the connection's window or for output space, by priority: those with
 	// queued data, those that were woken but found no capacity, and other callers of Await. A
 	// stream that waits for its own window is in no queue.
@@ -132,7 +133,7 @@ func (c *Conn) Data(id Stream, end bool, parts ...[]byte) bool {
 		s.sendWindow -= n
 		c.out.window -= n
 		c.out.requeue(s)
-		c.sendData(s.ID, end, n, parts)
+		c.sendData(s, end, n, parts)
 		if end {
 			c.finish(s)
 		}
@@ -154,7 +155,9 @@ func (c *Conn) Data(id Stream, end bool, parts ...[]byte) bool {
 }
 
 // sendData writes n bytes as DATA frames.
-func (c *Conn) sendData(id uint32, end bool, n int, parts [][]byte) {
+func (c *Conn) sendData(s *stream, end bool, n int, parts [][]byte) {
+	c.out.dataBytes += int64(n)
+	s.progress = c.out.dataBytes
 	b := c.out.buf
 	if cap(b)-len(b) < n && c.config.Grower != nil {
 		b = c.config.Grower.Grow(b, n)
@@ -167,7 +170,7 @@ func (c *Conn) sendData(id uint32, end bool, n int, parts [][]byte) {
 		if end && n == 0 {
 			flags = flagEndStream
 		}
-		b = appendHeader(b, size, frameData, flags, id)
+		b = appendHeader(b, size, frameData, flags, s.ID)
 		for size > 0 {
 			for len(part) == 0 {
 				part, parts = parts[0], parts[1:]
@@ -198,7 +201,7 @@ func (c *Conn) sendQueuedData() {
 		o.window -= n
 		o.queuedBytes -= n
 		remaining := s.queuedLen()
-		c.sendData(s.ID, s.responseEnded && remaining == 0 && s.trailers == nil, n, [][]byte{data})
+		c.sendData(s, s.responseEnded && remaining == 0 && s.trailers == nil, n, [][]byte{data})
 		o.dataQueue.first = s.next
 		if remaining > 0 && s.sendWindow > 0 {
 			continue

@@ -14,6 +14,8 @@ type Stream struct {
 // stream is the state of a request, until its owner has ended it and the response is in the output.
 type stream struct {
 	Stream
+	// progress is output.dataBytes when the stream last had a send window.
+	progress      int64
 	requestEnded  bool // the client has half-closed
 	aborted       bool // reset, but not yet ended by the owner
 	responseEnded bool // ended by the owner, but data is still queued

@@ -185,6 +185,14 @@ func (m *Member) receiveUninitialized(from port.MemberID, kind byte, payload []b
 	return nil // the sender retries
 }
 
+// PrepareStop starts the leadership transfer of Stop early. The member keeps serving, so its
+// clients' calls can finish meanwhile.
+func (m *Member) PrepareStop() {
+	if m.env.Err() == nil && !m.env.Stopping() {
+		m.shutdown.maybeTransfer()
+	}
+}
+
 // Stop shuts the member down gracefully. A leader transfers leadership if it has a successor,
 // pending requests fail with ErrStopped, and the WAL is closed. done is called within about an
 // election timeout, and the member does nothing after that. With continuous backup, uploading the

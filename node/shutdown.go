@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/raftlog"
@@ -10,6 +12,9 @@ import (
 
 // BackupFlushTimeout is how much longer Member.Stop can take with continuous backup.
 const BackupFlushTimeout = shipper.FlushTimeout
+
+// DrainTimeout is how long the calls in flight may take between Member.PrepareStop and Member.Stop.
+const DrainTimeout = 1500 * time.Millisecond
 
 // shutdown is the task that stops a member gracefully: see Member.Stop.
 type shutdown struct {
@@ -25,6 +30,7 @@ type shutdown struct {
 	// flushBackup uploads the last writes. It runs after the WAL is closed, when this member can
 	// commit no further write.
 	flushBackup func(done func())
+	term        uint64       // in which the leadership transfer began
 	deadline    port.Instant // of the leadership transfer
 	done        func()       // called once, at the end
 }
@@ -40,13 +46,22 @@ func (s *shutdown) begin(done func()) {
 		s.env.Later(s.onWALClosed)
 		return
 	}
-	s.deadline = s.env.Now().Add(s.env.ElectionTimeout())
-	if to := s.successor(); to != 0 {
-		s.env.Log(port.Info, "transferring leadership", "to", to)
-		s.transferLeadership(to)
+	s.maybeTransfer()
+	if s.env.Now() >= s.deadline {
+		s.shutDown()
+	}
+}
+
+// maybeTransfer makes a leader start a leadership transfer, once per term.
+func (s *shutdown) maybeTransfer() {
+	to := s.successor()
+	if to == 0 || s.term == s.env.Term() {
 		return
 	}
-	s.shutDown()
+	s.term = s.env.Term()
+	s.deadline = s.env.Now().Add(s.env.ElectionTimeout())
+	s.env.Log(port.Info, "transferring leadership", "to", to)
+	s.transferLeadership(to)
 }
 
 var markTransferTimedOut = mark.Rare("a stopping leader's leadership transfer times out")

@@ -32,10 +32,11 @@ func Flags(c *Member) *boot.Flags {
 // RequestTimeout returns the server-side timeout of a request, as in etcd.
 func RequestTimeout(c *Member) time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
 
-// StopTimeout bounds a graceful stop. With continuous backup it leaves time for the final upload,
-// even after a leadership transfer that times out, as when all members stop at once.
+// StopTimeout bounds a graceful stop, including its drain. With continuous backup it leaves time for
+// the final upload, even after a leadership transfer that times out, as when all members stop at
+// once.
 func StopTimeout(c *Member) time.Duration {
-	const base = 1500 * time.Millisecond
+	const base = node.DrainTimeout + 1500*time.Millisecond
 	if c.BackupTo == "" {
 		return base
 	}

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/net/http2"
+
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/http2/frametest"
 )
@@ -26,5 +28,28 @@ func TestClose_AnswersAClientThatHasNotReadTheGoodbye(t *testing.T) {
 	c.Conn.Close()
 	if err := <-closed; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestDrain_ASilentIdleClientDoesNotDelayTheClose(t *testing.T) {
+	d, address := openedDoor(t, doortest.NewSingle(), nil)
+	c := frametest.Dial(t, address)
+	if _, err := c.Next(); err != nil {
+		t.Fatal(err)
+	}
+	d.Drain(doortest.Bounded(t))
+	// The second GOAWAY would follow only the timeout of the ping that this client ignores.
+	goAways := 0
+	for frames := http2.NewFramer(nil, c.Conn); ; {
+		f, err := frames.ReadFrame()
+		if err != nil {
+			break
+		}
+		if f.Header().Type == http2.FrameGoAway {
+			goAways++
+		}
+	}
+	if err := d.Close(doortest.Bounded(t)); err != nil || goAways != 1 {
+		t.Errorf("%d GOAWAY frames, want 1; error %v", goAways, err)
 	}
 }

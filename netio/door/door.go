@@ -69,7 +69,7 @@ type Door struct {
 	markStarted context.CancelFunc
 
 	mu        sync.Mutex
-	splitters []*listen.Splitter
+	splitters map[*listen.Splitter]Traffic
 	serving   sync.WaitGroup
 }
 
@@ -85,6 +85,7 @@ func New(c Config, b Backend) (*Door, error) {
 		c.HealthTimeout = 7 * time.Second
 	}
 	d := &Door{log: c.Logger, rejections: tls.NewRejections(logging.NewPort(c.Logger), "client")}
+	d.splitters = map[*listen.Splitter]Traffic{}
 	d.starting, d.markStarted = context.WithCancel(context.Background())
 	c.ConnContext = web.WithConn
 	d.services = services.New(c.Config, b)
@@ -108,7 +109,7 @@ func (d *Door) Serve(l net.Listener, credentials *tls.Credentials, plain bool, t
 		s.Hold(d.starting, isDiagnostic)
 	}
 	d.mu.Lock()
-	d.splitters = append(d.splitters, s)
+	d.splitters[s] = traffic
 	d.mu.Unlock()
 	scope := rpcserver.Scope{GRPC: traffic == All || traffic == GRPC}
 	switch traffic {

@@ -20,11 +20,15 @@ type storm struct {
 	writers sync.WaitGroup
 	begin   time.Time
 
+	connections []*clientv3.Client
+
 	mu    sync.Mutex
 	acked map[string]string
 	// started is when the put began (since begin, in nanoseconds) that began last of all acknowledged ones.
 	started atomic.Int64
 	failed  atomic.Int64
+	// lastError is the error of the last put that failed before its deadline.
+	lastError atomic.Pointer[error]
 }
 
 const stormPrefix = "storm/"
@@ -34,12 +38,11 @@ func startStorm(t testing.TB, c *cluster, clients int) *storm {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &storm{t: t, cancel: cancel, begin: time.Now(), acked: map[string]string{}}
-	var connections []*clientv3.Client
 	for range (clients + 99) / 100 {
-		connections = append(connections, newClient(t, c.members...))
+		s.connections = append(s.connections, newClient(t, c.members...))
 	}
 	for i := range clients {
-		connection := connections[i%len(connections)]
+		connection := s.connections[i%len(s.connections)]
 		s.writers.Go(func() { s.write(ctx, connection, i) })
 	}
 	t.Cleanup(s.stop)
@@ -53,6 +56,9 @@ func (s *storm) write(ctx context.Context, c *clientv3.Client, writer int) {
 		// What is not answered in time may still happen, which is no fault: only acknowledged writes are held to account.
 		one, cancel := context.WithTimeout(ctx, 2*time.Second)
 		_, err := c.Put(one, key, value)
+		if err != nil && one.Err() == nil {
+			s.lastError.Store(&err)
+		}
 		cancel()
 		if err != nil {
 			s.failed.Add(1)
@@ -69,6 +75,13 @@ func (s *storm) write(ctx context.Context, c *clientv3.Client, writer int) {
 			}
 		}
 		time.Sleep(pace)
+	}
+}
+
+// reconnect makes the writers use a restarted member at once.
+func (s *storm) reconnect() {
+	for _, c := range s.connections {
+		c.ActiveConnection().ResetConnectBackoff()
 	}
 }
 

@@ -10,7 +10,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -181,7 +180,7 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	}
 	s.turns.AfterTurn = s.metrics.TurnEnded
 	s.self = identity.Self
-	s.driver = driver.New(driver.Options{Observer: &s.turns, StopLimit: config.StopTimeout(&c)})
+	s.driver = driver.New(driver.Options{Observer: &s.turns, StopLimit: memberStopTimeout(&c)})
 	if err := s.openAPIServer(identity, lines); err != nil {
 		return nil, err
 	}
@@ -518,65 +517,6 @@ func (s *Server) HasLargeValues() bool {
 	v := s.driver.View()
 	defer v.Release()
 	return v.HasLarge()
-}
-
-// Close stops the member. It rejects new requests, transfers leadership, and completes the requests
-// in flight. Once ctx is done, it aborts the rest as a crash would, and returns an error. No
-// acknowledged write is lost.
-func (s *Server) Close(ctx context.Context) error {
-	s.closeOnce.Do(func() { s.closeErr = s.close(ctx) })
-	return s.closeErr
-}
-
-// close stops all parts that have started.
-func (s *Server) close(ctx context.Context) error {
-	var errs []error
-	s.cancel()
-	if s.closeFiles != nil {
-		// Stop the member first. It completes all pending calls, so the API server only has to send
-		// the responses.
-		errs = append(errs, s.driver.Stop(ctx))
-	} else if s.driver != nil {
-		_ = s.driver.Stop(ctx) // its lanes are idle
-	}
-	if s.bucket != nil {
-		errs = append(errs, s.bucket.Close()) // after the member, which uploads its last writes
-	}
-	if s.source != nil {
-		s.source.Close() // after the member, which would see a source failure
-	}
-	s.background.Wait()
-	if s.apiServer != nil {
-		errs = append(errs, s.apiServer.Close(ctx))
-	}
-	for i := range s.listeners {
-		if !s.listeners[i].accepting {
-			errs = append(errs, s.listeners[i].Close())
-		}
-	}
-	if s.sockets != nil {
-		errs = append(errs, s.sockets.close())
-	}
-	if s.peers != nil {
-		errs = append(errs, s.peers.Close(ctx))
-	}
-	if s.closeFiles != nil {
-		// Close the files last: responses have read values until now, and a lane that Stop
-		// abandoned may still write, or read for an upload.
-		unlock := s.dir.BeginClose()
-		errs = append(errs, s.driver.AfterLanes(func() error { return errors.Join(s.closeFiles(), unlock()) }))
-	} else if s.dir != nil {
-		errs = append(errs, s.dir.Close())
-	}
-	_ = s.tracer.Close(ctx) // an unreachable collector must not fail the shutdown
-	return errors.Join(errs...)
-}
-
-// cancelledContext returns a context that is already done, for closing without waiting.
-func cancelledContext() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
 }
 
 // formatID formats a member id as etcd does.

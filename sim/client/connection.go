@@ -177,7 +177,7 @@ func (c *Call) Arrive() {
 	if c.To.Process == nil || c.Over == nil && !c.runIfAbandoned {
 		return
 	}
-	if !IsOpen(c.To) {
+	if !IsOpen(c.To) || stateOf(c.To.Process).runtime.draining {
 		c.Refuse()
 		return
 	}

@@ -313,6 +313,7 @@ func (l *Link) Finish(err error) {
 	}
 	l.dropped = errors.Is(err, serve.ErrResponseDropped)
 	l.checkEviction(err)
+	l.checkDrain(err)
 	l.finished = true
 	delete(l.runtime.links, &l.front.Call)
 	l.front.Finish(err)

@@ -42,6 +42,8 @@ type callRuntime struct {
 	computeTime time.Duration
 	// lastQueuedAt is when the last function passed to runInTurn runs.
 	lastQueuedAt time.Duration
+	// draining is set once the process accepts no new calls, and drained once its member stops.
+	draining, drained bool
 	// closing is set while a stopped member's calls send their last responses.
 	closing bool
 	// wasUnhealthy is set once the member has had cause to redirect a stream.

@@ -6,7 +6,6 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/damage"
 	"github.com/detcd/detcd/sim/internal/effect"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // injectCrash kills a member's process, or cuts its host's power, which loses unsynced writes.
@@ -77,7 +76,7 @@ func (in *Injector) Stop(s *cluster.Seat, done func()) {
 	s.Stopping = true
 	in.Counts.Stops++
 	p := s.Process
-	s.Host.Do(0, world.Fault, func() {
+	in.clients.Drain(p, func() {
 		p.Member.Stop(func() {
 			in.After(0, func() {
 				if s.Process != p {

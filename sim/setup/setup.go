@@ -59,6 +59,8 @@ type Setup struct {
 	Doubts bool
 	// Echoes adds clients that read a written key immediately at another member.
 	Echoes bool
+	// Drains lets calls finish before a graceful stop. Otherwise the drain has no time.
+	Drains bool
 	// Publishing makes members publish their client URLs.
 	Publishing bool
 	// Users adds users and roles, and enables authentication at times. TokenTTL is a token's
@@ -176,6 +178,7 @@ func Draw(seed uint64, faults []Rate) Setup {
 	c.pickPublishing()
 	c.pickCorruptionAlarms()
 	c.pickReadAfterWrite()
+	c.Drains = prng.New(c.Seed, "drains").Permille(600)
 	c.pickMembershipChanges()
 	c.pickUsers()
 	c.pickDialing()

@@ -10,8 +10,10 @@ package rpcserver
 
 import (
 	"context"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -197,6 +199,20 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// CloseIdle closes the connections that have no request and no output.
+func (s *Server) CloseIdle() {
+	s.mu.Lock()
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	for _, c := range conns {
+		c.mu.Lock()
+		if c.rpc.Open() == 0 && c.rpc.Pending() == 0 && !c.writing && c.rpc.Err() == nil {
+			_ = c.socket.Close()
+		}
+		c.mu.Unlock()
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tracing"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/http2"
@@ -144,6 +145,15 @@ func (srv *Server) EndStreams() {
 	srv.rpcServer.Goodbye()
 	srv.cancel()
 	srv.frontend.Stop()
+}
+
+// Drain sends GOAWAY, and waits until all connections have ended or ctx is done. Some clients read
+// nothing while they are idle, so neither Drain nor Close waits beyond node.DrainTimeout for those.
+func (srv *Server) Drain(ctx context.Context) {
+	closeIdle := time.AfterFunc(node.DrainTimeout, srv.rpcServer.CloseIdle)
+	if srv.rpcServer.Shutdown(ctx) == nil {
+		closeIdle.Stop()
+	}
 }
 
 // Close stops the server. Calls in flight may finish until ctx is done. If it has to abort any, it

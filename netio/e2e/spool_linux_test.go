@@ -10,12 +10,13 @@ import (
 )
 
 // The state takes more than half of the memory. The process must release the old one before it
-// loads the new one, and needs no supervisor for that.
+// loads the new one, and needs no supervisor for that. That restart must not rearm a forgotten
+// --force-new-cluster, which the first start has consumed.
 func TestCatchUp_WithMemoryForOneState(t *testing.T) {
 	ownFiles(t)
 	long(t)
 	const limit, keys, keyBytes, batch = 160 << 20, 10_000, 8 << 10, 100
-	c := startCluster(t, 3, "--snapshot-catchup-entries=1")
+	c := startCluster(t, 3, "--snapshot-catchup-entries=1", "--force-new-cluster")
 	lagging := c.others(c.leader())[0]
 	others := c.others(lagging)
 	client, ctx := newClient(t, others...), t.Context()
@@ -63,5 +64,16 @@ func TestCatchUp_WithMemoryForOneState(t *testing.T) {
 	// The limit covers neither the binary's pages nor the collector's delay.
 	if got.Count != keys+1 || restarts != 1 || peak > limit+50<<20 {
 		t.Errorf("%d keys after %d restarts, with %d MiB", got.Count, restarts, peak>>20)
+	}
+
+	lagging.stop()
+	put(t, client, "missed", "v")
+	lagging.start()
+	lagging.awaitServing()
+	restarted := newClient(t, lagging)
+	got = must[*clientv3.GetResponse](t)(restarted.Get(ctx, "missed"))
+	list := must[*clientv3.MemberListResponse](t)(restarted.MemberList(ctx))
+	if got.Count != 1 || len(list.Members) != 3 {
+		t.Errorf("forced again: it has %d of 1 keys, and %d members", got.Count, len(list.Members))
 	}
 }

@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"errors"
+
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
@@ -181,6 +184,8 @@ func (o observer) Failed(err error) {
 		c.Failf("availability", "%s failed without a disk fault: %v", s.Name, err)
 	} else if excuse.Exited != nil {
 		exited = excuse.Exited
+	} else if errors.Is(err, node.ErrReopen) {
+		exited = o.restartInProcess
 	}
 	c.After(0, func() {
 		if s.Process == o.Process {
@@ -188,4 +193,15 @@ func (o observer) Failed(err error) {
 			exited(s)
 		}
 	})
+}
+
+var markForcedRestart = mark.Staged("a member with --force-new-cluster restarts within its process")
+
+// restartInProcess starts the member again as cmd/detcd does: at once, and without the operator.
+func (p *Process) restartInProcess(s *Seat) {
+	if s.StartPlanned {
+		return // a fault keeps it down
+	}
+	markForcedRestart.HitIf(p.start.ForceNewCluster)
+	s.beginStart(!s.Cluster.Healed, p.start.ForRestart(), nil)
 }

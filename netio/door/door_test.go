@@ -339,6 +339,27 @@ func TestMetrics_CountCalls(t *testing.T) {
 	}
 }
 
+// A liveness probe that was written for etcd must not restart the survivors of a quorum loss.
+func TestHealth_OnlyReadinessHasTheVerdict(t *testing.T) {
+	b := doortest.NewSingle()
+	address := opened(t, b, func(*Config) {})
+	client := healthpb.NewHealthClient(doortest.Dial(t, address).ActiveConnection())
+	b.InTurn(func() { b.State.Health.Cause = node.NoQuorum })
+	list, err := client.List(t.Context(), &healthpb.HealthListRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for service, want := range map[string]healthpb.HealthCheckResponse_ServingStatus{
+		"":                healthpb.HealthCheckResponse_SERVING,
+		"detcd.readiness": healthpb.HealthCheckResponse_NOT_SERVING,
+	} {
+		got, err := client.Check(t.Context(), &healthpb.HealthCheckRequest{Service: service})
+		if got.GetStatus() != want || list.Statuses[service].GetStatus() != want {
+			t.Errorf("%q: got %v, error %v and the list %v, want %v", service, got, err, list, want)
+		}
+	}
+}
+
 // The member is unhealthy only between two ticks of the frontend.
 func TestHealthWatch_SeesTheEndOfAShortFault(t *testing.T) {
 	b := doortest.NewSingle()
@@ -347,7 +368,7 @@ func TestHealthWatch_SeesTheEndOfAShortFault(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	b.InTurn(func() { b.State.Health.Cause = node.Lagging })
-	stream, err := client.Watch(ctx, &healthpb.HealthCheckRequest{})
+	stream, err := client.Watch(ctx, &healthpb.HealthCheckRequest{Service: "detcd.readiness"})
 	if err != nil {
 		t.Fatal(err)
 	}

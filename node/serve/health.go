@@ -8,8 +8,14 @@ import (
 	"github.com/detcd/detcd/node"
 )
 
-// Health is gRPC's health service, which reports Carrier.Serving and the member's health. It
-// bypasses the gate, as probes have no credentials. A watch rechecks whenever its call is woken.
+// readinessService is the service name under which gRPC health reports the member's verdict. The
+// empty name ignores the verdict, as in etcd: liveness probes use it, and must not restart the
+// survivors of a quorum loss.
+const readinessService = "detcd.readiness"
+
+// Health is gRPC's health service, which reports Carrier.Serving, and for the service
+// "detcd.readiness" also the member's health. It bypasses the gate, as probes have no credentials.
+// A watch rechecks whenever its call is woken.
 var Health = []*Method{
 	{Path: healthpb.Health_Check_FullMethodName, allocJob: func() job { return new(healthJob) }},
 	{Path: healthpb.Health_List_FullMethodName, allocJob: func() job { return &healthJob{isList: true} }},
@@ -20,6 +26,7 @@ type healthJob struct {
 	streamBase
 	isList, isWatch bool
 	serviceKnown    bool
+	withVerdict     bool
 	lastSent        healthpb.HealthCheckResponse_ServingStatus
 }
 
@@ -34,15 +41,16 @@ func (h *healthJob) step(c *Call) (stepResult, error) {
 			return stepPause, err
 		}
 		h.opened = true
-		h.serviceKnown = r.Service == ""
+		h.withVerdict = r.Service == readinessService
+		h.serviceKnown = r.Service == "" || h.withVerdict
 	}
-	r := &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}
-	if c.carrier.Serving.Load() && c.carrier.Member.Status().Health.Cause == node.Healthy {
-		r.Status = healthpb.HealthCheckResponse_SERVING
-	}
+	r := c.carrier.health(h.withVerdict)
 	switch {
 	case h.isList:
-		all := map[string]*healthpb.HealthCheckResponse{"": r}
+		all := map[string]*healthpb.HealthCheckResponse{
+			"":               c.carrier.health(false),
+			readinessService: c.carrier.health(true),
+		}
 		return c.send(&healthpb.HealthListResponse{Statuses: all}, stepDone)
 	case !h.isWatch && h.serviceKnown:
 		return c.send(r, stepDone)
@@ -59,3 +67,10 @@ func (h *healthJob) step(c *Call) (stepResult, error) {
 }
 
 func (*healthJob) release(*Call) {}
+
+func (c *Carrier) health(withVerdict bool) *healthpb.HealthCheckResponse {
+	if !c.Serving.Load() || withVerdict && c.Member.Status().Health.Cause != node.Healthy {
+		return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}
+	}
+	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}
+}

@@ -60,12 +60,16 @@ var (
 	budgetDesc = prometheus.NewDesc("detcd_request_memory_limit_bytes",
 		"Memory that requests and responses in flight may reserve, in all shares together.",
 		[]string{"share"}, nil)
+	// poolDesc can be summed over members, whereas budgetDesc repeats the pool for each share.
+	poolDesc = prometheus.NewDesc("detcd_request_memory_pool_bytes",
+		"Size of the memory pool for requests and responses in flight.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
 func (budgetMetrics) Describe(c chan<- *prometheus.Desc) {
 	c <- reservedDesc
 	c <- budgetDesc
+	c <- poolDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -75,4 +79,6 @@ func (m budgetMetrics) Collect(c chan<- prometheus.Metric) {
 		c <- prometheus.MustNewConstMetric(reservedDesc, prometheus.GaugeValue, float64(used), name)
 		c <- prometheus.MustNewConstMetric(budgetDesc, prometheus.GaugeValue, float64(size), name)
 	}
+	_, size := m.budget.Usage(serve.Buffers) // the same for any share
+	c <- prometheus.MustNewConstMetric(poolDesc, prometheus.GaugeValue, float64(size))
 }

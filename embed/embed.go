@@ -12,10 +12,12 @@ package embed
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log"
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
+	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -24,13 +26,16 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
 )
 
 // Config configures a member. The zero Config is a single-member cluster that is reachable only
 // in-process, and whose data Close deletes.
 type Config struct {
-	// Dir is the data directory, and is created if missing. If empty, a temporary directory is
+	// Dir holds the data, and is created if missing. The data directory is Dir/detcd, unless only
+	// Dir itself has a member, such as a restored one or etcd's. If empty, a temporary directory is
 	// used, in memory if possible, and Close removes it.
 	Dir string
 	// ClientURLs are the URLs to serve other programs on, such as http://127.0.0.1:2379. With port
@@ -38,7 +43,8 @@ type Config struct {
 	ClientURLs []string
 	// Listeners are additional client listeners. The member serves and closes them.
 	Listeners []net.Listener
-	// Logger receives the server log. If nil, the log is discarded.
+	// Logger receives the server log. If nil, the log is discarded, and warnings about ignored data
+	// and failing backups go to the standard logger.
 	Logger *zap.Logger
 	// Adjust, unless nil, is called last, and may change any setting: cluster members, TLS, quotas,
 	// backups, or a cluster to follow. server.Config is config.Member, which documents the
@@ -48,16 +54,19 @@ type Config struct {
 
 // Member is a running member.
 type Member struct {
-	server  *server.Server
-	client  *clientv3.Client
-	tempDir string // removed by Close
+	server      *server.Server
+	client      *clientv3.Client
+	tempDir     string // removed by Close
+	stopTimeout time.Duration
+	stopWatch   context.CancelFunc // ends watchBackup; nil if that does not run
+	watching    sync.WaitGroup
 }
 
 const (
 	// connBufferBytes is the buffer size of an in-process connection, in each direction.
 	connBufferBytes = 256 << 10
-	// stopTimeout bounds Close.
-	stopTimeout = 5 * time.Second
+	// minStopTimeout bounds Close, unless the settings need longer.
+	minStopTimeout = 5 * time.Second
 )
 
 // Start starts a member, and returns once it serves clients or ctx is canceled.
@@ -77,7 +86,8 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	}
 	inProcess := bufconn.Listen(connBufferBytes)
 	cfg := server.DefaultConfig()
-	cfg.DataDir = filepath.Join(c.Dir, "detcd")
+	dataDir, hidesData := disk.EmbeddedDir(c.Dir)
+	cfg.DataDir = dataDir
 	cfg.Logger = c.Logger
 	cfg.ListenPeerURLs = nil
 	cfg.ListenClientURLs = nil
@@ -95,6 +105,11 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	if c.Adjust != nil {
 		c.Adjust(&cfg)
 	}
+	if hidesData && cfg.DataDir == dataDir {
+		warn(cfg.Logger, fmt.Sprintf("ignoring the member in %[1]s, as %[2]s has one too. To use "+
+			"it, stop this member and move %[2]s away", c.Dir, dataDir))
+	}
+	m.stopTimeout = max(minStopTimeout, config.StopTimeout(&cfg))
 	m.server, err = server.StartWithin(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -106,6 +121,11 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	if cfg.BackupTo != "" && cfg.Logger == nil { // the server log reports failing backups
+		watchCtx, cancel := context.WithCancel(context.Background())
+		m.stopWatch = cancel
+		m.watching.Go(func() { m.watchBackup(watchCtx) })
+	}
 	m.client, err = clientv3.New(clientv3.Config{
 		Endpoints: []string{"http://embedded"},
 		DialOptions: []grpc.DialOption{
@@ -114,6 +134,43 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 		},
 	})
 	return m, err
+}
+
+// warn reports a risk to the data, even if the server log is discarded.
+func warn(logger *zap.Logger, text string) {
+	if logger == nil {
+		log.Print("detcd: ", text)
+		return
+	}
+	logger.Warn(text)
+}
+
+// watchBackup warns each time that backups begin to fail. It checks once more when ctx is done.
+func (m *Member) watchBackup(ctx context.Context) {
+	var failing, done bool
+	for !done {
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			done = true
+		}
+		err := m.server.BackupErr()
+		if err != nil && !failing {
+			warn(nil, "continuous backup is failing: "+err.Error())
+		}
+		failing = err != nil
+	}
+}
+
+// unusableBackup returns a backup failure that no retry can fix. An outage is not one: the next
+// start uploads the rest.
+func (m *Member) unusableBackup() error {
+	err := m.server.BackupErr()
+	var failure interface{ Permanent() bool }
+	if errors.As(err, &failure) && failure.Permanent() {
+		return fmt.Errorf("continuous backup cannot work: %w", err)
+	}
+	return nil
 }
 
 // memoryDir is Linux's in-memory file system.
@@ -141,19 +198,25 @@ func (m *Member) Endpoints() (endpoints []string) {
 }
 
 // Failed delivers an error if the member fails, for example on a disk error. It then stops serving.
-// After node.ErrReopen, which Start may return too, close the member and start it again.
+// After node.ErrReopen, which Start may return too, close the member and start it again with the
+// same settings. A start without ForceNewCluster would rearm that setting for the next run.
 func (m *Member) Failed() <-chan error { return m.server.Failed() }
 
-// Close stops the member. All acknowledged writes are kept, unless Config.Dir was empty.
+// Close stops the member. All acknowledged writes are kept, unless Config.Dir was empty. It also
+// returns an error if the backup bucket rejects the member, but not if it is only unavailable.
 func (m *Member) Close() error {
 	var errs []error
 	if m.client != nil {
 		errs = append(errs, m.client.Close())
 	}
 	if m.server != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), m.stopTimeout)
 		defer cancel()
-		errs = append(errs, m.server.Close(ctx))
+		errs = append(errs, m.server.Close(ctx), m.unusableBackup())
+	}
+	if m.stopWatch != nil {
+		m.stopWatch()
+		m.watching.Wait()
 	}
 	if m.tempDir != "" {
 		errs = append(errs, os.RemoveAll(m.tempDir))

@@ -2,12 +2,22 @@ package embed
 
 import (
 	"context"
+	"errors"
+	"log"
 	"net"
+	"net/http"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/bucket/buckettest"
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/disk/disktest"
+	"github.com/detcd/detcd/netio/server"
 )
 
 func start(t *testing.T, c Config) *Member {
@@ -77,4 +87,150 @@ func TestStart_SaysWhatIsWrong(t *testing.T) {
 		_ = m.Close()
 		t.Error("it starts with TLS and no certificate")
 	}
+}
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// asServer opens dir as `detcd --data-dir` does.
+func asServer(dir string) Config {
+	return Config{Adjust: func(c *server.Config) { c.DataDir = dir }}
+}
+
+// swap runs a member, stores a value, and returns the previous one.
+func swap(t *testing.T, c Config, value string) string {
+	t.Helper()
+	m := start(t, c)
+	r, err := m.Client().Put(t.Context(), "k", value, clientv3.WithPrevKV())
+	must(t, err, m.Close())
+	return string(r.PrevKv.GetValue())
+}
+
+// captureLog collects the standard logger's output. Read it only after Close.
+func captureLog(t *testing.T) *strings.Builder {
+	var text strings.Builder
+	log.SetOutput(&text)
+	t.Cleanup(func() { log.SetOutput(os.Stderr) })
+	return &text
+}
+
+// cmd/detcdutl tests restored directories, and those of etcd.
+func TestStart_FindsTheData(t *testing.T) {
+	logged := captureLog(t)
+	c := Config{Dir: t.TempDir()}
+	nested := filepath.Join(c.Dir, "detcd")
+	swap(t, asServer(c.Dir), "outer")
+	failedStart, err := disk.OpenDir(nested, disk.DirOptions{})
+	must(t, err)
+	must(t, failedStart.Close())
+	if got := swap(t, c, "outer"); got != "outer" || logged.Len() > 0 {
+		t.Errorf("with a member in Dir: got %q, logged %q", got, logged)
+	}
+
+	swap(t, asServer(nested), "inner")
+	got := swap(t, c, "inner")
+	if got != "inner" || !strings.Contains(logged.String(), "move "+nested+" away") {
+		t.Errorf("with two members: got %q, logged %q", got, logged)
+	}
+	if got := swap(t, asServer(c.Dir), "outer"); got != "outer" {
+		t.Errorf("a server beside an embedded member: got %q", got)
+	}
+
+	must(t, os.RemoveAll(filepath.Join(nested, "member", "wal")))
+	if m, err := Start(t.Context(), c); err == nil {
+		t.Error("it starts although its member has lost the WAL", m.Close())
+	}
+	must(t, os.Rename(nested, nested+".old"))
+	if got := swap(t, c, ""); got != "outer" {
+		t.Errorf("after following the warning: got %q", got)
+	}
+}
+
+func TestServer_DoesNotBootstrapBesideAnEmbeddedMember(t *testing.T) {
+	dir := t.TempDir()
+	nested := filepath.Join(dir, "detcd")
+	swap(t, Config{Dir: dir}, "embedded")
+	before := disktest.Tree(t, dir)
+	_, err := Start(t.Context(), asServer(dir))
+	if err == nil || !strings.Contains(err.Error(), "`detcd --data-dir "+nested+"`") {
+		t.Fatalf("got error %v, want advice to use %s", err, nested)
+	}
+	disktest.SameTree(t, before, disktest.Tree(t, dir))
+	if got := swap(t, asServer(nested), ""); got != "embedded" {
+		t.Errorf("after following the advice: got %q", got)
+	}
+}
+
+// The binary, a source tree or the program's own files are no member.
+func TestStart_IgnoresOtherFiles(t *testing.T) {
+	logged := captureLog(t)
+	for _, file := range []string{"detcd", "detcd/go.mod", "FORMAT", "member", "member/list"} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, file)
+		must(t, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte("text"), 0o600))
+		if strings.HasPrefix(file, "detcd") {
+			swap(t, asServer(dir), "")
+			continue
+		}
+		swap(t, Config{Dir: dir}, "v")
+		if got := swap(t, asServer(filepath.Join(dir, "detcd")), ""); got != "v" {
+			t.Errorf("beside %s, the data is not in the subdirectory", file)
+		}
+	}
+	if logged.Len() > 0 {
+		t.Errorf("logged %q", logged)
+	}
+}
+
+func backupTo(url string) Config {
+	return Config{Adjust: func(c *server.Config) { c.BackupTo = url }}
+}
+
+func eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("timed out waiting until ", what)
+		}
+	}
+}
+
+func TestBackup_ThatCannotWorkIsReported(t *testing.T) {
+	for _, repaired := range []bool{false, true} {
+		logged := captureLog(t)
+		file := filepath.Join(t.TempDir(), "file")
+		must(t, os.WriteFile(file, nil, 0o600))
+		m := start(t, backupTo(filepath.Join(file, "backups")))
+		eventually(t, "the backup fails", func() bool { return m.server.BackupErr() != nil })
+		_, err := m.Client().Put(t.Context(), "k", "v")
+		must(t, err)
+		if repaired {
+			must(t, os.Remove(file))
+			eventually(t, "the backup works", func() bool { return m.server.BackupErr() == nil })
+			must(t, m.Close())
+			continue
+		}
+		err = m.Close()
+		if err == nil || !strings.Contains(logged.String(), "continuous backup is failing") {
+			t.Errorf("Close returned %v, logged %q", err, logged)
+		}
+	}
+}
+
+func TestBackup_OutageFailsNothing(t *testing.T) {
+	s3 := buckettest.StartFake(t)
+	proxy := buckettest.NewProxy(t, s3)
+	buckettest.Setenv(t, proxy.Env...)
+	proxy.SetFaults(func(int, *http.Request) buckettest.Fault { return buckettest.Reset })
+	m := start(t, backupTo(s3.URL))
+	eventually(t, "it tries the bucket", func() bool { return proxy.Requests() > 2 })
+	_, err := m.Client().Put(t.Context(), "k", "v")
+	if len(m.Failed()) > 0 {
+		t.Error(<-m.Failed())
+	}
+	must(t, err, m.Close())
 }

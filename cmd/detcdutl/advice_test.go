@@ -119,6 +119,8 @@ var allAdvice = []advice{
 	{"node/boot/repair.go", "detcdctl member add", "a damaged member was removed by somebody", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/boot/legacy.go", "detcdctl member list", "a repair was cut off, and its flag is dropped",
 		"netio/server TestRepairFromPeers_CutOffBesideTheOldLog"},
+	{"node/boot/start.go", "detcd --data-dir %s", "the directory is the Dir of an embedded member",
+		"embed TestServer_DoesNotBootstrapBesideAnEmbeddedMember"},
 	{"node/boot/force.go", "--force-new-cluster", "the flag was carried out, and is to be dropped", "netio/e2e TestForceNewCluster"},
 	{"node/internal/membership/history.go", "--force-new-cluster",
 		"a wiped first member has bootstrapped again", "netio/server TestFirstMember_IsWiped"},

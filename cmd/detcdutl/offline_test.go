@@ -14,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/embed"
 	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
@@ -110,6 +111,32 @@ func TestOffline(t *testing.T) {
 	t.Run("wal dump", func(t *testing.T) { dumps(t, dir) })
 	t.Run("export and import", func(t *testing.T) { goesThereAndBack(t, dir) })
 	t.Run("verify", func(t *testing.T) { verifies(t, dir) })
+}
+
+func TestEmbed_OpensRestoredAndEtcdDirectories(t *testing.T) {
+	etcd, restored := filepath.Join(t.TempDir(), "etcd"), filepath.Join(t.TempDir(), "restored")
+	database := filepath.Join(etcd, "member", "snap", "db")
+	for _, args := range [][]string{
+		{"export", "--data-dir", stopped(t), "--to", etcd},
+		{"snapshot", "restore", database, "--skip-hash-check", "--data-dir", restored},
+	} {
+		if out, err := run(args...); err != nil {
+			t.Fatalf("%v: error %v, printed %s", args, err, out)
+		}
+	}
+	for _, dir := range []string{restored, etcd, etcd} { // again after the takeover
+		m, err := embed.Start(t.Context(), embed.Config{Dir: dir})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := m.Client().Get(t.Context(), "k1")
+		if err != nil || got.Count != 1 {
+			t.Errorf("%s: got %v, error %v", dir, got, err)
+		}
+		if err := m.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // goesThereAndBack makes a data directory of etcd's, and one of detcd's of that.

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/detcd/detcd/node/port"
@@ -74,6 +75,8 @@ type Bucket struct {
 	keys   keyring
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+	// The results of the latest listing and upload. They are separate, as the permissions are.
+	listed, uploaded atomic.Pointer[error]
 }
 
 var _ port.Bucket = (*Bucket)(nil)
@@ -122,7 +125,7 @@ func (b *Bucket) Close() error {
 func (b *Bucket) Check() error {
 	// The key is unique, as a bucket may forbid overwrites. List skips it, as it has no suffix.
 	key := "detcd-check-" + rand.Text()
-	if err := b.store.list(key, "", func(string, int64) bool { return false }); err != nil {
+	if err := b.list(key, "", func(string, int64) bool { return false }); err != nil {
 		return fmt.Errorf("list %s: %w", b, err)
 	}
 	_, err := b.upload(key, func(w io.Writer) error {
@@ -135,6 +138,7 @@ func (b *Bucket) Check() error {
 	_ = b.store.remove(key)
 	if s, ok := b.store.(*s3Store); ok {
 		if err := s.checkMultipart(key + "-multipart"); err != nil {
+			b.record(&b.uploaded, err)
 			return fmt.Errorf("write to %s: %w", b, err)
 		}
 	}
@@ -142,6 +146,31 @@ func (b *Bucket) Check() error {
 }
 
 const checkContent = "detcd wrote this object to test its permissions. It can be deleted.\n"
+
+// Err returns the errors of the latest listing and upload. It makes no request, and works after
+// Close.
+func (b *Bucket) Err() error {
+	var errs []error
+	for _, err := range []*error{b.listed.Load(), b.uploaded.Load()} {
+		if err != nil && *err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", b, *err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// record keeps a request's result for Err, unless Close may have interrupted the request.
+func (b *Bucket) record(latest *atomic.Pointer[error], err error) {
+	if b.ctx.Err() == nil {
+		latest.Store(&err)
+	}
+}
+
+func (b *Bucket) list(prefix, after string, visit func(key string, stored int64) bool) error {
+	err := b.store.list(prefix, after, visit)
+	b.record(&b.listed, err)
+	return err
+}
 
 // Put implements port.Bucket.
 func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
@@ -167,6 +196,9 @@ func (b *Bucket) upload(key string, write func(io.Writer) error) (int64, error) 
 	}
 	if err == nil {
 		err = u.commit()
+		b.record(&b.uploaded, err)
+	} else if sw.err != nil { // otherwise the caller has failed, not the bucket
+		b.record(&b.uploaded, sw.err)
 	}
 	if err != nil {
 		u.abort()
@@ -218,7 +250,7 @@ func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 // List implements port.Bucket. It skips keys that are not in an object's format (see parseKey).
 func (b *Bucket) List(prefix, after string, visit func(name string, stored int64) bool) error {
 	names := nameSorter{prefix: prefix, after: after, visit: visit}
-	if err := b.store.list(prefix, after, names.add); err != nil {
+	if err := b.list(prefix, after, names.add); err != nil {
 		return fmt.Errorf("list %s: %w", b, err)
 	}
 	names.flush()

@@ -179,3 +179,14 @@ func checkIsDir(dir string) error {
 func MakeDir(path string, write func(*Dir) error) error {
 	return datadir.Make(System, path, func(path string) (*Dir, error) { return OpenDir(path, DirOptions{}) }, write)
 }
+
+// EmbeddedDir returns the data directory for package embed's Dir, and whether dir has a second
+// member. The subdirectory has priority: earlier releases always used it, so it has their writes.
+func EmbeddedDir(dir string) (dataDir string, hidesData bool) {
+	nested := filepath.Join(dir, datadir.NestedName)
+	inDir := datadir.HoldsMember(System, dir)
+	if inDir && !datadir.HoldsMember(System, nested) {
+		return dir, false
+	}
+	return nested, inDir
+}

@@ -76,6 +76,15 @@ func (s *Server) checkBucket() {
 	}
 }
 
+// BackupErr returns why this member's latest listing or upload of backups failed, or nil. A
+// follower accesses the bucket only at its start. It may be called after Close.
+func (s *Server) BackupErr() error {
+	if s.bucket == nil {
+		return nil
+	}
+	return s.bucket.Err()
+}
+
 // backupPorts returns nil without a bucket. The lanes belong to the driver, so the member's files
 // stay open while an upload reads them.
 func (s *Server) backupPorts() *node.BackupPorts {

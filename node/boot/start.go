@@ -126,6 +126,9 @@ type Identity struct {
 // at the first start, from the flags or the cluster that it joins. damage is the error of the
 // previous start, or nil. Dir is set once the directory is open, even if Begin then fails.
 func (s *Start) Begin(damage error) (ident Identity, err error) {
+	if err := s.checkNested(); err != nil {
+		return ident, err
+	}
 	err = s.open()
 	if errors.Is(err, datadir.ErrWALPlace) {
 		err = s.openWithoutWAL(err)
@@ -141,6 +144,23 @@ func (s *Start) Begin(damage error) (ident Identity, err error) {
 		return ident, err
 	}
 	return ident, s.enforceVerdict(ident)
+}
+
+// checkNested refuses to create a member beside the data of an embedded one. It precedes open,
+// which would leave files behind.
+func (s *Start) checkNested() error {
+	nested := filepath.Join(s.DataDir, datadir.NestedName)
+	if !s.Machine.Exists(nested) || !datadir.HoldsMember(s.Machine, nested) {
+		return nil
+	}
+	if datadir.HoldsMember(s.Machine, s.DataDir) {
+		s.Logger.Log(port.Warn, "ignoring another member's data in a subdirectory",
+			"data-dir", s.DataDir, "ignored", nested)
+		return nil
+	}
+	return fmt.Errorf("%s has a member only in its subdirectory %s (nothing was changed). To "+
+		"serve that data, run `detcd --data-dir %s`. For a new member, choose another directory",
+		s.DataDir, datadir.NestedName, nested)
 }
 
 func (s *Start) open() error {

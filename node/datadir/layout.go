@@ -192,3 +192,22 @@ func FindNotes(fsys Files, path string) string {
 	}
 	return filepath.Join(path, MemberName)
 }
+
+// NestedName is the subdirectory of its Dir in which package embed creates a data directory.
+const NestedName = "detcd"
+
+// HoldsMember reports whether path has the data of a detcd or etcd member, or shows that it once
+// had. Unlike Used, it ignores another program's files, and those of a failed first start.
+func HoldsMember(base Files, path string) bool {
+	fsys := files{base}
+	member := filepath.Join(path, MemberName)
+	contents, err := fsys.classifyMemberDir(member)
+	if errors.Is(err, fs.ErrPermission) || contents == memberDirUsed {
+		return true
+	}
+	l, err := fsys.readLayout(path, false)
+	if err != nil {
+		return fsys.hasDetcdFiles(path) || fsys.Exists(filepath.Join(member, snapName))
+	}
+	return l.format.Lived || l.legacy || fsys.Exists(filepath.Join(member, StaleName))
+}

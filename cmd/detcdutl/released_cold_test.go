@@ -23,11 +23,16 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
+// previousRelease wrote a directory and buckets like those of disktest.DiskIDs.
+const previousRelease = "126c0001"
+
 // A directory with values in files, authors, users and leases gives each answer that the build gave
 // which wrote it: all keys and HashKV at several revisions, and every version of every key with its
 // author. It does so again after this build has run there.
 func TestReleasedData_AnswersAsItsBuildDid(t *testing.T) {
-	for _, build := range []string{disktest.Cold, disktest.LogNames, disktest.DiskIDs} {
+	for _, build := range []string{
+		disktest.Cold, disktest.LogNames, disktest.DiskIDs, previousRelease,
+	} {
 		t.Run(build, func(t *testing.T) { answersAsItsBuildDid(t, build) })
 	}
 }
@@ -47,7 +52,9 @@ func answersAsItsBuildDid(t *testing.T, build string) {
 func TestReleasedData_BucketsRestoreWhatTheirBuildHad(t *testing.T) {
 	plain, secret, key := disktest.Buckets(t)
 	restoreWhatTheirBuildHad(t, disktest.Shipped, key, plain, secret)
-	for _, build := range []string{disktest.LogNamesBuckets, disktest.DiskIDsBuckets} {
+	for _, build := range []string{
+		disktest.LogNamesBuckets, disktest.DiskIDsBuckets, previousRelease + "-buckets",
+	} {
 		dir := disktest.DataDir(t, build)
 		restoreWhatTheirBuildHad(t, build, filepath.Join(dir, "key.txt"),
 			filepath.Join(dir, "plain"), filepath.Join(dir, "secret"))
@@ -165,7 +172,7 @@ func lasting(t *testing.T, response []byte) string {
 func TestReleasedData_FormatVersions(t *testing.T) {
 	for build, want := range map[string]format.Version{
 		disktest.Early: 1, disktest.Users: 4, disktest.Values: 6, disktest.Cold: 8,
-		disktest.LogNames: 12, disktest.DiskIDs: 13,
+		disktest.LogNames: 12, disktest.DiskIDs: 13, previousRelease: 13,
 	} {
 		if m, _ := releasedSnapshot(t, disktest.DataDir(t, build)); m.Format() != want {
 			t.Errorf("%s is of format version %d, want %d", build, m.Format(), want)

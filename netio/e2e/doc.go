@@ -6,7 +6,8 @@
 // expected responses in testdata. They always come from etcd, never from detcd.
 //
 // DETCD_E2E_OLD=/path/to/detcd names an earlier build for the upgrade tests. Its format versions
-// must be older than this one's.
+// must be older than this one's. DETCD_E2E_PREVIOUS names the previous release, which may have the
+// same.
 //
 // DETCD_E2E_ETCD=/path/to/etcd names stock etcd for the tests that run it beside detcd. By default
 // the version in go.mod is built.

@@ -61,6 +61,32 @@ func TestUpgrade_FromAnEarlierBuild(t *testing.T) {
 	})
 }
 
+// The format is held, so all members can go back to the previous release, whatever its format.
+func TestUpgrade_FromThePreviousRelease(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	previous := os.Getenv("DETCD_E2E_PREVIOUS")
+	if previous == "" {
+		t.Skip("DETCD_E2E_PREVIOUS names no release of detcd")
+	}
+	c := newCluster(t, 3)
+	for _, m := range c.members {
+		m.runBuild(previous)
+		m.start()
+	}
+	c.awaitServing()
+	asUser(t, etcdctlBinary, "", c.members, "success", "downgrade", "enable", "3.6")
+	s, counters := startStorm(t, c, 3), startCounters(t, c)
+	for _, build := range []string{serverBinary, previous, serverBinary} {
+		for _, m := range c.members {
+			m.change(build)
+			s.awaitAcks(100)
+		}
+	}
+	counters.check()
+	s.check(c)
+}
+
 // upgrade founds a cluster of an older build and upgrades it under writes, one member at a time, with a step back between. refused sees one that was
 // started with the older build again when it is too late. mixed sees the cluster when its last member is still of the older build.
 func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old string), refused func(*member)) {

@@ -17,7 +17,11 @@ var (
 	oracleSequence = flag.String("oracle.sequence", "", "run these actions instead of seeds")
 )
 
-const previousRelease = "9e61b694"
+// The previous release's commit, and its newest data format.
+const (
+	previousRelease = "126c0001"
+	previousFormat  = 13
+)
 
 // subtests runs more tests at a time than t.Parallel would, since they mostly wait.
 type subtests struct {

@@ -39,7 +39,16 @@ func usesNewestFormat(m *runbook.Machine) bool {
 func TestRollingUpgrade(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	old := olderDetcd(t)
+	rollingUpgrade(t, olderDetcd(t), true)
+}
+
+func TestRollingUpgrade_FromThePreviousRelease(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	rollingUpgrade(t, buildCommit(t, previousRelease), previousFormat < format.Newest)
+}
+
+func rollingUpgrade(t *testing.T, old string, raisesFormat bool) {
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		s.Install(old)
 		c, m := bootstrapDetcd(s)
@@ -50,7 +59,7 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 			step.On(v.Machine)
 			s.Writer.Await(20)
-			if usesNewestFormat(v.Machine) {
+			if raisesFormat && usesNewestFormat(v.Machine) {
 				s.T.Fatalf("the format is not held after %v", step)
 			}
 		}

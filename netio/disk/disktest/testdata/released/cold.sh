@@ -4,11 +4,11 @@
 #
 #     cold.sh NAME PROGRAMS [HOST]     PROGRAMS has detcd and detcdctl of that build
 #
-# The builds 8f1f8e2 and, with RETAIN=1 for a timeline, 9bb790f (format version 12) and 9e61b694
-# (13) made the files here. It takes curl and jq.
+# The builds 8f1f8e2 and, with RETAIN=1 for a timeline, 9bb790f (format version 12), 9e61b694 and
+# 126c0001 (13) made the files here. It takes curl and jq.
 #
 # With BUCKETS=1 (and age-keygen) NAME.tar.gz has two buckets in place of the directory, as made of
-# 34389aa, 9bb790f and 9e61b694. "plain" begins with an empty base, and has all in its log.
+# 34389aa, 9bb790f, 9e61b694 and 126c0001. "plain" begins with an empty base, and has all in its log.
 # "secret" begins with a base of the second start, and key.txt opens it.
 #
 # The snapshot names values in files: large ones, older versions as differences, and small ones that
@@ -34,7 +34,7 @@ crash() { kill -9 $member; wait $member 2>/dev/null || member=; }
 
 plain=() secret=()
 if [ -n "${BUCKETS:-}" ]; then
-	mkdir packed
+	mkdir -p packed/secret # a cluster that has backups creates no further directory
 	age-keygen -o packed/key.txt
 	plain=(--backup-to "file://$work/packed/plain")
 	secret=(--backup-to "file://$work/packed/secret")

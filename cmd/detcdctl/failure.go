@@ -145,7 +145,7 @@ func (a *app) adviceFor(err error) string {
 	case errors.Is(err, rpctypes.ErrAuthFailed):
 		return "Wrong user name or password. --user NAME prompts for the password."
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		return "`" + a.name + " role can " + a.userName() +
+		return "`" + a.name + " role can " + show.Plain(a.userName()) +
 			" read KEY` (or write) explains a user's permissions. Administration requires the root " +
 			"role."
 	case errors.Is(err, rpctypes.ErrRootUserNotExist):

@@ -111,7 +111,7 @@ func (p *promotion) promote() error {
 			return p.attest()
 		case !started && len(s.GetObstacles()) > 0:
 			return true, fmt.Errorf("the shadow cannot be promoted now:\n- %s",
-				strings.Join(s.GetObstacles(), "\n- "))
+				joinPlain(s.GetObstacles(), "\n- "))
 		case !started:
 			p.sourceMayBeFrozen = true
 			err := p.sendDeadline(inspectpb.ShadowCommand_PROMOTE)
@@ -120,7 +120,7 @@ func (p *promotion) promote() error {
 		case s.GetStopped() != "":
 			return true, fmt.Errorf("the promotion failed, as the shadow has stopped following: %s. "+
 				"The source accepts writes again once `%s follow status` shows the phase following",
-				s.GetStopped(), p.app.name)
+				show.Plain(s.GetStopped()), p.app.name)
 		case !isPromoting(s):
 			return true, errors.New("the promotion was aborted by another client")
 		case s.GetPhase() == "silent":
@@ -137,7 +137,8 @@ func (p *promotion) cancelledError() error {
 		next = "If the source is stopped, start it: the shadow thaws it, and you can promote again " +
 			"without loss. If it is gone, use --force."
 	}
-	return fmt.Errorf("the promotion was cancelled: %s.\n%s", p.status.GetCancelled(), next)
+	return fmt.Errorf("the promotion was cancelled: %s.\n%s",
+		show.Plain(p.status.GetCancelled()), next)
 }
 
 // confirm sends the operator's confirmation. It is valid for one step only: if the source has come
@@ -232,7 +233,7 @@ func (p *promotion) pollUntilDone(step func() (done bool, _ error)) error {
 }
 
 func (p *promotion) printWaitReason(err error) {
-	reason := p.status.GetTrouble()
+	reason := show.Plain(p.status.GetTrouble())
 	if err != nil {
 		reason = err.Error()
 	}
@@ -311,4 +312,13 @@ func (p *promotion) prompt(question string) error {
 			return p.prober.ctx.Err()
 		}
 	}
+}
+
+// joinPlain escapes texts from the server, which may quote members' names, and joins them.
+func joinPlain(texts []string, separator string) string {
+	var escaped []string
+	for _, text := range texts {
+		escaped = append(escaped, show.Plain(text))
+	}
+	return strings.Join(escaped, separator)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/etcddir"
 	"github.com/detcd/detcd/node"
@@ -118,7 +119,7 @@ func requireSingleMember(dir *etcddir.Dir, singleMemberCluster string) error {
 		"written. Stop all members. Then either import the same directory once for each member, "+
 		"with all of them in --initial-cluster; or import on ONE machine only, with "+
 		"--initial-cluster=%s and add the others with empty directories. See docs/offline.md, "+
-		"or docs/migration.md for kubeadm", singleMemberCluster)
+		"or docs/migration.md for kubeadm", show.Plain(singleMemberCluster))
 }
 
 // compareEtcd returns an error if another member's directory has later entries.
@@ -188,7 +189,8 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 				fmt.Fprintf(out, "%s.\n", data.Early)
 			}
 			fmt.Fprintf(out, "%s holds the data of member %x, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%[1]s. It is a single-member cluster.\n",
-				destDir, self, data.Index, data.Term, state.Revision(), state.Members()[0].Name)
+				destDir, self, data.Index, data.Term, state.Revision(),
+				show.Plain(state.Members()[0].Name))
 			return nil
 		},
 	}

@@ -43,7 +43,7 @@ func main() {
 	if err == nil {
 		return
 	}
-	fmt.Fprintln(os.Stderr, "Error:", err)
+	fmt.Fprintln(os.Stderr, "Error:", show.Harmless(err.Error()))
 	os.Exit(exitCode(err))
 }
 

@@ -380,6 +380,7 @@ func endsBefore(start, end, key []byte) bool {
 	return bytes.Compare(end, key) <= 0
 }
 
+// printRecord escapes the whole text, as any field of a request may come from a client.
 func (d *walDump) printRecord(rec *dumpRecord, text string) error {
 	if d.json != nil {
 		return d.json.Encode(rec)
@@ -392,7 +393,7 @@ func (d *walDump) printRecord(rec *dumpRecord, text string) error {
 	if rec.Index > 0 {
 		position = fmt.Sprintf("%d/%d", rec.Index, rec.Term)
 	}
-	_, err := fmt.Fprintf(d.out, "  %-12s %s\n", position, text)
+	_, err := fmt.Fprintf(d.out, "  %-12s %s\n", position, show.Plain(text))
 	return err
 }
 

@@ -100,15 +100,21 @@ func Uncompared(members []statemachine.MemberInfo, self uint64, compared []Versu
 // Named formats each member as its name and id.
 func Named(members []statemachine.MemberInfo) (names []string) {
 	for _, m := range members {
-		name := m.Name
+		name := escapeName(m.Name)
 		if name == "" {
 			name = "(no name)"
-		} else if strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) }) {
-			name = strconv.Quote(name) // control characters could forge output
 		}
 		names = append(names, fmt.Sprintf("%s (%x)", name, m.ID))
 	}
 	return names
+}
+
+// escapeName quotes a name with control characters, which could forge output.
+func escapeName(name string) string {
+	if strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) }) {
+		return strconv.Quote(name)
+	}
+	return name
 }
 
 // MembersBut returns all members except id.

@@ -310,7 +310,8 @@ func (r *Remains) FindMember(name string) (member statemachine.MemberInfo, err e
 		if m.Name == name || fmt.Sprintf("%x", m.ID) == name {
 			return m, nil
 		}
-		known = append(known, fmt.Sprintf("%s (%x) at %s", m.Name, m.ID, strings.Join(m.PeerURLs, " ")))
+		known = append(known,
+			fmt.Sprintf("%s (%x) at %s", escapeName(m.Name), m.ID, strings.Join(m.PeerURLs, " ")))
 	}
 	return member, fmt.Errorf("the old cluster had no member %q; its members were %s%s",
 		name, strings.Join(known, ", "), advice)

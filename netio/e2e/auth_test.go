@@ -255,6 +255,47 @@ func TestAuth_JWT(t *testing.T) {
 	for _, token := range []string{made(jwt.SigningMethodES256, other, time.Hour), made(jwt.SigningMethodES256, key, -time.Hour), given[:len(given)-4], "nonsense"} {
 		wantToken(t, m, token, "app/1", saysVoid)
 	}
+	revokesLeakedTokens(t, m)
+}
+
+func TestAuth_NewPasswordsRevokeLeakedTokens(t *testing.T) {
+	t.Parallel()
+	m := startCluster(t, 1).members[0]
+	enableAuth(t, newClient(t, m), "word")
+	revokesLeakedTokens(t, m)
+}
+
+// revokesLeakedTokens follows docs/upgrading.md#exposed-tokens-and-passwords.
+func revokesLeakedTokens(t *testing.T, m *member) {
+	leaked := []string{tokenOf(t, m, "root", "root-word"), tokenOf(t, m, "alice", "word")}
+	for _, token := range leaked {
+		wantToken(t, m, token, "app/1", "ok")
+	}
+	login := "root:root-word"
+	for _, user := range []string{"root", "alice"} {
+		passwd := exec.Command(etcdctlBinary, "--endpoints", m.client, "--user", login,
+			"user", "passwd", user, "--interactive=false")
+		passwd.Stdin = strings.NewReader("new\n")
+		if text, err := passwd.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, text)
+		}
+		login = "root:new"
+	}
+	for _, restart := range []bool{false, true} {
+		if restart {
+			m.stop()
+			m.start()
+			asUser(t, etcdctlBinary, login, []*member{m}, "alice",
+				"--dial-timeout=1m", "user", "list")
+		}
+		for _, token := range leaked {
+			got := getWith(t, m, token, "app/1", false)
+			if !strings.HasSuffix(got, saysVoid) && !strings.HasSuffix(got, "auth store is old") {
+				t.Errorf("a read with an old token: %s", got)
+			}
+		}
+		wantToken(t, m, tokenOf(t, m, "alice", "new"), "app/1", "ok")
+	}
 }
 
 // postAs reads app/1 over JSON.

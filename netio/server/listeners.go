@@ -92,3 +92,9 @@ func openListeners(c *Config) (_ []listener, err error) {
 	}
 	return listeners, nil
 }
+
+// keepCallersListeners leaves Config.ClientListeners open for the next attempt to start, which
+// could not reopen them. openListeners has put them last.
+func (s *Server) keepCallersListeners() {
+	s.listeners = s.listeners[:max(0, len(s.listeners)-len(s.config.ClientListeners))]
+}

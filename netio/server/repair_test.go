@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -251,5 +252,31 @@ func restartWithoutHistory(t *testing.T, servers []*Server) {
 		case <-bounded(t).Done():
 			t.Fatal("a member does not become ready")
 		}
+	}
+}
+
+// The repair is a second attempt to start, which needs the caller's listeners too.
+func TestRepairFromPeers_KeepsTheCallersListeners(t *testing.T) {
+	s := startThree(t, func(c *Config) { c.StrictReconfig = false })[2]
+	c := s.config
+	stop(t, s)
+	segments, _ := filepath.Glob(filepath.Join(c.DataDir, "member", "wal", "*.seg"))
+	if err := os.WriteFile(segments[0], []byte("damaged"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.RepairFromPeers = true
+	c.ListenClientURLs = nil
+	c.ClientListeners = []net.Listener{l}
+	s = start(t, c)
+	if _, err := dial(t, s).Put(bounded(t), "k", "v"); err != nil {
+		t.Error(err)
+	}
+	stop(t, s)
+	if l.Close() == nil {
+		t.Error("the listener was still open")
 	}
 }

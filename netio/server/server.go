@@ -110,10 +110,15 @@ func Start(c Config) (_ *Server, err error) { return StartWithin(context.Backgro
 // StartWithin is like Start, but gives up if ctx is done before the member runs.
 func StartWithin(ctx context.Context, c Config) (*Server, error) {
 	s, err := startOnce(ctx, c, nil)
-	if err != nil && c.RepairFromPeers && boot.Repairable(disk.System, err) {
+	if needsRepair(&c, err) {
 		return startOnce(ctx, c, err)
 	}
 	return s, err
+}
+
+// needsRepair reports whether a failed start is followed by a second attempt.
+func needsRepair(c *Config, err error) bool {
+	return err != nil && c.RepairFromPeers && boot.Repairable(disk.System, err)
 }
 
 // startOnce makes one attempt to start. prevErr is the repairable error of the previous attempt, or
@@ -129,6 +134,9 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	s.ready = make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	defer func() {
+		if prevErr == nil && needsRepair(&c, err) {
+			s.keepCallersListeners()
+		}
 		if err != nil {
 			_ = s.close(cancelledContext())
 		}

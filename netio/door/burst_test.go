@@ -84,6 +84,62 @@ func TestGateway_AStalledUploadIsEvicted(t *testing.T) {
 	}
 }
 
+// The pool has 32 MiB.
+func TestGateway_ARequestIsChargedBeforeItIsDecoded(t *testing.T) {
+	d, address := openedDoor(t, doortest.NewSingle(), func(c *Config) {
+		c.MemoryLimit = func() int64 { return 1 }
+	})
+	budget := d.services.Budget()
+	list := func(s string, n int) string { return "[" + strings.Repeat(s+",", n-1) + s + "]" }
+	txn := func(compare string, compares, txns int) string {
+		inner := `{"request_txn":{"compare":` + list(compare, compares) + `}}`
+		body := strings.NewReader(`{"success":` + list(inner, txns) + `}`)
+		return postStatus(http.DefaultClient, "http://"+address+"/v3/kv/txn", body)
+	}
+	if got := txn("{}", 9000, 50); got != "429 Too Many Requests" || budget.Refused.Load() != 1 {
+		t.Errorf("a transaction that cannot fit: %s", got)
+	}
+	var all sync.WaitGroup
+	for range 60 {
+		all.Go(func() {
+			if got := txn(`{"key":"aw=="}`, 64, 64); got != "200 OK" {
+				t.Errorf("a transaction at etcd's limit: %s", got)
+			}
+		})
+	}
+	all.Wait()
+	doortest.Until(t, doortest.Bounded(t), "the memory is released", func() bool {
+		used, _ := budget.Usage(serve.Writes)
+		return used == 0
+	})
+}
+
+func TestGateway_ALargeHeaderIsCharged(t *testing.T) {
+	for name, client := range map[string]*http.Client{"HTTP/1": {}, "HTTP/2": http2Client(t)} {
+		d, address := openedDoor(t, doortest.NewSingle(), func(c *Config) {
+			c.MemoryLimit = func() int64 { return 1 }
+		})
+		expect := func(headerBytes int, want string) {
+			url := "http://" + address + "/v3/kv/range?" + strings.Repeat("x", headerBytes)
+			if got := postStatus(client, url, strings.NewReader(`{"key":"aw=="}`)); got != want {
+				t.Errorf("%s, %d bytes: %.100s", name, headerBytes, got)
+			}
+		}
+		for range 50 { // more than may be held at once
+			expect(200_000, "200 OK")
+		}
+		budget := d.services.Budget()
+		doortest.Until(t, doortest.Bounded(t), "the memory is released", func() bool {
+			used, _ := budget.Usage(serve.Calls)
+			return used == 0
+		})
+		for budget.ReserveInput(new(serve.Reservation), 100_000, "127.0.0.1") {
+		}
+		expect(200_000, "503 Service Unavailable")
+		expect(1000, "200 OK")
+	}
+}
+
 // postStatus returns the status of the response, or the error.
 func postStatus(client *http.Client, url string, body io.Reader) string {
 	r, err := client.Post(url, "application/json", body)

@@ -38,11 +38,31 @@ type Leading struct {
 // Response reads the leader's value, and may wait for the disk. It returns nil if the value was
 // replaced and compacted meanwhile. Its error is a ValueError.
 func (l *Leading) Response(member Local) (*v3electionpb.LeaderResponse, error) {
+	return l.ReservedResponse(member, nil, 0)
+}
+
+// ReservedResponse is like Response, but first reserves the memory from r, unless that is nil.
+// copies is Caller.Copies. It can be retried after ErrMemoryWait.
+func (l *Leading) ReservedResponse(
+	member Local, r Reserver, copies int64,
+) (*v3electionpb.LeaderResponse, error) {
 	v := member.AcquireView()
 	defer v.Release()
-	kv, err := firstKeyValue(v, &pb.RangeRequest{Key: l.key.GetKey(), Revision: max(l.Header.GetRevision(), v.CompactRevision())})
-	if err != nil || kv.GetModRevision() != l.key.GetModRevision() {
+	revision := max(l.Header.GetRevision(), v.CompactRevision())
+	result, err := v.Range(&pb.RangeRequest{Key: l.key.GetKey(), Revision: revision})
+	if err != nil || result.Len() == 0 {
 		return nil, err
+	}
+	memory := reservation{reserver: r, copies: copies}
+	if err := memory.reserveMessage(int64(result.Size())); err != nil {
+		return nil, err
+	}
+	if err := result.Load(); err != nil {
+		return nil, err
+	}
+	kv := result.KeyValue(0)
+	if kv.GetModRevision() != l.key.GetModRevision() {
+		return nil, nil
 	}
 	return &v3electionpb.LeaderResponse{Header: l.Header, Kv: kv}, nil
 }

@@ -4,11 +4,8 @@ import (
 	"container/list"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend/encode"
@@ -42,35 +39,16 @@ type Link struct {
 	server       *Server
 	stream       ByteStream
 	watch        *encode.WatchEncoder
-	element      *list.Element // in Server.longLived
+	element      *list.Element   // in Server.longLived
+	growing      *growingRequest // nil unless a message waits for memory
 	requestBytes int32
+	methodIndex  uint8
 	// buffered reports that messages are compressed or converted one by one.
 	buffered, requiresLeader bool
 	// resumable is set if the client reopens the stream at its next endpoint after ErrElsewhere.
 	resumable, isKeepAlive, isHealthWatch bool
 	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
 	redirected bool
-}
-
-// opsPrecheckBytes is the size above which a transaction's operations are counted before decoding.
-const opsPrecheckBytes = 16 << 10
-
-// Receive implements serve.Link.
-func (l *Link) Receive(m proto.Message) (bool, error) {
-	if l.redirected {
-		return false, nil // a new watch would begin at this member's stale revision
-	}
-	b, ok, err := l.stream.Receive()
-	if !ok {
-		return false, err
-	}
-	_, isTxn := m.(*pb.TxnRequest)
-	if isTxn && len(b) > opsPrecheckBytes && encode.TooManyOps(b, l.server.Gate.Limits.MaxTxnOps) {
-		return false, rpctypes.ErrGRPCTooManyOps
-	}
-	l.requestBytes = int32(len(b))
-	err = Unreadable(l.server.Codec.Decode(b, m))
-	return err == nil, err
 }
 
 // Request implements serve.Meter.

@@ -21,6 +21,7 @@ type Method struct {
 	// Endless marks a long-lived stream, which runs until its client ends it.
 	Endless bool
 	handler *serve.Method
+	request *shape
 }
 
 // Methods are etcd's API, detcd's additions, and gRPC's health service. They must not be changed.
@@ -37,6 +38,7 @@ func buildMethods(handlers []*serve.Method) (all []*Method, byPath map[string]*M
 		m := &Method{Descriptor: d.(protoreflect.MethodDescriptor), Index: i, handler: h}
 		m.Method = rpc.Method{Path: h.Path, Owner: m,
 			Single: !m.Descriptor.IsStreamingClient(), Unary: !m.Descriptor.IsStreamingServer()}
+		m.request = shapeOf(m.Descriptor.Input(), map[protoreflect.FullName]*shape{})
 		m.Endless = !m.Unary && h != serve.RangeStream && h != serve.Snapshot
 		all, byPath[h.Path] = append(all, m), m
 	}

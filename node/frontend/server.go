@@ -133,6 +133,7 @@ func (s *Server) links(yield func(*Link) bool) {
 func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, caller call.Caller) {
 	l.server = s
 	l.stream = b
+	l.methodIndex = uint8(m.Index)
 	l.buffered = caller.Copies > 0
 	l.requiresLeader = caller.RequiresLeader
 	l.isKeepAlive = m.handler == serve.KeepAlive

@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"time"
@@ -81,7 +80,8 @@ func (s *Stream) Wake() {
 	}
 }
 
-// Field returns the first value of a field of the request's header, until Finish.
+// Field returns the first value of a field of the request's header, until Finish. Large metadata
+// that the API does not read may be dropped.
 func (s *Stream) Field(name string) string {
 	v, _ := s.request.Field(name)
 	return v
@@ -141,17 +141,22 @@ func (s *Stream) handleEvent(e *rpc.Event) {
 // returns io.EOF. The client can send at most one window ahead of Receive. The caller owns the
 // message.
 func (s *Stream) Receive() (message []byte, ok bool, err error) {
-	msg := s.single
-	if s.hasSingle {
-		s.single = inboundMessage{}
-		s.hasSingle = false
-	} else if msg, ok, err = s.dequeue(); !ok {
-		return nil, false, err
-	}
+	msg, ok, err := s.receiveRaw()
 	if msg.compressed {
-		msg.data, err = s.decompress(msg.data)
+		msg.data, err = s.decompress(msg.data, int64(s.conn.maxMessage))
 	}
-	return msg.data, err == nil, err
+	return msg.data, ok && err == nil, err
+}
+
+// receiveRaw is Receive without decompression.
+func (s *Stream) receiveRaw() (msg inboundMessage, ok bool, _ error) {
+	if !s.hasSingle {
+		return s.dequeue()
+	}
+	msg = s.single
+	s.single = inboundMessage{}
+	s.hasSingle = false
+	return msg, true, nil
 }
 
 // TakeMemory transfers the request's reservation to the caller. Otherwise Finish releases it.
@@ -169,24 +174,9 @@ func (s *Stream) dequeue() (msg inboundMessage, ok bool, _ error) {
 		return msg, false, s.recvErr
 	}
 	msg, s.inbox[0], s.inbox = s.inbox[0], msg, s.inbox[1:]
+	s.conn.releaseMessage(s.request, len(msg.data))
 	s.conn.RPC.Consumed(s.request.Stream, msg.windowBytes)
 	return msg, true, nil
-}
-
-func (s *Stream) decompress(b []byte) ([]byte, error) {
-	limit := s.conn.maxMessage
-	r, err := s.compressor.Decompress(bytes.NewReader(b))
-	if err != nil {
-		return nil, status.Errorf(codes.Internal, "grpc: failed to decompress the message: %v", err)
-	}
-	data, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
-	if err != nil {
-		return nil, status.Errorf(codes.Internal, "grpc: failed to read decompressed data: %v", err)
-	}
-	if len(data) > limit {
-		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message after decompression larger than max %d", limit)
-	}
-	return data, nil
 }
 
 // Unreadable converts a decoding error to a status error. It returns nil for nil.

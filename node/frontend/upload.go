@@ -52,7 +52,8 @@ func (g *gatherer) Gather(r *rpc.Request, received, size int) (reserved bool, _ 
 }
 
 // Forget implements rpc.Gatherer.
-func (*gatherer) Forget(r *rpc.Request) {
+func (g *gatherer) Forget(r *rpc.Request) {
+	(*Conn)(g).releaseInput(r)
 	if u, ok := r.Owner.(*upload); ok {
 		u.release()
 	}

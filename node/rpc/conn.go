@@ -22,6 +22,11 @@ type Config struct {
 	// Gatherer accounts for the memory of messages to Single methods that arrive in chunks. Nil
 	// means no limit.
 	Gatherer Gatherer
+	// Header, if not nil, accounts for the header of each valid request, and may remove some of
+	// Head.Fields. If it holds memory, Gatherer.Forget follows. A refusal ends the request.
+	Header func(r *Request) (held bool, refusal *status.Status)
+	// StreamMessage is like Header, at the length prefix of each message of a client stream.
+	StreamMessage func(r *Request, size int) (held bool, refusal *status.Status)
 	// Refusal, if not nil, is called whenever such a message grows, with the total memory of all of
 	// them. A non-nil status ends the call.
 	//

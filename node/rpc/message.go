@@ -29,7 +29,7 @@ type messageReader struct {
 	// awaitingEnd is set if a Single method's message is complete, but the body has not ended.
 	awaitingEnd, compressed bool
 	done                    bool // further input is discarded
-	gathered                bool // Gatherer.Gather was called
+	gathered                bool // Gatherer.Forget is due
 }
 
 // read processes a chunk of a gRPC request body. b is borrowed from the transport, which reuses
@@ -119,6 +119,10 @@ func (c *Conn) validatePrefix(r *Request) *status.Status {
 		return status.Newf(codes.Internal, "grpc: received unexpected payload format %d", m.prefix[0])
 	case m.prefix[0] == 1 && r.Encoding == "":
 		return status.New(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
+	case !r.Method.Single && c.config.StreamMessage != nil:
+		held, refusal := c.config.StreamMessage(r, int(size))
+		m.gathered = m.gathered || held
+		return refusal
 	}
 	return nil
 }

@@ -37,7 +37,13 @@ type Request struct {
 	reader      messageReader
 }
 
+// maxRetainedFields limits the capacity that a recycled Request keeps.
+const maxRetainedFields = 64
+
 func (r *Request) reset() {
+	if cap(r.fields) > maxRetainedFields {
+		r.fields = nil
+	}
 	clear(r.fields)
 	*r = Request{fields: r.fields[:0]}
 }
@@ -77,6 +83,9 @@ func (c *Conn) handleBegin(e *http2.Event) {
 	contentType, _ := r.Field("content-type")
 	if !IsGRPC(contentType) || c.config.Find == nil {
 		if c.config.Plain {
+			if !c.admitHeader(r, "503") {
+				return
+			}
 			r.delivered = true
 			c.emit(Event{Kind: Plain, End: e.End, Request: r})
 			return
@@ -109,6 +118,9 @@ func (c *Conn) handleBegin(e *http2.Event) {
 		c.refuse(r, "200", codes.Unimplemented, notFoundMsg)
 		return
 	}
+	if !c.admitHeader(r, "200") {
+		return
+	}
 	if r.Deadline != 0 {
 		c.nextDeadline = min(c.nextDeadline, r.Deadline)
 	}
@@ -119,6 +131,20 @@ func (c *Conn) handleBegin(e *http2.Event) {
 	if e.End {
 		c.read(r, nil, true)
 	}
+}
+
+// admitHeader calls Config.Header. It returns false if it has refused the request.
+func (c *Conn) admitHeader(r *Request, httpStatus string) bool {
+	if c.config.Header == nil {
+		return true
+	}
+	held, refusal := c.config.Header(r)
+	r.fields = r.Head.Fields
+	r.reader.gathered = held
+	if refusal != nil {
+		c.refuse(r, httpStatus, refusal.Code(), refusal.Message())
+	}
+	return refusal == nil
 }
 
 // newRequest registers a Request with a copy of the event's header.

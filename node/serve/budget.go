@@ -50,8 +50,10 @@ type Budget struct {
 	// that were ended.
 	Refused, Evicted atomic.Int64
 
-	config                 BudgetConfig
-	size, ceiling, streams atomic.Int64
+	config        BudgetConfig
+	size, ceiling atomic.Int64
+	// keepAlives counts the keep-alive streams, and streams the other endless calls.
+	streams, keepAlives atomic.Int64
 	// used is the sum of held, without the reserve.
 	used atomic.Int64
 	// excess is the memory that an oversized response takes beyond its charge.
@@ -192,13 +194,14 @@ type Owner interface {
 // Reserve fills an empty reservation, and reports whether the memory is held. A claim that waits
 // stays in r until it is released.
 func (b *Budget) Reserve(r *Reservation, c Claim) (held bool) {
-	if b == nil {
-		return true
-	}
-	*r = Reservation{budget: b, bytes: c.Bytes, share: c.Share, stage: c.stage()}
-	held = b.reserveFast(r, &c)
+	return b == nil || b.reserveIn(c.stage(), r, &c)
+}
+
+func (b *Budget) reserveIn(s stage, r *Reservation, c *Claim) (held bool) {
+	*r = Reservation{budget: b, bytes: c.Bytes, share: c.Share, stage: s}
+	held = b.reserveFast(r, c)
 	if !held && c.Mode != IfSpare {
-		held = b.reserveSlow(r, &c)
+		held = b.reserveSlow(r, c)
 	}
 	if !held && c.Mode < Wait {
 		*r = Reservation{}

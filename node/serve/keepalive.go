@@ -77,6 +77,7 @@ func (k *keepAliveJob) receive(c *Call) stepResult {
 	case !received:
 		return stepPause
 	default:
+		c.memory.releaseDecoded()
 		k.queue = append(k.queue, r)
 		k.free = k.free[:len(k.free)-1]
 		r.pending.Begin(c.carrier.Gate, c.carrier.Member, c.caller, &call.LeaseKeepAlive, &r.request)
@@ -112,6 +113,9 @@ func (b *streamBase) open(c *Call, s *call.Stream) (err error) {
 	if !b.opened {
 		b.opened = true
 		c.caller, err = c.carrier.Gate.Open(c.caller, c.carrier.Member, s)
+		if err == nil {
+			err = c.admitStream()
+		}
 	}
 	return err
 }

@@ -53,6 +53,12 @@ func (l *loopCall[M, Req]) prepare(c *Call) (ready bool, err error) {
 		if l.request == nil {
 			return false, err
 		}
+		if c.memory.decodedBytes() > 0 { // no request may wait for memory that a lock waiter holds
+			c.memory.releaseDecoded()
+			if err := c.chargeRequest(false); err != nil {
+				return false, err
+			}
+		}
 		if b, r := c.carrier.Budget, &c.memory.request; r.stage == upload &&
 			b.heldIn(parked) > b.sixteenths(maxParkedFraction)/2 {
 			b.Refuse(c.client, r.bytes)
@@ -134,6 +140,8 @@ type observeJob struct {
 	// The event loop writes these before the wait ends. deliveredErr ends the stream.
 	delivered    []*call.Leading
 	deliveredErr error
+	// sent is set if the last step sent a response, or skipped one.
+	sent bool
 	// These belong to the event loop. waiter, unless nil, ends the call's wait.
 	buffered []*call.Leading
 	endErr   error
@@ -149,6 +157,10 @@ func (o *observeJob) step(c *Call) (stepResult, error) {
 		if err := c.admitStream(); err != nil {
 			return stepDone, err
 		}
+	}
+	if o.sent {
+		o.sent = false
+		c.memory.response.Release()
 	}
 	if !o.wait.pending() && len(o.delivered) > 0 {
 		return o.sendNext(c)
@@ -171,10 +183,18 @@ func (o *observeJob) step(c *Call) (stepResult, error) {
 
 // sendNext sends the oldest change. Its value may be on the disk.
 func (o *observeJob) sendNext(c *Call) (stepResult, error) {
-	if !c.tryStart(call.Aside) {
+	if c.memory.response.Waits() || !c.tryStart(call.Aside) {
 		return stepPause, nil
 	}
-	resp, err := o.delivered[0].Response(c.carrier.Member)
+	var reserver call.Reserver
+	if c.carrier.Budget != nil {
+		reserver = (*callReserver)(c)
+	}
+	resp, err := o.delivered[0].ReservedResponse(c.carrier.Member, reserver, c.caller.Copies)
+	if err == call.ErrMemoryWait {
+		return stepContinue, nil
+	}
+	o.sent = true
 	o.delivered = o.delivered[1:]
 	if resp == nil {
 		return stepContinue, err

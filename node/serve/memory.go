@@ -37,19 +37,24 @@ type callMemory struct {
 	// backlog, unless nil, is for the next long step of a watch stream. It stays queued while the
 	// stream sends new events.
 	backlog *Reservation
+	// decoded, unless nil, is for a request that grows when it is decoded.
+	decoded *Reservation
 	// copyBytes is the additional memory that the request takes if it is proposed.
 	copyBytes int64
-	// isStream is set if the call counts in Budget.streams.
-	isStream bool
+	// isStream is set if the call counts in Budget.streams or, with isKeepAlive, in keepAlives.
+	isStream, isKeepAlive bool
 	// delayCount counts the write's waits for storage, and delayed is set during one.
 	delayCount uint8
 	delayed    atomic.Bool
 }
 
 func (m *callMemory) release(b *Budget) {
-	if m.isStream {
+	if m.isKeepAlive {
+		b.keepAlives.Add(-1)
+	} else if m.isStream {
 		b.streams.Add(-1)
 	}
+	m.releaseDecoded()
 	m.releaseBacklog()
 	m.response.Release()
 	m.request.Release()
@@ -61,6 +66,22 @@ func (m *callMemory) parkUpload() {
 	if m.request.stage == upload {
 		m.request.park()
 	}
+	if m.decoded != nil {
+		m.decoded.park()
+	}
+}
+
+func (m *callMemory) releaseDecoded() {
+	if m.decoded != nil {
+		m.decoded.Release()
+	}
+}
+
+func (m *callMemory) decodedBytes() int64 {
+	if m.decoded == nil {
+		return 0
+	}
+	return m.decoded.Bytes()
 }
 
 func (m *callMemory) releaseBacklog() {
@@ -90,7 +111,7 @@ type CallMemory struct {
 func (c *Call) Memory() CallMemory {
 	m := &c.memory
 	usage := CallMemory{
-		Total:    m.request.Bytes() + m.response.Bytes(),
+		Total:    m.request.Bytes() + m.decodedBytes() + m.response.Bytes(),
 		Response: m.response.Bytes(),
 	}
 	if m.response.Held() {
@@ -99,7 +120,7 @@ func (c *Call) Memory() CallMemory {
 	if m.backlog != nil {
 		usage.Total += m.backlog.Bytes()
 	}
-	for _, r := range []*Reservation{m.backlog, &m.response} {
+	for _, r := range []*Reservation{m.decoded, m.backlog, &m.response} {
 		if r != nil && r.Waits() {
 			usage.Waits = true
 			usage.AwaitedShare = r.share
@@ -115,12 +136,17 @@ func (c *Call) Evict() {
 }
 
 // chargeRequest charges the request that was just received. It is in memory already, so waiting
-// would save nothing. priority lifts the limit per client.
+// would save nothing. priority lifts the limit per client. It is called again if the message's
+// size, or callMemory.decoded, has changed.
 func (c *Call) chargeRequest(priority bool) error {
 	b, m := c.carrier.Budget, &c.memory
 	var size int64
 	if meter, ok := c.link.(Meter); ok {
-		size, m.request = meter.Request()
+		var reserved Reservation
+		size, reserved = meter.Request()
+		if reserved.budget != nil {
+			m.request = reserved
+		}
 	}
 	if b == nil {
 		return nil
@@ -129,11 +155,14 @@ func (c *Call) chargeRequest(priority bool) error {
 		m.copyBytes = writeCopies * size
 	}
 	claim := b.RequestClaim(size)
+	if m.decodedBytes() > 0 { // that includes the message
+		claim = b.RequestClaim(0)
+	}
 	if m.request.Bytes() >= claim.Bytes {
 		m.request.Shrink(jsonRequestCopies * claim.Bytes) // its length may have been unknown
 		return nil
 	}
-	m.request.Release() // it was compressed
+	m.request.Release() // it has grown
 	claim.Client = c.client
 	if priority {
 		claim.Mode = Exempt
@@ -151,15 +180,23 @@ const jsonRequestCopies = 5
 // admitStream admits a call that may never end, and so is not charged to the pool. It suffices that
 // the estimate for all streams fits, or that BudgetConfig.Fits finds free memory. The estimate
 // assumes a connection per stream, and the measurement may be stale.
+//
+// Keep-alives have an allowance of their own, even in a full member: their leases would expire.
 func (c *Call) admitStream() error {
 	b := c.carrier.Budget
 	if b == nil {
 		return nil
 	}
+	c.memory.releaseDecoded()
+	_, c.memory.isKeepAlive = c.job.(*keepAliveJob)
 	c.memory.isStream = true
 	bytes := b.config.Small / streamDivisor
-	streams := b.streams.Add(1)
-	if streams*bytes <= b.ceiling.Load()/2 || b.config.Fits == nil || b.config.Fits(bytes) {
+	count, allowance := &b.streams, b.ceiling.Load()/2
+	if c.memory.isKeepAlive {
+		count, allowance = &b.keepAlives, b.hardLimit()/2
+	}
+	streams := count.Add(1)
+	if streams*bytes <= allowance || b.config.Fits == nil || b.config.Fits(bytes) {
 		return nil
 	}
 	b.Refuse(c.client, bytes)
@@ -207,7 +244,8 @@ var markWriteDelayed = mark.Rare("a large write waits for storage to catch up")
 // the memory, and a WAL too large to replay would raise NOSPACE for all clients.
 func (c *Call) delayWrite() bool {
 	carrier, m := c.carrier, &c.memory
-	if m.request.share != Writes || m.delayCount == maxWriteDelays || !carrier.Member.Status().Backpressure {
+	large := m.request.share == Writes || carrier.Budget.IsLarge(m.copyBytes/writeCopies)
+	if !large || m.delayCount == maxWriteDelays || !carrier.Member.Status().Backpressure {
 		return false
 	}
 	markWriteDelayed.Hit()
@@ -258,7 +296,11 @@ func (c *Call) stall() {
 	if m.backlog != nil && m.backlog.Held() {
 		m.backlog.Release() // it is useless until the client reads again
 	}
+	if m.isStream {
+		m.releaseDecoded() // likewise; it is for the next request
+	}
 	if c.carrier.Budget == nil || c.effort == call.Backup { // a backup holds almost no memory
+		m.parkUpload()
 		return
 	}
 	sent, blocked := int64(0), true
@@ -281,6 +323,9 @@ func (c *Call) stall() {
 		if m.request.stage != resident {
 			m.request.stallWrite(c, c.client, sent)
 		}
+		if m.decoded != nil {
+			m.decoded.stallWrite(c, c.client, sent)
+		}
 		m.response.stallWrite(c, c.client, sent)
 		return
 	}
@@ -294,5 +339,8 @@ func (c *Call) resume() {
 		c.stalled = false
 		m.request.Resume()
 		m.response.Resume()
+		if m.decoded != nil {
+			m.decoded.Resume()
+		}
 	}
 }

@@ -20,8 +20,12 @@ const (
 	resident stage = iota
 	// upload is a large request, from its first byte until its call ends.
 	upload
+	// decode is a request that grows when it is decompressed or decoded, until its call ends.
+	decode
 	// work is a response, or the copies of a write.
 	work
+	// input is a large header, or a large message of a stream: see Budget.ReserveInput.
+	input
 	// parked and reserve are never claimed: see Reservation.park and Budget.tryGrantFromReserve.
 	parked
 	reserve
@@ -29,7 +33,7 @@ const (
 
 // stageLevels is how far each stage may fill the pool, in sixteenths. Claims that can wait leave
 // space for those that cannot. The rest is the reserve.
-var stageLevels = [...]int64{resident: 14, upload: 12, work: 11}
+var stageLevels = [...]int64{resident: 14, upload: 12, decode: 7, work: 11}
 
 // Further fractions of the pool, in sixteenths.
 const (
@@ -37,7 +41,7 @@ const (
 	// optionalLevel is the level for IfSpare claims.
 	optionalLevel = 6
 	// These bound memory that makes no progress by itself.
-	maxUploadsFraction, maxParkedFraction, maxBuffersFraction = 6, 4, 1
+	maxUploadsFraction, maxParkedFraction, maxInputFraction, maxBuffersFraction = 6, 4, 4, 1
 	// maxClaimFraction is the largest charge for work. A larger response takes the rest from the
 	// headroom, one at a time, and leaves space for the largest write.
 	maxClaimFraction = 7
@@ -122,9 +126,7 @@ func (b *Budget) heldIn(s stage) (bytes int64) {
 }
 
 // maxLevel returns how far the pool may fill beside an oversized response.
-func (b *Budget) maxLevel() int64 {
-	return max(cmp.Or(b.ceiling.Load(), math.MaxInt64), b.size.Load()) - b.excess.Load()
-}
+func (b *Budget) maxLevel() int64 { return b.hardLimit() - b.excess.Load() }
 
 // tryCharge charges bytes, unless that fills the pool beyond level.
 func (b *Budget) tryCharge(s stage, share Share, bytes, level int64) bool {
@@ -142,6 +144,7 @@ func (b *Budget) reserveFast(r *Reservation, c *Claim) bool {
 	level := b.sixteenths(stageLevels[r.stage])
 	switch {
 	case r.stage == upload, r.stage == work && (b.waiting.Load() > 0 || c.Bytes > b.sixteenths(maxClaimFraction)),
+		r.stage == decode && b.waiting.Load() > 0,
 		c.Share == Buffers && b.held[resident][Buffers].Load()+c.Bytes > b.sixteenths(maxBuffersFraction):
 		return false
 	case c.Mode == IfSpare && c.Share != Buffers:
@@ -232,7 +235,7 @@ func notify(woken, evicted []Owner) {
 func (b *Budget) dispatch(woken []Owner) []Owner {
 	b.wakeLevel.Store(math.MaxInt64)
 	b.nextWakeLevel = -1
-	for _, s := range [...]stage{work, upload} {
+	for _, s := range [...]stage{work, decode, upload} {
 		queues := &b.roundRobin[s]
 		var head *claimState
 		for e := queues.Front(); e != nil; {
@@ -241,8 +244,13 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 			if q.grantNewest {
 				cs = q.waiters.Back().Value.(*claimState)
 			}
+			if b.awaitsHeadroom(cs) {
+				e = next
+				continue
+			}
 			// Each further write could add a response that its client never reads.
-			canBeHead := head == nil && (cs.share != Writes || b.heldIn(parked) <= b.sixteenths(maxParkedFraction))
+			canBeHead := head == nil &&
+				(cs.share != Writes || b.heldIn(parked) <= b.sixteenths(maxParkedFraction))
 			granted := b.tryGrant(cs, head) || b.tryGrantFromReserve(cs)
 			if !granted && canBeHead && b.heldIn(s) <= cs.overtakenBytes {
 				granted = b.forceGrant(cs)
@@ -347,6 +355,8 @@ func (b *Budget) tryGrantFromReserve(cs *claimState) bool {
 		level = size
 	case cs.small:
 		level = size / 4 * 3
+	case cs.stage == decode: // one huge request can fill that stage for long
+		level = size / 4
 	case !cs.priority && cs.stage != resident:
 		return false
 	}

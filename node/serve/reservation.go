@@ -47,7 +47,8 @@ func (r *Reservation) Shrink(bytes int64) {
 		b.update(func() { r.free(freed) })
 	default:
 		r.free(freed)
-		if b.waiting.Load() > 0 && (r.stage != resident || b.used.Load() <= b.wakeLevel.Load()) {
+		awaited := r.stage != resident && r.stage != input
+		if b.waiting.Load() > 0 && (awaited || b.used.Load() <= b.wakeLevel.Load()) {
 			b.update(func() {})
 		}
 	}

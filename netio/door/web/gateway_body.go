@@ -10,11 +10,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/serve"
 )
 
 // jsonSizeFactor is how much larger a request may be as JSON than as protobuf: base64 adds a third,
@@ -33,10 +37,10 @@ type requestBody struct {
 	limit, remaining int64
 	// streaming is set for a stream of messages, which may be idle indefinitely.
 	streaming bool
-	// memory is nil if streaming is set.
+	// memory does not cover the text if streaming is set.
 	memory *bodyMemory
-	// ops, unless nil, counts the operations of a transaction.
-	ops     *opCounter
+	// maxOps limits the lists of a transaction before it is decoded.
+	maxOps  int
 	eof     atomic.Bool
 	cancel  context.CancelFunc
 	failure atomic.Pointer[status.Status]
@@ -77,13 +81,11 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	if b.remaining < 0 {
 		return 0, b.tooLarge()
 	}
-	if b.memory != nil && !b.eof.Load() {
+	if !b.streaming && !b.eof.Load() {
 		if refusal := b.memory.beforeRead(); refusal != nil {
 			b.fail(refusal)
 			return 0, refusal.Err()
 		}
-	}
-	if !b.streaming && !b.eof.Load() {
 		b.setReadDeadline(time.Now().Add(bodyTimeout))
 	}
 	if b.memory.evicted() { // the new deadline may have replaced the eviction's
@@ -93,13 +95,10 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	}
 	n, err := b.body.Read(p)
 	b.remaining -= int64(n)
-	if b.memory != nil {
+	if !b.streaming {
 		b.memory.afterRead(n)
 	}
 	switch {
-	case b.ops != nil && b.ops.exceeded(p[:n]):
-		b.fail(status.Convert(rpctypes.ErrGRPCTooManyOps))
-		return 0, rpctypes.ErrGRPCTooManyOps
 	case errors.Is(err, io.EOF):
 		b.eof.Store(true)
 		if !b.streaming {
@@ -146,3 +145,28 @@ func (b *requestBody) Close() error { return b.body.Close() }
 
 // beginMessage resets the size limit.
 func (b *requestBody) beginMessage() { b.remaining = b.limit }
+
+// decode decodes one message of the body, once its memory is reserved.
+func (b *requestBody) decode(text []byte, m proto.Message, o protojson.UnmarshalOptions) error {
+	memory := &b.memory.delivery.Decoded
+	if b.streaming { // this goroutine may outlive the handler
+		memory = new(serve.Reservation)
+		defer memory.Release()
+	}
+	growth, longest := measureJSON(text)
+	if growth > freeBytes && !b.streaming {
+		// The library reads the rest of the body next. The client could delay that for long.
+		if _, err := io.Copy(io.Discard, b); err != nil {
+			return err
+		}
+	}
+	refusal := rpctypes.ErrGRPCTooManyOps
+	if _, isTxn := m.(*pb.TxnRequest); !isTxn || longest <= b.maxOps {
+		refusal = b.memory.reserveDecoded(memory, growth)
+	}
+	if refusal != nil {
+		b.fail(status.Convert(refusal))
+		return refusal
+	}
+	return o.Unmarshal(text, m)
+}

@@ -208,36 +208,78 @@ func (w meteredWriter) Write(p []byte) (written int, err error) {
 	}
 }
 
-// minOpsLimit is the lowest limit of an opCounter. A smaller transaction is cheap to decode. The
-// gate checks it, so that its errors come in the usual order.
-const minOpsLimit = 10_000
+// freeBytes is how large a header may be, and how much a message may grow, without a reservation.
+const freeBytes = 4 << 10
 
-// opCounter finds an overlong array in JSON text. Decoded, each "{}," would take a hundred bytes.
-type opCounter struct {
-	limit, depth    int
-	commas          [64]int // of the open arrays and objects; deeper ones share the last
-	quoted, escaped bool
-}
-
-func (c *opCounter) exceeded(text []byte) bool {
-	for _, b := range text {
-		switch commas := &c.commas[min(c.depth, len(c.commas)-1)]; {
-		case c.escaped:
-			c.escaped = false
-		case b == '"':
-			c.quoted = !c.quoted
-		case c.quoted:
-			c.escaped = b == '\\'
-		case b == '[' || b == '{':
-			c.depth++
-		case b == ']' || b == '}':
-			*commas, c.depth = 0, max(c.depth-1, 0)
-		case b == ',':
-			*commas++
-			if *commas >= c.limit {
-				return true
-			}
+// reserveHeader charges an HTTP/1 header. An HTTP/2 connection charges its own.
+func (m *bodyMemory) reserveHeader(r *http.Request) (held bool) {
+	const fieldBytes = 64 // in an http.Header
+	bytes := len(r.RequestURI) + len(r.Host) - freeBytes
+	for name, values := range r.Header {
+		for _, value := range values {
+			bytes += fieldBytes + len(name) + len(value)
 		}
 	}
-	return false
+	return r.ProtoMajor > 1 || bytes <= 0 ||
+		m.budget.ReserveInput(&m.delivery.Header, int64(bytes), m.client)
+}
+
+// grant is the serve.Owner of a reservation that never stalls.
+type grant chan struct{}
+
+func (g grant) Wake() { close(g) }
+func (grant) Evict()  {}
+
+// reserveDecoded waits until r holds the memory for decoding a message.
+func (m *bodyMemory) reserveDecoded(r *serve.Reservation, bytes int64) error {
+	if bytes <= freeBytes {
+		return nil
+	}
+	for granted := make(grant); ; {
+		held, err := m.budget.ReserveDecoded(r, bytes, m.client, granted)
+		if held || err != nil {
+			return err
+		}
+		select {
+		case <-granted:
+		case <-m.ctx.Done():
+			return status.FromContextError(m.ctx.Err()).Err()
+		}
+	}
+}
+
+// minOpsLimit is the shortest list for which a transaction is refused before decoding. The gate
+// checks shorter ones, so that its errors come in the usual order.
+const minOpsLimit = 10_000
+
+// measureJSON estimates the memory that valid JSON takes as a message, besides its strings: "{},"
+// becomes over a hundred bytes. It also returns the length of the longest array or object.
+func measureJSON(text []byte) (growth int64, longest int) {
+	const objectBytes, elementBytes = 128, 24
+	var commas [64]int // of the open arrays and objects; deeper ones share the last
+	depth, quoted, escaped := 0, false, false
+	for _, b := range text {
+		switch {
+		case escaped:
+			escaped = false
+		case b == '"':
+			quoted = !quoted
+		case quoted:
+			escaped = b == '\\'
+		case b == '{':
+			growth += objectBytes
+			depth++
+		case b == '[':
+			depth++
+		case b == ']' || b == '}':
+			commas[min(depth, len(commas)-1)] = 0
+			depth--
+		case b == ',':
+			growth += elementBytes
+			n := &commas[min(depth, len(commas)-1)]
+			*n++
+			longest = max(longest, *n+1)
+		}
+	}
+	return growth, longest
 }

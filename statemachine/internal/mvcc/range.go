@@ -50,7 +50,8 @@ func (rd *Reader) RangePart(req *pb.RangeRequest, maxBytes int) (*RangeResult, e
 	if rev == 0 {
 		rev = rd.rev
 	}
-	res := &RangeResult{Revision: rd.rev, store: rd.store, pacer: rd.pacer, keysOnly: req.GetKeysOnly()}
+	res := &RangeResult{Revision: rd.rev, store: rd.store, pacer: rd.pacer}
+	res.keysOnly = req.GetKeysOnly()
 	s := NewSpan(req.GetKey(), req.GetRangeEnd())
 	if s.point {
 		rd.collectOne(res, s.start, rev)

@@ -62,7 +62,7 @@ func TestRange_SortsValuesWithEqualPrefixes(t *testing.T) {
 		}
 	}
 	kept := 0
-	for _, prefix := range newValueComparer(s, res.versions).prefixes {
+	for _, prefix := range newValueComparer(s, res.versions, nil).prefixes {
 		kept += len(prefix)
 	}
 	if kept == 0 || kept > prefixBudget {

@@ -18,6 +18,11 @@ import (
 type Delivery struct {
 	// Request is the memory of the body. It belongs to the handler, until the call takes it over.
 	Request serve.Reservation
+	// Decoded is the memory of the message that the handler decodes from a single-message body. The
+	// call decodes a copy under its own reservation, so this one ends when the call begins.
+	Decoded serve.Reservation
+	// Header is the memory of a large HTTP/1 header.
+	Header serve.Reservation
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -78,6 +83,7 @@ func (d *Delivery) Progress() (sent int64, blocked bool) {
 // TakeRequest transfers the body's reservation to the call. If the body was evicted, the call must
 // not begin, as its connection may be closed.
 func (d *Delivery) TakeRequest() (memory serve.Reservation, ok bool) {
+	d.Decoded.Release()
 	d.Request.Resume()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -120,5 +126,7 @@ func (d *Delivery) Close() {
 	d.control = nil
 	d.mu.Unlock()
 	d.Request.Release()
+	d.Decoded.Release()
+	d.Header.Release()
 	d.cancel()
 }

@@ -13,7 +13,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"net"
 	"net/url"
 	"os"
@@ -22,6 +21,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
@@ -109,6 +109,10 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 		warn(cfg.Logger, fmt.Sprintf("ignoring the member in %[1]s, as %[2]s has one too. To use "+
 			"it, stop this member and move %[2]s away", c.Dir, dataDir))
 	}
+	silent := cfg.Logger == nil
+	if silent && cfg.BackupTo != "" {
+		cfg.Logger = zap.New(lastUploadWarning{zapcore.NewNopCore()})
+	}
 	m.stopTimeout = max(minStopTimeout, config.StopTimeout(&cfg))
 	m.server, err = server.StartWithin(ctx, cfg)
 	if err != nil {
@@ -121,7 +125,7 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if cfg.BackupTo != "" && cfg.Logger == nil { // the server log reports failing backups
+	if cfg.BackupTo != "" && silent { // the server log reports failing backups
 		watchCtx, cancel := context.WithCancel(context.Background())
 		m.stopWatch = cancel
 		m.watching.Go(func() { m.watchBackup(watchCtx) })
@@ -134,43 +138,6 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 		},
 	})
 	return m, err
-}
-
-// warn reports a risk to the data, even if the server log is discarded.
-func warn(logger *zap.Logger, text string) {
-	if logger == nil {
-		log.Print("detcd: ", text)
-		return
-	}
-	logger.Warn(text)
-}
-
-// watchBackup warns each time that backups begin to fail. It checks once more when ctx is done.
-func (m *Member) watchBackup(ctx context.Context) {
-	var failing, done bool
-	for !done {
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			done = true
-		}
-		err := m.server.BackupErr()
-		if err != nil && !failing {
-			warn(nil, "continuous backup is failing: "+err.Error())
-		}
-		failing = err != nil
-	}
-}
-
-// unusableBackup returns a backup failure that no retry can fix. An outage is not one: the next
-// start uploads the rest.
-func (m *Member) unusableBackup() error {
-	err := m.server.BackupErr()
-	var failure interface{ Permanent() bool }
-	if errors.As(err, &failure) && failure.Permanent() {
-		return fmt.Errorf("continuous backup cannot work: %w", err)
-	}
-	return nil
 }
 
 // memoryDir is Linux's in-memory file system.

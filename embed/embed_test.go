@@ -222,6 +222,7 @@ func TestBackup_ThatCannotWorkIsReported(t *testing.T) {
 }
 
 func TestBackup_OutageFailsNothing(t *testing.T) {
+	logged := captureLog(t)
 	s3 := buckettest.StartFake(t)
 	proxy := buckettest.NewProxy(t, s3)
 	buckettest.Setenv(t, proxy.Env...)
@@ -233,4 +234,7 @@ func TestBackup_OutageFailsNothing(t *testing.T) {
 		t.Error(<-m.Failed())
 	}
 	must(t, err, m.Close())
+	if !strings.Contains(logged.String(), "before the last writes are backed up") {
+		t.Errorf("no warning about the last upload in %q", logged)
+	}
 }

@@ -88,7 +88,7 @@ func callFS[T any](parent context.Context, d *dirStore, call func() (T, error)) 
 	select {
 	case err := <-done:
 		if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) ||
-			errors.Is(err, syscall.EISDIR) {
+			errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.EROFS) {
 			err = permanent(err)
 		}
 		return result, err

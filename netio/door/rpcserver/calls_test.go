@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -424,7 +425,10 @@ func (c *conversation) hold(t *testing.T, w way, s server) string {
 }
 
 // sizes notes answers that come compressed.
-type sizes struct{ account *account }
+type sizes struct {
+	account  *account
+	encoding atomic.Pointer[string]
+}
 
 func (*sizes) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context   { return ctx }
 func (*sizes) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
@@ -432,10 +436,11 @@ func (*sizes) HandleConn(context.Context, stats.ConnStats)                      
 func (s *sizes) HandleRPC(_ context.Context, e stats.RPCStats) {
 	switch e := e.(type) {
 	case *stats.InHeader:
-		if e.Compression != "" {
-			s.account.says("compressed by %s", e.Compression)
-		}
+		s.encoding.Store(&e.Compression) // this event races with the client's Header
 	case *stats.InPayload:
+		if name := s.encoding.Swap(nil); name != nil && *name != "" {
+			s.account.says("compressed by %s", *name)
+		}
 		if e.CompressedLength != e.Length {
 			s.account.says("%d bytes in %d", e.Length, e.CompressedLength)
 		}

@@ -167,7 +167,7 @@ func (s *SnapshotReader) fill() {
 
 // writeItem writes the record of one item.
 func (s *SnapshotReader) writeItem(item Item) {
-	body := append(s.scratch[:0], item.kind)
+	body := append(mark.Recycle(s.scratch), item.kind)
 	switch item.kind {
 	case headItem:
 		body = item.head.append(body)
@@ -212,7 +212,7 @@ func (s *SnapshotReader) appendChangePrefix(body []byte, c store.Change) []byte 
 }
 
 func (s *SnapshotReader) writeTrailer() {
-	body := binary.AppendUvarint(append(s.scratch[:0], trailerRecord), s.records)
+	body := binary.AppendUvarint(append(mark.Recycle(s.scratch), trailerRecord), s.records)
 	body = binary.LittleEndian.AppendUint64(body, s.view.StateHash())
 	s.buf = binary.AppendUvarint(s.buf, uint64(len(body)+trailerHashBytes))
 	s.buf = append(s.buf, body...)

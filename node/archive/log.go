@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -67,7 +68,7 @@ func (w *LogWriter) Add(e *raftpb.Entry) error {
 		return fmt.Errorf("%w: found entry %d, expected %d", ErrOutOfOrder, e.GetIndex(), w.next)
 	}
 	w.next++
-	w.header = binary.AppendUvarint(append(w.header[:0], byte(e.GetType())), e.GetTerm())
+	w.header = binary.AppendUvarint(append(mark.Recycle(w.header), byte(e.GetType())), e.GetTerm())
 	return w.writeRecord(w.header, e.GetData())
 }
 

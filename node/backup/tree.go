@@ -1,6 +1,10 @@
 package backup
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/detcd/detcd/mark"
+)
 
 const (
 	pageBytes       = 4096
@@ -58,7 +62,7 @@ func (b *pageBuilder) add(key, value []byte, child uint64, countOnly bool) {
 
 func (b *pageBuilder) clear() {
 	b.elements = b.elements[:0]
-	b.data = b.data[:0]
+	b.data = mark.Recycle(b.data)
 	b.bytes = 0
 }
 

@@ -37,7 +37,7 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 func (e *WatchEncoder) headerAt(h Header, revision int64) []byte {
 	h.Revision = revision
 	if h != e.cachedHeader {
-		e.header = h.appendFields(e.header[:0])
+		e.header = h.appendFields(mark.Recycle(e.header))
 		e.cachedHeader = h
 	}
 	return e.header

@@ -186,9 +186,10 @@ func (m *Member) receiveUninitialized(from port.MemberID, kind byte, payload []b
 }
 
 // PrepareStop starts the leadership transfer of Stop early. The member keeps serving, so its
-// clients' calls can finish meanwhile.
+// clients' calls can finish meanwhile, but it expires no lease. Stop must follow.
 func (m *Member) PrepareStop() {
 	if m.env.Err() == nil && !m.env.Stopping() {
+		m.env.BeginDrain()
 		m.shutdown.maybeTransfer()
 	}
 }

@@ -1,9 +1,17 @@
 package door
 
 import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"golang.org/x/net/http2"
 
 	"github.com/detcd/detcd/netio/door/doortest"
@@ -51,5 +59,59 @@ func TestDrain_ASilentIdleClientDoesNotDelayTheClose(t *testing.T) {
 	}
 	if err := d.Close(doortest.Bounded(t)); err != nil || goAways != 1 {
 		t.Errorf("%d GOAWAY frames, want 1; error %v", goAways, err)
+	}
+}
+
+func TestDrain_LeavesStreamsAndLockWaitsAlone(t *testing.T) {
+	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+	d, address := openedDoor(t, b, nil)
+	client := doortest.Dial(t, address)
+	defer d.Close(ctx)
+	defer client.Close()
+	locks := v3lockpb.NewLockClient(client.ActiveConnection())
+	holder, waiter := b.Grant(60), b.Grant(61)
+	if _, err := locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: holder}); err != nil {
+		t.Fatal(err)
+	}
+	renewals, err := pb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: waiter})
+	doortest.Until(t, ctx, "the second call waits", func() bool {
+		got, err := client.Get(ctx, "l/", clientv3.WithPrefix())
+		return err == nil && got.Count == 2
+	})
+
+	d.Drain(ctx)
+	_ = renewals.Send(&pb.LeaseKeepAliveRequest{ID: holder}) // Recv has the error
+	if renewed, err := renewals.Recv(); err != nil || renewed.TTL <= 0 {
+		t.Errorf("a renewal after the drain: %v, error %v", renewed, err)
+	}
+}
+
+func TestDrain_WaitsForAJSONRequestThatIsArriving(t *testing.T) {
+	d, address := openedDoor(t, doortest.NewSingle(), nil)
+	defer d.Close(doortest.Bounded(t))
+	c, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	const body = `{"key":"aw=="}`
+	fmt.Fprintf(c, "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\n"+
+		"Content-Length: %d\r\n\r\n", len(body))
+	responses := bufio.NewReader(c)
+	if _, err := http.ReadResponse(responses, nil); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if d.Drain(ctx); ctx.Err() == nil {
+		t.Error("the drain ends before the request")
+	}
+	fmt.Fprint(c, body)
+	if r, err := http.ReadResponse(responses, nil); err != nil || r.StatusCode != http.StatusOK {
+		t.Errorf("response %v, error %v", r, err)
 	}
 }

@@ -57,6 +57,9 @@ func (c *Conn) Shutdown(now port.Instant) {
 	c.sendPing(pingShutdown)
 }
 
+// Receiving reports whether a request may still begin.
+func (c *Conn) Receiving() bool { return !c.shutdown.finalSent || c.block.open }
+
 // advanceShutdown sends the final GOAWAY at the deadline, and ends the connection once it is idle
 // after that GOAWAY.
 func (c *Conn) advanceShutdown() {

@@ -21,7 +21,10 @@ func (cl *Clients) Drain(p *cluster.Process, stop func()) {
 		return
 	}
 	rt, deadline := stateOf(p).runtime, cl.World.Now()+node.DrainTimeout
-	isUnary := func(l *Link) bool { return l.method.Unary }
+	isUnary := func(l *Link) bool {
+		name := l.method.Descriptor.Name()
+		return l.method.Unary && name != "Lock" && name != "Campaign"
+	}
 	var poll func()
 	poll = func() {
 		if cl.World.Now() < deadline && slices.ContainsFunc(rt.activeCalls(), isUnary) {

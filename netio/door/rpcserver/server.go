@@ -202,18 +202,29 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 }
 
+// Receiving reports whether a call may still start, after Goodbye.
+func (s *Server) Receiving() bool {
+	return len(s.selectConns(func(c *conn) bool { return c.rpc.Receiving() || c.starting })) > 0
+}
+
 // CloseIdle closes the connections that have no request and no output.
 func (s *Server) CloseIdle() {
+	idle := func(c *conn) bool { return c.rpc.Open() == 0 && c.rpc.Pending() == 0 && !c.writing }
+	for _, c := range s.selectConns(idle) {
+		go c.socket.Close() // with TLS, this writes
+	}
+}
+
+// selectConns returns the live connections that match. It calls match under their lock.
+func (s *Server) selectConns(match func(*conn) bool) []*conn {
 	s.mu.Lock()
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
-	for _, c := range conns {
+	return slices.DeleteFunc(conns, func(c *conn) bool {
 		c.mu.Lock()
-		if c.rpc.Open() == 0 && c.rpc.Pending() == 0 && !c.writing && c.rpc.Err() == nil {
-			_ = c.socket.Close()
-		}
-		c.mu.Unlock()
-	}
+		defer c.mu.Unlock()
+		return c.broken || c.rpc.Err() != nil || !match(c)
+	})
 }
 
 // Close closes all connections, and waits for their calls to end.

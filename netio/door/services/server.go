@@ -21,7 +21,6 @@ import (
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tracing"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/http2"
@@ -86,6 +85,9 @@ type Server struct {
 	// cancel stops the background goroutines.
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	// closed ends when no connection is left.
+	closed     context.Context
+	markClosed context.CancelFunc
 }
 
 // New returns a server without listeners. See Serve and Ready.
@@ -111,6 +113,7 @@ func New(c Config, b Backend) *Server {
 	srv.registerMetrics(c.Registry)
 	ctx, cancel := context.WithCancel(context.Background())
 	srv.cancel = cancel
+	srv.closed, srv.markClosed = context.WithCancel(context.Background())
 	srv.running.Go(func() { srv.tickLoop(ctx) })
 	srv.running.Go(func() { srv.prepareUsage(ctx) })
 	return srv
@@ -147,20 +150,12 @@ func (srv *Server) EndStreams() {
 	srv.frontend.Stop()
 }
 
-// Drain sends GOAWAY, and waits until all connections have ended or ctx is done. Some clients read
-// nothing while they are idle, so neither Drain nor Close waits beyond node.DrainTimeout for those.
-func (srv *Server) Drain(ctx context.Context) {
-	closeIdle := time.AfterFunc(node.DrainTimeout, srv.rpcServer.CloseIdle)
-	if srv.rpcServer.Shutdown(ctx) == nil {
-		closeIdle.Stop()
-	}
-}
-
 // Close stops the server. Calls in flight may finish until ctx is done. If it has to abort any, it
 // returns false.
 func (srv *Server) Close(ctx context.Context) (finished bool) {
 	finished = srv.rpcServer.Shutdown(ctx) == nil || srv.inFlight.Load() == 0
 	srv.rpcServer.Close()
+	srv.markClosed()
 	_ = srv.inside.Close() // never fails
 	srv.running.Wait()
 	srv.slow.flush()

@@ -37,7 +37,7 @@ type Env struct {
 	respondedAt map[port.MemberID]int
 	ticks       int
 
-	stopping bool
+	draining, stopping bool
 	// err is the error that halted the member, or nil.
 	err error
 	// onHalt is called by Halt. It fails all pending requests.
@@ -152,6 +152,9 @@ func (e *Env) RequestTurn() { e.turnRequested = true }
 
 // TurnRequested reports whether RequestTurn was called since the end of this turn began.
 func (e *Env) TurnRequested() bool { return e.turnRequested }
+
+// Draining reports whether the member accepts no new clients, as it stops or is about to.
+func (e *Env) Draining() bool { return e.draining || e.stopping }
 
 // Stopping reports whether a graceful stop has begun.
 func (e *Env) Stopping() bool { return e.stopping }

@@ -60,6 +60,9 @@ func (o *Owner) Tick() { o.ticks++ }
 // NoteResponse records a follower's response to an append or a heartbeat.
 func (o *Owner) NoteResponse(from port.MemberID) { o.respondedAt[from] = o.ticks }
 
+// BeginDrain makes Draining true.
+func (o *Owner) BeginDrain() { o.draining = true }
+
 // BeginStop makes Stopping true.
 func (o *Owner) BeginStop() { o.stopping = true }
 

@@ -155,9 +155,10 @@ func (l *Leader) AfterApply(uint64) {
 	}
 }
 
-// Tick implements core.Task. It proposes the expiries and the checkpoints that are due.
+// Tick implements core.Task. It proposes the expiries and the checkpoints that are due. A draining
+// leader leaves them to the next, as a live client may be unable to connect and renew.
 func (l *Leader) Tick(now port.Instant) {
-	if l.lessor == nil || l.env.Stopping() || !l.env.IsLeaderIn(l.env.Term()) ||
+	if l.lessor == nil || l.env.Draining() || !l.env.IsLeaderIn(l.env.Term()) ||
 		l.hooks.ProposalsQueued() {
 		return
 	}

@@ -1,0 +1,22 @@
+package server
+
+import (
+	"testing"
+	"time"
+)
+
+// A client that renews by separate requests cannot reach a draining member.
+func TestDrain_ExpiresNoLease(t *testing.T) {
+	s := start(t, loopback(t))
+	const ttl = 2
+	if _, err := dial(t, s).Grant(bounded(t), ttl); err != nil {
+		t.Fatal(err)
+	}
+	s.drain(t.Context())
+	time.Sleep((ttl + 1) * time.Second)
+	v := s.driver.View()
+	defer v.Release()
+	if n := v.LeaseCount(); n != 1 {
+		t.Errorf("%d leases are left, want 1", n)
+	}
+}

@@ -162,9 +162,16 @@ func (s *Stream) receiveRaw() (msg inboundMessage, ok bool, _ error) {
 // TakeMemory transfers the request's reservation to the caller. Otherwise Finish releases it.
 func (s *Stream) TakeMemory() serve.Reservation { return s.memory.Take() }
 
-// Progress returns how many bytes of responses have entered the connection's output. blocked is
-// always true: a stalled Push waits only for the client.
-func (s *Stream) Progress() (sent int64, blocked bool) { return s.sent, true }
+// Progress returns a byte count that grows while the client reads: see http2.Conn.Progress. blocked
+// is always true: a stalled Push waits only for the client.
+func (s *Stream) Progress() (sent int64, blocked bool) {
+	s.conn.transport.Lock()
+	defer s.conn.transport.Unlock()
+	if s.request == nil {
+		return s.sent, true
+	}
+	return s.conn.RPC.Progress(s.request.Stream), true
+}
 
 func (s *Stream) dequeue() (msg inboundMessage, ok bool, _ error) {
 	s.conn.transport.Lock()

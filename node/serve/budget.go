@@ -62,6 +62,8 @@ type Budget struct {
 	// waiting counts queued claims. It rises before used is read, and a release lowers used before
 	// it reads waiting, so no wakeup is lost.
 	waiting atomic.Int64
+	// throttled is the sum of claimQueue.throttled.
+	throttled atomic.Int64
 	// wakeLevel is the highest value of used at which a waiting claim may fit. Above it, the end of
 	// a small call need not visit the queues. It is unlimited while dispatch runs.
 	wakeLevel atomic.Int64

@@ -297,3 +297,22 @@ func BenchmarkBudget_BesideWaitingClients(b *testing.B) {
 		})
 	}
 }
+
+func TestBudget_ASlowReaderLeavesRoomForOthers(t *testing.T) {
+	b := newTestBudget()
+	var held []*holder
+	next := b.claim("slow", 16, Wait)
+	for ; next.Held(); next = b.claim("slow", 16, Wait) {
+		next.Stall(next, "slow", 0)
+		held = append(held, next)
+	}
+	if !b.claim("other", 64, Wait).Held() {
+		t.Errorf("another client waits behind %d responses", len(held))
+	}
+	for _, h := range held {
+		h.Release()
+	}
+	if !next.Held() || b.throttled.Load() != 0 {
+		t.Errorf("the next response has memory: %v; %d bytes are left", next.Held(), b.throttled.Load())
+	}
+}

@@ -333,6 +333,14 @@ func (c *Call) stall() {
 	m.response.Stall(c, c.client, sent)
 }
 
+// confirmStall reports whether an evicted call is still overdue by its latest progress. A call is
+// not woken while the other streams of its connection have their turns.
+func (c *Call) confirmStall() bool {
+	c.stall()
+	m := &c.memory
+	return m.request.overdue() || m.response.overdue() || m.decoded != nil && m.decoded.overdue()
+}
+
 // resume is called when the response moves.
 func (c *Call) resume() {
 	if m := &c.memory; c.stalled {

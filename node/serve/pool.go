@@ -48,6 +48,9 @@ const (
 	// minWritesFraction and one more write are granted at any level, so that slow readers cannot
 	// block writes.
 	minWritesFraction = 1
+	// maxThrottledFraction bounds a queue's responses that wait for their client. More would not
+	// arrive sooner, and a slow but steady reader would keep other clients waiting for minutes.
+	maxThrottledFraction = 8
 )
 
 func (c *Claim) stage() stage {
@@ -76,6 +79,7 @@ type queueKey struct {
 type claimQueue struct {
 	queueKey
 	held      int64
+	throttled int64 // see Budget.addThrottled
 	waiters   list.List
 	roundElem *list.Element // in Budget.roundRobin
 	// hasStalled is set once a stalled call of the client was evicted. More of its queue may stall,
@@ -93,6 +97,7 @@ type claimState struct {
 	queue         *claimQueue
 	granted       atomic.Bool
 	inReserve     bool
+	throttled     bool // see Budget.addThrottled
 	// unread marks the parked memory of a write whose response has stalled. Its queueKey is that of
 	// the original claim, and its queue covers all such memory of the client.
 	unread bool
@@ -144,6 +149,7 @@ func (b *Budget) reserveFast(r *Reservation, c *Claim) bool {
 	level := b.sixteenths(stageLevels[r.stage])
 	switch {
 	case r.stage == upload, r.stage == work && (b.waiting.Load() > 0 || c.Bytes > b.sixteenths(maxClaimFraction)),
+		r.stage == work && b.throttled.Load() > b.sixteenths(maxThrottledFraction),
 		r.stage == decode && b.waiting.Load() > 0,
 		c.Share == Buffers && b.held[resident][Buffers].Load()+c.Bytes > b.sixteenths(maxBuffersFraction):
 		return false
@@ -284,6 +290,9 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 // tryGrant charges a claim if it fits. Claims that overtake the head leave space for it, so it
 // waits only for the calls that came before it.
 func (b *Budget) tryGrant(cs, head *claimState) bool {
+	if cs.queue.throttled > b.sixteenths(maxThrottledFraction) {
+		return false
+	}
 	capacity := b.sixteenths(stageLevels[cs.stage])
 	level := min(capacity, b.maxLevel()-cs.excess)
 	if cs.share == Writes && cs.excess == 0 &&
@@ -394,7 +403,7 @@ func (b *Budget) dequeue(cs *claimState) {
 
 // deleteIfIdle deletes a queue that holds and awaits nothing.
 func (b *Budget) deleteIfIdle(q *claimQueue) {
-	if q.held == 0 && q.waiters.Len() == 0 && b.queues[q.queueKey] == q {
+	if q.held == 0 && q.throttled == 0 && q.waiters.Len() == 0 && b.queues[q.queueKey] == q {
 		delete(b.queues, q.queueKey)
 	}
 }

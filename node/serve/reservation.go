@@ -80,6 +80,9 @@ func (r *Reservation) free(bytes int64) {
 	if cs != nil {
 		b.excess.Add(-cs.excess)
 		cs.excess = 0
+		if cs.throttled {
+			b.addThrottled(cs, -bytes)
+		}
 		if cs.inReserve || cs.stage == upload || cs.unread {
 			cs.queue.held -= bytes
 			b.deleteIfIdle(cs.queue)

@@ -30,6 +30,10 @@ func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	c.Host.Lock()
 	defer c.Host.Unlock()
 	b.unstall(cs)
+	if r.stage == work && !cs.inReserve && !cs.throttled {
+		cs.throttled = true
+		b.addThrottled(cs, r.bytes)
+	}
 	cs.owner = o
 	cs.since = c.Host.Now()
 	if moved {
@@ -37,6 +41,25 @@ func (r *Reservation) Stall(o Owner, client string, progress int64) {
 	}
 	cs.stalledElem = b.stalled.PushBack(cs)
 	b.armStallTimer()
+}
+
+// overdue reports whether the stall timeout has expired, and no progress has restarted it.
+func (r *Reservation) overdue() bool {
+	if r.state == nil || !r.state.stalling {
+		return false
+	}
+	host := r.budget.config.Host
+	host.Lock()
+	defer host.Unlock()
+	return r.state.stalledElem == nil
+}
+
+// addThrottled counts the memory of a response that has had to wait for its client.
+func (b *Budget) addThrottled(cs *claimState, bytes int64) {
+	b.throttled.Add(bytes)
+	q := b.queueOf(cs.queueKey)
+	q.throttled += bytes
+	b.deleteIfIdle(q)
 }
 
 // stallWrite is Stall for the memory of an applied write. The client cannot request that response
@@ -118,7 +141,7 @@ func (b *Budget) expireStalled() (evicted []Owner) {
 		}
 		markEvicted.Hit()
 		b.unstall(cs)
-		if q := b.queues[cs.queueKey]; q != nil {
+		if q := b.queues[cs.queueKey]; q != nil && (q.held > 0 || q.waiters.Len() > 0) {
 			q.hasStalled = true
 		}
 		evicted = append(evicted, cs.owner)

@@ -251,6 +251,17 @@ func (b *requestBody) Read(p []byte) (int, error) {
 // distinguish a stalled client from one that is busy with other streams. It takes no lock.
 func (b *requestBody) UploadProgress() int64 { return b.exchange.conn.uploadProgress.Load() }
 
+// ResponseProgress is http2.Conn.Progress for the request, or 0 once that has ended.
+func (b *requestBody) ResponseProgress() int64 {
+	h := b.exchange
+	h.conn.mu.Lock()
+	defer h.conn.mu.Unlock()
+	if h.request == nil {
+		return 0
+	}
+	return h.conn.rpc.Progress(h.request.Stream)
+}
+
 // copyTrailers copies the declared trailers to http.Request.Trailer.
 func (b *requestBody) copyTrailers() {
 	for _, f := range b.trailers {

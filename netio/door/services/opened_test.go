@@ -28,14 +28,18 @@ func opened(t testing.TB, b Backend, change func(*Config)) (address string) {
 	return address
 }
 
-// openedServer is one that the test closes.
-func openedServer(t testing.TB, b Backend, change func(*Config)) (*Server, string) {
-	t.Helper()
-	c := Config{
+func testConfig() Config {
+	return Config{
 		Member:   config.Member{MaxConcurrentStreams: 1<<32 - 1, KeepAliveMinTime: 5 * time.Second, Logger: zap.NewNop()},
 		Gate:     call.Gate{Limits: call.DefaultLimits(), Secrets: doortest.Secrets{}},
 		Registry: prometheus.NewRegistry(),
 	}
+}
+
+// openedServer is one that the test closes.
+func openedServer(t testing.TB, b Backend, change func(*Config)) (*Server, string) {
+	t.Helper()
+	c := testConfig()
 	if change != nil {
 		change(&c)
 	}

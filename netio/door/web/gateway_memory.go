@@ -50,6 +50,8 @@ type bodyMemory struct {
 type multiplexed interface {
 	// UploadProgress grows with the bytes that the connection's large bodies move.
 	UploadProgress() int64
+	// ResponseProgress grows while the client reads, even if other responses have their turn.
+	ResponseProgress() int64
 }
 
 // minProgress is how many bytes restart the stall timeout.
@@ -69,6 +71,9 @@ func (s *Server) newDelivery(
 	}
 	m.socket, _ = r.Body.(*io.PipeReader)
 	m.shared, _ = r.Body.(multiplexed)
+	if m.shared != nil {
+		d.StreamProgress = m.shared.ResponseProgress
+	}
 	if m.declared {
 		m.size = min(r.ContentLength, limit)
 	}

@@ -23,6 +23,8 @@ type Delivery struct {
 	Decoded serve.Reservation
 	// Header is the memory of a large HTTP/1 header.
 	Header serve.Reservation
+	// StreamProgress, unless nil, measures the progress of an HTTP/2 response.
+	StreamProgress func() int64
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -77,6 +79,9 @@ func (d *Delivery) Wrote(bytes int) {
 
 // Progress implements part of serve.Meter.
 func (d *Delivery) Progress() (sent int64, blocked bool) {
+	if d.StreamProgress != nil {
+		return d.StreamProgress(), !d.encoding.Load()
+	}
 	return d.written.Load(), !d.encoding.Load()
 }
 

@@ -23,6 +23,9 @@ func (v PacedView) reader() mvcc.Reader { return v.view.keys.Paced(v.pacer) }
 
 // Range is like View.Range.
 func (v PacedView) Range(r *pb.RangeRequest) (*RangeResult, error) {
+	if v.pacer == nil { // a get is too frequent to copy the reader
+		return v.view.keys.Range(r)
+	}
 	rd := v.reader()
 	return rd.Range(r)
 }

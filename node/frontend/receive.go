@@ -67,6 +67,9 @@ func (l *Link) nextMessage(m proto.Message) (_ []byte, ok bool, err error) {
 		l.growing = &growingRequest{inboundMessage: msg, size: s.declaredSize(msg.data)}
 		return nil, false, nil
 	}
+	if len(msg.data) <= unmeasuredBytes {
+		return msg.data, true, nil
+	}
 	growth, err := l.measure(msg.data, m)
 	if growth > freeGrowthBytes {
 		l.growing = &growingRequest{msg, int64(len(msg.data)), growth}
@@ -77,9 +80,6 @@ func (l *Link) nextMessage(m proto.Message) (_ []byte, ok bool, err error) {
 
 // measure returns how much a message grows when it is decoded into m.
 func (l *Link) measure(data []byte, m proto.Message) (growth int64, _ error) {
-	if len(data) <= unmeasuredBytes {
-		return 0, nil
-	}
 	_, isTxn := m.(*pb.TxnRequest)
 	if isTxn && len(data) > opsPrecheckBytes &&
 		encode.TooManyOps(data, l.server.Gate.Limits.MaxTxnOps) {

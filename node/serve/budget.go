@@ -179,7 +179,8 @@ type Claim struct {
 	Client string
 	Owner  Owner
 	// Upload marks a request that is not yet received. Its call may wait again while it holds this.
-	Upload bool
+	Upload  bool
+	decoded bool // see ReserveDecoded
 	// Connection, unless nil, is a comparable value that gives an upload a queue apart from the
 	// client's others. Unrelated programs can share an address.
 	Connection any
@@ -196,14 +197,13 @@ type Owner interface {
 // Reserve fills an empty reservation, and reports whether the memory is held. A claim that waits
 // stays in r until it is released.
 func (b *Budget) Reserve(r *Reservation, c Claim) (held bool) {
-	return b == nil || b.reserveIn(c.stage(), r, &c)
-}
-
-func (b *Budget) reserveIn(s stage, r *Reservation, c *Claim) (held bool) {
-	*r = Reservation{budget: b, bytes: c.Bytes, share: c.Share, stage: s}
-	held = b.reserveFast(r, c)
+	if b == nil {
+		return true
+	}
+	*r = Reservation{budget: b, bytes: c.Bytes, share: c.Share, stage: c.stage()}
+	held = b.reserveFast(r, &c)
 	if !held && c.Mode != IfSpare {
-		held = b.reserveSlow(r, c)
+		held = b.reserveSlow(r, &c)
 	}
 	if !held && c.Mode < Wait {
 		*r = Reservation{}

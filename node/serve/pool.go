@@ -59,6 +59,8 @@ func (c *Claim) stage() stage {
 		return upload
 	case c.Mode == NoWait, c.Mode == Exempt, c.Share == Buffers:
 		return resident
+	case c.decoded:
+		return decode
 	}
 	return work
 }

@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"cmp"
 	"math"
 
 	"google.golang.org/grpc/codes"
@@ -30,7 +29,8 @@ func (b *Budget) ReserveDecoded(
 	if r.bytes < bytes && bytes <= b.hardLimit() {
 		r.Release() // a call must not hold memory of a stage that it waits for
 		claim := Claim{Share: Writes, Bytes: bytes, Mode: Wait, Client: client, Owner: o}
-		b.reserveIn(decode, r, &claim)
+		claim.decoded = true
+		b.Reserve(r, claim)
 	}
 	if r.Waits() {
 		markDecodeWaits.Hit()
@@ -46,7 +46,10 @@ func (b *Budget) ReserveDecoded(
 
 // hardLimit returns how much all calls may hold, including the headroom.
 func (b *Budget) hardLimit() int64 {
-	return max(cmp.Or(b.ceiling.Load(), math.MaxInt64), b.size.Load())
+	if ceiling := b.ceiling.Load(); ceiling > 0 {
+		return max(ceiling, b.size.Load())
+	}
+	return math.MaxInt64
 }
 
 // isHuge reports whether a decoded request is too large to be granted at any level.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/frontend/encode"
+	"github.com/detcd/detcd/node/serve"
 )
 
 const (
@@ -29,6 +30,7 @@ type growingRequest struct {
 	// size is its length without compression, and growth what decoding adds. For a compressed
 	// message they are guesses until it has been decompressed.
 	size, growth int64
+	share        serve.Share
 }
 
 // Receive implements serve.Link.
@@ -64,7 +66,7 @@ func (l *Link) nextMessage(m proto.Message) (_ []byte, ok bool, err error) {
 		return nil, false, err
 	}
 	if msg.compressed {
-		l.growing = &growingRequest{inboundMessage: msg, size: s.declaredSize(msg.data)}
+		l.growing = &growingRequest{msg, s.declaredSize(msg.data), 0, serve.Writes}
 		return nil, false, nil
 	}
 	if len(msg.data) <= unmeasuredBytes {
@@ -72,7 +74,7 @@ func (l *Link) nextMessage(m proto.Message) (_ []byte, ok bool, err error) {
 	}
 	growth, err := l.measure(msg.data, m)
 	if growth > freeGrowthBytes {
-		l.growing = &growingRequest{msg, int64(len(msg.data)), growth}
+		l.growing = &growingRequest{msg, int64(len(msg.data)), growth, shareOf(msg.data, m)}
 		return nil, false, nil
 	}
 	return msg.data, err == nil, err
@@ -88,6 +90,14 @@ func (l *Link) measure(data []byte, m proto.Message) (growth int64, _ error) {
 	return Methods[l.methodIndex].request.growth(data, 0), nil
 }
 
+// shareOf returns the share for decoding data into m.
+func shareOf(data []byte, m proto.Message) serve.Share {
+	if _, isTxn := m.(*pb.TxnRequest); isTxn && !encode.HasWrites(data) {
+		return serve.LargeReads
+	}
+	return serve.Writes
+}
+
 // grow returns the bytes of l.growing once its memory is reserved. A message waits only in its
 // compressed form, so it may be decompressed more than once.
 func (l *Link) grow(m proto.Message) (data []byte, ok bool, err error) {
@@ -96,7 +106,7 @@ func (l *Link) grow(m proto.Message) (data []byte, ok bool, err error) {
 	data, ok = r.data, !r.compressed
 	for {
 		if need := r.size + r.growth; need > freeGrowthBytes {
-			held, err := l.Call.ReserveDecoded(need)
+			held, err := l.Call.ReserveDecoded(r.share, need)
 			if !held {
 				return nil, false, err
 			}
@@ -115,6 +125,9 @@ func (l *Link) grow(m proto.Message) (data []byte, ok bool, err error) {
 		}
 		if err != nil {
 			return nil, false, err
+		}
+		if ok {
+			r.share = shareOf(data, m)
 		}
 	}
 }

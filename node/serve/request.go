@@ -19,16 +19,17 @@ var markDecodeWaits = mark.Rare("a request waits for memory before it is decoded
 
 // ReserveDecoded makes r hold the memory of a request that grows when it is decompressed or
 // decoded. If it has to wait, o is woken, and calls it again. The error refuses a request that
-// cannot fit.
+// cannot fit. A read must not use the share Writes, as it may keep r while it waits behind slow
+// readers.
 func (b *Budget) ReserveDecoded(
-	r *Reservation, bytes int64, client string, o Owner,
+	r *Reservation, share Share, bytes int64, client string, o Owner,
 ) (held bool, _ error) {
 	if b == nil {
 		return true, nil
 	}
 	if r.bytes < bytes && bytes <= b.hardLimit() {
 		r.Release() // a call must not hold memory of a stage that it waits for
-		claim := Claim{Share: Writes, Bytes: bytes, Mode: Wait, Client: client, Owner: o}
+		claim := Claim{Share: share, Bytes: bytes, Mode: Wait, Client: client, Owner: o}
 		claim.decoded = true
 		b.Reserve(r, claim)
 	}
@@ -63,12 +64,12 @@ func (b *Budget) awaitsHeadroom(cs *claimState) bool {
 
 // ReserveDecoded is Budget.ReserveDecoded for the message that Link.Receive is about to decode.
 // Unless it is held, Receive reports no message, and is called again.
-func (c *Call) ReserveDecoded(bytes int64) (held bool, err error) {
+func (c *Call) ReserveDecoded(share Share, bytes int64) (held bool, err error) {
 	m := &c.memory
 	if m.decoded == nil {
 		m.decoded = new(Reservation)
 	}
-	held, err = c.carrier.Budget.ReserveDecoded(m.decoded, bytes, c.client, c)
+	held, err = c.carrier.Budget.ReserveDecoded(m.decoded, share, bytes, c.client, c)
 	if held || err != nil || m.isStream {
 		return held, err
 	}

@@ -92,7 +92,7 @@ func TestBudget_RequestsWaitBeforeTheyGrow(t *testing.T) {
 			}
 			defer conn.Close()
 			var huge serve.Reservation
-			_, _ = srv.budget.ReserveDecoded(&huge, minPoolBytes/2, "another", nil)
+			_, _ = srv.budget.ReserveDecoded(&huge, serve.Writes, minPoolBytes/2, "another", nil)
 			var all sync.WaitGroup
 			for range burst {
 				all.Go(func() {
@@ -116,6 +116,7 @@ func TestBudget_RequestsWaitBeforeTheyGrow(t *testing.T) {
 			huge.Release()
 			all.Wait()
 			awaitUnused(t, srv, serve.Writes)
+			awaitUnused(t, srv, serve.LargeReads)
 		})
 	}
 }
@@ -240,4 +241,46 @@ func TestBudget_ObserversWaitForMemory(t *testing.T) {
 	release()
 	all.Wait()
 	awaitUnused(t, srv, serve.LargeReads)
+}
+
+// Slow readers fill the pool. The reads that wait behind them are already decoded.
+func TestBudget_WaitingReadsKeepNoWriteFromDecoding(t *testing.T) {
+	const reads = 60
+	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{
+		RequestRange: &pb.RangeRequest{Key: []byte("k")},
+	}}
+	gets, puts := new(pb.TxnRequest), new(pb.TxnRequest)
+	for i := range 128 {
+		gets.Success = append(gets.Success, get)
+		puts.Success = append(puts.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{
+			RequestPut: &pb.PutRequest{Key: []byte{'p', byte(i)}},
+		}})
+	}
+	for _, encoding := range []string{"identity", "gzip"} {
+		t.Run(encoding, func(t *testing.T) {
+			b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+			b.Put("k", strings.Repeat("v", 1000))
+			srv, address := withSmallPool(t, b)
+			var all sync.WaitGroup
+			defer all.Wait()
+			for _, n := range []int64{7, 4} {
+				var slow serve.Reservation
+				srv.budget.Reserve(&slow, serve.Claim{
+					Share: serve.LargeReads, Bytes: minPoolBytes / 16 * n, Mode: serve.Wait,
+				})
+				defer slow.Release()
+			}
+			kv, option := pb.NewKVClient(bare(t, address)), grpc.UseCompressor(encoding)
+			for range reads {
+				all.Go(func() { _, _ = kv.Txn(ctx, gets, option) })
+			}
+			doortest.Until(t, ctx, "all reads wait", func() bool {
+				waiting := srv.budget.Waiting()
+				return len(waiting) == 1 && waiting[0].Requests == reads
+			})
+			if _, err := kv.Txn(ctx, puts, option); err != nil {
+				t.Errorf("a write beside them: %v", err)
+			}
+		})
+	}
 }

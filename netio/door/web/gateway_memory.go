@@ -241,7 +241,7 @@ func (m *bodyMemory) reserveDecoded(r *serve.Reservation, bytes int64) error {
 		return nil
 	}
 	for granted := make(grant); ; {
-		held, err := m.budget.ReserveDecoded(r, bytes, m.client, granted)
+		held, err := m.budget.ReserveDecoded(r, serve.Writes, bytes, m.client, granted)
 		if held || err != nil {
 			return err
 		}

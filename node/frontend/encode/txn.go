@@ -127,3 +127,18 @@ func TooManyOps(data []byte, limit int) bool {
 	}
 	return false
 }
+
+// HasWrites reports whether an encoded transaction contains a put or a delete. A large one must
+// have passed TooManyOps, which bounds its depth.
+func HasWrites(data []byte) bool {
+	for r := pbfield.Read(data); r.Next(); {
+		isOp := r.Field == pbfield.Bytes|2 || r.Field == pbfield.Bytes|3
+		for op := pbfield.Read(r.Bytes); isOp && op.Next(); {
+			if op.Field == pbfield.Bytes|2 || op.Field == pbfield.Bytes|3 ||
+				op.Field == pbfield.Bytes|4 && HasWrites(op.Bytes) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -316,3 +316,15 @@ func TestBudget_ASlowReaderLeavesRoomForOthers(t *testing.T) {
 		t.Errorf("the next response has memory: %v; %d bytes are left", next.Held(), b.throttled.Load())
 	}
 }
+
+func TestBudget_SeveralSlowReadersLeaveRoomForOthers(t *testing.T) {
+	b := newTestBudget()
+	for i := range 40 {
+		client := strconv.Itoa(i % 2)
+		h := b.claim(client, 16, Wait)
+		h.Stall(h, client, 0)
+	}
+	if !b.claim("other", 64, Wait).Held() {
+		t.Error("another client waits behind them")
+	}
+}

@@ -48,8 +48,9 @@ const (
 	// minWritesFraction and one more write are granted at any level, so that slow readers cannot
 	// block writes.
 	minWritesFraction = 1
-	// maxThrottledFraction bounds a queue's responses that wait for their client. More would not
-	// arrive sooner, and a slow but steady reader would keep other clients waiting for minutes.
+	// maxThrottledFraction bounds the responses that wait for their clients. Beyond it, a queue
+	// that has some gets no more. They would not arrive sooner, and slow but steady readers would
+	// keep other clients waiting for minutes.
 	maxThrottledFraction = 8
 )
 
@@ -292,7 +293,7 @@ func (b *Budget) dispatch(woken []Owner) []Owner {
 // tryGrant charges a claim if it fits. Claims that overtake the head leave space for it, so it
 // waits only for the calls that came before it.
 func (b *Budget) tryGrant(cs, head *claimState) bool {
-	if cs.queue.throttled > b.sixteenths(maxThrottledFraction) {
+	if cs.queue.throttled > 0 && b.throttled.Load() > b.sixteenths(maxThrottledFraction) {
 		return false
 	}
 	capacity := b.sixteenths(stageLevels[cs.stage])

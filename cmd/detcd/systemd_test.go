@@ -4,13 +4,15 @@ import (
 	"net"
 	"path/filepath"
 	"testing"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 func TestNotifySystemd(t *testing.T) {
 	if err := notifySystemd(""); err != nil {
 		t.Errorf("where nobody asks: %v", err)
 	}
-	path := filepath.Join(t.TempDir(), "notify")
+	path := filepath.Join(processtest.SocketDir(t), "notify")
 	c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Skipf("no datagram sockets here: %v", err)

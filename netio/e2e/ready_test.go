@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // Programs that wait until a member is healthy ask for its version next, and parse it.
@@ -47,7 +49,7 @@ func TestStart_WaitsForTheOthers(t *testing.T) {
 	ownFiles(t)
 	c := newCluster(t, 3)
 	early := c.members[0]
-	manager := manage(t, early, t.TempDir())
+	manager := manage(t, early, processtest.SocketDir(t))
 	early.start()
 	awaitLine(t, early, `"level":"warn"`, "waiting for more peers to respond; check that they are running and reachable")
 	if text := early.logText(); strings.Contains(text, "ready to serve client requests") {

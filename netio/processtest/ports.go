@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"testing"
 )
 
@@ -47,4 +48,16 @@ func Addresses(t testing.TB, n int) []string {
 	}
 	t.Cleanup(release)
 	return addresses
+}
+
+// SocketDir returns a temporary directory for Unix sockets. Their paths are limited to about 100
+// bytes, which t.TempDir exceeds on macOS, as it includes the test's name.
+func SocketDir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
 }

@@ -16,6 +16,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // standBefore returns a peer URL at which a member's hash is told after change has had it. change
@@ -93,7 +95,7 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 			return http.StatusOK
 		})
 	}
-	nobody := func(*Server) string { return "unix://" + t.TempDir() + "/nobody:1" }
+	nobody := func(*Server) string { return "unix://" + processtest.SocketDir(t) + "/nobody:1" }
 	const (
 		compared    = "initial corruption check passed"
 		notCompared = "skipped initial corruption check"

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // What can be refused without the data directory is refused before there is one: whoever mends the flags starts afresh.
@@ -18,7 +20,7 @@ func TestStart_RefusedBeforeItBegan_LeavesNoDataDirectory(t *testing.T) {
 	}
 	defer busy.Close()
 	inUse := []url.URL{{Scheme: "http", Host: busy.Addr().String()}}
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(processtest.SocketDir(t), "s")
 	busySocket, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/datadir"
@@ -224,7 +225,7 @@ func TestServer_ClientsNeedACertificate(t *testing.T) {
 
 func TestServer_UnixSocketAndSplitURLs(t *testing.T) {
 	c := loopback(t)
-	socket := filepath.Join(t.TempDir(), "client.sock")
+	socket := filepath.Join(processtest.SocketDir(t), "client.sock")
 	c.ListenClientURLs = []url.URL{{Scheme: "unix", Path: socket}}
 	web, metrics := reserve(t), reserve(t)
 	c.ListenClientHTTPURLs, c.ListenMetricsURLs = []url.URL{web}, []url.URL{metrics}

@@ -167,7 +167,7 @@ func TestProbe_IsTrueForARefusalAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer mute.Close()
-	dir := t.TempDir()
+	dir := processtest.SocketDir(t)
 	socket, err := net.Listen("unix", filepath.Join(dir, "s"))
 	if err != nil {
 		t.Fatal(err)

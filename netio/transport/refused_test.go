@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -17,7 +18,7 @@ func goneAt(t *testing.T, id port.MemberID, url string) (*station, chan port.Mem
 }
 
 func TestTransport_TellsThatAProcessHasEnded(t *testing.T) {
-	dir := t.TempDir()
+	dir := processtest.SocketDir(t)
 	for name, url := range map[string]string{"TCP": "http://127.0.0.1:0", "Unix": "unix://" + filepath.Join(dir, "b")} {
 		t.Run(name, func(t *testing.T) {
 			a, gone := goneAt(t, 1, "http://127.0.0.1:0")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/frame"
 	"github.com/detcd/detcd/node/port"
 )
@@ -125,7 +126,7 @@ func TestTransport_CloseSendsWhatIsQueued(t *testing.T) {
 }
 
 func TestTransport_UnixSockets(t *testing.T) {
-	dir := t.TempDir()
+	dir := processtest.SocketDir(t)
 	for round := range 2 { // the second finds the sockets of the first
 		a := openOn(t, 1, "unix://"+filepath.Join(dir, "a"), nil, nil)
 		b := openOn(t, 2, "unix://"+filepath.Join(dir, "b"), nil, nil)

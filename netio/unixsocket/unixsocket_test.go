@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 func TestListen_TakesOverOnlyWhatIsLeftBehind(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(processtest.SocketDir(t), "s")
 	first, err := Listen(path)
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +37,7 @@ func TestListen_TakesOverOnlyWhatIsLeftBehind(t *testing.T) {
 }
 
 func TestListen_LeavesAloneWhatIsNoSocket(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "notes")
+	path := filepath.Join(processtest.SocketDir(t), "notes")
 	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -218,7 +219,7 @@ func isTimeout(err error) bool {
 }
 
 func TestOpen_UnixSocketReplacesWhatWasLeftBehind(t *testing.T) {
-	u := url.URL{Scheme: "unix", Path: filepath.Join(t.TempDir(), "s")}
+	u := url.URL{Scheme: "unix", Path: filepath.Join(processtest.SocketDir(t), "s")}
 	for range 2 {
 		l, err := Open(u, Options{})
 		if err != nil {

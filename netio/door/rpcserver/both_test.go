@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -151,7 +152,7 @@ func openTCP(t testing.TB) (net.Listener, dialer) {
 }
 
 func openUnix(t testing.TB) (net.Listener, dialer) {
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
+	l, err := net.Listen("unix", filepath.Join(processtest.SocketDir(t), "s"))
 	if err != nil {
 		t.Fatal(err)
 	}

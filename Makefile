@@ -38,19 +38,37 @@ run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag
 	@echo "Starting one member. Ctrl-C stops it."
 	exec $(BIN)/detcd $(ARGS)
 
-# The target that `test` runs. TestMake_EndsWithWhatFailed overrides it.
-SUITE := tests
+test: ## run the quick checks and tests, which need only Go and make
+	@+$(call suite,$(SUITE))
 
-# tee is outside none-left, as a leaked process would keep the pipe open.
-test: ## run the checks, unit tests, race detector and simulator; list failures and leaked processes
-	@+out=$$(mktemp -d) || exit 1; trap 'rm -r "$$out"' EXIT; \
-	{ $(MAKE) --no-print-directory none-left RUN="$(MAKE) --no-print-directory $(SUITE)" 2>&1 && touch "$$out/passed"; } | tee "$$out/log"; \
-	[ -e "$$out/passed" ]; failed=$$?; \
-	awk -v failed=$$failed -v reruns=$(RERUN) -f .ci/summary.awk "$$out/log"; exit $$failed
+test-full: ## run `make test` and all other checks of CI (needs gcc, git and Node; some need root)
+	@+$(call suite,-k tests-quick tests)
+
+test-rest: ## run what `make test-full` adds to `make test`
+	@+$(call suite,tests)
+
+# The target that `test` runs. TestMake_EndsWithWhatFailed overrides it.
+SUITE := tests-quick
+
+# Runs targets, and then lists their failures, skips and leaked processes. tee is outside none-left,
+# as a leaked process would keep the pipe open.
+define suite
+out=$$(mktemp -d) || exit 1; trap 'rm -r "$$out"' EXIT; \
+{ $(MAKE) --no-print-directory none-left RESULTS="$$out" RUN="$(MAKE) --no-print-directory $(1)" \
+	2>&1 && touch "$$out/passed"; } | tee "$$out/log"; \
+[ -e "$$out/passed" ]; failed=$$?; \
+awk -v failed=$$failed -v reruns=$(RERUN) -f .ci/summary.awk "$$out/log"; \
+set -- "$$out"/*.json; [ -e "$$1" ] || exit $$failed; mkdir -p tmp; \
+$(GO) run ./netio/internal/testreport $(if $(CI),-strict) -list tmp/$@.txt "$$@" && exit $$failed
+endef
 
 # Two phases run at a time, as some mostly wait and others compute. The slowest starts first.
+QUICK_PHASES := quick-unit quick-real quick-wasm quick-sim quick-check
 PHASES := unit-real unit-rest check race sim-wasm-test interleave sim-test torture-test canary \
 	playground-test bench-test
+
+tests-quick: phase-quick-compile
+	@$(MAKE) --no-print-directory -k -j2 $(QUICK_PHASES:%=phase-%)
 
 tests: phase-compile phase-ui-check
 	@$(MAKE) --no-print-directory -k -j2 $(PHASES:%=phase-%)
@@ -75,11 +93,16 @@ none-left:
 	for i in $$(seq $(PATIENCE)); do left=$$(holders); [ -n "$$left" ] || break; sleep 1; done; rm "$$mark"; \
 	if [ -n "$$left" ]; then echo "these processes were leaked:"; for p in $$left; do ps -o pid= -o args= -p $$p; kill -9 $$p; done; code=1; fi; exit $$code
 
-check: ## check formatting, vet, staticcheck, import rules, API compatibility and types on all platforms
-	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
+# The sources are found without git, which an unpacked archive lacks.
+vet:
+	@out=$$(find . \( -path ./tmp -o -path ./$(BIN) -o -name node_modules \) -prune -o \
+		-name '*.go' -exec "$$($(GO) env GOROOT)/bin/gofmt" -l {} +) || exit 1; \
+	if [ -n "$$out" ]; then echo "not gofmt-clean:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
+
+check: vet ## check formatting, vet, staticcheck, import rules, API compatibility and types on all platforms
 	GOGC=200 $(GO) run honnef.co/go/tools/cmd/staticcheck ./...
-	GOGC=200 $(GO) test $(VETTED) . -systems
+	GOGC=200 $(GOTEST) $(VETTED) . -systems
 
 cross: ## cross-compile the binaries for all supported platforms
 	@for t in $(BINARY_TARGETS); do echo "build the binaries for $$t"; GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcd && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcdctl && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcdutl && GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/detcd-proxy || exit 1; done
@@ -90,11 +113,16 @@ REAL := ./netio/e2e ./cmd/... ./netio/...
 # `check` runs the tests of the root package, and `sim-test` those of sim.
 UNIT := $$($(GO) list ./... | grep -v -e /detcd$$ -e /sim$$ -e /bench -e /cmd/ -e /netio/)
 
+# GOTEST is `go test`. Within a suite, it also records the results for the final report.
+GOTESTSUM = gotest.tools/gotestsum --format standard-quiet \
+	$(if $(RESULTS),--hide-summary=skipped --jsonfile="$(RESULTS)/$@-$$$$.json")
+GOTEST = $(GO) run $(GOTESTSUM) --
+
 # A shared machine may stall a disk or process for seconds, so a failed test of those packages is
 # rerun once, alone. Its first failure stays in the output: investigate it. RERUN=0 disables the
 # rerun, as in the nightly workflow.
 RERUN ?= 1
-AGAIN := gotest.tools/gotestsum --format standard-quiet $(if $(filter-out 0,$(RERUN)),--rerun-fails=$(RERUN) \
+AGAIN = $(GOTESTSUM) $(if $(filter-out 0,$(RERUN)),--rerun-fails=$(RERUN) \
 	--rerun-fails-max-failures=5 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race)
 
 # `check` runs vet. go test would repeat it, with -race for all dependencies too.
@@ -107,7 +135,7 @@ unit: compile ## run the unit and end-to-end tests, without the simulator's seed
 # LONG=1 adds the long variants of these tests, which HACKING.md lists. -short would also cut every
 # rapid test to a fifth. The heaps are small, so the default GOGC would collect very often.
 unit-rest:
-	GOGC=400 DETCD_QUICK=$(if $(LONG),,1) $(GO) test $(VETTED) -timeout 20m $(UNIT)
+	GOGC=400 DETCD_QUICK=$(if $(LONG),,1) $(GOTEST) $(VETTED) -timeout 20m $(UNIT)
 
 unit-real: # they mostly wait
 	@[ -n "$$DETCD_WEED" ] || command -v weed >/dev/null || echo "SeaweedFS is missing (weed, or DETCD_WEED=/path/to/weed): backup tests use an in-process S3 fake."
@@ -153,8 +181,10 @@ CONCURRENT := ./netio/driver/... ./netio/transport/... ./netio/door/... ./netio/
 RACE_FLAGS := -race $(VETTED) -exec='env CGO_ENABLED=0'
 
 race: ## run the concurrent packages under the race detector
-	CGO_ENABLED=1 $(GO) test $(RACE_FLAGS) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
-	CGO_ENABLED=1 $(GO) test $(RACE_FLAGS) -timeout 6m -run '^Test(Run_InParallel|Run_LeavesNo|Start_)' ./sim/detcdtest
+	$(GO) run -exec='env CGO_ENABLED=1' $(GOTESTSUM) -- \
+		$(RACE_FLAGS) -timeout 6m -run "^($(STARTING))$$" $(PASSIVE)
+	$(GO) run -exec='env CGO_ENABLED=1' $(GOTESTSUM) -- \
+		$(RACE_FLAGS) -timeout 6m -run '^Test(Run_InParallel|Run_LeavesNo|Start_)' ./sim/detcdtest
 	$(GO) run -exec='env CGO_ENABLED=1' $(AGAIN) --packages="$(CONCURRENT)" -- \
 		$(RACE_FLAGS) -timeout 20m -skip $(AT_REST)
 
@@ -180,7 +210,7 @@ SCHEDULES   ?= 0
 
 interleave: ## explore goroutine interleavings (SCHEDULES=100000 per scenario; 0 runs a few seconds each)
 	$(GO) vet -tags $(NOTRACE),detcd_interleave $(INTERLEAVED)
-	$(GO) test -tags $(NOTRACE),detcd_interleave $(VETTED) -count=1 -run Interleave $(INTERLEAVED) -schedules=$(SCHEDULES)
+	$(GOTEST) -tags $(NOTRACE),detcd_interleave $(VETTED) -count=1 -run Interleave $(INTERLEAVED) -schedules=$(SCHEDULES)
 
 model: ## check bootstrap, membership and repair exhaustively, and print each rule's counterexample
 	$(GO) test -v -count=1 -timeout=2h ./node/internal/model -full
@@ -203,6 +233,7 @@ ui-check: ## check that the committed web UI bundle matches its sources
 	elif [ -n "$$CI" ]; then echo "npm is missing, or could not install the web UI's packages" >&2; exit 1; \
 	else echo "Skipping the web UI's build and tests: npm is missing, or could not install its packages."; fi
 
+include quick.mk
 include sim.mk
 include cmd/detcd-torture/torture.mk
 include cmd/detcd-playground/playground.mk
@@ -213,4 +244,4 @@ include netio/processtest/stock/stock.mk
 clean: ## remove build and test output
 	rm -rf $(BIN) tmp dist/playground
 
-.PHONY: help build run test tests compile none-left check cross unit unit-rest unit-real e2e runbooks oracle kube-test race fuzz fuzz-all interleave model ui ui-test ui-check clean
+.PHONY: help build run test test-full test-rest tests-quick tests vet compile none-left check cross unit unit-rest unit-real e2e runbooks oracle kube-test race fuzz fuzz-all interleave model ui ui-test ui-check clean

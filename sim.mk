@@ -5,13 +5,15 @@ SEEDS     ?= 1000
 # Seeds whose fingerprints must agree on every platform. 3 has membership changes, 17 users, 32 a
 # single member, and 41 a restore of an earlier state.
 WASM_SEEDS ?= 3 17 32 41
+# Empty leaves out js, which needs Node.
+WASM_JS   ?= 1
 JS_EXEC   := $(shell $(GO) env GOROOT)/lib/wasm/go_js_wasm_exec
 
 sim: ## simulate one seed (SEED=42)
 	$(GO) test ./sim -seed=$(SEED)
 
 sim-test: ## simulate the fixed set of seeds
-	GOGC=400 $(GO) test $(VETTED) ./sim
+	GOGC=400 $(GOTEST) $(VETTED) ./sim
 
 # Go's size-specialized allocator makes long runs a few percent faster. The variable is empty if Go
 # lacks it.
@@ -33,7 +35,7 @@ $(BIN)/wasm: FORCE
 	$(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim
 	$(GO) run -exec cp ./cmd/wasmrun $(BIN)/wasm/wasmrun
 	GOOS=wasip1 GOARCH=wasm $(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.wasi.wasm
-	GOOS=js GOARCH=wasm $(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm
+	$(if $(WASM_JS),GOOS=js GOARCH=wasm $(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm)
 
 sim-wasm: $(BIN)/wasm ## run one seed natively, in wasip1 under wazero, and in js under node (SEED=42)
 	@$(MAKE) --no-print-directory sim-wasm-compare WASM_SEEDS="$(SEED)"
@@ -44,11 +46,11 @@ sim-wasm-test: $(BIN)/wasm ## check that native, wasip1 and js runs have the sam
 sim-wasm-compare:
 	@for s in $(WASM_SEEDS); do \
 	  n=$$($(BIN)/wasm/detcd-sim -seed=$$s) || { echo "$$n"; exit 1; }; \
-	  $(JS_EXEC) $(BIN)/wasm/detcd-sim.js.wasm -seed=$$s >$(BIN)/wasm/js.out & js=$$!; \
+	  $(if $(WASM_JS),$(JS_EXEC) $(BIN)/wasm/detcd-sim.js.wasm -seed=$$s >$(BIN)/wasm/js.out & js=$$!;) \
 	  w=$$($(BIN)/wasm/wasmrun $(BIN)/wasm/detcd-sim.wasi.wasm -seed=$$s) || { echo "$$w"; wait; exit 1; }; \
-	  wait $$js || { cat $(BIN)/wasm/js.out; exit 1; }; j=$$(cat $(BIN)/wasm/js.out); \
+	  $(if $(WASM_JS),wait $$js || { cat $(BIN)/wasm/js.out; exit 1; }; j=$$(cat $(BIN)/wasm/js.out);) \
 	  echo "native $$n"; \
-	  for o in "wasip1 $$w" "js $$j"; do \
+	  for o in "wasip1 $$w" $(if $(WASM_JS),"js $$j"); do \
 	    if [ "$${o#* }" = "$$n" ]; then echo "$${o%% *} matches"; else \
 	      echo "$$o"; echo "seed $$s differs; write traces with -trace on both and compare them: detcd-sim diff A B"; exit 1; fi; done; done
 

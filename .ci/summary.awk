@@ -14,10 +14,12 @@ function note(kind, name) {
 	sub(/.*\*\*\* \[/, "", target)
 	sub(/\].*/, "", target)
 	sub(/.*: /, "", target)
-	if (target !~ /^(tests|none-left|phase-.*)$/) # these only run the others
+	if (target !~ /^(tests|tests-quick|none-left|phase-.*)$/) # these only run the others
 		note("target", target)
 }
 /^these processes were leaked/ { note("target", "none-left (processes were left running)") }
+
+/^Skipping the / { skipped = skipped $0 "\n" }
 
 # go test
 /^FAIL\t/ { note("package", $2) }
@@ -55,6 +57,8 @@ timeout && /^\t\tTest/ { note("test", $1 " (timed out)"); next }
 END {
 	if (phases)
 		printf "\nPhases (min:s), two at a time:\n%s", phases
+	if (skipped)
+		printf "\n%s", skipped
 	if (failed)
 		printf "\nFAILED:\n%s%s%s%s", list["target"], list["package"], list["test"], list["twice"]
 	if (failed && reran)

@@ -4,7 +4,10 @@ on:
   push: {tags: ["v*"]}
 permissions: {contents: write, packages: write}
 jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
   release:
+    needs: test
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:

@@ -2,11 +2,12 @@ name: test
 on:
   push: {branches: [main]}
   pull_request:
+  workflow_call:
 permissions: {contents: read}
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
@@ -14,7 +15,8 @@ jobs:
         with: {go-version-file: go.mod}
       - uses: actions/setup-node@v5
         with: {node-version: 22}
-      - run: make test
+      # Some tests mount file systems and create network namespaces.
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
   deploy:
     runs-on: ubuntu-latest
     timeout-minutes: 30

@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,7 +17,12 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-var recordAPI = flag.Bool("record-api", false, "add today's Go API and make targets to api.txt")
+var recordAPI = flag.Bool("record-api", false, "record new exported names and make targets")
+
+// forUsers matches the facts of api.txt: make targets, the packages that are meant for users, and
+// the names that those need from others. api-legacy.txt has the rest.
+var forUsers = regexp.MustCompile(`^(make:|(embed|sim/detcdtest|node/inspectpb|netio/config)\.|` +
+	`(netio/(discovery|server|tls|tracing)\.Config|node\.(History|Retained|ErrReopen))\b)`)
 
 // versionConstants may grow. All other constants keep their values.
 var versionConstants = strings.Fields(`netio/build.Version node.ClusterVersion node/call.Version
@@ -24,28 +30,60 @@ var versionConstants = strings.Fields(`netio/build.Version node.ClusterVersion n
 	statemachine/format.Reach statemachine/format.Snapshot statemachine/format.Timeline
 	statemachine/format.Values statemachine/format.Archive statemachine/format.Wire`)
 
-// api.txt has the exported Go API and the make targets that were released.
+// Both lists are promises. So each addition needs a deliberate step, and shows in a diff.
 func TestAPI_IsCompatible(t *testing.T) {
 	today := describeAPI(loadDeclarations(t))
 	for _, target := range makeTargets(t, "Makefile") {
 		today.facts["make:"+target+" target"] = true
 	}
-	recorded := strings.FieldsFunc(read(t, "api.txt"), func(r rune) bool { return r == '\n' })
+	recorded := strings.Split(strings.TrimSpace(read(t, "api.txt")+read(t, "api-legacy.txt")), "\n")
 	for _, fact := range today.broken(recorded) {
 		name, _, _ := strings.Cut(fact, " ")
 		t.Errorf("incompatible change\nwas: %s\nnow: %q", fact, today.list(name+" "))
 	}
-	switch {
+	switch added := today.unrecorded(recorded); {
 	case t.Failed():
 		t.Log("Keep the old name working, with an alias or a forwarder in deprecated.go.")
 	case *recordAPI:
-		facts := slices.Sorted(slices.Values(slices.Concat(recorded, today.list(""))))
-		text := strings.Join(slices.Compact(facts), "\n") + "\n"
-		if err := os.WriteFile("api.txt", []byte(text), 0o644); err != nil {
+		writeAPI(t, slices.Concat(recorded, added))
+	case len(added) > 0:
+		t.Errorf("%d new exported names:\n%s\nEach must work in every later release. Unexport it, "+
+			"move it under internal/, or record it: go test . -run TestAPI -record-api",
+			len(added), strings.Join(added, "\n"))
+	}
+}
+
+func writeAPI(t *testing.T, facts []string) {
+	files := map[string][]byte{}
+	for _, fact := range slices.Sorted(slices.Values(facts)) {
+		name := "api-legacy.txt"
+		if forUsers.MatchString(fact) {
+			name = "api.txt"
+		}
+		files[name] = append(files[name], fact+"\n"...)
+	}
+	for name, text := range files {
+		if err := os.WriteFile(name, text, 0o644); err != nil {
 			t.Fatal(err)
 		}
-	case len(recorded) == 0:
-		t.Error("api.txt is empty")
+	}
+}
+
+// legacyNotice is in the comment of each package of api-legacy.txt, where its reader sees it.
+const legacyNotice = "This package is not meant for use outside detcd."
+
+func TestAPI_LegacyPackagesSaySo(t *testing.T) {
+	checked := map[string]bool{}
+	hasNotice := func(file string) bool { return strings.Contains(read(t, file), legacyNotice) }
+	for fact := range strings.Lines(read(t, "api-legacy.txt")) {
+		pkg, _, _ := strings.Cut(fact, ".")
+		if checked[pkg] {
+			continue
+		}
+		checked[pkg] = true
+		if files, _ := filepath.Glob(pkg + "/*.go"); !slices.ContainsFunc(files, hasNotice) {
+			t.Errorf("the comment of package %s must say: %s", pkg, legacyNotice)
+		}
 	}
 }
 
@@ -88,21 +126,33 @@ func (a *api) list(prefix string) (facts []string) {
 
 var typeReference = regexp.MustCompile(`@[\w/-]+\.\w+`)
 
+// inTodaysNames rewrites a recorded fact, as a type may have moved behind an alias since.
+func (a *api) inTodaysNames(fact string) string {
+	return typeReference.ReplaceAllStringFunc(fact, func(name string) string {
+		if t, ok := a.types[name].(*types.Named); ok {
+			return a.nameOf(t)
+		}
+		return name
+	})
+}
+
 // broken returns the recorded facts that no longer hold.
 func (a *api) broken(recorded []string) (facts []string) {
 	for _, fact := range recorded {
-		// A type may have moved behind an alias since.
-		current := typeReference.ReplaceAllStringFunc(fact, func(name string) string {
-			if t, ok := a.types[name].(*types.Named); ok {
-				return a.nameOf(t)
-			}
-			return name
-		})
-		if _, holds := a.facts[current]; !holds && !a.hasGrown(current) {
+		if current := a.inTodaysNames(fact); !a.holds(current) && !a.hasGrown(current) {
 			facts = append(facts, fact)
 		}
 	}
 	return facts
+}
+
+// unrecorded returns the facts that are new.
+func (a *api) unrecorded(recorded []string) []string {
+	known := map[string]bool{}
+	for _, fact := range recorded {
+		known[a.inTodaysNames(fact)] = true
+	}
+	return slices.DeleteFunc(a.list(""), func(fact string) bool { return known[fact] })
 }
 
 // hasGrown reports whether the fact is about a version constant that is higher now.
@@ -157,6 +207,26 @@ func TestAPI_TellsBreaksFromCompatibleChanges(t *testing.T) {
 		first, _, _ := strings.Cut(strings.TrimPrefix(broken, "statemachine/format."), " ")
 		if first != c.broken {
 			t.Errorf("%q to %q breaks %q, want %q", c.old, c.new, broken, c.broken)
+		}
+	}
+}
+
+func TestAPI_FindsNewNamesAndRecordsAHiddenTypeOnce(t *testing.T) {
+	const internal = "type H struct{ N int }; type Other struct{}"
+	recorded := apiOfSource(t, "type T struct{}", internal).list("")
+	grown := apiOfSource(t, "type T struct{ A, B *p.H }", internal)
+	got := strings.ReplaceAll(strings.Join(grown.unrecorded(recorded), "; "), "statemachine/format.", "")
+	const want = "T.A field *hidden; T.A#0 comparable; T.A#0 type struct; T.A#0.N field int; " +
+		"T.B field *hidden; T.B#0 same T.A#0"
+	if got != want {
+		t.Errorf("new facts: %s\nwant: %s", got, want)
+	}
+	for source, breaks := range map[string]bool{
+		"type T struct{ First, A, B *p.H }":   false,
+		"type T struct{ A *p.H; B *p.Other }": true,
+	} {
+		if broken := apiOfSource(t, source, internal).broken(grown.list("")); (broken != nil) != breaks {
+			t.Errorf("%s breaks %q", source, broken)
 		}
 	}
 }

@@ -22,6 +22,11 @@ type api struct {
 	// hidden are types without an exported name that the fact being built has mentioned, and
 	// visiting are those whose members are being listed.
 	hidden, visiting []*types.Named
+	// hiddenTypes has the hidden type at each place, such as node.Open#0. Its members are recorded
+	// only at its first place, and repeating is set at the others.
+	hiddenTypes map[string]*types.Named
+	firstPlace  map[string]string
+	repeating   bool
 }
 
 // describeAPI lists the facts of the importable packages among pkgs.
@@ -30,8 +35,12 @@ func describeAPI(pkgs []*types.Package) *api {
 		facts: map[string]bool{},
 		types: map[string]types.Type{},
 		names: map[*types.TypeName]string{},
+
+		hiddenTypes: map[string]*types.Named{},
+		firstPlace:  map[string]string{},
 	}
 	var exported []types.Object
+	slices.SortFunc(pkgs, func(p, q *types.Package) int { return strings.Compare(p.Path(), q.Path()) })
 	for _, p := range pkgs {
 		if p.Name() == "main" || strings.Contains(p.Path()+"/", "/internal/") {
 			continue
@@ -71,16 +80,39 @@ func (a *api) nameType(o types.Object) {
 
 // add adds a fact, and the members of the hidden types that it gives callers access to.
 func (a *api) add(name, what string) {
-	a.facts[name+" "+what] = true
+	a.facts[name+" "+what] = !a.repeating
 	hidden := a.hidden
 	a.hidden = nil
 	for i, t := range hidden {
 		if !slices.Contains(a.visiting, t.Origin()) {
 			a.visiting = append(a.visiting, t.Origin())
-			a.addType(fmt.Sprintf("%s#%d", name, i), t)
+			a.addHidden(fmt.Sprintf("%s#%d", name, i), t)
 			a.visiting = a.visiting[:len(a.visiting)-1]
 		}
 	}
+}
+
+// addHidden adds the members of the hidden type at a place.
+func (a *api) addHidden(place string, t *types.Named) {
+	a.hiddenTypes[place] = t
+	wasRepeating := a.repeating
+	if first := a.firstPlace[t.String()]; first != "" {
+		a.add(place, "same "+first)
+		a.repeating = true
+	} else if !a.repeating {
+		a.firstPlace[t.String()] = place
+	}
+	a.addType(place, t)
+	a.repeating = wasRepeating
+}
+
+// holds reports whether a fact is true today.
+func (a *api) holds(fact string) bool {
+	if one, other, ok := strings.Cut(fact, " same "); ok && a.hiddenTypes[other] != nil {
+		return a.hiddenTypes[one] != nil && a.hiddenTypes[one].String() == a.hiddenTypes[other].String()
+	}
+	_, holds := a.facts[fact]
+	return holds
 }
 
 func (a *api) addObject(name string, o types.Object) {
@@ -108,7 +140,8 @@ func (a *api) addType(name string, t *types.Named) {
 		a.addFields(name, t, s, map[*types.Struct]bool{})
 		private := func(f *types.Var) bool { return !f.Exported() }
 		if types.Comparable(t) { // promised for plain data only
-			a.facts[name+" comparable"] = !slices.ContainsFunc(slices.Collect(s.Fields()), private)
+			a.facts[name+" comparable"] = !a.repeating &&
+				!slices.ContainsFunc(slices.Collect(s.Fields()), private)
 		}
 	} else {
 		a.add(name, kind+" "+a.text(t.Underlying()))

@@ -20,6 +20,8 @@
 //
 // Concurrency: checkers are not safe for concurrent use. Only porcupine starts goroutines, and it
 // ends them.
+//
+// This package is not meant for use outside detcd.
 package linearizability
 
 import (

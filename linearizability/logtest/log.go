@@ -1,4 +1,6 @@
 // Package logtest builds short committed logs for testing the checks.
+//
+// This package is not meant for use outside detcd.
 package logtest
 
 import (

@@ -11,6 +11,8 @@
 // From detcd it imports only the inspectpb messages.
 //
 // A State is not safe for concurrent use.
+//
+// This package is not meant for use outside detcd.
 package model
 
 import (

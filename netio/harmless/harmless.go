@@ -2,6 +2,8 @@
 // report, and detcdctl if it can reach only the member's /metrics.
 //
 // Concurrency: it has no state.
+//
+// This package is not meant for use outside detcd.
 package harmless
 
 import (

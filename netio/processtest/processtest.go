@@ -2,6 +2,8 @@
 // processes stop with the tests, even if a test fails or is killed.
 //
 // Concurrency: all functions are safe for concurrent use.
+//
+// This package is not meant for use outside detcd.
 package processtest
 
 import (

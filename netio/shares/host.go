@@ -1,4 +1,6 @@
 // Package shares groups client addresses for fair queuing.
+//
+// This package is not meant for use outside detcd.
 package shares
 
 import (

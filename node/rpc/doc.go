@@ -12,4 +12,6 @@
 // the Request afterwards, as the memory is reused.
 //
 // A Conn is not safe for concurrent use.
+//
+// This package is not meant for use outside detcd.
 package rpc

@@ -1,5 +1,7 @@
 // Package counts holds the statistics of simulated runs, so that a test notices when a part of the
 // simulator stops working.
+//
+// This package is not meant for use outside detcd.
 package counts
 
 import (

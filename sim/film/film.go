@@ -5,6 +5,8 @@
 // so rewinding needs no simulator.
 //
 // Concurrency: plain values.
+//
+// This package is not meant for use outside detcd.
 package film
 
 import "time"

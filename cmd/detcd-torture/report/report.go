@@ -1,4 +1,6 @@
 // Package report writes the report of a torture run, as one self-contained HTML page.
+//
+// This package is not meant for use outside detcd.
 package report
 
 import (

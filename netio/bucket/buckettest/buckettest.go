@@ -2,6 +2,8 @@
 //
 // It runs SeaweedFS if DETCD_WEED names its binary or `weed` is on the PATH. Otherwise it runs an
 // in-process fake, which stores objects in memory and checks no signatures.
+//
+// This package is not meant for use outside detcd.
 package buckettest
 
 import (

@@ -1,6 +1,8 @@
 // Package wire encodes the messages of the hot path.
 //
 // Deprecated: Use node/frontend/encode.
+//
+// This package is not meant for use outside detcd.
 package wire
 
 import (

@@ -1,4 +1,6 @@
 // Package tlstest creates certificate files for tests.
+//
+// This package is not meant for use outside detcd.
 package tlstest
 
 import (

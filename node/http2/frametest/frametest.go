@@ -3,6 +3,8 @@
 // randomized tests.
 //
 // A Client is not safe for concurrent use.
+//
+// This package is not meant for use outside detcd.
 package frametest
 
 import (

@@ -1,0 +1,3 @@
+// This package is not meant for use outside detcd.
+
+package inspectgw

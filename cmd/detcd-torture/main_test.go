@@ -65,7 +65,7 @@ func TestDifferences_AreInTheDocs(t *testing.T) {
 	}
 }
 
-// A new draw shifts the others, and `make test` would try less without a word. The run gets a file
+// A new draw shifts the others, and CI would try less without a word. The run gets a file
 // for its directory, so it ends once it has told its set-up.
 func TestSeedOfMakeTest_DrawsWhatTheMakefileSays(t *testing.T) {
 	if mk, err := os.ReadFile("torture.mk"); !strings.Contains(string(mk), "-seed=1183\n") {

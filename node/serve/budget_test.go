@@ -328,3 +328,18 @@ func TestBudget_SeveralSlowReadersLeaveRoomForOthers(t *testing.T) {
 		t.Error("another client waits behind them")
 	}
 }
+
+func TestBudget_AHugeWaitingReadKeepsNoWriteFromDecoding(t *testing.T) {
+	b := newTestBudget()
+	decode := func(share Share, bytes int64) bool {
+		h := new(holder)
+		held, _ := b.ReserveDecoded(&h.Reservation, share, bytes, "a", h)
+		return held
+	}
+	if !decode(LargeReads, 40) || decode(LargeReads, 224) {
+		t.Fatal("the second read must wait for the first")
+	}
+	if !decode(Writes, 20) {
+		t.Error("a write waits behind it")
+	}
+}

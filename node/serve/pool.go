@@ -301,6 +301,9 @@ func (b *Budget) tryGrant(cs, head *claimState) bool {
 	if cs.share == Writes && cs.excess == 0 &&
 		b.held[cs.stage][Writes].Load()+b.heldIn(parked) < b.sixteenths(minWritesFraction) {
 		level = math.MaxInt64
+		if cs.stage == decode && head != nil && head.share != Writes {
+			capacity = math.MaxInt64 // one read can claim this whole stage
+		}
 	}
 	if cs.stage == decode && b.heldIn(decode)+b.heldIn(parked) < b.sixteenths(minWritesFraction) {
 		level = math.MaxInt64 // a read's response may be small, and need not wait

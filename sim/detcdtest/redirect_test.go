@@ -44,8 +44,13 @@ func TestRedirect_RetriesLastUntilTheDeadline(t *testing.T) {
 					c.Member(i).Partition()
 				}
 				time.Sleep(3 * time.Second)
-				time.AfterFunc(deadline-4*time.Second, c.Heal)
+				healed := make(chan struct{})
+				time.AfterFunc(deadline-4*time.Second, func() {
+					defer close(healed)
+					c.Heal()
+				})
 				err := putWithin(t, client, deadline, "k")
+				<-healed // the put needs only a quorum, and Heal waits for all members
 				if err != nil {
 					t.Fatalf("with %v and a deadline of %v: %v", client.Endpoints(), deadline, err)
 				}

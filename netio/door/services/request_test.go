@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
@@ -83,7 +84,9 @@ func TestBudget_RequestsWaitBeforeTheyGrow(t *testing.T) {
 		"two gzip members": {large, grpc.WithCompressor(twoMembers{})},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx := doortest.Bounded(t)
+			// Under the race detector, gzip alone takes over ten CPU-seconds.
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			defer cancel()
 			srv, address := withSmallPool(t, doortest.NewSingle())
 			plain := grpc.WithTransportCredentials(insecure.NewCredentials())
 			conn, err := grpc.NewClient(address, plain, c.option)

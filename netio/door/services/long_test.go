@@ -211,7 +211,11 @@ func TestLong_ATransactionSharesItsPermitAndEndsWithItsClient(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx := doortest.Bounded(t)
 			d, address := openedServer(t, b, nil)
-			defer closed(d, ctx)
+			defer func() {
+				if !t.Failed() { // or it would wait for reads that do not end
+					_ = closed(d, ctx)
+				}
+			}()
 			kv := pb.NewKVClient(bare(t, address))
 			impatient, cancel := context.WithCancel(ctx)
 			defer cancel()

@@ -26,7 +26,7 @@ bench-kube: ## benchmark a Kubernetes workload on one member (NODES=1000; LIMIT=
 	cd bench && $(if $(filter-out 0,$(LIMIT)),GOMEMLIMIT=$(LIMIT)000000) go run . -ops=kube,beats -members=1 \
 		-nodes=$(or $(NODES),1000) $(BENCHFLAGS)
 
-bench-gray: ## measure how one sick member affects clients (5 minutes; needs Linux and root)
+bench-gray: ## measure how faults affect clients (20 minutes plus repeats; needs Linux and root)
 	cd bench && go run . -ops=gray $(BENCHFLAGS)
 
 bench-test: ## test the load generator

@@ -13,7 +13,7 @@
 //   - store: memory, snapshot time and restart time by store size (store.go)
 //   - kube, beats: Kubernetes objects and node heartbeats (kube.go, heartbeats.go)
 //   - idle: the CPU time of members without clients; not a default (idle.go)
-//   - gray: one sick member, in namespaces and in parallel; must be the only workload (gray.go)
+//   - gray: a matrix of faults and clients, in namespaces; must be the only workload (gray.go)
 //
 // The workloads check the responses: a dropped event, a lost lease or a missing key fails the run.
 //

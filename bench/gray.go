@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,48 +10,62 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 )
 
-// opGray is the value of -ops that measures gray failures. A trial is one fault on one contender.
+// opGray is the value of -ops that measures gray failures. A trial is one row on one contender.
 // Each runs in a child process with namespaces of its own, so that trials can run in parallel, and
 // the kernel removes their mounts and interfaces however they end.
 const opGray = "gray"
 
-// trialTimeout bounds a trial, which takes about 25 s.
+// trialTimeout bounds the time that a trial takes beyond its measurement, usually 10 s.
 const trialTimeout = 2 * time.Minute
 
 // grayOptions are the flags of -ops=gray.
 type grayOptions struct {
-	faults, clients string
-	parallel        int
-	logs            string
-	trial           string // the contender's name, in a trial's process
+	faults, loads, clients string
+	parallel, runs         int
+	measure                time.Duration
+	results, logs, summary string
+	verbose                bool
+	trial                  string // the contender's name, in a trial's process
 }
 
-// grayJobs returns a job for each fault and client that the flags name.
+// grayJobs returns a job for each load and fault that the flags name.
 func (o options) grayJobs() (jobs []job, _ error) {
+	clients := strings.Split(o.gray.clients, ",")
+	for _, client := range clients {
+		if grayClients[client] == nil {
+			return nil, fmt.Errorf("-gray-clients: no client %q; want grpc-one or some of %s",
+				client, defaultGrayClients)
+		}
+	}
 	measure := grayMeasure
 	if o.short {
 		measure = graySettle + 2*time.Second
 	}
-	for name := range strings.SplitSeq(o.gray.faults, ",") {
-		i := slices.IndexFunc(grayFaults, func(f grayFault) bool { return f.name == name })
-		if i < 0 {
-			return nil, fmt.Errorf("-gray-faults: no fault %q; want %s", name, grayFaultNames())
+	for level := range strings.SplitSeq(o.gray.loads, ",") {
+		if level != "light" && level != "heavy" {
+			return nil, fmt.Errorf("-gray-loads: no load %q; want light or heavy", level)
 		}
-		for client := range strings.SplitSeq(o.gray.clients, ",") {
-			if _, ok := grayClients[client]; !ok {
-				return nil, fmt.Errorf("-gray-clients: no client %q; "+
-					"want clientv3, clientv3-one, grpc or grpc-one", client)
+		for name := range strings.SplitSeq(o.gray.faults, ",") {
+			i := slices.IndexFunc(grayFaults, func(f grayFault) bool { return f.name == name })
+			if i < 0 {
+				return nil, fmt.Errorf("-gray-faults: no fault %q; want %s", name, grayFaultNames())
 			}
-			l := grayLoad{fault: grayFaults[i], client: client, measure: measure}
-			jobs = append(jobs, job{workload: l, members: 3, withoutEtcd: l.fault.coldReads})
+			l := grayLoad{fault: grayFaults[i], heavy: level == "heavy", clients: clients}
+			l.measure = max(cmp.Or(o.gray.measure, measure), l.fault.minMeasure)
+			if l.heavy || l.fault.bulk.callers == 0 {
+				jobs = append(jobs, job{workload: l, members: 3, withoutEtcd: l.fault.coldReads})
+			}
 		}
+	}
+	if len(jobs) == 0 {
+		return nil, fmt.Errorf("-gray-loads: %s needs the heavy load", o.gray.faults)
 	}
 	return jobs, nil
 }
@@ -85,53 +100,23 @@ func (o options) checkGray() error {
 	return nil
 }
 
-// runTrials is runJobs for -ops=gray. args is the command line, which the trials inherit.
-func (o options) runTrials(
-	ctx context.Context, jobs []job, args []string,
-) (outcomes []outcome, _ error) {
-	for _, j := range jobs {
-		for _, c := range o.contendersFor(j) {
-			outcomes = append(outcomes, outcome{members: j.members, workload: j.workload, contender: c.name})
-		}
-	}
-	errs := make([]error, len(outcomes))
-	sem := make(chan struct{}, o.gray.parallel)
-	var trials sync.WaitGroup
-	for i, out := range outcomes {
-		sem <- struct{}{}
-		if ctx.Err() != nil {
-			break
-		}
-		trials.Go(func() {
-			defer func() { <-sem }()
-			figures, err := o.spawnTrial(ctx, args, out.workload.(grayLoad), out.contender)
-			var failure string
-			if err != nil {
-				failure = err.Error()
-				errs[i] = fmt.Errorf("%s, %s: %w", out.contender, out.workload.label(), err)
-			}
-			outcomes[i] = newOutcome(out.members, out.workload, out.contender, [][]figure{figures}, failure)
-			fmt.Fprintf(os.Stderr, "%s, %s: failed requests: %s\n",
-				out.workload.label(), out.contender, outcomes[i].cell("failed"))
-		})
-	}
-	trials.Wait()
-	return outcomes, errors.Join(errs...)
-}
-
 // spawnTrial runs this program again, for runTrial.
 func (o options) spawnTrial(
-	ctx context.Context, args []string, l grayLoad, contender string,
-) ([]figure, error) {
-	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
+	ctx context.Context, args []string, l grayLoad, contender string, run int,
+) (result grayResult, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, l.measure+trialTimeout)
 	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
-		return nil, err
+		return result, err
+	}
+	logs := o.gray.logs
+	if logs != "" {
+		logs = filepath.Join(logs, l.trialName(run)+"-"+contender)
 	}
 	cmd := exec.CommandContext(ctx, self, slices.Concat(args, []string{
-		"-report=", "-dir=" + o.dir, "-detcd=" + o.detcd, "-etcd=" + o.etcd,
-		"-gray-faults=" + l.fault.name, "-gray-clients=" + l.client, "-gray-trial=" + contender,
+		"-report=", "-dir=" + o.dir, "-detcd=" + o.detcd, "-etcd=" + o.etcd, "-gray-logs=" + logs,
+		"-gray-faults=" + l.fault.name, "-gray-loads=" + l.level(), "-gray-trial=" + contender,
 	})...)
 	cmd.Env = append(os.Environ(), "NO_PROXY=*") // only loopback addresses are exempt by default
 	cmd.Stderr = os.Stderr
@@ -140,16 +125,14 @@ func (o options) spawnTrial(
 	cmd.WaitDelay = 15 * time.Second
 	text, err := cmd.Output()
 	if err != nil {
-		return nil, errors.Join(err, ctx.Err())
+		return result, errors.Join(err, ctx.Err())
 	}
-	var values []float64
-	if err := json.Unmarshal(text, &values); err != nil {
-		return nil, err
-	}
-	return grayFigures(values), nil
+	err = json.Unmarshal(text, &result)
+	result.CPU = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	return result, err
 }
 
-// runTrial measures one job on one contender, and prints the values for spawnTrial.
+// runTrial measures one job on one contender, and prints the result for spawnTrial.
 func (o options) runTrial(ctx context.Context, j job) (err error) {
 	all := o.contenders()
 	i := slices.IndexFunc(all, func(c contender) bool { return c.name == o.gray.trial })
@@ -157,28 +140,30 @@ func (o options) runTrial(ctx context.Context, j job) (err error) {
 	if i < 0 || !ok {
 		return errors.New("-gray-trial is internal")
 	}
-	l.hosts, err = newHosts()
+	// Idle threads and garbage collection would take CPU time from the trials beside this one.
+	if !l.fault.alone {
+		runtime.GOMAXPROCS(1)
+	}
+	debug.SetGCPercent(400)
+	l.hosts, err = newHosts(cmp.Or(l.fault.mtu, ethernetMTU))
 	if err != nil {
 		return err
 	}
+	l.result = &grayResult{}
 	j.workload = l
+	o.serverFlags += " --listen-metrics-urls=http://0.0.0.0:" + grayMetricsPort
 	// These restore the defaults. A blocked log and a full disk depend on them.
 	o.serverFlags = "--log-level=info --quota-backend-bytes=2147483648 " + o.serverFlags
 	run := &contenderRun{contender: all[i]}
 	defer run.stop()
-	figures, err := o.runRound(ctx, j, run, 0)
+	_, err = o.runRound(ctx, j, run, 0)
 	if o.gray.logs != "" && run.dir != "" {
-		logDir := filepath.Join(o.gray.logs, l.fault.name+"-"+l.client+"-"+run.name)
-		err = errors.Join(err, copyLogs(run.dir, logDir))
+		err = errors.Join(err, copyLogs(run.dir, o.gray.logs))
 	}
 	if err != nil {
 		return fmt.Errorf("%s, %s: %w", l.label(), run.name, err)
 	}
-	var values []float64
-	for _, f := range figures {
-		values = append(values, f.value)
-	}
-	return json.NewEncoder(os.Stdout).Encode(values)
+	return json.NewEncoder(os.Stdout).Encode(l.result)
 }
 
 func copyLogs(from, to string) error {

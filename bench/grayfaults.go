@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,19 @@ type grayFault struct {
 	// coldReads directs the gets at values on disk. etcd skips such a row: it reads through mmap,
 	// which strace cannot delay.
 	coldReads bool
+	// equal means that no member is better than another, so a new leader can only harm.
+	equal bool
+	// bulk replaces heavyLoad. Such a fault has no light row.
+	bulk bulkLoad
+	// alone keeps other trials from running meanwhile, as this one takes all CPU time.
+	alone bool
+	// mtu replaces ethernetMTU where the relay would be the bottleneck.
+	mtu int
+	// minMeasure and timeout allow for a fault under which even etcd needs long.
+	minMeasure, timeout time.Duration
 }
+
+func (f grayFault) requestTimeout() time.Duration { return cmp.Or(f.timeout, grayRequestTimeout) }
 
 // injector injects a fault. If it must keep acting or clean up, it blocks until ctx is done.
 type injector func(ctx context.Context, t *grayTrial) error
@@ -40,7 +53,7 @@ var (
 
 // grayFaults are all rows, in the order of the table.
 var grayFaults = []grayFault{
-	{name: "none", label: "no fault", inject: impairLinks(nil)},
+	{name: "none", label: "no fault", equal: true, inject: impairLinks(nil)},
 	{name: "partial", label: "follower cut from the leader only", inject: impairLinks(cutLink, 1)},
 	{name: "one-way", label: "leader receives nothing", onLeader: true, inject: dropInbound},
 	{name: "mtu", label: "leader loses packets above 1,000 B", onLeader: true,
@@ -51,7 +64,9 @@ var grayFaults = []grayFault{
 		inject: delaySyncs(time.Minute)},
 	{name: "hung-disk", label: "follower's fsync hangs", inject: delaySyncs(time.Minute)},
 	{name: "hung-log", label: "follower's fsync and server log hang", inject: hangDiskAndLog},
-	{name: "full-disk", label: "follower's disk is full", inject: exhaustDisk},
+	{name: "full-disk", label: "follower's disk is full", inject: leaveSpace(0, sickMember)},
+	{name: "low-disk", label: "follower has 50 MB free", inject: leaveSpace(lowSpace, sickMember)},
+	{name: "stall", label: "follower's fsync stalls once for 2.5 s", inject: stallOnce},
 	{name: "busy-disk", label: "follower's fsync takes 0.8 s, 500 more puts/s", extraPuts: 500,
 		inject: delaySyncs(800 * time.Millisecond)},
 	{name: "slow-reads", label: "leader's value reads take 0.2 s", onLeader: true, coldReads: true,
@@ -65,14 +80,70 @@ var grayFaults = []grayFault{
 	{name: "frozen", label: "follower frozen", inject: suspend(time.Hour, 0)},
 	{name: "slow-link", label: "leader at 300 ms RTT", onLeader: true,
 		inject: impairLinks(slowLink, 1, 2)},
+	{name: "far-leader", label: "leader at 1.2 s RTT", onLeader: true, inject: moveFarAway},
 	{name: "lossy", label: "leader loses 15% of packets", onLeader: true,
 		inject: impairLinks(&impairment{loss: 0.15}, 1, 2)},
 	{name: "flapping", label: "follower cut off for 3 s in every 5", inject: flap},
 	{name: "crash-loop", label: "first leader killed every 4 s", onLeader: true, inject: crashLoop},
 	{name: "rolling", label: "rolling restart", onLeader: true, inject: rollingRestart},
-	// No member is better than another in these two, so handling a gray failure can only harm.
-	{name: "all-slow", label: "all links at 300 ms RTT", onLeader: true, inject: slowAllLinks},
+	{name: "slow-election", label: "leader crashes, followers' fsync takes 1.2 s", onLeader: true,
+		minMeasure: 35 * time.Second, timeout: 10 * time.Second,
+		inject: together(delaySyncsAt(1200*time.Millisecond, 1, 2), crashSoon)},
+	{name: "removal", label: "one disk is full, a healthy member is removed",
+		minMeasure: 20 * time.Second, mtu: maxMTU, inject: removeBesideFullDisk},
+	{name: "two-disks", label: "one disk is full, then another has 50 MB free",
+		minMeasure: 20 * time.Second, mtu: maxMTU,
+		inject: inOrder(outgrowDisk, leaveSpace(lowSpace, 2), tryDelete)},
+	// The remaining faults affect all members alike.
+	{name: "all-slow", label: "all links at 300 ms RTT", onLeader: true, equal: true,
+		inject: impairAllLinks(slowLink)},
 	{name: "all-cut", label: "total partition for 3 s", onLeader: true, inject: cutAllLinksBriefly},
+	{name: "all-slow-disks", label: "every fsync takes 1.3 s", onLeader: true, equal: true,
+		timeout: 10 * time.Second, inject: delaySyncsAt(1300*time.Millisecond, 0, 1, 2)},
+	{name: "all-low-disks", label: "all disks have 50 MB free", onLeader: true, equal: true,
+		inject: inOrder(leaveSpace(lowSpace, 0, 1, 2), tryDelete)},
+	{name: "all-full-disks", label: "all disks are full", onLeader: true,
+		inject: inOrder(leaveSpace(0, 0, 1, 2), tryDelete)},
+	{name: "import", label: "bulk import, all links at 10 Mbit/s", onLeader: true, equal: true,
+		bulk: bulkLoad{callers: 24, valueBytes: 100_000}, minMeasure: 25 * time.Second,
+		timeout: 10 * time.Second, inject: impairAllLinks(&impairment{rate: 1_250_000})},
+	{name: "overload", label: "1,200 callers saturate the CPU", onLeader: true, equal: true,
+		bulk: bulkLoad{callers: 1200, valueBytes: 4000}, alone: true, mtu: maxMTU,
+		inject: impairLinks(nil)},
+}
+
+func inOrder(steps ...injector) injector {
+	return func(ctx context.Context, t *grayTrial) error {
+		for _, step := range steps {
+			if err := step(ctx, t); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func together(parts ...injector) injector {
+	return func(ctx context.Context, t *grayTrial) (err error) {
+		errs := make(chan error)
+		for _, part := range parts {
+			go func() { errs <- part(ctx, t) }()
+		}
+		for range parts {
+			err = errors.Join(err, <-errs)
+		}
+		return err
+	}
+}
+
+// moveFarAway raises the delay in steps, so that no gap between heartbeats causes an election.
+func moveFarAway(ctx context.Context, t *grayTrial) error {
+	const step = 120 * time.Millisecond
+	for delay := step; delay <= 5*step; delay += step {
+		t.hosts.impair(&impairment{delay: delay}, sickMember, 1, 2)
+		sleep(ctx, 200*time.Millisecond)
+	}
+	return nil
 }
 
 func impairLinks(link *impairment, peers ...int) injector {
@@ -103,9 +174,11 @@ func (h *hosts) impairAll(link *impairment) {
 	h.impair(link, 1, 2)
 }
 
-func slowAllLinks(_ context.Context, t *grayTrial) error {
-	t.hosts.impairAll(slowLink)
-	return nil
+func impairAllLinks(link *impairment) injector {
+	return func(_ context.Context, t *grayTrial) error {
+		t.hosts.impairAll(link)
+		return nil
+	}
 }
 
 func cutAllLinksBriefly(ctx context.Context, t *grayTrial) error {
@@ -115,10 +188,22 @@ func cutAllLinksBriefly(ctx context.Context, t *grayTrial) error {
 	return nil
 }
 
-func delaySyncs(delay time.Duration) injector {
-	return func(ctx context.Context, t *grayTrial) error {
-		return t.strace(ctx, straceDelay(syncCalls, delay))
+func delaySyncs(delay time.Duration) injector { return delaySyncsAt(delay, sickMember) }
+
+func delaySyncsAt(delay time.Duration, members ...int) injector {
+	var parts []injector
+	for _, member := range members {
+		parts = append(parts, func(ctx context.Context, t *grayTrial) error {
+			return t.strace(ctx, member, straceDelay(syncCalls, delay))
+		})
 	}
+	return together(parts...)
+}
+
+func stallOnce(ctx context.Context, t *grayTrial) error {
+	ctx, cancel := context.WithTimeout(ctx, 2500*time.Millisecond)
+	defer cancel()
+	return delaySyncs(time.Minute)(ctx, t)
 }
 
 // delayValueReads filters by path, as Go's runtime also reads its cgroup with pread64.
@@ -133,13 +218,13 @@ func delayValueReads(delay time.Duration) injector {
 		for _, file := range files {
 			args = append(args, "-P", file)
 		}
-		return t.strace(ctx, args)
+		return t.strace(ctx, sickMember, args)
 	}
 }
 
-// strace stays attached to the sick member until ctx ends or the member exits.
-func (t *grayTrial) strace(ctx context.Context, args []string) error {
-	pid := strconv.Itoa(t.cluster.pids()[sickMember])
+// strace stays attached to a member until ctx ends or the member exits.
+func (t *grayTrial) strace(ctx context.Context, member int, args []string) error {
+	pid := strconv.Itoa(t.cluster.pids()[member])
 	cmd := exec.CommandContext(ctx, "strace", append(args, "-p", pid)...)
 	cmd.SysProcAttr = killWithParent()
 	text, err := cmd.CombinedOutput()
@@ -155,10 +240,6 @@ func hangDiskAndLog(ctx context.Context, t *grayTrial) error {
 		return err
 	}
 	return delaySyncs(time.Minute)(ctx, t)
-}
-
-func exhaustDisk(_ context.Context, t *grayTrial) error {
-	return fillDisk(t.hosts.dataDirs[sickMember])
 }
 
 func suspend(stopped, running time.Duration) injector {
@@ -221,6 +302,13 @@ func cpuCgroup() (dir string, v1 bool, _ error) {
 	return root, false, nil
 }
 
+// crashSoon lets another fault take effect first.
+func crashSoon(ctx context.Context, t *grayTrial) error {
+	sleep(ctx, 2*time.Second)
+	t.stopped[sickMember] = true
+	return t.cluster.procs[sickMember].Process.Kill()
+}
+
 func crashLoop(ctx context.Context, t *grayTrial) error {
 	for ctx.Err() == nil {
 		if err := t.restart(ctx, sickMember, syscall.SIGKILL, time.Second); err != nil {
@@ -253,6 +341,7 @@ func (t *grayTrial) restart(ctx context.Context, i int, sig os.Signal, downtime 
 	select {
 	case <-t.cluster.exited[i]:
 	case <-ctx.Done():
+		t.stopped[i] = true
 		return nil
 	}
 	time.Sleep(downtime)

@@ -1,66 +1,64 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/resolver"
-	"google.golang.org/grpc/resolver/manual"
 )
 
 // docs/benchmarks.md states these values: change both together.
 const (
-	grayMeasure        = 15 * time.Second      // requests that begin in this time count
-	grayInterval       = 25 * time.Millisecond // between two requests
-	grayRequestTimeout = 5 * time.Second       // of a request
-	graySettle         = 5 * time.Second       // the time that a cluster has to react to the fault
-	grayLeaseTTL       = 10                    // seconds
+	grayMeasure        = 15 * time.Second // requests that are due in this time count
+	grayRequestTimeout = 5 * time.Second  // of a request
+	graySettle         = 5 * time.Second  // the time that a cluster has to react to the fault
+	grayLeaseTTL       = 10               // seconds
 )
+
+// grayWarmUp lets the clients connect to all their endpoints before the fault.
+const grayWarmUp = time.Second
 
 // coldKeys are too large for detcd to keep in memory.
 var coldKeys = keySpec{space: 3000, valueBytes: 8 << 10}
 
-// grayClient is a client configuration. The zero value is clientv3 with all endpoints.
-type grayClient struct {
-	// sickOnly leaves all clients one endpoint, as kubeadm does.
-	sickOnly bool
-	// noRetries sends the requests with plain grpc-go. Watches and leases still use clientv3.
-	noRetries bool
-}
-
-// grayClients are the values of -gray-clients.
-var grayClients = map[string]grayClient{
-	nameClientV3:   {},
-	"clientv3-one": {sickOnly: true},
-	"grpc":         {noRetries: true},
-	"grpc-one":     {sickOnly: true, noRetries: true},
-}
-
-// grayLoad measures how one fault affects the clients of three members. The load is open-loop, so
-// that a slow member does not get fewer requests.
+// grayLoad is a row of the matrix: it measures how one fault, at one load, affects the clients of
+// three members.
 type grayLoad struct {
 	fault   grayFault
-	client  string // a key of grayClients
+	heavy   bool
+	clients []string // keys of grayClients
 	measure time.Duration
-	hosts   *hosts // nil outside the process of a trial
+	// These are nil outside the process of a trial. run fills result.
+	hosts  *hosts
+	result *grayResult
 }
 
 func (grayLoad) kind() string              { return "gray" }
-func (l grayLoad) label() string           { return l.fault.name + ", " + l.client }
+func (l grayLoad) label() string           { return l.fault.name + ", " + l.level() }
 func (l grayLoad) duration() time.Duration { return l.measure }
 func (l grayLoad) conditions() conditions  { return conditions{hosts: l.hosts} }
+
+// level returns the row's value of -gray-loads.
+func (l grayLoad) level() string {
+	if l.heavy {
+		return "heavy"
+	}
+	return "light"
+}
+
+func (l grayLoad) bulk() bulkLoad {
+	if !l.heavy {
+		return bulkLoad{}
+	}
+	return cmp.Or(l.fault.bulk, heavyLoad)
+}
 
 func (l grayLoad) leader() int {
 	if l.fault.onLeader {
@@ -82,288 +80,141 @@ func (l grayLoad) prepare(ctx context.Context, c *cluster) error {
 type grayTrial struct {
 	grayLoad
 	cluster *cluster
-	log     *log.Logger // logs faults and failed requests, next to the server logs
+	members []*grpc.ClientConn // for the setup and for observations
+	log     *log.Logger        // logs faults and failed requests, next to the server logs
+	begin   time.Time          // of the fault
+	streams []*grayStreams
+	// stopped marks the members that the fault itself has stopped. Only the injector writes it.
+	stopped [clientHost]bool
 
-	mu         sync.Mutex
-	samples    []graySample
-	receivedAt []map[int64]time.Time // by watcher, when it received each revision
+	mu                  sync.Mutex
+	samples             map[string][]*graySample // by client
+	polls               map[string]int           // by client
+	busyPuts, quietPuts map[int64]time.Time      // by revision, when it was acknowledged
+	leaders             map[uint64]uint64        // by term; 0 if none was seen
+	checks              map[string]bool
+	worstDelay          time.Duration
 }
 
-// graySample is a completed request.
-type graySample struct {
-	begin, end time.Time
-	revision   int64 // of a successful put
-	failed     bool
-}
-
-func (l grayLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+func (l grayLoad) newTrial(c *cluster) (*grayTrial, error) {
 	file, err := openLog(filepath.Join(filepath.Dir(c.logs[0]), "clients.log"))
 	if err != nil {
 		return nil, err
 	}
-	t := &grayTrial{grayLoad: l, cluster: c}
-	t.log = log.New(file, "", log.Ltime|log.Lmicroseconds|log.LUTC)
-	if err := t.startClients(ctx); err != nil {
-		return nil, err
+	t := &grayTrial{
+		grayLoad:  l,
+		cluster:   c,
+		log:       log.New(file, "", log.Ltime|log.Lmicroseconds|log.LUTC),
+		samples:   map[string][]*graySample{},
+		polls:     map[string]int{},
+		busyPuts:  map[int64]time.Time{},
+		quietPuts: map[int64]time.Time{},
+		leaders:   map[uint64]uint64{},
+		checks:    map[string]bool{},
 	}
-	// The random part lets the fault begin at any phase of the members' timers.
-	sleep(ctx, 2*time.Second+rand.N(time.Second))
-	if err := c.moveLeader(ctx, l.leader()); err != nil {
-		return nil, err
+	for _, addr := range c.addrs {
+		conn, err := connect(addr)
+		if err != nil {
+			return nil, err
+		}
+		t.members = append(t.members, conn)
 	}
-	firstTerm, leases, err := t.termAndLeases(ctx)
+	return t, nil
+}
+
+func (l grayLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
+	t, err := l.newTrial(c)
 	if err != nil {
 		return nil, err
 	}
+	trialCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if err := t.startClients(trialCtx); err != nil {
+		return nil, err
+	}
+	t.sleepUntil(ctx, -grayWarmUp/4)
+	leader := t.observeLeader(ctx)
+	if leader != l.leader() {
+		return nil, fmt.Errorf("member %d has lost the leadership before the fault", l.leader())
+	}
+	t.sleepUntil(ctx, 0)
 
 	started()
-	begin := time.Now()
-	t.log.Printf("fault %s begins at member %d; the leader is %d",
-		l.fault.name, sickMember, c.leader)
+	t.log.Printf("fault %s begins at member %d; the leader is %d", l.fault.name, sickMember, leader)
 	injectErr := make(chan error, 1)
-	go func() { injectErr <- l.fault.inject(ctx, t) }()
-	// The fault outlasts the last deadline, so that its end rescues no request.
-	sleep(ctx, l.measure+grayRequestTimeout+10*grayInterval)
-	values, summaryErr := t.summarize(begin, time.Now())
-	lastTerm, leasesLeft, err := t.termAndLeases(ctx)
+	go func() { injectErr <- l.fault.inject(trialCtx, t) }()
+	*l.result = t.observe(trialCtx)
 	t.log.Print("the measurement ends")
 	cancel()
-	if err := errors.Join(<-injectErr, summaryErr, err); err != nil {
+	if err := cmp.Or(<-injectErr, ctx.Err()); err != nil {
 		return nil, err
 	}
-	for i, exited := range c.exited {
-		select {
-		case exit := <-exited:
-			fmt.Fprintf(os.Stderr, "%s, %s: member %d has exited: %v\n", l.label(), c.name, i, exit)
-		default:
-		}
-	}
-	return grayFigures(append(values, float64(lastTerm-firstTerm), float64(leases-leasesLeft))), nil
+	l.result.Exited = t.exitedMembers()
+	return l.result.figures(), nil
 }
 
-// grayFigures names the values that run measures.
-func grayFigures(values []float64) []figure {
-	figures := []figure{
-		countFigure("failed", 0, ""), countFigure("failed after 5 s", 0, ""),
-		timeFigure("median after 5 s", 0, ""), timeFigure("worst watch lag", 0, ""),
-		countFigure("elections", 0, ""), countFigure("expired leases", 0, ""),
-	}
-	for i, value := range values {
-		figures[i].value = value
-	}
-	return figures
-}
-
-// summarize returns the first four values of grayFigures. A failed request counts with the time
-// that it took, and an event that has not arrived with its lag so far.
-func (t *grayTrial) summarize(begin, now time.Time) ([]float64, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var failed, failedLate float64
-	var lateLatencies []time.Duration
-	var watchLag time.Duration
-	for _, s := range t.samples {
-		offset := s.begin.Sub(begin)
-		if offset < 0 || offset >= t.measure {
-			continue
-		}
-		if s.failed {
-			failed++
-		}
-		if offset >= graySettle {
-			lateLatencies = append(lateLatencies, s.end.Sub(s.begin))
-			if s.failed {
-				failedLate++
-			}
-		}
-		if s.revision == 0 {
-			continue
-		}
-		for _, receivedAt := range t.receivedAt {
-			at, ok := receivedAt[s.revision]
-			if !ok {
-				at = now
-			}
-			watchLag = max(watchLag, at.Sub(s.end))
-		}
-	}
-	if len(lateLatencies) == 0 {
-		return nil, errors.New("no request has completed")
-	}
-	return []float64{failed, failedLate, float64(median(lateLatencies)), float64(watchLag)}, nil
-}
-
-// termAndLeases reads the Raft term and the number of leased keys from a healthy member. The read
-// is serializable, so it needs no leader.
-func (t *grayTrial) termAndLeases(ctx context.Context) (term uint64, leases int64, _ error) {
-	client, err := dialLikeKubernetes(t.cluster.addrs[2:])
-	if err != nil {
-		return 0, 0, err
-	}
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	r, err := client.Get(ctx, "lease/", clientv3.WithPrefix(), clientv3.WithSerializable())
-	if err != nil {
-		return 0, 0, fmt.Errorf("read the term and the leases: %w", err)
-	}
-	return r.Header.RaftTerm, r.Count, nil
-}
-
-// startClients starts the requests, watches and lease renewals, which run until ctx is done.
+// startClients starts the requests, watches and lease renewals, which run until ctx is done. It
+// schedules the fault.
 func (t *grayTrial) startClients(ctx context.Context) error {
-	variant := grayClients[t.client]
-	endpoints := t.cluster.addrs
-	if variant.sickOnly {
-		endpoints = endpoints[sickMember:][:1]
-	}
-	for _, first := range endpoints {
-		if err := t.openStreams(ctx, first, endpoints); err != nil {
-			return err
+	clients := map[string]grayClient{}
+	for _, name := range t.clients {
+		for member := range t.members {
+			// One kind of client is enough to cover the streams of the healthy members.
+			if member != sickMember && name != nameClientV3 {
+				continue
+			}
+			endpoints := slices.Concat(t.cluster.addrs[member:], t.cluster.addrs[:member])
+			client, unpin, err := grayClients[name](endpoints)
+			if err == nil {
+				err = t.openStreams(ctx, client, &grayStreams{client: name, member: member})
+			}
+			if err != nil {
+				return err
+			}
+			unpin()
+			if member == sickMember {
+				clients[name] = client
+			}
 		}
 	}
-	kv, err := variant.dial(endpoints)
-	if err != nil {
-		return err
+	if err := t.compactPastQuietWatches(ctx); err != nil {
+		return fmt.Errorf("compact: %w", err)
 	}
-	go atIntervals(ctx, grayInterval, func(n int) { t.sendRequest(ctx, kv, n%2 == 0) })
-	if t.fault.extraPuts == 0 {
-		return nil
+	// The random part lets the fault begin at any phase of the members' timers.
+	t.begin = time.Now().Add(grayWarmUp + rand.N(time.Second))
+	for name, client := range clients {
+		go t.sendRequests(ctx, name, client)
+		go t.poll(ctx, name, client)
 	}
-	extraKV, err := variant.dial(endpoints)
-	if err != nil {
-		return err
-	}
-	go atIntervals(ctx, time.Second/time.Duration(t.fault.extraPuts), func(int) {
-		_, _ = extraKV.Put(ctx, "extra", randomValue(256)) // only there to load the disks
-	})
-	return nil
+	return t.startBulkLoad(ctx)
 }
 
-// atIntervals starts f in a goroutine once per interval. Unlike a ticker it skips none.
-func atIntervals(ctx context.Context, interval time.Duration, f func(n int)) {
-	begin := time.Now()
-	for n := 0; ctx.Err() == nil; n++ {
-		go f(n)
-		sleep(ctx, time.Until(begin.Add(time.Duration(n+1)*interval)))
-	}
+// within reports whether an instant lies between an offset and the end of the measurement.
+func (t *grayTrial) within(from time.Duration, at time.Time) bool {
+	offset := at.Sub(t.begin)
+	return offset >= from && offset < t.measure
 }
 
-// sendRequest sends a put or a linearizable get, and records the result.
-func (t *grayTrial) sendRequest(ctx context.Context, kv clientv3.KV, put bool) {
-	key := fmt.Sprint("k/", rand.N(1000))
-	name := "get"
-	request := clientv3.OpGet(key)
-	if put {
-		name = "put"
-		request = clientv3.OpPut(key, randomValue(2<<10))
-	} else if t.fault.coldReads {
-		request = clientv3.OpGet(string(keyAt(rand.N(coldKeys.space))))
-	}
-	s := graySample{begin: time.Now()}
-	callCtx, cancel := context.WithTimeout(ctx, grayRequestTimeout)
-	defer cancel()
-	response, err := kv.Do(callCtx, request)
-	s.end = time.Now()
-	s.failed = err != nil
-	if s.failed && ctx.Err() == nil {
-		t.log.Printf("a %s failed after %s: %v", name, formatDuration(s.end.Sub(s.begin)), err)
-	}
-	if put && !s.failed {
-		s.revision = response.Put().Header.Revision
-	}
+// sleepUntil waits for an offset from the beginning of the fault.
+func (t *grayTrial) sleepUntil(ctx context.Context, offset time.Duration) {
+	sleep(ctx, time.Until(t.begin.Add(offset)))
+}
+
+func (t *grayTrial) locked(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.samples = append(t.samples, s)
+	f()
 }
 
-// openStreams starts a lease's renewals and a watch at one member, and only then gives their client
-// all endpoints. Like kube-apiserver's, the watch requires a leader, and is reopened when it ends.
-func (t *grayTrial) openStreams(ctx context.Context, first string, endpoints []string) error {
-	client, err := dialLikeKubernetes([]string{first})
-	if err != nil {
-		return err
+// atAllMembers calls f concurrently, so that a hung member does not delay the others.
+func (t *grayTrial) atAllMembers(
+	ctx context.Context, timeout time.Duration, f func(ctx context.Context, member int),
+) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for member := range t.members {
+		calls.Go(func() { f(ctx, member) })
 	}
-	lease, err := client.Grant(ctx, grayLeaseTTL)
-	if err != nil {
-		return fmt.Errorf("grant a lease: %w", err)
-	}
-	put, err := client.Put(ctx, "lease/"+first, "", clientv3.WithLease(lease.ID))
-	if err != nil {
-		return fmt.Errorf("put with a lease: %w", err)
-	}
-	renewals, err := client.KeepAlive(ctx, lease.ID)
-	if err != nil {
-		return fmt.Errorf("renew a lease: %w", err)
-	}
-	<-renewals
-	go func() {
-		for range renewals {
-		}
-		t.log.Printf("the renewals that began at %s have ended", first)
-	}()
-
-	revision := put.Header.Revision
-	watch := func() clientv3.WatchChan {
-		return client.Watch(clientv3.WithRequireLeader(ctx), "k/", clientv3.WithPrefix(),
-			clientv3.WithRev(revision+1), clientv3.WithCreatedNotify())
-	}
-	responses := watch()
-	<-responses
-	client.SetEndpoints(endpoints...)
-	receivedAt := map[int64]time.Time{}
-	t.receivedAt = append(t.receivedAt, receivedAt)
-	go func() {
-		for ; ctx.Err() == nil; responses = watch() {
-			for response := range responses {
-				t.mu.Lock()
-				for _, event := range response.Events {
-					revision = event.Kv.ModRevision
-					receivedAt[revision] = time.Now()
-				}
-				t.mu.Unlock()
-			}
-			t.log.Printf("the watch that began at %s has ended", first)
-			sleep(ctx, 100*time.Millisecond)
-		}
-	}()
-	return nil
-}
-
-func (g grayClient) dial(endpoints []string) (clientv3.KV, error) {
-	if !g.noRetries {
-		return dialLikeKubernetes(endpoints)
-	}
-	var state resolver.State
-	for _, endpoint := range endpoints {
-		state.Addresses = append(state.Addresses, resolver.Address{Addr: endpoint})
-	}
-	members := manual.NewBuilderWithScheme("members")
-	members.InitialState(state)
-	conn, err := grpc.NewClient("members:///", grpc.WithResolvers(members),
-		grpc.WithDefaultServiceConfig(`{"loadBalancingPolicy": "round_robin"}`),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		return nil, err
-	}
-	// This only builds the messages. clientv3's retries and headers belong to its connection.
-	return clientv3.NewKVFromKVClient(pb.NewKVClient(conn), nil), nil
-}
-
-// dialLikeKubernetes returns a stock client with kube-apiserver's keepalive settings.
-func dialLikeKubernetes(endpoints []string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{
-		Endpoints:            endpoints,
-		Logger:               zap.NewNop(),
-		DialKeepAliveTime:    30 * time.Second,
-		DialKeepAliveTimeout: 10 * time.Second,
-	})
-}
-
-func randomValue(size int) string {
-	value := make([]byte, size)
-	fillValue(value)
-	return string(value)
+	calls.Wait()
 }

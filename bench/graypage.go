@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -28,27 +27,34 @@ func grayPageJobs(opts options) ([]job, error) {
 	o.etcd = opts.etcd
 	o.gray.parallel = opts.gray.parallel
 	o.gray.logs = opts.gray.logs
+	o.gray.results = opts.gray.results
+	o.gray.runs = opts.gray.runs
+	o.baseline = opts.baseline
 	if o != opts || o.etcd == noEtcd || o.detcd != "" && !o.short {
 		return nil, errors.New("-report measures this commit and etcd under all faults: use " +
-			"only -dir, -etcd=BINARY, -gray-parallel and -gray-logs, " +
-			"or -short and -detcd for a test run")
+			"only -dir, -etcd=BINARY, -baseline, -gray-parallel, -gray-logs, -gray-results " +
+			"and -gray-runs, or -short and -detcd for a test run")
 	}
 	return o.grayJobs()
 }
 
 // writeGrayPages writes the gray-failure table into docs/benchmarks.md, and its headline into the
 // README.
-func writeGrayPages(root string, env environment, outcomes []outcome) error {
-	columns := grayFigures(nil)
+func writeGrayPages(root string, env environment, rows []grayRow) error {
+	columns := grayResult{}.figures()
 	table := "| detcd / etcd |"
 	for _, column := range columns {
 		table += " " + column.name + " |"
 	}
 	table += "\n|---|" + strings.Repeat("---|", len(columns)) + "\n"
 	var headline string
-	for _, fault := range grayFaults {
-		detcd := grayOutcome(outcomes, fault, nameDetcd)
-		etcd := grayOutcome(outcomes, fault, nameEtcd)
+	for _, row := range rows {
+		if row.heavy {
+			continue // the summary covers it
+		}
+		fault := row.fault
+		detcd := row.outcome(nameDetcd)
+		etcd := row.outcome(nameEtcd)
 		table += "| " + fault.label + " |"
 		for _, column := range columns {
 			table += fmt.Sprintf(" %s / %s |", detcd.cell(column.name), etcd.cell(column.name))
@@ -60,7 +66,7 @@ func writeGrayPages(root string, env environment, outcomes []outcome) error {
 		}
 	}
 	machine, _, _ := strings.Cut(env.markdown(), "- **Disk**") // the members use tmpfs
-	section := machine + "\n" + headlinesHeader + headline + "\n" + table
+	section := machine + "\n" + headlinesHeader + headline + "\n" + table + "\n" + graySummary(rows)
 	others, _, err := readHeadlines(root)
 	if err != nil {
 		return err
@@ -70,15 +76,13 @@ func writeGrayPages(root string, env environment, outcomes []outcome) error {
 		replaceSections(filepath.Join(root, "README.md"), map[string]string{"headlines": others + headline}))
 }
 
-// grayOutcome returns the zero outcome for a trial that was not run.
-func grayOutcome(outcomes []outcome, fault grayFault, contender string) outcome {
-	i := slices.IndexFunc(outcomes, func(out outcome) bool {
-		return out.contender == contender && out.workload.(grayLoad).fault.name == fault.name
-	})
-	if i < 0 {
+// outcome returns a contender's first run, or the zero outcome if it has none.
+func (r grayRow) outcome(contender string) outcome {
+	runs := r.runs[contender]
+	if len(runs) == 0 {
 		return outcome{}
 	}
-	return outcomes[i]
+	return newOutcome(3, r.grayLoad, contender, [][]figure{runs[0].figures()}, "")
 }
 
 // readHeadlines splits the README's table into the row of -ops=gray and all other lines.

@@ -45,18 +45,24 @@ const linkBuffer = 100 * time.Millisecond
 // hostAddress returns an address of TEST-NET-1, which exists only within the namespaces.
 func hostAddress(host int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(host + 1)}) }
 
-func newHosts() (*hosts, error) {
+// The relay's cost is per packet, so maxMTU makes bulk transfers cheap.
+const (
+	ethernetMTU = 1500
+	maxMTU      = 65535
+)
+
+func newHosts(mtu int) (*hosts, error) {
 	if err := checkIsolated(); err != nil {
 		return nil, err
 	}
 	h := &hosts{}
 	var err error
-	h.tuns[clientHost], err = openTun(hostAddress(clientHost))
+	h.tuns[clientHost], err = openTun(hostAddress(clientHost), mtu)
 	if err != nil {
 		return nil, err
 	}
 	for i := range h.namespaces {
-		h.tuns[i], h.namespaces[i], err = newNamespace(hostAddress(i))
+		h.tuns[i], h.namespaces[i], err = newNamespace(hostAddress(i), mtu)
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +132,7 @@ func (h *hosts) relay(from int) {
 			}
 		}()
 	}
-	buffer := make([]byte, 2048) // above the MTU
+	buffer := make([]byte, maxMTU)
 	for {
 		n, err := h.tuns[from].Read(buffer)
 		if err != nil {

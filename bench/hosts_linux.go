@@ -37,7 +37,7 @@ func checkIsolated() error {
 }
 
 // newNamespace creates a network namespace with a TUN device, and returns a path that names it.
-func newNamespace(address netip.Addr) (tun *os.File, path string, err error) {
+func newNamespace(address netip.Addr, mtu int) (tun *os.File, path string, err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -52,14 +52,14 @@ func newNamespace(address netip.Addr) (tun *os.File, path string, err error) {
 			return
 		}
 		path = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd)
-		tun, err = openTun(address)
+		tun, err = openTun(address, mtu)
 	}()
 	<-done
 	return tun, path, err
 }
 
 // openTun gives the thread's network namespace its only interface besides loopback.
-func openTun(address netip.Addr) (*os.File, error) {
+func openTun(address netip.Addr, mtu int) (*os.File, error) {
 	request, err := unix.NewIfreq("gray")
 	if err != nil {
 		return nil, err
@@ -74,8 +74,9 @@ func openTun(address netip.Addr) (*os.File, error) {
 	}
 	const script = `ip link set lo up
 		ip address add $0/24 dev gray
-		ip link set gray txqueuelen 10000 up`
-	text, err := exec.Command("sh", "-ec", script, address.String()).CombinedOutput()
+		ip link set gray txqueuelen 10000 mtu $1 up`
+	cmd := exec.Command("sh", "-ec", script, address.String(), fmt.Sprint(mtu))
+	text, err := cmd.CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("ip: %w: %s", err, text)
 	}
@@ -87,18 +88,19 @@ func mountDisk(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	return os.NewSyscallError("mount", unix.Mount("gray", dir, "tmpfs", 0, "size=1g,mode=700"))
+	return os.NewSyscallError("mount", unix.Mount("gray", dir, "tmpfs", 0, "size=4g,mode=700"))
 }
 
-// fillDisk shrinks the tmpfs at dir to its used size. It retries if that grows meanwhile.
-func fillDisk(dir string) (err error) {
+// fillDisk shrinks the tmpfs at dir until only free bytes are left. It retries if the files outgrow
+// that size meanwhile.
+func fillDisk(dir string, free uint64) (err error) {
 	for range 10 {
 		var fs unix.Statfs_t
 		if err := unix.Statfs(dir, &fs); err != nil {
 			return os.NewSyscallError("statfs", err)
 		}
 		used := (fs.Blocks - fs.Bfree) * uint64(fs.Bsize)
-		err = unix.Mount("gray", dir, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", used))
+		err = unix.Mount("gray", dir, "tmpfs", unix.MS_REMOUNT, fmt.Sprint("size=", used+free))
 		if err == nil {
 			break
 		}

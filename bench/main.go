@@ -75,21 +75,16 @@ func bench(ctx context.Context, args []string) error {
 		env.etcdVersion = strings.TrimPrefix(firstLine(ctx, o.etcd, "--version"), "etcd Version: ")
 	}
 	fmt.Print(env.markdown(), "\n")
-	var outcomes []outcome
-	var runErr error
-	write := writePages
 	if o.ops == opGray {
-		outcomes, runErr = o.runTrials(ctx, jobs, args)
-		write = writeGrayPages
-	} else {
-		outcomes, runErr = o.runJobs(ctx, jobs)
+		return o.runMatrix(ctx, env, jobs, args)
 	}
+	outcomes, runErr := o.runJobs(ctx, jobs)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	writeTables(os.Stdout, allTables(outcomes))
 	if o.report != "" {
-		runErr = errors.Join(runErr, write(o.report, env, outcomes))
+		runErr = errors.Join(runErr, writePages(o.report, env, outcomes))
 	}
 	return runErr
 }

@@ -60,7 +60,7 @@ func parse(args []string) (o options, _ error) {
 		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
 		"with a shadow and with a watcher; steady is a mixed load at a fixed rate; "+
 		"slowdisk is put and get at a member with slow fsyncs, and needs strace; "+
-		"idle is the CPU time without clients; gray is one sick member, runs alone, and needs root")
+		"idle is the CPU time without clients; gray is a fault matrix, runs alone, and needs root")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
 		"rounds per server and workload; nosync and failover run more, store and kube one")
@@ -87,9 +87,18 @@ func parse(args []string) (o options, _ error) {
 	f.StringVar(&o.storeKeys, "store-keys", "10000,100000,1000000", "store: numbers of keys; a load for each")
 	f.IntVar(&o.nodes, "nodes", 1000, "kube: number of Kubernetes nodes, with 30 pods each")
 	f.StringVar(&o.gray.faults, "gray-faults", grayFaultNames(), "gray: faults to inject")
-	f.StringVar(&o.gray.clients, "gray-clients", nameClientV3, "gray: some of clientv3, grpc "+
-		"(no retries), clientv3-one and grpc-one (only the sick member's endpoint)")
-	f.IntVar(&o.gray.parallel, "gray-parallel", 4, "gray: clusters that run at the same time")
+	f.StringVar(&o.gray.loads, "gray-loads", "light,heavy", "gray: loads to run each fault at")
+	f.StringVar(&o.gray.clients, "gray-clients", defaultGrayClients,
+		"gray: clients that run together in each trial; there is also grpc-one")
+	f.IntVar(&o.gray.parallel, "gray-parallel", 4,
+		"gray: clusters that run at the same time; one under heavy load counts twice")
+	f.IntVar(&o.gray.runs, "gray-runs", confirmingRuns,
+		"gray: most runs of a row with a suspect cell; 0 only prints the saved results")
+	f.DurationVar(&o.gray.measure, "gray-measure", 0,
+		"gray: length of the measurement (default 15s; some faults need more)")
+	f.StringVar(&o.gray.results, "gray-results", "", "gray: save and reuse results in this directory")
+	f.StringVar(&o.gray.summary, "gray-summary", "", "gray: write a Markdown summary to this file")
+	f.BoolVar(&o.gray.verbose, "gray-verbose", false, "gray: also print latencies and all probes")
 	f.StringVar(&o.gray.logs, "gray-logs", "", "gray: keep member and client logs in this directory")
 	f.StringVar(&o.gray.trial, "gray-trial", "", "internal: run one contender of gray")
 	if err := f.Parse(args); err != nil {
@@ -128,6 +137,10 @@ func (o options) validate() error {
 		return errors.New("-fsync-delay must not be negative")
 	case o.gray.parallel < 1:
 		return errors.New("-gray-parallel must be positive")
+	case o.gray.runs < 0 || o.gray.runs > confirmingRuns:
+		return fmt.Errorf("-gray-runs: want 0 to %d", confirmingRuns)
+	case o.gray.measure != 0 && o.gray.measure < graySettle+time.Second:
+		return fmt.Errorf("-gray-measure: want at least %v", graySettle+time.Second)
 	case o.ops == opGray && (o.members != "3" || o.cond != conditions{}):
 		return errors.New("-ops=gray takes no -members, -tls or -fsync-delay")
 	}

@@ -46,6 +46,8 @@ func TestJobs_BadFlagsAreNamed(t *testing.T) {
 		"-watchers=5", "-watch-ahead=0", "-lease-streams=0", "-lease-pipeline=1001", "-store-keys=3,x",
 		"-tls", "-fsync-delay=-1s", "-members=2 -ops=slowdisk",
 		"-gray-faults=x -ops=gray", "-gray-clients=x -ops=gray", "-gray-parallel=0", "-ops=put,gray",
+		"-gray-loads=x -ops=gray", "-gray-loads=light -ops=gray -gray-faults=overload",
+		"-gray-runs=4", "-gray-measure=5s",
 		"-members=5 -ops=gray", "-mixed-member=3", "-report=.. -ops=gray -gray-faults=none",
 		"-report=.. -ops=put", "-report=.. -etcd=none", "-report=.. -detcd=another",
 	} {
@@ -60,7 +62,7 @@ func TestJobs_OfMakeTargets(t *testing.T) {
 	for target, want := range map[string]string{
 		"bench-scale":          "10000000 keys of 256 bytes",
 		"bench-steady":         "100000 keys, 2000 calls/s",
-		"bench-gray":           "partial, clientv3",
+		"bench-gray":           "partial, light",
 		"bench-memory KEYS=77": "77 keys of 256 bytes",
 		"bench-kube NODES=2":   "2 nodes, 60 pods",
 	} {

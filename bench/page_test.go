@@ -48,13 +48,14 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var grayOuts []outcome
+	var rows []grayRow
 	for _, j := range grayJobs {
-		rounds := [][]figure{grayFigures([]float64{6, 0, 2e6, 3e9, 1, 0})}
-		grayOuts = append(grayOuts, newOutcome(j.members, j.workload, nameDetcd, rounds, ""))
+		runs := runsOf(grayCell{All: grayCounts{FailedPuts: 6}, Median: 2e6})
+		rows = append(rows, grayRow{
+			grayLoad: j.workload.(grayLoad), runs: map[string][]grayResult{nameDetcd: runs}})
 	}
 	// This comes first, so that writePages must keep what it has written.
-	if err := writeGrayPages(root, environment{}, grayOuts); err != nil {
+	if err := writeGrayPages(root, environment{}, rows); err != nil {
 		t.Fatal(err)
 	}
 	if err := writePages(root, environment{commit: "abc1234", disk: "a good one"}, outs); err != nil {

@@ -24,6 +24,8 @@ type grayFault struct {
 	label    string // in docs/benchmarks.md
 	onLeader bool   // the sick member is the leader
 	inject   injector
+	// before is an earlier fault, or nil. The streams are open meanwhile, but no requests count.
+	before injector
 	// extraPuts is the rate of additional small puts, which are not measured.
 	extraPuts int
 	// coldReads directs the gets at values on disk. etcd skips such a row: it reads through mmap,
@@ -86,14 +88,15 @@ var grayFaults = []grayFault{
 	{name: "flapping", label: "follower cut off for 3 s in every 5", inject: flap},
 	{name: "crash-loop", label: "first leader killed every 4 s", onLeader: true, inject: crashLoop},
 	{name: "rolling", label: "rolling restart", onLeader: true, inject: rollingRestart},
-	{name: "slow-election", label: "leader crashes, followers' fsync takes 1.2 s", onLeader: true,
+	{name: "slow-election", label: "leader crashes, followers' fsync takes 1 s", onLeader: true,
 		minMeasure: 35 * time.Second, timeout: 10 * time.Second,
-		inject: together(delaySyncsAt(1200*time.Millisecond, 1, 2), crashSoon)},
+		inject: together(delaySyncsAt(time.Second, 1, 2), crashSoon)},
 	{name: "removal", label: "one disk is full, a healthy member is removed",
-		minMeasure: 20 * time.Second, mtu: maxMTU, inject: removeBesideFullDisk},
+		minMeasure: 20 * time.Second, mtu: maxMTU,
+		before: outgrowDisk, inject: removeHealthyMember},
 	{name: "two-disks", label: "one disk is full, then another has 50 MB free",
 		minMeasure: 20 * time.Second, mtu: maxMTU,
-		inject: inOrder(outgrowDisk, leaveSpace(lowSpace, 2), tryDelete)},
+		before: outgrowDisk, inject: inOrder(leaveSpace(lowSpace, 2), tryDelete)},
 	// The remaining faults affect all members alike.
 	{name: "all-slow", label: "all links at 300 ms RTT", onLeader: true, equal: true,
 		inject: impairAllLinks(slowLink)},

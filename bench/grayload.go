@@ -180,6 +180,11 @@ func (t *grayTrial) startClients(ctx context.Context) error {
 	if err := t.compactPastQuietWatches(ctx); err != nil {
 		return fmt.Errorf("compact: %w", err)
 	}
+	if t.fault.before != nil {
+		if err := t.fault.before(ctx, t); err != nil {
+			return err
+		}
+	}
 	// The random part lets the fault begin at any phase of the members' timers.
 	t.begin = time.Now().Add(grayWarmUp + rand.N(time.Second))
 	for name, client := range clients {

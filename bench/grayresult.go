@@ -34,6 +34,7 @@ type grayResult struct {
 	// Probes has the outcome of each round, by member and probe.
 	Probes [clientHost]map[string]string
 	// Terms counts new Raft terms. LeaderChanges is sampled each second, and may miss some.
+	// etcd reports a term only once it has applied an entry of it.
 	Terms, LeaderChanges int
 	Exited               []int           // members that the fault did not stop itself
 	Checks               map[string]bool // true is the desired outcome

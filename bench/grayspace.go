@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -15,8 +14,6 @@ const (
 	// A member that has scarceSpace cannot store backlogBytes, even in its preallocated WAL.
 	scarceSpace  = 2 << 20
 	backlogBytes = 72 << 20
-	// secondFault leaves time for the backlog, and for etcd's 5 s check of peer connections.
-	secondFault = 8 * time.Second
 )
 
 // leaveSpace acts like another program that fills the members' disks.
@@ -32,35 +29,28 @@ func leaveSpace(free uint64, members ...int) injector {
 	}
 }
 
-// outgrowDisk writes more than the sick member can store, so that it cannot rejoin a quorum. It
-// returns when the second fault is due.
+// outgrowDisk writes more than the sick member can store, so that it cannot rejoin a quorum.
 func outgrowDisk(ctx context.Context, t *grayTrial) error {
 	if err := leaveSpace(scarceSpace, sickMember)(ctx, t); err != nil {
 		return err
 	}
-	const valueBytes = 512 << 10
+	sleep(ctx, 2*time.Second) // the member must notice before the writes begin
+	const valueBytes = 1 << 20
 	leader := plainClient{t.members[t.leader()]}
 	for i := range backlogBytes / valueBytes {
-		t.sleepUntil(ctx, 2*time.Second+time.Duration(i)*25*time.Millisecond)
 		_, err := leader.put(ctx, fmt.Sprint("backlog/", i), randomValue(valueBytes))
 		if err != nil {
 			t.log.Printf("a put of the backlog failed: %v", err)
 		}
 	}
-	t.sleepUntil(ctx, secondFault)
-	if time.Since(t.begin) > t.measure-2*time.Second {
-		return errors.New("the backlog took too long to write: lower -gray-parallel")
-	}
+	sleep(ctx, 2*time.Second) // etcd refuses any removal while peer connections are under 5 s old
 	return nil
 }
 
-// removeBesideFullDisk requests the removal of the healthy follower, which the quorum needs.
-func removeBesideFullDisk(ctx context.Context, t *grayTrial) error {
+// removeHealthyMember requests the removal of the healthy follower, which the quorum needs.
+func removeHealthyMember(ctx context.Context, t *grayTrial) error {
 	status, err := pb.NewMaintenanceClient(t.members[2]).Status(ctx, &pb.StatusRequest{})
 	if err != nil {
-		return err
-	}
-	if err := outgrowDisk(ctx, t); err != nil {
 		return err
 	}
 	callCtx, cancel := context.WithTimeout(ctx, grayRequestTimeout)

@@ -12,5 +12,5 @@ func Etcd(dir string) (path string, err error) {
 		return path, nil
 	}
 	path = filepath.Join(dir, "etcd")
-	return path, Build(path, "go.etcd.io/etcd/server/v3")
+	return path, StockEtcd.buildAt(path, "etcd")
 }

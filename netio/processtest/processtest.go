@@ -1,5 +1,10 @@
-// Package processtest builds and starts real processes for tests, and reserves ports for them. The
+// Package processtest is the harness for tests with real processes. It builds this version, the
+// previous release or stock etcd ([Version]), reserves ports ([Reserve]), runs servers and scans
+// their logs ([Member]), injects faults ([Proxy], [Member.SlowDisk]) and waits ([Poll]). The
 // processes stop with the tests, even if a test fails or is killed.
+//
+// It imports no other part of detcd, so any test can use it. Package acktest checks acknowledged
+// writes, and netio/tls/tlstest creates certificates.
 //
 // Concurrency: all functions are safe for concurrent use.
 //
@@ -23,8 +28,15 @@ func EndWithUs(c *exec.Cmd) {
 }
 
 // Main runs a package's tests. If they leak processes, it lists and kills those, and fails. This
-// works on Linux; elsewhere `make test` finds leaks.
+// works on Linux; elsewhere `make test` finds leaks. It also removes what Version.Build built.
 func Main(run func() int) int {
+	dir, err := os.MkdirTemp("", "detcd-bin")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer os.RemoveAll(dir)
+	binaryDir = dir
 	adoptOrphans()
 	code := run()
 	if leaked := killChildren(); len(leaked) > 0 {

@@ -19,10 +19,8 @@ import (
 	"strings"
 	"time"
 
-	"go.etcd.io/etcd/client/pkg/v3/transport"
-	"go.uber.org/zap"
-
 	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
 // Config describes a cluster.
@@ -47,7 +45,7 @@ type Cluster struct {
 	BackupFlags []string
 
 	config       Config
-	certificate  transport.TLSInfo
+	certificate  tlstest.Pair
 	httpClient   *http.Client
 	releasePorts func()
 }
@@ -59,9 +57,13 @@ func New(config Config) (*Cluster, error) {
 		return nil, err
 	}
 	if config.TLS {
-		if err := c.createCertificate(); err != nil {
+		pair, err := tlstest.SelfSigned(config.Dir)
+		if err != nil {
 			return nil, fmt.Errorf("create a certificate: %w", err)
 		}
+		c.certificate = pair
+		c.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		c.TLS.RootCAs.AddCert(pair.Cert)
 	}
 	c.httpClient = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		TLSClientConfig: c.TLS.Clone(), DisableKeepAlives: true}}
@@ -82,19 +84,6 @@ func New(config Config) (*Cluster, error) {
 		return nil, err
 	}
 	return c, nil
-}
-
-// createCertificate creates one self-signed certificate for all members, which is also the CA.
-func (c *Cluster) createCertificate() (err error) {
-	c.certificate, err = transport.SelfCert(zap.NewNop(), filepath.Join(c.config.Dir, "tls"),
-		[]string{"127.0.0.1:0"}, 1, x509.ExtKeyUsageClientAuth)
-	if err != nil {
-		return err
-	}
-	pem, err := os.ReadFile(c.certificate.CertFile)
-	c.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
-	c.TLS.RootCAs.AppendCertsFromPEM(pem)
-	return err
 }
 
 // Start starts all members that are not running.

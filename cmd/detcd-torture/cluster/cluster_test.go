@@ -66,10 +66,8 @@ func check(t *testing.T, err error) {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for until := time.Now().Add(time.Minute); !holds(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatal("still not so:", what)
-		}
+	if !processtest.Poll(time.Minute, 2*time.Millisecond, holds) {
+		t.Fatal("still not so:", what)
 	}
 }
 

@@ -26,7 +26,7 @@ func (m *Member) DiskBytes() (sum int64) {
 // reclaims them before an OOM kill. Both are 0 for a stopped member, outside Linux, and with the
 // race detector.
 func (m *Member) Memory() (current, peak int64) {
-	if p := m.running(); p != nil && !p.program.Race {
+	if p := m.running(); p != nil && !m.race.Load() {
 		return memoryOf(p.Pid)
 	}
 	return 0, 0

@@ -11,6 +11,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"math/big"
 	"net"
 	"os"
@@ -64,14 +65,29 @@ func (p Pair) TLS() tls.Certificate {
 // modify, if not nil, edits it before signing.
 func (a *Authority) Issue(name string, modify func(*x509.Certificate)) Pair {
 	a.t.Helper()
-	c := &x509.Certificate{
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
+	c := loopback()
 	if modify != nil {
 		modify(c)
 	}
 	return a.sign(name, c)
+}
+
+func loopback() *x509.Certificate {
+	return &x509.Certificate{
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}
+}
+
+// SelfSigned creates a loopback certificate under dir that is also its own CA. It is for test
+// programs, which have no testing.TB and may run for days.
+func SelfSigned(dir string) (Pair, error) {
+	c := loopback()
+	c.IsCA = true
+	c.BasicConstraintsValid = true
+	c.KeyUsage |= x509.KeyUsageCertSign
+	c.NotAfter = time.Now().AddDate(1, 0, 0)
+	return (&Authority{dir: dir}).create("self-signed", c)
 }
 
 // Expired is an argument for Issue that makes the certificate expired.
@@ -79,8 +95,16 @@ func Expired(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }
 
 func (a *Authority) sign(name string, c *x509.Certificate) Pair {
 	a.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	p, err := a.create(name, c)
 	check(a.t, err)
+	return p
+}
+
+func (a *Authority) create(name string, c *x509.Certificate) (Pair, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return Pair{}, err
+	}
 	c.SerialNumber, c.Subject, c.NotBefore = big.NewInt(time.Now().UnixNano()), pkix.Name{CommonName: name}, time.Now().Add(-time.Hour)
 	if c.NotAfter.IsZero() {
 		c.NotAfter = time.Now().Add(24 * time.Hour)
@@ -92,18 +116,22 @@ func (a *Authority) sign(name string, c *x509.Certificate) Pair {
 		a.key = key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
-	check(a.t, err)
+	if err != nil {
+		return Pair{}, err
+	}
 	p := Pair{t: a.t, key: key}
 	p.Cert, err = x509.ParseCertificate(der)
-	check(a.t, err)
+	if err != nil {
+		return Pair{}, err
+	}
 	dir, err := os.MkdirTemp(a.dir, "")
-	check(a.t, err)
+	if err != nil {
+		return Pair{}, err
+	}
 	p.CertFile, p.KeyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	private, err := x509.MarshalECPrivateKey(key)
-	check(a.t, err)
-	Write(a.t, p.CertFile, "CERTIFICATE", der)
-	Write(a.t, p.KeyFile, "EC PRIVATE KEY", private)
-	return p
+	return p, errors.Join(err, writePEM(p.CertFile, "CERTIFICATE", der),
+		writePEM(p.KeyFile, "EC PRIVATE KEY", private))
 }
 
 // Revoke writes a DER-encoded CRL that revokes the pairs.
@@ -121,11 +149,15 @@ func (a *Authority) Revoke(file string, pairs ...Pair) {
 // Write writes a file of PEM blocks of one kind.
 func Write(t testing.TB, file, kind string, blocks ...[]byte) {
 	t.Helper()
+	check(t, writePEM(file, kind, blocks...))
+}
+
+func writePEM(file, kind string, blocks ...[]byte) error {
 	var text []byte
 	for _, der := range blocks {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})...)
 	}
-	check(t, os.WriteFile(file, text, 0o600))
+	return os.WriteFile(file, text, 0o600)
 }
 
 // Copy overwrites the file to with the contents of from.

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -59,10 +58,12 @@ func runLoad(ctx context.Context, server, parent string, l load) (result string,
 	}
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	members, err := newCluster(ctx, server, dir, l.members)
+	addresses, release, err := processtest.Reserve(2 * l.members)
 	if err != nil {
 		return "", err
 	}
+	defer release()
+	members := newCluster(ctx, server, dir, addresses)
 	m, start := members[0], time.Now()
 	if err = startAll(members); err == nil {
 		err = l.run(m)
@@ -72,6 +73,9 @@ func runLoad(ctx context.Context, server, parent string, l load) (result string,
 		err = errors.Join(m.check(), err)
 		peak = max(peak, m.peak)
 		m.close()
+		if bug := m.bug.Load(); bug != nil { // the log is scanned when the process exits
+			err = errors.Join(*bug, err)
+		}
 	}
 	if err != nil {
 		return "", fmt.Errorf("%w (log in %s)", err, dir)
@@ -98,18 +102,12 @@ type member struct {
 	bug     atomic.Pointer[error]
 }
 
-// newCluster returns members that are not running yet.
-func newCluster(ctx context.Context, server, dir string, size int) ([]*member, error) {
-	var addresses, initial []string
-	for i := range 2 * size {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		if addresses = append(addresses, l.Addr().String()); i < size {
-			initial = append(initial, fmt.Sprintf("m%d=http://%s", i, addresses[i]))
-		}
+// newCluster returns members that are not running yet, one for every two addresses.
+func newCluster(ctx context.Context, server, dir string, addresses []string) []*member {
+	size := len(addresses) / 2
+	var initial []string
+	for i := range size {
+		initial = append(initial, fmt.Sprintf("m%d=http://%s", i, addresses[i]))
 	}
 	members := make([]*member, size)
 	for i := range members {
@@ -120,14 +118,12 @@ func newCluster(ctx context.Context, server, dir string, size int) ([]*member, e
 		if m.cgroup != "" {
 			m.command = []string{"sh", "-c", `echo $$ > "$0"/cgroup.procs && exec "$@"`, m.cgroup, server}
 		}
-		m.command = append(m.command, "--name", name, "--data-dir", data,
-			"--initial-cluster", strings.Join(initial, ","), "--snapshot-catchup-entries", "10",
-			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-			"--listen-client-urls", m.url(), "--advertise-client-urls", m.url())
+		m.command = append(m.command, processtest.Flags(name, data, m.url(), peer,
+			"--initial-cluster", strings.Join(initial, ","), "--snapshot-catchup-entries", "10")...)
 		m.process = cluster.Unmanaged(name, data, func(err error) { m.bug.Store(&err) })
 		members[i] = m
 	}
-	return members, nil
+	return members
 }
 
 // startAll starts members, and waits until they serve.
@@ -135,7 +131,6 @@ func startAll(members []*member) error {
 	return parallel(len(members), func(i int) (err error) {
 		m := members[i]
 		cmd := exec.Command(m.command[0], m.command[1:]...)
-		cmd.Env = processtest.Environ()
 		if err = m.process.StartCommand(cmd); err == nil {
 			m.client, err = clientv3.New(clientv3.Config{Endpoints: []string{m.address},
 				Logger: zap.NewNop()})
@@ -152,9 +147,7 @@ func startAll(members []*member) error {
 func (m *member) check() error {
 	_, peak := m.process.Memory()
 	m.peak = max(m.peak, peak)
-	switch bug := m.bug.Load(); {
-	case bug != nil:
-		return *bug
+	switch {
 	case !m.process.Runs():
 		return errors.New("a member exited")
 	case m.cgroup == "" && peak > memoryLimit:

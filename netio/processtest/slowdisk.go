@@ -1,4 +1,4 @@
-package cluster
+package processtest
 
 import (
 	"bufio"
@@ -16,14 +16,13 @@ import (
 // which works on any server and needs no special file system. It fails without strace, or without
 // the permission to trace.
 func (m *Member) SlowDisk(delay time.Duration) (restore func(), _ error) {
-	p := m.running()
-	if p == nil {
+	if !m.Runs() {
 		return nil, errors.New("the member is not running")
 	}
 	const syncs = "fsync,fdatasync"
 	cmd := exec.Command("strace", "-f", "-o", os.DevNull, "-e", "trace="+syncs,
 		"-e", fmt.Sprintf("inject=%s:delay_enter=%d", syncs, delay.Microseconds()),
-		"-p", strconv.Itoa(p.Pid))
+		"-p", strconv.Itoa(m.Process().Pid))
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		return nil, err

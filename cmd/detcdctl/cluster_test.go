@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -27,23 +26,18 @@ type processCluster struct {
 	// clients and peers are the members' URLs.
 	clients, peers []string
 	flags          []string
-	running        []*processtest.Process
+	members        []*processtest.Member
 }
 
 // newCluster starts nothing yet.
 func newCluster(t *testing.T, program string, members int, flags ...string) *processCluster {
-	c := &processCluster{t: t, program: program, dir: t.TempDir(), flags: flags,
-		running: make([]*processtest.Process, members)}
-	for free := range slices.Chunk(processtest.Addresses(t, 2*members), 2) {
-		c.clients, c.peers = append(c.clients, "http://"+free[0]), append(c.peers, "http://"+free[1])
+	c := &processCluster{t: t, program: program, dir: t.TempDir(), flags: flags}
+	for i := range members {
+		free := processtest.Addresses(t, 2)
+		c.clients = append(c.clients, "http://"+free[0])
+		c.peers = append(c.peers, "http://"+free[1])
+		c.members = append(c.members, processtest.NewMember(t, c.clients[i], c.path(i)+".log"))
 	}
-	t.Cleanup(func() {
-		c.kill()
-		for i := 0; t.Failed() && i < members; i++ {
-			log := c.log(i)
-			t.Logf("the log of %s ends:\n%s", c.clients[i], log[max(0, len(log)-4000):])
-		}
-	})
 	return c
 }
 
@@ -53,13 +47,8 @@ func (c *processCluster) path(member int) string {
 	return filepath.Join(c.dir, fmt.Sprint("m", member))
 }
 
-func (c *processCluster) log(member int) string {
-	text, _ := os.ReadFile(c.path(member) + ".log") // one that was never started has none
-	return string(text)
-}
-
 func (c *processCluster) start() *processCluster {
-	for i := range c.running {
+	for i := range c.members {
 		c.startMember(i)
 	}
 	return c
@@ -70,25 +59,18 @@ func (c *processCluster) startMember(i int) {
 	for j, url := range c.peers {
 		all = append(all, fmt.Sprintf("m%d=%s", j, url))
 	}
-	p, err := processtest.Start(exec.Command(c.program, append([]string{
-		fmt.Sprint("--name=m", i), "--data-dir=" + c.path(i), "--bcrypt-cost=4",
-		"--listen-client-urls=" + c.clients[i], "--advertise-client-urls=" + c.clients[i],
-		"--listen-peer-urls=" + c.peers[i], "--initial-advertise-peer-urls=" + c.peers[i],
-		"--initial-cluster=" + strings.Join(all, ","),
-	}, c.flags...)...), c.path(i)+".log")
+	flags := processtest.Flags(fmt.Sprint("m", i), c.path(i), c.clients[i], c.peers[i],
+		"--initial-cluster="+strings.Join(all, ","),
+		"--bcrypt-cost=4") // each command of a user checks a password
+	err := c.members[i].Start(exec.Command(c.program, append(flags, c.flags...)...))
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.running[i] = p
 }
 
-func (c *processCluster) kill() {
-	for _, p := range c.running {
-		if p != nil {
-			p.End()
-		}
-	}
-}
+func (c *processCluster) log(member int) string { return c.members[member].LogText() }
+
+func (c *processCluster) kill() { processtest.Kill(c.members...) }
 
 func (c *processCluster) client() *clientv3.Client {
 	client, err := clientv3.New(clientv3.Config{Endpoints: c.clients, Logger: zap.NewNop()})
@@ -119,12 +101,13 @@ const clusterPatience = 4 * time.Minute
 
 func (c *processCluster) until(what string, try func() (ok bool, found string)) {
 	c.t.Helper()
-	for deadline := time.Now().Add(clusterPatience); ; time.Sleep(50 * time.Millisecond) {
-		if ok, found := try(); ok {
-			return
-		} else if time.Now().After(deadline) {
-			c.t.Fatalf("%s: still not after %v:\n%s", what, clusterPatience, found)
-		}
+	var found string
+	done := func() (ok bool) {
+		ok, found = try()
+		return ok
+	}
+	if !processtest.Poll(clusterPatience, 50*time.Millisecond, done) {
+		c.t.Fatalf("%s: still not after %v:\n%s", what, clusterPatience, found)
 	}
 }
 

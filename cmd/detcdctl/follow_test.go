@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -65,7 +66,7 @@ func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
 	shadow.comesTo("follow status", exitSuccess, "frozen", "final source revision: 3")
 
 	// The loss of the leader does not end the command.
-	shadow.running[shadow.leader()].End()
+	processtest.Kill(shadow.members[shadow.leader()])
 	promote.says("is running", 1)
 	source.kill()
 	promote.ends(exitSuccess, "Promoted", "final source revision: 3")
@@ -126,7 +127,7 @@ func TestFollow_TheFlagGoesAfterThePromotion(t *testing.T) {
 	flags := shadow.flags
 	shadow.kill()
 	shadow.flags = nil
-	ended := shadow.start().running[0].EndsWithin(clusterPatience)
+	ended := shadow.start().members[0].Process().EndsWithin(clusterPatience)
 	if log := shadow.log(0); !ended || !strings.Contains(log, "`detcdctl follow promote`") {
 		t.Fatalf("without the flag, ended: %v", ended)
 	}

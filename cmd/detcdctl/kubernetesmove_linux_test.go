@@ -140,13 +140,13 @@ func leadersAfter(kube *kubetest.Cluster, then time.Time) (leaders []string) {
 // terminate stops members at once, as a service manager does. wait waits for their ends.
 func (c *processCluster) terminate(members ...int) (wait func()) {
 	for _, i := range members {
-		if err := c.running[i].Signal(syscall.SIGTERM); err != nil {
+		if err := c.members[i].Process().Signal(syscall.SIGTERM); err != nil {
 			c.t.Fatal(err)
 		}
 	}
 	return func() {
 		for _, i := range members {
-			if !c.running[i].EndsWithin(clusterPatience) {
+			if !c.members[i].Process().EndsWithin(clusterPatience) {
 				c.t.Fatalf("%s does not stop", c.clients[i])
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"flag"
 	"os"
 	"testing"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 var rewrite = flag.Bool("rewrite", false, "record testdata/tape.json anew: stock etcdctl against the stock etcd that DETCD_CTL_SERVER names")
@@ -11,16 +13,10 @@ var rewrite = flag.Bool("rewrite", false, "record testdata/tape.json anew: stock
 // asCommand makes a process of the test binary be detcdctl, so that tests see what scripts see: output, exit code, signals.
 const asCommand = "DETCD_TEST_AS_CTL"
 
-// built is the directory of the server that tests start, once one has built it.
-var built string
-
 func TestMain(m *testing.M) {
 	if os.Getenv(asCommand) != "" {
 		main()
 	}
 	flag.Parse()
-	os.Exit(func() int {
-		defer func() { _ = os.RemoveAll(built) }()
-		return m.Run()
-	}())
+	os.Exit(processtest.Main(m.Run))
 }

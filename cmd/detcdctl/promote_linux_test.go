@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 func TestFollow_AnInterruptedPromotionExpires(t *testing.T) {
@@ -84,7 +86,7 @@ func TestFollow_PromoteDoesNotWaitForeverForAQuorum(t *testing.T) {
 	survivor := *shadow
 	survivor.clients = shadow.clients[:1]
 	survivor.comesTo("follow status", exitSuccess, ready, "2 (source: 2)")
-	shadow.running[1].End()
+	processtest.Kill(shadow.members[1])
 	survivor.begin("follow promote --yes --deadline=3s").ends(exitError, "could not be renewed")
 	source.begin("put k w").ends(exitSuccess)
 }

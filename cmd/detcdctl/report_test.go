@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -219,12 +218,7 @@ type keyPress struct{ shows, key string }
 // A script that collects reports goes on in an outage.
 func TestReport_IsSavedWhereNobodyAnswers(t *testing.T) {
 	t.Parallel()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed.Close()
-	a, out, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+closed.Addr().String())
+	a, out, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+refusing(t))
 	code := a.run([]string{"report", filepath.Join(t.TempDir(), "report")})
 	if code != exitSuccess || !strings.Contains(out.String(), "Report saved") ||
 		!strings.Contains(said.String(), "No member responded") {

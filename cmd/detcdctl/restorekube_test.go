@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // These are parts of TestUndo. They store what an API server would; kubernetes_test.go has a real
@@ -128,46 +128,16 @@ func testRestoreKubeTakeover(u undoing) {
 	u.do(clientv3.OpPut(kubeDefaultPrefix+kubeControllerLease, aLease(1)))
 	a, out, said := inProcess("detcdctl", "ETCDCTL_COMMAND_TIMEOUT=1m")
 	// The relay renews the Lease when the first pod is about to be written.
-	address := relayTo(u, func(sent []byte) {
-		if bytes.Contains(sent, []byte(anObject)) {
+	relay, address := processtest.ProxyTo(u, u.address)
+	relay.Set(processtest.Fault{Tap: func(sent []byte, toServer bool) {
+		if toServer && bytes.Contains(sent, []byte(anObject)) {
 			_, _ = u.client.Put(u.Context(), kubeDefaultPrefix+kubeControllerLease, aLease(1))
 		}
-	})
+	}})
 	code := a.run(append(restore, "--endpoints", address))
 	if code != exitError || strings.Contains(out.String(), "Done") || !strings.Contains(said.String(), "ran meanwhile") {
 		u.Errorf("exit %d, %s%s", code, out, said)
 	}
-}
-
-// relayTo returns an address that leads one client to the server. look sees what the client sends
-// before the server does.
-func relayTo(u undoing, look func(sent []byte)) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		u.Fatal(err)
-	}
-	server, err := net.Dial("tcp", u.address)
-	if err != nil {
-		u.Fatal(err)
-	}
-	u.Cleanup(func() { l.Close(); server.Close() })
-	go func() {
-		client, err := l.Accept()
-		if err != nil {
-			return
-		}
-		defer client.Close()
-		go func() { _, _ = io.Copy(client, server) }()
-		_, _ = io.Copy(server, io.TeeReader(client, looker(look)))
-	}()
-	return l.Addr().String()
-}
-
-type looker func([]byte)
-
-func (l looker) Write(b []byte) (int, error) {
-	l(b)
-	return len(b), nil
 }
 
 func testRestoreKubeNamespace(u undoing) {

@@ -160,8 +160,8 @@ func ourTool(t *testing.T) tool {
 
 func stockTool(t *testing.T) tool {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "etcdctl")
-	if err := processtest.Build(path, "go.etcd.io/etcd/etcdctl/v3"); err != nil {
+	path, err := processtest.StockEtcd.Build("etcdctl")
+	if err != nil {
 		t.Skipf("no stock etcdctl to compare with (the tape still is): %v", err)
 	}
 	return tool{path: path, name: "etcdctl"}

@@ -4,13 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -27,21 +23,8 @@ func serverBinary(t *testing.T) string {
 	if named := os.Getenv("DETCD_CTL_SERVER"); named != "" {
 		return named
 	}
-	path, err := buildServer()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return processtest.ThisBuild.Binary(t, "detcd")
 }
-
-// buildServer builds detcd for all tests.
-var buildServer = sync.OnceValues(func() (path string, err error) {
-	if built, err = os.MkdirTemp("", "detcdctl-"); err != nil {
-		return "", err
-	}
-	path = filepath.Join(built, "detcd")
-	return path, processtest.Build(path, "github.com/detcd/detcd/cmd/detcd")
-})
 
 // peerURL is where no member listens, nor any other is: ids are derived from it, and so are the same in all servers.
 const peerURL = "http://127.0.0.1:9"
@@ -50,24 +33,24 @@ const peerURL = "http://127.0.0.1:9"
 // listens. It ends with the test.
 func startServer(t *testing.T, binary, advertised string) string {
 	t.Helper()
-	free := processtest.Addresses(t, 2)
-	clients, peers := free[0], free[1]
-	if advertised == "" {
-		advertised = clients
+	c := newCluster(t, binary, 1, "--name", "one", "--strict-reconfig-check=false",
+		"--initial-advertise-peer-urls", peerURL, "--initial-cluster", "one="+peerURL)
+	if advertised != "" {
+		c.flags = append(c.flags, "--advertise-client-urls", "http://"+advertised)
 	}
-	dir := t.TempDir()
-	log := filepath.Join(dir, "log")
-	c := exec.Command(binary, "--name", "one", "--data-dir", filepath.Join(dir, "data"),
-		"--listen-client-urls", "http://"+clients, "--advertise-client-urls", "http://"+advertised,
-		"--listen-peer-urls", "http://"+peers, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", "one="+peerURL,
-		"--strict-reconfig-check=false", "--bcrypt-cost=4") // each command of a user checks a password
-	p, err := processtest.Start(c, log)
+	client := c.start().client()
+	defer client.Close()
+	const timeout = 30 * time.Second
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	err := processtest.Retry(timeout, 10*time.Millisecond, func() error {
+		_, err := client.Get(ctx, "x")
+		return err
+	})
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("the server does not answer: %v", err)
 	}
-	t.Cleanup(p.End)
-	waitUntilServing(t, clients, log)
-	return clients
+	return strings.TrimPrefix(c.clients[0], "http://")
 }
 
 // startRecordingServer starts a member, and waits until it records who writes and when. A new one
@@ -75,12 +58,9 @@ func startServer(t *testing.T, binary, advertised string) string {
 func startRecordingServer(t *testing.T) string {
 	t.Helper()
 	address := startServer(t, serverBinary(t), "")
-	deadline := time.Now().Add(time.Minute)
-	for formatOf(t, address) < format.Authors {
-		if time.Now().After(deadline) {
-			t.Fatal("the server does not raise its format version")
-		}
-		time.Sleep(10 * time.Millisecond)
+	raised := func() bool { return formatOf(t, address) >= format.Authors }
+	if !processtest.Poll(time.Minute, 10*time.Millisecond, raised) {
+		t.Fatal("the server does not raise its format version")
 	}
 	return address
 }
@@ -115,36 +95,5 @@ func connectAs(t *testing.T, address, user string) *clientv3.Client {
 	return c
 }
 
-func waitUntilServing(t *testing.T, address, log string) {
-	t.Helper()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: 30 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	for {
-		_, err := c.Get(ctx, "x")
-		if err == nil {
-			return
-		}
-		if ctx.Err() != nil {
-			text, _ := os.ReadFile(log)
-			t.Fatalf("the server does not answer: %v\n%s", err, text)
-		}
-	}
-}
-
-// refusing is an address where nobody listens, nor will while the test runs: a client has its port.
-func refusing(t *testing.T) string {
-	t.Helper()
-	l, _ := endpoint(t)
-	t.Cleanup(func() { l.Close() })
-	c, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return c.LocalAddr().String()
-}
+// refusing is an address where nobody listens, nor will while the test runs.
+func refusing(t *testing.T) string { return processtest.Addresses(t, 1)[0] }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -95,15 +96,15 @@ func terminalOutput(endpoint string, args ...string) string {
 // awaitOutput repeats a command until it prints want.
 func awaitOutput(t *testing.T, want, endpoint string, args ...string) string {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		got := terminalOutput(endpoint, args...)
-		if strings.Contains(got, want) {
-			return got
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%q: want %q, got\n%s", args, want, got)
-		}
+	var got string
+	printed := func() bool {
+		got = terminalOutput(endpoint, args...)
+		return strings.Contains(got, want)
 	}
+	if !processtest.Poll(30*time.Second, 100*time.Millisecond, printed) {
+		t.Fatalf("%q: want %q, got\n%s", args, want, got)
+	}
+	return got
 }
 
 func TestQuorumLoss_IsDiagnosedAndReportedOnce(t *testing.T) {

@@ -12,16 +12,15 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 func soonSo(t *testing.T, what string, so func() bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !so(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it never comes that " + what)
-		}
+	if !processtest.Poll(time.Minute, 10*time.Millisecond, so) {
+		t.Fatal("timed out waiting until ", what)
 	}
 }
 

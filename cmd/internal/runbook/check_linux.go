@@ -9,15 +9,16 @@ import (
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 // Violations of the final check. Unlike a failed request, they are not retried.
 var (
 	errSplit   = errors.New("the members are not one cluster")
-	errLost    = errors.New("an acknowledged write is lost")
+	errLost    = acktest.ErrLost
 	errHashes  = errors.New("the hashes differ")
 	errAuthOff = errors.New("authentication is off")
 	violations = []error{errSplit, errLost, errHashes, errAuthOff}
@@ -126,21 +127,7 @@ func (s *Site) checkWrites(c Cluster) error {
 		if err != nil {
 			return err
 		}
-		stored := map[string]*mvccpb.KeyValue{}
-		for _, kv := range response.Kvs {
-			stored[string(kv.Key)] = kv
-		}
-		for _, w := range s.Writer.writes() {
-			kv := stored[w.key]
-			if kv == nil && w.mayBeLost {
-				continue
-			}
-			if kv == nil || string(kv.Value) != w.value || kv.ModRevision != w.revision ||
-				kv.Lease != int64(w.lease) {
-				return fmt.Errorf("%w: %s of revision %d is now %v", errLost, w.key, w.revision, kv)
-			}
-		}
-		return nil
+		return acktest.Check(s.Writer.acked.Writes(), response.Kvs)
 	})
 }
 

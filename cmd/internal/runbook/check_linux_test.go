@@ -25,14 +25,14 @@ func startedSite(t *testing.T) (*Site, Cluster) {
 func TestFinalCheck_FindsViolations(t *testing.T) {
 	s, _ := startedSite(t)
 	m := s.Machine(1)
-	lost := s.Writer.writes()[10]
-	m.Sh("detcdctl del " + lost.key)
-	s.Writer.MayLoseAfter(lost.revision)
+	lost := s.Writer.acked.Writes()[10]
+	m.Sh("detcdctl del " + lost.Key)
+	s.Writer.MayLoseAfter(lost.Revision)
 	expectViolation(t, s.finalCheck(), errLost)
-	s.Writer.MayLoseAfter(lost.revision - 1)
+	s.Writer.MayLoseAfter(lost.Revision - 1)
 	expectViolation(t, s.checkCluster(s.inUse()), nil)
 
-	m.Sh("detcdctl put " + lost.key + " wrong") // a stated loss excuses no wrong value
+	m.Sh("detcdctl put " + lost.Key + " wrong") // a stated loss excuses no wrong value
 	expectViolation(t, s.finalCheck(), errLost)
 	m.Sh("detcdctl member add left --learner --peer-urls=https://10.0.0.4:2380")
 	expectViolation(t, s.finalCheck(), errSplit)

@@ -3,6 +3,8 @@ package runbook
 import (
 	"os"
 	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // KillOnceExists runs the step, and kills it as soon as it has created a path.
@@ -11,12 +13,12 @@ func (s *Step) KillOnceExists(path string, m *Machine) {
 	// The shell waits at the end, as the commands may finish before the signal arrives.
 	job := m.start(s.script(m, s.commands) + "\nread -r")
 	job.step = s
-	for deadline := time.Now().Add(waitTimeout); job.process.Runs(); time.Sleep(time.Millisecond) {
-		if _, err := os.Stat(m.Path(path)); err == nil {
-			break
-		} else if time.Now().After(deadline) {
-			m.site.T.Fatalf("%v: %v\n%s", s, err, job.Output())
-		}
+	created := func() bool {
+		_, err := os.Stat(m.Path(path))
+		return err == nil || !job.process.Runs()
+	}
+	if !processtest.Poll(waitTimeout, time.Millisecond, created) {
+		m.site.T.Fatalf("%v did not create %s:\n%s", s, path, job.Output())
 	}
 	job.Kill()
 }

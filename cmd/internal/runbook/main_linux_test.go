@@ -5,9 +5,10 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/netio/processtest"
 )
 
-func TestMain(m *testing.M) { os.Exit(runbook.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }
 
 // bootstrapDetcd starts the cluster that most runbooks begin with.
 func bootstrapDetcd(s *runbook.Site, settings ...string) (runbook.Cluster, []*runbook.Machine) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 var (
@@ -17,11 +18,8 @@ var (
 	oracleSequence = flag.String("oracle.sequence", "", "run these actions instead of seeds")
 )
 
-// The previous release's commit, and its newest data format.
-const (
-	previousRelease = "126c0001"
-	previousFormat  = 13
-)
+// previousFormat is the newest data format of processtest.PreviousRelease.
+const previousFormat = 13
 
 // subtests runs more tests at a time than t.Parallel would, since they mostly wait.
 type subtests struct {
@@ -48,7 +46,7 @@ func TestOracle_Seeds(t *testing.T) {
 	defer tests.Wait()
 	var oracle runbook.Oracle
 	if runbook.All() {
-		oracle.Previous = buildCommit(t, previousRelease)
+		oracle.Previous = runbook.Programs(t, processtest.PreviousRelease, "detcd")
 	}
 	if *oracleSequence != "" {
 		oracle.Run(t, *oracleSequence)

@@ -13,6 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 // jsonClient uses no proxy and, unlike clientv3, hides no failure by a retry.
@@ -40,18 +42,13 @@ func (se *Service) post(path string, request, response proto.Message) error {
 type ledger struct {
 	// requestMu is read-locked during each request, so that its write lock excludes requests.
 	requestMu sync.RWMutex
+	acked     acktest.Ledger
 
 	mu       sync.Mutex
 	attempts int
-	acked    []ackedKey // in the order of time
 	// lastRead is when each member's last successful read began.
 	lastRead  map[*Service]time.Time
 	violation error // the first
-}
-
-type ackedKey struct {
-	key     string
-	ackedAt time.Time
 }
 
 func (l *ledger) put(svc *Service) error {
@@ -64,9 +61,7 @@ func (l *ledger) put(svc *Service) error {
 	if err := svc.post("kv/put", &pb.PutRequest{Key: []byte(key)}, &pb.PutResponse{}); err != nil {
 		return err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.acked = append(l.acked, ackedKey{key, time.Now()})
+	l.acked.Add(acktest.Write{Key: key})
 	return nil
 }
 
@@ -74,14 +69,14 @@ func (l *ledger) put(svc *Service) error {
 func (l *ledger) read(svc *Service, n int) error {
 	l.requestMu.RLock()
 	defer l.requestMu.RUnlock()
-	l.mu.Lock()
 	start := time.Now()
-	want := l.acked[max(0, len(l.acked)-n):]
-	l.mu.Unlock()
+	want := slices.DeleteFunc(slices.Clone(l.acked.Writes()),
+		func(w acktest.Write) bool { return w.MayBeLost })
+	want = want[max(0, len(want)-n):]
 	end := clientv3.GetPrefixRangeEnd(prefix)
 	from := prefix + "~"
 	for _, w := range want {
-		from = min(from, w.key)
+		from = min(from, w.Key)
 	}
 	var response pb.RangeResponse
 	err := svc.post("kv/range", &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(end)},
@@ -89,18 +84,12 @@ func (l *ledger) read(svc *Service, n int) error {
 	if err != nil {
 		return err
 	}
-	stored := map[string]bool{}
-	for _, kv := range response.Kvs {
-		stored[string(kv.Key)] = true
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lastRead[svc] = start
-	for _, w := range want {
-		if !stored[w.key] && l.violation == nil {
-			l.violation = fmt.Errorf("%w: a linearizable read of %v at revision %d lacks %s", errLost,
-				svc, response.Header.Revision, w.key)
-		}
+	if err := acktest.Check(want, response.Kvs); err != nil && l.violation == nil {
+		l.violation = fmt.Errorf("a linearizable read of %v at revision %d: %w",
+			svc, response.Header.Revision, err)
 	}
 	return l.violation
 }
@@ -109,7 +98,7 @@ func (l *ledger) read(svc *Service, n int) error {
 func (l *ledger) mayLoseAfter(t time.Time) {
 	l.requestMu.Lock()
 	defer l.requestMu.Unlock()
-	l.acked = slices.DeleteFunc(l.acked, func(w ackedKey) bool { return w.ackedAt.After(t) })
+	l.acked.MayLose(func(w acktest.Write) bool { return w.At.After(t) })
 }
 
 func (l *ledger) lastReadAt(svc *Service) time.Time {

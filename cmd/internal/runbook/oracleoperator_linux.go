@@ -20,7 +20,7 @@ import (
 	"go.etcd.io/etcd/client/v3/snapshot"
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 const (
@@ -62,7 +62,7 @@ func newOperator(t *testing.T, program string) *operator {
 		o.services[i] = svc
 		if program == "etcd" { // etcd panics on a lost disk
 			m.Install(o.Etcd())
-			svc.member = cluster.Unmanaged(svc.String(), svc.member.Dir, func(error) {})
+			svc.member.MayPanic = true
 		}
 		client := "=http://" + m.IP + ":2379"
 		peer := "=http://" + m.IP + ":2380"
@@ -142,20 +142,14 @@ func (o *operator) do(a action) error {
 // awaitRestart gives a member that should not run the time to exit, or to do harm.
 func (o *operator) awaitRestart(svc *supervised, timeout time.Duration) {
 	before := svc.restarts.Load()
-	for deadline := time.Now().Add(timeout); svc.restarts.Load() == before &&
-		time.Now().Before(deadline); {
-		time.Sleep(pollInterval)
-	}
+	processtest.Poll(timeout, pollInterval, func() bool { return svc.restarts.Load() != before })
 }
 
 func (o *operator) await(attempt func() error) error {
-	for deadline := time.Now().Add(actionTimeout); ; time.Sleep(3 * pollInterval) {
+	return retryFor(actionTimeout, 3*pollInterval, func() error {
 		err := attempt()
-		err = cmp.Or(o.ledger.err(), err)
-		if err == nil || isViolation(err) || time.Now().After(deadline) {
-			return err
-		}
-	}
+		return cmp.Or(o.ledger.err(), err)
+	})
 }
 
 // checkServing checks that each healthy member of a quorum has all writes, and accepts another.

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // Service is a member that runs as a systemd unit would.
@@ -20,7 +20,7 @@ type Service struct {
 	Machine *Machine
 
 	unit, program string
-	member        *cluster.Member
+	member        *processtest.Member
 	blocked       atomic.Bool
 
 	mu    sync.Mutex    // serializes starts
@@ -32,8 +32,8 @@ func (m *Machine) Service(unit string) *Service {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.services[unit] == nil {
-		member := cluster.Unmanaged(unit+" on "+m.Name, m.Path("/var/log/"+unit),
-			func(err error) { m.site.T.Error(err) })
+		member := &processtest.Member{Name: unit + " on " + m.Name,
+			Log: m.Path("/var/log/" + unit + ".log"), Fail: func(err error) { m.site.T.Error(err) }}
 		m.services[unit] = &Service{Machine: m, unit: unit, program: unit, member: member}
 	}
 	return m.services[unit]
@@ -101,7 +101,7 @@ func (se *Service) launch() (<-chan struct{}, error) {
 	cmd := exec.Command(m.Path("/usr/bin/"+se.program), strings.Fields(se.Get("DAEMON_ARGS"))...)
 	cmd.Dir = m.Path("/var/lib")
 	cmd.Env = slices.Concat(m.environ(), se.settings(), []string{"NOTIFY_SOCKET=" + address})
-	return ready, se.member.StartCommand(cmd)
+	return ready, se.member.Start(cmd)
 }
 
 func (se *Service) start(block bool) error {
@@ -132,18 +132,12 @@ func (se *Service) Start() { Cluster{se}.Start() }
 func (se *Service) Stop() { Cluster{se}.Stop() }
 
 // Kill sends SIGKILL, and waits for the exit.
-func (se *Service) Kill() { se.member.Kill() }
+func (se *Service) Kill() { processtest.Kill(se.member) }
 
 // Runs reports whether the service has a process.
 func (se *Service) Runs() bool { return se.member.Runs() }
 
 // Log returns the service's whole log.
-func (se *Service) Log() string {
-	text, _ := os.ReadFile(se.member.Log()) // there is none before the first start
-	return string(text)
-}
+func (se *Service) Log() string { return se.member.LogText() }
 
-func (se *Service) logTail() string {
-	log := se.Machine.asPrinted(se.Log())
-	return log[max(0, len(log)-2500):]
-}
+func (se *Service) logTail() string { return se.Machine.asPrinted(se.member.LogTail()) }

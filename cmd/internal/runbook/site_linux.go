@@ -42,39 +42,23 @@ type Site struct {
 	background  sync.WaitGroup
 }
 
-// buildDir holds the programs that are built for the tests.
-var buildDir string
-
-// Main is the body of TestMain.
-func Main(m *testing.M) int {
-	var err error
-	buildDir, err = os.MkdirTemp("", "runbook-bin")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(buildDir)
-	return processtest.Main(m.Run)
-}
-
-var buildDetcd = sync.OnceValues(func() (string, error) {
-	if dir := os.Getenv("DETCD_RUNBOOK_BIN"); dir != "" {
-		return dir, nil
-	}
-	dir := filepath.Join(buildDir, "detcd")
-	for _, name := range []string{"detcd", "detcdctl", "detcdutl"} {
-		err := processtest.Build(filepath.Join(dir, name), "github.com/detcd/detcd/cmd/"+name)
-		if err != nil {
-			return "", err
-		}
-	}
-	return dir, nil
-})
-
 // Detcd returns the directory with this version's programs, which every machine starts with.
 func (s *Site) Detcd() string {
-	dir, err := buildDetcd()
-	s.must(err)
+	if dir := os.Getenv("DETCD_RUNBOOK_BIN"); dir != "" {
+		return dir
+	}
+	return Programs(s.T, processtest.ThisBuild, "detcd", "detcdctl", "detcdutl")
+}
+
+// Etcd returns a directory with stock etcd and etcdutl, of the version in go.mod.
+func (s *Site) Etcd() string { return Programs(s.T, processtest.StockEtcd, "etcd", "etcdutl") }
+
+// Programs builds programs of one version, and returns their directory for Install.
+func Programs(t *testing.T, v processtest.Version, names ...string) (dir string) {
+	t.Helper()
+	for _, name := range names {
+		dir = filepath.Dir(v.Binary(t, name))
+	}
 	return dir
 }
 
@@ -172,13 +156,15 @@ func (s *Site) Eventually(desc string, attempt func() error) {
 	}
 }
 
-func retry(attempt func() error) error {
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(pollInterval) {
-		err := attempt()
-		if err == nil || isViolation(err) || time.Now().After(deadline) {
-			return err
-		}
-	}
+func retry(attempt func() error) error { return retryFor(waitTimeout, pollInterval, attempt) }
+
+// retryFor stops at a violation, as a later success must not hide it.
+func retryFor(timeout, interval time.Duration, attempt func() error) (err error) {
+	processtest.Poll(timeout, interval, func() bool {
+		err = attempt()
+		return err == nil || isViolation(err)
+	})
+	return err
 }
 
 func (s *Site) must(err error) {

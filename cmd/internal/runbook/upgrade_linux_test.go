@@ -15,18 +15,15 @@ import (
 // olderDetcd returns a directory with the server that DETCD_E2E_OLD names, or else with a build
 // that lacks the newest data format.
 func olderDetcd(t *testing.T) string {
-	server := filepath.Join(t.TempDir(), "detcd")
-	var err error
-	if old := os.Getenv("DETCD_E2E_OLD"); old != "" {
-		err = os.Symlink(old, server)
-	} else {
-		err = processtest.Build(server, "github.com/detcd/detcd/cmd/detcd",
-			"-tags=grpcnotrace,detcd_oldformat")
+	old := os.Getenv("DETCD_E2E_OLD")
+	if old == "" {
+		return runbook.Programs(t, processtest.OldFormat, "detcd")
 	}
-	if err != nil {
+	dir := t.TempDir()
+	if err := os.Symlink(old, filepath.Join(dir, "detcd")); err != nil {
 		t.Fatal(err)
 	}
-	return filepath.Dir(server)
+	return dir
 }
 
 func usesNewestFormat(m *runbook.Machine) bool {
@@ -45,7 +42,8 @@ func TestRollingUpgrade(t *testing.T) {
 func TestRollingUpgrade_FromThePreviousRelease(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	rollingUpgrade(t, buildCommit(t, previousRelease), previousFormat < format.Newest)
+	previous := runbook.Programs(t, processtest.PreviousRelease, "detcd")
+	rollingUpgrade(t, previous, previousFormat < format.Newest)
 }
 
 func rollingUpgrade(t *testing.T, old string, raisesFormat bool) {

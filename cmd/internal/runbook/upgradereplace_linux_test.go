@@ -2,8 +2,6 @@ package runbook_test
 
 import (
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
@@ -11,26 +9,6 @@ import (
 
 // lastBeforeDiskIDs is a commit with format 12, which has neither disk nor history ids.
 const lastBeforeDiskIDs = "9bb790f"
-
-// buildCommit returns a directory with the server of a commit. Unlike a build with the tag
-// detcd_oldformat, it shares no code with this one.
-func buildCommit(t *testing.T, commit string) string {
-	source := t.TempDir()
-	programs := t.TempDir()
-	run := func(dir string, args ...string) {
-		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir = dir
-		if output, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("build commit %s, which needs a full clone: %v: %v\n%s",
-				commit, args, err, output)
-		}
-	}
-	archive := filepath.Join(source, "tree.tar")
-	run("../../..", "git", "archive", "-o", archive, commit)
-	run(source, "tar", "-xf", archive)
-	run(source, "go", "build", "-trimpath", "-buildvcs=false", "-o", programs, "./cmd/detcd")
-	return programs
-}
 
 // replacement makes a member lose its data, and follows a runbook that replaces it.
 type replacement func(*runbook.Site, *runbook.Service)
@@ -61,7 +39,7 @@ func removeAndAdd(s *runbook.Site, v *runbook.Service) {
 func TestRollingUpgrade_WithAReplacedMember(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	old := buildCommit(t, lastBeforeDiskIDs)
+	old := runbook.Programs(t, lastBeforeDiskIDs, "detcd")
 	for name, replace := range map[string]replacement{
 		"damaged": repairDamaged, "wiped": repairWiped, "manually": removeAndAdd,
 	} {

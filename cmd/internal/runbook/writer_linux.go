@@ -3,13 +3,14 @@ package runbook
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 const (
@@ -26,17 +27,10 @@ type Writer struct {
 	paused   atomic.Bool
 	inFlight sync.Mutex // held while the writer is connected
 	attempts int
+	acked    acktest.Ledger
 
 	mu      sync.Mutex
-	acked   []write
 	lastErr error
-}
-
-type write struct {
-	key, value string
-	lease      clientv3.LeaseID
-	revision   int64
-	mayBeLost  bool
 }
 
 // StartWriter is for a test that sets up the users root and app without Bootstrap.
@@ -80,32 +74,26 @@ func (w *Writer) put(client *clientv3.Client) error {
 	ctx, cancel := context.WithTimeout(w.site.ctx, writeTimeout)
 	defer cancel()
 	w.attempts++
-	next := write{key: fmt.Sprintf("%s%06d", prefix, w.attempts), value: fmt.Sprint(w.attempts)}
+	key := fmt.Sprintf("%s%06d", prefix, w.attempts)
+	value := fmt.Sprint(w.attempts)
+	lease := clientv3.NoLease
 	if w.attempts%10 == 0 {
-		next.value = strings.Repeat(next.key, 200) // large enough for a value file
+		value = strings.Repeat(key, 200) // large enough for a value file
 	}
 	if w.attempts%100 == 5 {
-		lease, err := client.Grant(ctx, 3600)
+		granted, err := client.Grant(ctx, 3600)
 		if err != nil {
 			return err
 		}
-		next.lease = lease.ID
+		lease = granted.ID
 	}
-	response, err := client.Put(ctx, next.key, next.value, clientv3.WithLease(next.lease))
+	response, err := client.Put(ctx, key, value, clientv3.WithLease(lease))
 	if err != nil {
 		return err
 	}
-	next.revision = response.Header.Revision
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.acked = append(w.acked, next)
+	w.acked.Add(acktest.Write{Key: key, Value: value, Lease: int64(lease),
+		Revision: response.Header.Revision})
 	return nil
-}
-
-func (w *Writer) writes() []write {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Clone(w.acked)
 }
 
 // Pause returns when the writer has disconnected.
@@ -121,12 +109,12 @@ func (w *Writer) Resume() { w.paused.Store(false) }
 // Await waits until n more writes are acknowledged.
 func (w *Writer) Await(n int) {
 	w.site.T.Helper()
-	want := len(w.writes()) + n
+	want := len(w.acked.Writes()) + n
 	w.site.Eventually("write", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if len(w.acked) < want {
-			return fmt.Errorf("%d writes to go; last error: %v", want-len(w.acked), w.lastErr)
+		if missing := want - len(w.acked.Writes()); missing > 0 {
+			return fmt.Errorf("%d writes to go; last error: %v", missing, w.lastErr)
 		}
 		return nil
 	})
@@ -134,18 +122,12 @@ func (w *Writer) Await(n int) {
 
 // Revision returns the revision of the latest acknowledged write.
 func (w *Writer) Revision() int64 {
-	writes := w.writes()
-	return writes[len(writes)-1].revision
+	writes := w.acked.Writes()
+	return writes[len(writes)-1].Revision
 }
 
 // MayLoseAfter allows a runbook's documented loss: the writes acknowledged so far above this
 // revision.
 func (w *Writer) MayLoseAfter(revision int64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for i := range w.acked {
-		if w.acked[i].revision > revision {
-			w.acked[i].mayBeLost = true
-		}
-	}
+	w.acked.MayLose(func(write acktest.Write) bool { return write.Revision > revision })
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -18,37 +17,16 @@ import (
 	"github.com/detcd/detcd/netio/processtest"
 )
 
-// tools are programs that few tests need, by package. Each is built when the first one asks for it.
-var (
-	tools     = map[string]func() (string, error){}
-	toolsLock sync.Mutex
-)
-
-func tool(t testing.TB, pkg string) string {
-	t.Helper()
-	toolsLock.Lock()
-	if tools[pkg] == nil {
-		path := filepath.Join(binaries, "tools", filepath.Base(strings.TrimSuffix(pkg, "/v3")))
-		tools[pkg] = sync.OnceValues(func() (string, error) { return path, processtest.Build(path, pkg) })
-	}
-	built := tools[pkg]
-	toolsLock.Unlock()
-	path, err := built()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-func ownUtl(t testing.TB) string   { return tool(t, "github.com/detcd/detcd/cmd/detcdutl") }
-func stockUtl(t testing.TB) string { return tool(t, "go.etcd.io/etcd/etcdutl/v3") }
-
-var builtEtcd = sync.OnceValues(func() (string, error) { return processtest.Etcd(binaries) })
+func ownUtl(t testing.TB) string   { return processtest.ThisBuild.Binary(t, "detcdutl") }
+func stockUtl(t testing.TB) string { return processtest.StockEtcd.Binary(t, "etcdutl") }
 
 // stockServer is the stock etcd that runs beside detcd. It is built when the first test asks.
 func stockServer(t testing.TB) string {
 	t.Helper()
-	return must[string](t)(builtEtcd())
+	if path := os.Getenv("DETCD_E2E_ETCD"); path != "" {
+		return path
+	}
+	return processtest.StockEtcd.Binary(t, "etcd")
 }
 
 // olderUtls are etcdutl of earlier versions: those that DETCD_E2E_ETCDUTL names, separated by commas, or in the long form some that it builds.
@@ -213,13 +191,9 @@ func inventoryOf(t testing.TB, m *member) (text string) {
 // restored makes the data directories of a cluster's members of a backup, and starts them.
 func (c *cluster) restored(file string, as login, flags ...string) {
 	c.t.Helper()
-	var all []string
 	for _, m := range c.members {
-		all = append(all, m.name+"=http://"+m.peer)
-	}
-	for _, m := range c.members {
-		runs(c.t, ownUtl(c.t), append([]string{"snapshot", "restore", file, "--data-dir", m.dir, "--name", m.name, "--initial-cluster", strings.Join(all, ","),
-			"--initial-cluster-token", "e2e", "--initial-advertise-peer-urls", "http://" + m.peer}, flags...)...)
+		restore := []string{"snapshot", "restore", file, "--initial-cluster-token", "e2e"}
+		runs(c.t, ownUtl(c.t), slices.Concat(restore, c.identity(m), flags)...)
 		m.login = as
 		m.start()
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/bucket/buckettest"
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 const unshippedAge = "detcd_backup_unshipped_age_seconds"
@@ -47,13 +48,8 @@ func (b bucketUser) ship(c *cluster) {
 
 // restoring has the arguments of detcdutl that make the directory of a member.
 func (b bucketUser) restoring(c *cluster, m *member) []string {
-	var all []string
-	for _, one := range c.members {
-		all = append(all, one.name+"="+one.peerURL())
-	}
-	return []string{"restore", "--from", b.url, "--data-dir", m.dir, "--name", m.name,
-		"--initial-cluster", strings.Join(all, ","), "--initial-cluster-token", "restored",
-		"--initial-advertise-peer-urls", m.peerURL()}
+	return append([]string{"restore", "--from", b.url, "--initial-cluster-token", "restored"},
+		c.identity(m)...)
 }
 
 // restore makes the directories of all members as docs/backup-restore.md tells it: the first gets the
@@ -74,9 +70,7 @@ func (b bucketUser) restore(c *cluster, flags ...string) {
 // loseAll kills all members, and only then deletes their disks.
 func (c *cluster) loseAll() {
 	c.t.Helper()
-	for _, m := range c.members {
-		m.kill()
-	}
+	c.kill()
 	for _, m := range c.members {
 		if err := os.RemoveAll(m.dir); err != nil {
 			c.t.Fatal(err)
@@ -96,11 +90,8 @@ func awaitShipped(t *testing.T, m *member, moment time.Time) {
 // awaitUploads has more patience than eventually, as gigabytes may be on their way, and asks less.
 func awaitUploads(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	const patience = 5 * time.Minute
-	for began := time.Now(); !done(); time.Sleep(250 * time.Millisecond) {
-		if time.Since(began) > patience {
-			t.Fatalf("%s: still not after %v", what, patience)
-		}
+	if !processtest.Poll(5*time.Minute, 250*time.Millisecond, done) {
+		t.Fatalf("%s: still not after five minutes", what)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestBucket_TakesAStoreLargerThanMemory(t *testing.T) {
 	// end returns the hash of all that the member has, after a look at its memory.
 	end := func(what string) (revision int64, hash uint32) {
 		got := must[*clientv3.HashKVResponse](t)(newClient(t, m).HashKV(t.Context(), m.client, 0))
-		peak := peakOf(m.process.Pid)
+		peak := peakOf(m.process.Process().Pid)
 		if t.Logf("%s: %d MB", what, peak/1e6); peak == 0 || peak > most {
 			t.Errorf("%s has taken %d MB", what, peak/1e6)
 		}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -35,7 +34,6 @@ type member struct {
 	t          testing.TB
 	name       string
 	dir        string // the data directory
-	log        string // file of all that its processes printed
 	client     string // host:port
 	peer       string // host:port
 	advertised string // the URL by which other members reach it; empty: by peer
@@ -43,7 +41,7 @@ type member struct {
 	tls        *tls.Config                                 // what clients need; nil: no TLS
 	login      login                                       // as whom the test's clients come; empty: as nobody
 	command    func(name string, args ...string) *exec.Cmd // nil: exec.Command
-	process    *processtest.Process                        // nil: the test has ended it, or seen it end
+	process    *processtest.Member
 	paused     bool
 	connection *clientv3.Client
 }
@@ -71,37 +69,59 @@ func newCluster(t testing.TB, n int, flags ...string) *cluster {
 			t.Fatal(err)
 		}
 	}
-	var initial []string
 	for i := range n {
-		m := &member{t: t, name: fmt.Sprintf("m%d", i), client: freeAddress(t), peer: freeAddress(t)}
-		m.dir, m.log = filepath.Join(dir, m.name), filepath.Join(logs, m.name+".log")
-		initial = append(initial, m.name+"=http://"+m.peer)
+		name := fmt.Sprint("m", i)
+		free := processtest.Addresses(t, 2)
+		m := newMember(t, name, free[0], filepath.Join(logs, name+".log"))
+		m.peer = free[1]
+		m.dir = filepath.Join(dir, name)
 		c.members = append(c.members, m)
 	}
 	for _, m := range c.members {
-		m.flags = append([]string{
-			"--name", m.name, "--data-dir", m.dir,
-			"--listen-peer-urls", "http://" + m.peer, "--initial-advertise-peer-urls", "http://" + m.peer,
-			"--listen-client-urls", "http://" + m.client, "--advertise-client-urls", "http://" + m.client,
-			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-token", "e2e", "--initial-cluster-state", "new",
-		}, flags...)
+		m.flags = append(processtest.Flags(m.name, m.dir, "http://"+m.client, m.peerURL(),
+			"--initial-cluster", initialCluster(c.members), "--initial-cluster-token", "e2e",
+			"--initial-cluster-state", "new"), flags...)
 	}
+	// This runs before the members' own cleanups, so all logs are shown if one has a bug.
+	t.Cleanup(c.kill)
+	return c
+}
+
+// newMember returns a member without flags, which is killed when the test ends.
+func newMember(t testing.TB, name, client, log string) *member {
+	m := &member{t: t, name: name, client: client, process: processtest.NewMember(t, name, log)}
+	m.process.MayPanic = stockEtcd
 	t.Cleanup(func() {
-		for _, m := range c.members {
-			m.kill()
-			if m.connection != nil {
-				m.connection.Close()
-			}
-			// The line comes with detcd_call_panics_total, and outlasts a restart.
-			if log, _ := os.ReadFile(m.log); bytes.Contains(log, []byte("a bug has ended a call")) {
-				t.Errorf("a bug has ended a call at %s", m.name)
-			}
-			if t.Failed() {
-				t.Logf("%s, the end of its log:\n%s", m.name, m.logTail())
-			}
+		if m.connection != nil {
+			m.connection.Close()
 		}
 	})
-	return c
+	return m
+}
+
+// initialCluster returns the value of --initial-cluster.
+func initialCluster(members []*member) string {
+	var all []string
+	for _, m := range members {
+		all = append(all, m.name+"="+m.peerURL())
+	}
+	return strings.Join(all, ",")
+}
+
+// identity returns the flags with which an offline tool creates a member's data directory.
+func (c *cluster) identity(m *member) []string {
+	return []string{"--data-dir", m.dir, "--name", m.name,
+		"--initial-cluster", initialCluster(c.members),
+		"--initial-advertise-peer-urls", m.peerURL()}
+}
+
+// kill kills all members at once.
+func (c *cluster) kill() {
+	var all []*processtest.Member
+	for _, m := range c.members {
+		all = append(all, m.process)
+	}
+	processtest.Kill(all...)
 }
 
 // startCluster makes and starts a cluster and waits until every member serves.
@@ -125,12 +145,11 @@ func (c *cluster) awaitServing() {
 // leader waits for a leader and returns it. With some members down or paused, only the others are asked.
 func (c *cluster) leader() *member {
 	c.t.Helper()
-	deadline := time.Now().Add(30 * time.Second)
-	for time.Now().Before(deadline) {
-		var leader *member
+	var leader *member
+	found := func() bool {
 		var term uint64
 		for _, m := range c.members {
-			if m.process == nil || m.paused {
+			if !m.process.Runs() || m.paused {
 				continue
 			}
 			s, err := m.status()
@@ -138,13 +157,12 @@ func (c *cluster) leader() *member {
 				leader, term = m, s.RaftTerm
 			}
 		}
-		if leader != nil {
-			return leader
-		}
-		time.Sleep(10 * time.Millisecond)
+		return leader != nil
 	}
-	c.t.Fatal("no leader within 30 s")
-	return nil
+	if !processtest.Poll(30*time.Second, 10*time.Millisecond, found) {
+		c.t.Fatal("no leader within 30 s")
+	}
+	return leader
 }
 
 // others returns all members but m.
@@ -180,35 +198,31 @@ func (m *member) start() {
 	if command == nil {
 		command = exec.Command
 	}
-	p, err := processtest.Start(command(serverBinary, m.flags...), m.log)
+	m.process.Name = m.name
+	err := m.process.Start(command(serverBinary, m.flags...))
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	m.process, m.paused = p, false
+	m.paused = false
 }
 
 // kill ends the process at once, as kill -9 does, and waits until it is gone.
-func (m *member) kill() {
-	if m.process != nil {
-		m.process.End()
-		m.process = nil
-	}
-}
+func (m *member) kill() { processtest.Kill(m.process) }
 
 // awaitExit waits until the process has ended by itself and returns how; patience is when to give up.
 func (m *member) awaitExit(patience time.Duration) *os.ProcessState {
 	m.t.Helper()
-	p := m.process
+	p := m.process.Process()
 	if !p.EndsWithin(patience) {
 		m.t.Fatalf("%s still runs after %v", m.name, patience)
 	}
-	m.process = nil
+	m.kill() // only waits for the scan of its log
 	return p.State
 }
 
 func (m *member) signal(s os.Signal) {
 	m.t.Helper()
-	if err := m.process.Signal(s); err != nil {
+	if err := m.process.Process().Signal(s); err != nil {
 		m.t.Fatal(err)
 	}
 	switch s {
@@ -240,7 +254,7 @@ func (m *member) awaitServing() {
 	m.t.Helper()
 	eventually(m.t, m.name+" serves", func() error {
 		if !m.process.Runs() {
-			m.t.Fatalf("%s ended: %v\n%s", m.name, m.process.State, m.logTail())
+			m.t.Fatalf("%s ended: %v\n%s", m.name, m.process.Process().State, m.logTail())
 		}
 		s, err := m.status()
 		if err == nil && s.Leader == 0 {
@@ -250,25 +264,8 @@ func (m *member) awaitServing() {
 	})
 }
 
-// logText returns all that the member's processes have printed.
-func (m *member) logText() string {
-	data, err := os.ReadFile(m.log)
-	if err != nil {
-		return err.Error()
-	}
-	return string(data)
-}
-
-// logTail returns the end of the log, without the lines about slow requests, of which a busy machine makes thousands.
-func (m *member) logTail() string {
-	var text strings.Builder
-	for line := range strings.Lines(m.logText()) {
-		if !strings.Contains(line, "request stats") {
-			text.WriteString(line)
-		}
-	}
-	return text.String()[max(0, text.Len()-4000):]
-}
+func (m *member) logText() string { return m.process.LogText() }
+func (m *member) logTail() string { return m.process.LogTail() }
 
 // freeAddress is a host and port that nobody listens at.
 func freeAddress(t testing.TB) string { return processtest.Addresses(t, 1)[0] }

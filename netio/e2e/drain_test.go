@@ -26,7 +26,7 @@ func TestTerminated_RollingRestartsFailNoPut(t *testing.T) {
 			s.reconnect()
 		}
 	}
-	t.Logf("%d puts failed or took too long", s.failed.Load())
+	t.Logf("%d puts failed or took too long", s.unacked.Load())
 	if err := s.lastError.Load(); err != nil {
 		t.Errorf("a put failed: %v", *err)
 	}

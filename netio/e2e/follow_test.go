@@ -105,9 +105,7 @@ func followUnderLoad(t *testing.T, source *cluster) {
 	}
 	s.sameHashes()
 	term := must[*clientv3.GetResponse](t)(client.Get(ctx, "k")).Header.RaftTerm
-	for _, m := range source.members {
-		m.kill()
-	}
+	source.kill()
 	step := s.awaitPhase("silent").GetStep()
 	s.command(&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_CONFIRM, Step: step})
 	s.awaitPhase("promoted")
@@ -249,9 +247,7 @@ func (s *shadowOf) takesWrites(final int64, term uint64, lease clientv3.LeaseID)
 
 // dialsNothing starts a promoted cluster again with --follow, and listens where that leads.
 func (s *shadowOf) dialsNothing() {
-	for _, m := range s.members {
-		m.kill()
-	}
+	s.kill()
 	l := must[net.Listener](s.t)(net.Listen("tcp", freeAddress(s.t))).(*net.TCPListener)
 	defer l.Close()
 	for _, m := range s.members {

@@ -11,6 +11,9 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 // A cluster of stock etcd is killed under load. detcd goes on from what its latest member had on its disk, and has all that was acknowledged. Then stock etcd goes on from detcd's.
@@ -83,68 +86,42 @@ func withoutFlag(flags []string, one string) (rest []string) {
 const putsBeforeKill = 1500
 
 // ackedUntilKilled has many clients put keys, and kills all members in the middle of that. It returns what was acknowledged: keys and the revisions that they got.
-func ackedUntilKilled(t *testing.T, c *cluster) map[string]int64 {
+func ackedUntilKilled(t *testing.T, c *cluster) []acktest.Write {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	client := newClient(t, c.members...)
-	var lock sync.Mutex
-	acked := map[string]int64{}
-	enough := make(chan struct{})
+	var acked acktest.Ledger
+	value := strings.Repeat("x", 200)
 	var writers sync.WaitGroup
 	for w := range 16 {
 		writers.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				key := fmt.Sprintf("w%d/%d", w, i)
-				put, err := client.Put(ctx, key, strings.Repeat("x", 200))
-				if err != nil {
-					continue
+				put, err := client.Put(ctx, key, value)
+				if err == nil {
+					acked.Add(acktest.Write{Key: key, Value: value, Revision: put.Header.Revision})
 				}
-				lock.Lock()
-				if acked[key] = put.Header.Revision; len(acked) == putsBeforeKill {
-					close(enough)
-				}
-				lock.Unlock()
 			}
 		})
 	}
-	select {
-	case <-enough:
-	case <-time.After(2 * time.Minute):
+	enough := func() bool { return len(acked.Writes()) >= putsBeforeKill }
+	if !processtest.Poll(2*time.Minute, time.Millisecond, enough) {
 		t.Errorf("the cluster took less than %d puts in two minutes", putsBeforeKill)
 	}
-	for _, m := range c.members {
-		_ = m.process.Kill() // all at once
-	}
-	for _, m := range c.members {
-		m.kill()
-	}
+	c.kill()
 	cancel()
 	writers.Wait()
-	t.Logf("%d puts were acknowledged", len(acked))
-	return acked
+	t.Logf("%d puts were acknowledged", len(acked.Writes()))
+	return acked.Writes()
 }
 
 // holdsAll checks that a member has all that was acknowledged, at the revisions that were told.
-func holdsAll(t *testing.T, m *member, acked map[string]int64) {
+func holdsAll(t *testing.T, m *member, acked []acktest.Write) {
 	t.Helper()
-	got, err := newClient(t, m).Get(t.Context(), "w", clientv3.WithPrefix(), clientv3.WithKeysOnly())
-	if err != nil {
-		t.Fatal(err)
-	}
-	has := map[string]int64{}
-	for _, kv := range got.Kvs {
-		has[string(kv.Key)] = kv.ModRevision
-	}
-	lost := 0
-	for key, revision := range acked {
-		if has[key] != revision {
-			lost++
-		}
-	}
-	if lost > 0 {
-		t.Errorf("of %d acknowledged puts %d are gone", len(acked), lost)
-	}
+	got, err := newClient(t, m).Get(t.Context(), "w", clientv3.WithPrefix())
+	noError(t, err)
+	noError(t, acktest.Check(acked, got.Kvs))
 }
 
 func hashOf(t *testing.T, m *member) *clientv3.HashKVResponse {

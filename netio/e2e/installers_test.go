@@ -247,7 +247,8 @@ func TestInstallers_ALearnerJoinsAndIsPromoted(t *testing.T) {
 // prepare returns the member, which runs as etcd once it is started, until the test ends.
 func (n *installation) prepare(t testing.TB, a *tlstest.Authority, own tlstest.Pair) *member {
 	t.Helper()
-	m := &member{t: t, name: n.member, log: filepath.Join(n.dir, "log"), client: n.addresses[0], flags: n.args}
+	m := newMember(t, n.member, n.addresses[0], filepath.Join(n.dir, "log"))
+	m.flags = n.args
 	if strings.Contains(n.member, "https://") {
 		m.tls = &tls.Config{RootCAs: a.Pool(), Certificates: []tls.Certificate{own.TLS()}}
 	}
@@ -256,15 +257,6 @@ func (n *installation) prepare(t testing.TB, a *tlstest.Authority, own tlstest.P
 		c.Args[0], c.Dir, c.Env = "etcd", n.dir, append([]string{"PATH=" + os.Getenv("PATH")}, n.environ...)
 		return c
 	}
-	t.Cleanup(func() {
-		m.kill()
-		if m.connection != nil {
-			m.connection.Close()
-		}
-		if t.Failed() {
-			t.Logf("%s, the end of its log:\n%s", m.name, m.logTail())
-		}
-	})
 	return m
 }
 

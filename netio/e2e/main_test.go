@@ -18,7 +18,6 @@ import (
 var (
 	rewrite = flag.Bool("rewrite", false, "write the answers in testdata anew (only with DETCD_E2E_SERVER naming stock etcd)")
 
-	binaries      string // the directory of what is built here
 	serverBinary  string
 	etcdctlBinary string
 	stockEtcd     bool // the server under test is stock etcd
@@ -31,18 +30,11 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "detcd-e2e-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	binaries = dir
 	if err := runMoreAtOnce(); err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
 		return 1
 	}
-	if err := prepare(dir); err != nil {
+	if err := prepare(); err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
 		return 1
 	}
@@ -60,11 +52,11 @@ func runMoreAtOnce() error {
 }
 
 // prepare builds the binaries that no variable names.
-func prepare(dir string) error {
+func prepare() (err error) {
 	serverBinary = os.Getenv("DETCD_E2E_SERVER")
 	if serverBinary == "" {
-		serverBinary = filepath.Join(dir, "detcd")
-		if err := processtest.Build(serverBinary, "github.com/detcd/detcd/cmd/detcd"); err != nil {
+		serverBinary, err = processtest.ThisBuild.Build("detcd")
+		if err != nil {
 			return err
 		}
 	}
@@ -76,8 +68,8 @@ func prepare(dir string) error {
 	if *rewrite && !stockEtcd {
 		return fmt.Errorf("-rewrite takes the answers from stock etcd: set DETCD_E2E_SERVER to it")
 	}
-	etcdctlBinary = filepath.Join(dir, "etcdctl")
-	return processtest.Build(etcdctlBinary, "go.etcd.io/etcd/etcdctl/v3")
+	etcdctlBinary, err = processtest.StockEtcd.Build("etcdctl")
+	return err
 }
 
 // ourEtcdctl returns detcdctl under the name that scripts call, in a directory that has it under its own name, too.
@@ -91,8 +83,8 @@ func ourEtcdctl(t testing.TB) string {
 }
 
 var buildOurEtcdctl = sync.OnceValues(func() (string, error) {
-	own := filepath.Join(binaries, "ours", "detcdctl")
-	if err := processtest.Build(own, "github.com/detcd/detcd/cmd/detcdctl"); err != nil {
+	own, err := processtest.ThisBuild.Build("detcdctl")
+	if err != nil {
 		return "", err
 	}
 	path := filepath.Join(filepath.Dir(own), "etcdctl")
@@ -133,15 +125,7 @@ func promise(t testing.TB, what string, took, bound time.Duration) {
 // eventually calls try until it returns nil, for at most a minute, which no healthy server needs.
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: still not after a minute: %v", what, err)
-		}
-		time.Sleep(10 * time.Millisecond)
+	if err := processtest.Retry(time.Minute, 10*time.Millisecond, try); err != nil {
+		t.Fatalf("%s: still not after a minute: %v", what, err)
 	}
 }

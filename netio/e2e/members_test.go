@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -21,19 +22,13 @@ func (c *cluster) addMember(through *member, learner bool) (*member, uint64) {
 	one := newCluster(c.t, 1).members[0]
 	c.joined++
 	one.name, one.login = fmt.Sprintf("new%d", c.joined), through.login
-	url := "http://" + one.peer
-	one.flags = []string{
-		"--name", one.name, "--data-dir", one.dir, "--listen-peer-urls", url, "--initial-advertise-peer-urls", url,
-		"--listen-client-urls", "http://" + one.client, "--advertise-client-urls", "http://" + one.client, "--initial-cluster-state", "existing",
-	}
+	one.flags = processtest.Flags(one.name, one.dir, "http://"+one.client, one.peerURL(),
+		"--initial-cluster-state", "existing")
 	if c.prepare != nil {
 		c.prepare(one)
 	}
-	initial := []string{one.name + "=" + one.peerURL()}
-	for _, m := range c.members {
-		initial = append(initial, m.name+"="+m.peerURL())
-	}
-	one.flags = append(one.flags, "--initial-cluster", strings.Join(initial, ","))
+	initial := initialCluster(append([]*member{one}, c.members...))
+	one.flags = append(one.flags, "--initial-cluster", initial)
 	client := newClient(c.t, through)
 	var id uint64
 	eventually(c.t, "a member is added", func() error {
@@ -154,9 +149,7 @@ func TestMembers_WhoWasRemovedWhileItWasDownIsTold(t *testing.T) {
 	gone := c.members[2]
 	gone.kill()
 	c.removeMember(c.members[0], gone)
-	for _, m := range c.members {
-		m.kill()
-	}
+	c.kill()
 	for _, m := range c.members {
 		m.start()
 	}

@@ -98,7 +98,7 @@ func TestOldCopy_EndsTheMemberWithWords(t *testing.T) {
 	old.start()
 	for ended := false; !ended; {
 		select {
-		case <-old.process.Ended:
+		case <-old.process.Process().Ended:
 			ended = true
 		case <-time.After(10 * time.Millisecond):
 			if term() != before {

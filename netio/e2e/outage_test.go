@@ -91,9 +91,7 @@ func TestOutage_RestartedMember(t *testing.T) {
 	c := startCluster(t, 3)
 	left := endpoints(c.members[:1])
 	toolSays(t, left, "put key value", "OK")
-	for _, m := range c.members {
-		m.kill()
-	}
+	c.kill()
 	c.members[0].start()
 	toolSays(t, left, "top --cluster", "\n"+c.members[0].name+" ", "serves only diagnostics",
 		"Quorum lost: "+c.members[1].name+" and "+c.members[2].name+" are down")

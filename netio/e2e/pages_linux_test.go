@@ -79,7 +79,8 @@ func (s story) run(t *testing.T) {
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	tools := []string{filepath.Dir(serverBinary), filepath.Dir(s.ctl), filepath.Dir(ownUtl(t)), "/usr/local/bin", "/usr/bin", "/bin"}
+	tools := []string{filepath.Dir(etcdctlBinary), filepath.Dir(serverBinary), filepath.Dir(s.ctl),
+		filepath.Dir(ownUtl(t)), "/usr/local/bin", "/usr/bin", "/bin"}
 	further := uintptr(syscall.CLONE_NEWPID)
 	if s.outlived {
 		further = 0

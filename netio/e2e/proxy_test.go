@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -18,17 +17,10 @@ import (
 // needsProxy has the program lie beside the server that runs it.
 func needsProxy(t *testing.T) {
 	t.Helper()
-	if err := buildProxy(); err != nil {
-		t.Fatal(err)
+	if os.Getenv("DETCD_E2E_SERVER") == "" { // a prebuilt server comes with its own
+		processtest.ThisBuild.Binary(t, "detcd-proxy")
 	}
 }
-
-var buildProxy = sync.OnceValue(func() error {
-	if filepath.Dir(serverBinary) != binaries { // somebody else's, who has put there what it needs
-		return nil
-	}
-	return processtest.Build(filepath.Join(binaries, "detcd-proxy"), "github.com/detcd/detcd/cmd/detcd-proxy")
-})
 
 // The server's binary also runs etcd's two proxies. OpenShift starts the first one in a container
 // beside each member, for its metrics.
@@ -41,19 +33,16 @@ func TestProxy_BothAreCommandsOfTheServer(t *testing.T) {
 		at[0]: {"grpc-proxy", "start", "--endpoints", "http://" + m.client, "--listen-addr", at[0], "--metrics-addr", "http://" + at[1], "--advertise-client-url", ""},
 		at[2]: {"gateway", "start", "--endpoints", m.client, "--listen-addr", at[2]},
 	} {
-		log := filepath.Join(t.TempDir(), "log")
-		p, err := processtest.Start(exec.Command(serverBinary, command...), log)
-		if err != nil {
-			t.Fatal(err)
-		}
+		proxy := processtest.NewMember(t, command[0], filepath.Join(t.TempDir(), "log"))
+		noError(t, proxy.Start(exec.Command(serverBinary, command...)))
+		p := proxy.Process()
 		c, err := clientv3.New(clientv3.Config{Endpoints: []string{key}, Logger: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "a put through "+command[0], func() error {
 			if !p.Runs() {
-				text, _ := os.ReadFile(log)
-				t.Fatalf("%s ended: %v\n%s", command[0], p.State, text)
+				t.Fatalf("%s ended: %v", command[0], p.State)
 			}
 			_, err := c.Put(t.Context(), key, command[0])
 			return err

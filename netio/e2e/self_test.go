@@ -2,9 +2,13 @@ package e2e
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 // The checks that the crash tests rest on notice what they are for.
@@ -16,18 +20,21 @@ func TestChecks_NoticeLossAndDifference(t *testing.T) {
 	atA, atB := newClient(t, a.members...), newClient(t, b.members...)
 	at := func(c *cluster) int64 { return headRevision(t, c) }
 
-	problems, digest := dump(t, atA, at(a), acked)
-	if len(problems) != 0 {
-		t.Errorf("nothing is lost, but: %q", problems)
+	stored, digest := dump(t, atA, at(a))
+	if err := acktest.Check(asWrites(acked), stored); err != nil {
+		t.Errorf("nothing is lost, but: %v", err)
 	}
-	if _, same := dump(t, atB, at(b), acked); same != digest {
+	if _, same := dump(t, atB, at(b)); same != digest {
 		t.Errorf("equal contents have the digests %s and %s", digest, same)
 	}
-	if problems, _ := dump(t, atA, at(a), map[string]string{"check/0001": "value of 1", "check/9999": "lost"}); len(problems) != 1 {
-		t.Errorf("one key is lost: %q", problems)
-	}
-	if problems, _ := dump(t, atA, at(a), map[string]string{"check/0001": "another value"}); len(problems) != 1 {
-		t.Errorf("one value is wrong: %q", problems)
+	for problem, want := range map[string]map[string]string{
+		"(1 of 2): check/9999": {"check/0001": "value of 1", "check/9999": "lost"},
+		"(1 of 1): check/0001": {"check/0001": "another value"},
+	} {
+		err := acktest.Check(asWrites(want), stored)
+		if !strings.Contains(fmt.Sprint(err), problem) {
+			t.Errorf("got %v, want %s", err, problem)
+		}
 	}
 	// The same contents by another way: versions and revisions differ.
 	for _, c := range []*clientv3.Client{atA, atB} {
@@ -38,8 +45,8 @@ func TestChecks_NoticeLossAndDifference(t *testing.T) {
 	if _, err := atB.Put(context.Background(), "check/0003", "x"); err != nil {
 		t.Fatal(err)
 	}
-	_, one := dump(t, atA, at(a), nil)
-	_, other := dump(t, atB, at(b), nil)
+	_, one := dump(t, atA, at(a))
+	_, other := dump(t, atB, at(b))
 	if one == other {
 		t.Error("members of different history have one digest")
 	}

@@ -65,13 +65,10 @@ func TestFollowerBehind_CatchesUpFromASnapshot(t *testing.T) {
 	follower.kill()
 	follower.start()
 	follower.awaitServing()
-	c.leader().kill()
-	for _, m := range c.members {
-		if m.process == nil {
-			put(830, 850) // a majority with the follower
-			m.start()
-			m.awaitServing()
-		}
-	}
+	killed := c.leader()
+	killed.kill()
+	put(830, 850) // a majority with the follower
+	killed.start()
+	killed.awaitServing()
 	equalMembers(t, c, acked)
 }

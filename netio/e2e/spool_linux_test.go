@@ -59,7 +59,8 @@ func TestCatchUp_WithMemoryForOneState(t *testing.T) {
 	lagging.awaitServing()
 	got := must[*clientv3.GetResponse](t)(
 		newClient(t, lagging).Get(ctx, "", clientv3.WithPrefix(), clientv3.WithCountOnly()))
-	restarts, peak := strings.Count(lagging.logText(), restart), peakOf(lagging.process.Pid)
+	restarts := strings.Count(lagging.logText(), restart)
+	peak := peakOf(lagging.process.Process().Pid)
 	t.Logf("peak: %d MiB", peak>>20)
 	// The limit covers neither the binary's pages nor the collector's delay.
 	if got.Count != keys+1 || restarts != 1 || peak > limit+50<<20 {

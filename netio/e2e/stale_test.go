@@ -134,9 +134,7 @@ func TestVerdict_SurvivesAStartWithTheWrongWAL(t *testing.T) {
 	equalMembers(t, c, putSome(t, c, "old", 3))
 	wiped := c.members[2]
 	wiped.wipeAndRefuse()
-	for _, m := range c.members {
-		m.kill()
-	}
+	c.kill()
 	flags := wiped.flags
 	wiped.flags = append(wiped.flags, "--wal-dir", c.members[1].walDir())
 	wiped.isRefused("of the same member")
@@ -156,15 +154,11 @@ func TestVerdict_IsRepairedAfterThePeersWereRestored(t *testing.T) {
 	wiped := c.members[2]
 	wiped.wipeAndRefuse()
 
-	var all []string
-	for _, m := range c.members {
-		m.kill()
-		all = append(all, m.name+"="+m.peerURL())
-	}
+	c.kill()
 	for _, m := range c.others(wiped) {
 		noError(t, os.RemoveAll(m.dir))
 		runs(t, ownUtl(t), "snapshot", "restore", file, "--data-dir", m.dir, "--name", m.name,
-			"--initial-cluster", strings.Join(all, ","), "--initial-cluster-token", "e2e",
+			"--initial-cluster", initialCluster(c.members), "--initial-cluster-token", "e2e",
 			"--initial-advertise-peer-urls", m.peerURL())
 		m.start()
 	}

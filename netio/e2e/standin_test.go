@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/sim/stock"
 )
 
@@ -36,13 +37,14 @@ func TestStandIn_DoesWhatStockEtcdDoes(t *testing.T) {
 		real := newCluster(t, 1).members[0]
 		real.runBuild(etcd)
 		real.flags = append(real.flags, "--data-dir", theirs)
+		real.process.MayPanic = guarded
 		real.start()
 		serves := false
-		for end := time.Now().Add(30 * time.Second); !serves && real.process.Runs() && time.Now().Before(end); {
+		processtest.Poll(30*time.Second, 20*time.Millisecond, func() bool {
 			_, err := real.status()
 			serves = err == nil
-			time.Sleep(20 * time.Millisecond)
-		}
+			return serves || !real.process.Runs()
+		})
 		real.kill()
 		got, err := stock.Start(disk.System, ours, "")
 		if err != nil {

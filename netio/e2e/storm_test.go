@@ -5,28 +5,27 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 // storm is many clients that put, each key once, and remember what was acknowledged.
 type storm struct {
-	t       testing.TB
-	cancel  context.CancelFunc
-	writers sync.WaitGroup
-	begin   time.Time
-
+	*workload
+	begin       time.Time
 	connections []*clientv3.Client
 
-	mu    sync.Mutex
-	acked map[string]string
+	acked acktest.Ledger
 	// started is when the put began (since begin, in nanoseconds) that began last of all acknowledged ones.
 	started atomic.Int64
-	failed  atomic.Int64
+	unacked atomic.Int64
 	// lastError is the error of the last put that failed before its deadline.
 	lastError atomic.Pointer[error]
 }
@@ -36,45 +35,40 @@ const stormPrefix = "storm/"
 // startStorm has clients put to the members, over one connection to each member for every hundred clients.
 func startStorm(t testing.TB, c *cluster, clients int) *storm {
 	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	s := &storm{t: t, cancel: cancel, begin: time.Now(), acked: map[string]string{}}
+	s := &storm{workload: newWorkload(t, "puts"), begin: time.Now()}
 	for range (clients + 99) / 100 {
 		s.connections = append(s.connections, newClient(t, c.members...))
 	}
 	for i := range clients {
 		connection := s.connections[i%len(s.connections)]
-		s.writers.Go(func() { s.write(ctx, connection, i) })
+		n := 0
+		s.loop(func(ctx context.Context) error {
+			n++
+			key := fmt.Sprintf("%s%04d/%06d", stormPrefix, i, n)
+			return s.put(ctx, connection, key, fmt.Sprintf("value %d of %d", n, i))
+		})
 	}
-	t.Cleanup(s.stop)
 	return s
 }
 
-func (s *storm) write(ctx context.Context, c *clientv3.Client, writer int) {
-	for n := 0; ctx.Err() == nil; n++ {
-		key, value := fmt.Sprintf("%s%04d/%06d", stormPrefix, writer, n), fmt.Sprintf("value %d of %d", n, writer)
-		started := time.Since(s.begin)
-		// What is not answered in time may still happen, which is no fault: only acknowledged writes are held to account.
-		one, cancel := context.WithTimeout(ctx, 2*time.Second)
-		_, err := c.Put(one, key, value)
-		if err != nil && one.Err() == nil {
+func (s *storm) put(ctx context.Context, c *clientv3.Client, key, value string) error {
+	started := int64(time.Since(s.begin))
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	response, err := c.Put(ctx, key, value)
+	if err != nil {
+		if ctx.Err() == nil {
 			s.lastError.Store(&err)
 		}
-		cancel()
-		if err != nil {
-			s.failed.Add(1)
-			time.Sleep(20 * time.Millisecond)
-			continue
+		s.unacked.Add(1)
+		return err
+	}
+	s.acked.Add(acktest.Write{Key: key, Value: value, Revision: response.Header.Revision})
+	for {
+		last := s.started.Load()
+		if last >= started || s.started.CompareAndSwap(last, started) {
+			return nil
 		}
-		s.mu.Lock()
-		s.acked[key] = value
-		s.mu.Unlock()
-		for {
-			last := s.started.Load()
-			if last >= int64(started) || s.started.CompareAndSwap(last, int64(started)) {
-				break
-			}
-		}
-		time.Sleep(pace)
 	}
 }
 
@@ -85,22 +79,13 @@ func (s *storm) reconnect() {
 	}
 }
 
-// stop ends all writers and waits for them. It may be called again.
-func (s *storm) stop() {
-	s.cancel()
-	s.writers.Wait()
-}
-
 // awaitAckSince waits until a put is acknowledged that began after the moment given, and returns how long after that moment it was.
 func (s *storm) awaitAckSince(moment time.Time) time.Duration {
 	s.t.Helper()
 	since := int64(moment.Sub(s.begin))
-	deadline := time.Now().Add(time.Minute)
-	for s.started.Load() <= since {
-		if time.Now().After(deadline) {
-			s.t.Fatal("no write was acknowledged for a minute")
-		}
-		time.Sleep(2 * time.Millisecond)
+	acked := func() bool { return s.started.Load() > since }
+	if !processtest.Poll(time.Minute, 2*time.Millisecond, acked) {
+		s.t.Fatal("no write was acknowledged for a minute")
 	}
 	return time.Since(moment)
 }
@@ -108,37 +93,37 @@ func (s *storm) awaitAckSince(moment time.Time) time.Duration {
 // awaitAcks waits until n puts more have been acknowledged.
 func (s *storm) awaitAcks(n int) {
 	s.t.Helper()
-	count := func() int {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return len(s.acked)
-	}
-	want := count() + n
-	eventually(s.t, fmt.Sprintf("%d further writes are acknowledged", n), func() error {
-		if got := count(); got < want {
-			return fmt.Errorf("%d are missing", want-got)
-		}
-		return nil
-	})
+	s.awaitSteps(int64(n))
 }
 
 // check ends the storm and holds the cluster to what it acknowledged: all of it is on every member, and all members are equal.
 func (s *storm) check(c *cluster) {
 	s.t.Helper()
 	s.stop()
-	s.mu.Lock()
-	acked := s.acked
-	s.mu.Unlock()
+	acked := s.acked.Writes()
 	if len(acked) == 0 {
 		s.t.Fatal("nothing was acknowledged")
 	}
-	s.t.Logf("%d writes acknowledged, %d not", len(acked), s.failed.Load())
-	equalMembers(s.t, c, acked)
+	s.t.Logf("%d writes acknowledged, %d not", len(acked), s.unacked.Load())
+	checkMembers(s.t, c, acked)
 }
 
 // equalMembers checks that all members hold the same (by content, revisions included, and by etcd's own hash), and that all
 // of want is there.
 func equalMembers(t testing.TB, c *cluster, want map[string]string) {
+	t.Helper()
+	checkMembers(t, c, asWrites(want))
+}
+
+func asWrites(values map[string]string) (writes []acktest.Write) {
+	for key, value := range values {
+		writes = append(writes, acktest.Write{Key: key, Value: value})
+	}
+	return writes
+}
+
+// checkMembers is equalMembers for writes that may have revisions.
+func checkMembers(t testing.TB, c *cluster, want []acktest.Write) {
 	t.Helper()
 	revision := headRevision(t, c)
 	var first string
@@ -146,13 +131,9 @@ func equalMembers(t testing.TB, c *cluster, want map[string]string) {
 	for i, m := range c.members {
 		client := newClient(t, m)
 		awaitRevision(t, client, m, revision)
-		missing, digest := dump(t, client, revision, want)
-		for n, problem := range missing {
-			if n == 10 {
-				t.Errorf("%s: and %d more", m.name, len(missing)-n)
-				break
-			}
-			t.Errorf("%s: %s", m.name, problem)
+		stored, digest := dump(t, client, revision)
+		if err := acktest.Check(want, stored); err != nil {
+			t.Errorf("%s: %v", m.name, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		hash, err := client.HashKV(ctx, m.client, revision)
@@ -199,12 +180,13 @@ func awaitRevision(t testing.TB, client *clientv3.Client, m *member, revision in
 	})
 }
 
-// dump reads everything that one member holds at a revision. It returns what is missing or wrong of want, and a digest of all.
-func dump(t testing.TB, client *clientv3.Client, revision int64, want map[string]string) (problems []string, digest string) {
+// dump reads everything that one member holds at a revision, and computes its digest.
+func dump(t testing.TB, client *clientv3.Client, revision int64) (
+	stored []*mvccpb.KeyValue, digest string,
+) {
 	t.Helper()
 	const page = 1000
 	sum := sha256.New()
-	seen := 0
 	for from := "\x00"; ; {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		answer, err := client.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithSerializable(), clientv3.WithRev(revision), clientv3.WithLimit(page))
@@ -214,36 +196,13 @@ func dump(t testing.TB, client *clientv3.Client, revision int64, want map[string
 		}
 		for _, kv := range answer.Kvs {
 			fmt.Fprintf(sum, "%q %q %d %d %d %d\n", kv.Key, kv.Value, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease)
-			if value, ok := want[string(kv.Key)]; ok {
-				seen++
-				if value != string(kv.Value) {
-					problems = append(problems, fmt.Sprintf("%s is %q, not %q", kv.Key, kv.Value, value))
-				}
-			}
+			stored = append(stored, kv)
 			from = string(kv.Key) + "\x00"
 		}
 		if !answer.More {
 			break
 		}
 	}
-	if seen < len(want) {
-		problems = append(problems, fmt.Sprintf("%d of %d acknowledged writes are lost: %s", len(want)-seen, len(want), firstLost(t, client, want)))
-	}
 	io.WriteString(sum, fmt.Sprint(revision))
-	return problems, fmt.Sprintf("%x", sum.Sum(nil)[:8])
-}
-
-// firstLost names some of the keys that are not there.
-func firstLost(t testing.TB, client *clientv3.Client, want map[string]string) (lost []string) {
-	for key := range want {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		answer, err := client.Get(ctx, key, clientv3.WithSerializable())
-		cancel()
-		if err != nil || answer.Count == 0 {
-			if lost = append(lost, key); len(lost) == 5 {
-				break
-			}
-		}
-	}
-	return lost
+	return stored, fmt.Sprintf("%x", sum.Sum(nil)[:8])
 }

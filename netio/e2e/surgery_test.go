@@ -16,9 +16,7 @@ func TestForceNewCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range c.members {
-		m.kill()
-	}
+	c.kill()
 	left := c.members[0]
 	c.members = c.members[:1]
 	left.flags = append(left.flags, "--force-new-cluster")

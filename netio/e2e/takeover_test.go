@@ -24,13 +24,8 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 	from.login = furnish(t, from)
 	want, file := inventoryOf(t, from), hosted{member: from}.backup()
 	c := newCluster(t, 5)
-	var all []string
-	for _, m := range c.members {
-		all = append(all, m.name+"="+m.peerURL())
-	}
 	for i, m := range c.members {
-		args := []string{"snapshot", "restore", file, "--data-dir", m.dir, "--name", m.name,
-			"--initial-cluster", strings.Join(all, ","), "--initial-advertise-peer-urls", m.peerURL()}
+		args := append([]string{"snapshot", "restore", file}, c.identity(m)...)
 		utl := stockUtl(t)
 		switch i {
 		case 0:
@@ -168,6 +163,7 @@ func TestGuard_KeepsStockEtcdAway(t *testing.T) {
 	m := startCluster(t, 1).members[0]
 	m.stop()
 	m.runBuild(etcd)
+	m.process.MayPanic = true // on the guard file
 	snap := filepath.Join(m.dir, "member", "snap")
 	files := func() map[string]string {
 		all := disktest.Tree(t, m.dir)

@@ -10,6 +10,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 func errorOf[T any](_ T, err error) error { return err }
@@ -138,5 +140,5 @@ func TestTakeover_AfterAHealthCheck(t *testing.T) {
 	m.command = nil
 	m.start()
 	m.awaitServing()
-	holdsAll(t, m, map[string]int64{"w": put.Header.Revision})
+	holdsAll(t, m, []acktest.Write{{Key: "w", Value: "v", Revision: put.Header.Revision}})
 }

@@ -57,6 +57,7 @@ func onTerminalAs(t *testing.T, name string, args ...string) string {
 	}()
 	_ = c.Wait()
 	<-read
+	checkLog(t, "the terminal", text.String())
 	return strings.ReplaceAll(text.String(), "\r\n", "\n")
 }
 

@@ -7,77 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
-
-// relay passes connections on to a member. To cut them makes both sides shake hands again.
-type relay struct {
-	net.Listener
-	to    string
-	mu    sync.Mutex
-	conns []net.Conn
-}
-
-func newRelay(t testing.TB, to string) *relay {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &relay{Listener: l, to: to}
-	t.Cleanup(func() {
-		l.Close()
-		r.cut()
-	})
-	go r.serve()
-	return r
-}
-
-// serve passes connections on until the listener is closed.
-func (r *relay) serve() {
-	for {
-		from, err := r.Accept()
-		if err != nil {
-			return
-		}
-		to, err := net.Dial("tcp", r.to)
-		if err != nil {
-			from.Close()
-			continue
-		}
-		r.mu.Lock()
-		r.conns = append(r.conns, from, to)
-		r.mu.Unlock()
-		pass := func(a, b net.Conn) {
-			_, _ = io.Copy(a, b) // either end may close it at any time
-			a.Close()
-			b.Close()
-		}
-		go pass(from, to)
-		go pass(to, from)
-	}
-}
-
-func (r *relay) cut() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, c := range r.conns {
-		c.Close()
-	}
-	r.conns = nil
-}
 
 // secured is a cluster with TLS on all sides. Each member has files of its own, named by what they hold, which the test exchanges.
 type secured struct {
@@ -94,7 +36,7 @@ type secured struct {
 // side is what a member has beside its data: its files, and what others reach it through.
 type side struct {
 	dir   string
-	relay *relay
+	relay *processtest.Proxy
 }
 
 func (s *side) file(what string) string { return filepath.Join(s.dir, what) }
@@ -109,13 +51,11 @@ func startSecured(t testing.TB, authorities ...*tlstest.Authority) *secured {
 	}
 	s.show(first.Issue("client", nil))
 	s.prepare = s.secure
-	var initial []string
 	for _, m := range s.members {
 		s.secure(m)
-		initial = append(initial, m.name+"="+m.peerURL())
 	}
 	for _, m := range s.members {
-		m.flags = append(m.flags, "--initial-cluster", strings.Join(initial, ","))
+		m.flags = append(m.flags, "--initial-cluster", initialCluster(s.members))
 		m.start()
 	}
 	s.awaitServing()
@@ -131,9 +71,10 @@ func (s *secured) show(client tlstest.Pair) {
 // secure gives a member its files and its flags.
 func (s *secured) secure(m *member) {
 	s.t.Helper()
-	one := &side{dir: s.t.TempDir(), relay: newRelay(s.t, m.peer)}
+	relay, address := processtest.ProxyTo(s.t, m.peer)
+	one := &side{dir: s.t.TempDir(), relay: relay}
 	s.sides[m] = one
-	m.advertised = "https://" + one.relay.Addr().String()
+	m.advertised = "https://" + address
 	m.tls = &tls.Config{RootCAs: s.trusts, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return s.shown.Load(), nil }}
 	s.write(one)
 	cert, key, ca := one.file("cert"), one.file("key"), one.file("ca")
@@ -184,7 +125,7 @@ func (s *secured) certify(one *side) {
 func (s *secured) reconnect(a *tlstest.Authority, client tlstest.Pair) {
 	s.t.Helper()
 	for _, m := range s.members {
-		s.sides[m].relay.cut()
+		s.sides[m].relay.Reset()
 	}
 	for _, m := range s.members {
 		eventually(s.t, m.name+" is connected to the others", func() error {

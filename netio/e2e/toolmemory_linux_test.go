@@ -127,7 +127,7 @@ func TestTools_WorkOnAStoreLargerThanMemory(t *testing.T) {
 			if _, err := client.Delete(t.Context(), "new", clientv3.WithPrefix()); err != nil {
 				t.Fatal(err)
 			}
-			if peak := peakOf(m.process.Pid); peak > peakMost {
+			if peak := peakOf(m.process.Process().Pid); peak > peakMost {
 				t.Errorf("a start has taken %d MB", peak/1e6)
 			}
 			m.kill()

@@ -96,8 +96,7 @@ func runInNetworkOfItsOwn(t *testing.T, script, target string, environment []str
 		for i, address := range []string{"127.0.0.1:2379", "[::1]:2379"} {
 			door, err := net.Listen("tcp", address)
 			if err == nil {
-				t.Cleanup(func() { door.Close() })
-				go (&relay{Listener: door, to: target}).serve()
+				t.Cleanup(processtest.NewProxy(door, target).Close)
 			} else if i == 0 { // without IPv6 the first is enough
 				return err
 			}
@@ -117,39 +116,47 @@ func runInNetworkWith(t *testing.T, script string, environment []string, further
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(ctx, "bash", path)
-	cmd.Env = append([]string{"DIR=" + t.TempDir(), "HOME=" + t.TempDir(), "LC_ALL=C.UTF-8"}, environment...)
+	dir := t.TempDir()
+	cmd.Env = append([]string{"DIR=" + dir, "HOME=" + t.TempDir(), "LC_ALL=C.UTF-8"}, environment...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Unshareflags: syscall.CLONE_NEWNS, Cloneflags: further}
-	processtest.EndWithUs(cmd)
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // and what it started
 	cmd.WaitDelay = 5 * time.Second
-	output, err := os.CreateTemp(t.TempDir(), "output") // not a pipe: whoever is left over would hold it open
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer output.Close()
-	cmd.Stdout, cmd.Stderr = output, output
-	if err := startInNewNetwork(cmd, listen); errors.Is(err, unix.EPERM) {
+	// The shell counts as a member, as its output includes that of the servers that it starts.
+	shell := newMember(t, script, "", filepath.Join(t.TempDir(), "output")).process
+	start := func() error { return shell.Start(cmd) }
+	if err := startInNewNetwork(listen, start); errors.Is(err, unix.EPERM) {
 		t.Skipf("this system allows no network namespaces: %v", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	err = cmd.Wait()
-	text, _ := os.ReadFile(output.Name())
-	if err != nil {
-		t.Errorf("%s: %v\n%s", script, err, text)
-	} else {
-		t.Logf("%s", text)
+	<-shell.Process().Ended
+	text := shell.LogText()
+	t.Log(text)
+	if state := shell.Process().State; !state.Success() {
+		t.Errorf("%s: %v", script, state)
 	}
-	if refusal := refusedMember.Find(text); refusal != nil {
+	logs, _ := filepath.Glob(filepath.Join(dir, "*.log")) // the pattern is well-formed
+	for _, log := range logs {
+		checkLog(t, filepath.Base(log), string(must[[]byte](t)(os.ReadFile(log))))
+	}
+	if refusal := refusedMember.FindString(text); refusal != "" {
 		t.Errorf("the cluster takes a member's own request for that of a client: %s", refusal)
+	}
+}
+
+// checkLog scans the output of a server that no processtest.Member has started.
+func checkLog(t *testing.T, name, log string) {
+	t.Helper()
+	if bug := processtest.FindBug(log); bug != "" && !stockEtcd {
+		t.Errorf("%s shows a bug:\n%s", name, bug)
 	}
 }
 
 // refusedMember is what a member says that was refused when it published its name.
 var refusedMember = regexp.MustCompile(`failed to publish .*InvalidArgument.*`)
 
-// startInNewNetwork calls listen and starts a command in a new network namespace that has nothing but a loopback interface.
-func startInNewNetwork(cmd *exec.Cmd, listen func() error) error {
+// startInNewNetwork calls listen and start in a new network namespace with only a loopback device.
+func startInNewNetwork(listen, start func() error) error {
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread() // for ever: this thread alone is in the namespace
@@ -163,7 +170,7 @@ func startInNewNetwork(cmd *exec.Cmd, listen func() error) error {
 			if err := listen(); err != nil {
 				return err
 			}
-			return cmd.Start()
+			return start()
 		}()
 		select {} // The end of the thread would end all processes that it has started (processtest.EndWithUs), also those of other tests.
 	}()

@@ -23,11 +23,7 @@ var newestFormat = fmt.Sprint(int(format.Newest))
 func TestUpgrade_FromOneFormatVersionLess(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
-	old := filepath.Join(t.TempDir(), "detcd-oldformat")
-	if err := processtest.Build(old, "github.com/detcd/detcd/cmd/detcd",
-		"-tags=grpcnotrace,detcd_oldformat"); err != nil {
-		t.Fatal(err)
-	}
+	old := processtest.OldFormat.Binary(t, "detcd")
 	upgrade(t, old, holdBack, func(late *member) {
 		if state := late.awaitExit(time.Minute); state.ExitCode() != 1 {
 			t.Errorf("it ended with %v, want exit code 1", state)
@@ -134,8 +130,11 @@ func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old 
 	data := disktest.Tree(t, b.dir)
 	wal := disktest.Tree(t, walDir)
 	b.runBuild(old)
+	// A build from before format versions may panic on the new data.
+	b.process.MayPanic = old == os.Getenv("DETCD_E2E_OLD")
 	b.start()
 	refused(b)
+	b.process.MayPanic = false
 	disktest.SameTree(t, data, disktest.Tree(t, b.dir))
 	disktest.SameTree(t, wal, disktest.Tree(t, walDir))
 	s.awaitAcks(20)

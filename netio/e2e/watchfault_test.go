@@ -261,7 +261,7 @@ func residentMemory(t testing.TB, m *member) int64 {
 	if runtime.GOOS != "linux" {
 		return 0
 	}
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", m.process.Pid))
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", m.process.Process().Pid))
 	if err != nil {
 		t.Fatal(err)
 	}

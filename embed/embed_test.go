@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/disktest"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -192,10 +193,8 @@ func backupTo(url string) Config {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting until ", what)
-		}
+	if !processtest.Poll(time.Minute, 10*time.Millisecond, holds) {
+		t.Fatal("timed out waiting until ", what)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/detcd/detcd/embed"
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/datadir"
@@ -185,10 +186,7 @@ func TestBegin_JoinsAfterAnAbortedBootstrapWithAWALDir(t *testing.T) {
 
 func onFreePorts(t *testing.T, c server.Config) server.Config {
 	for _, urls := range []*[]url.URL{&c.ListenClientURLs, &c.ListenPeerURLs} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		check(t, err)
-		defer l.Close()
-		*urls = []url.URL{{Scheme: "http", Host: l.Addr().String()}}
+		*urls = []url.URL{{Scheme: "http", Host: processtest.Addresses(t, 1)[0]}}
 	}
 	c.AdvertiseClientURLs = c.ListenClientURLs
 	c.AdvertisePeerURLs = c.ListenPeerURLs

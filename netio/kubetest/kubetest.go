@@ -143,19 +143,17 @@ func stop(p **processtest.Process) {
 // Eventually calls try until it returns nil. It fails immediately if a process has exited.
 func (c *Cluster) Eventually(description string, try func() error) {
 	c.t.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(250 * time.Millisecond) {
+	err := processtest.Retry(waitTimeout, 250*time.Millisecond, func() error {
 		err := try()
-		if err == nil {
-			return
-		}
 		for _, p := range []*processtest.Process{c.apiServer, c.controllers, c.scheduler} {
-			if p != nil && !p.Runs() {
+			if err != nil && p != nil && !p.Runs() {
 				c.t.Fatalf("%s: a Kubernetes process exited (%v): %v", description, p.State, err)
 			}
 		}
-		if time.Now().After(deadline) {
-			c.t.Fatalf("%s: timed out after %v: %v", description, waitTimeout, err)
-		}
+		return err
+	})
+	if err != nil {
+		c.t.Fatalf("%s: timed out after %v: %v", description, waitTimeout, err)
 	}
 }
 

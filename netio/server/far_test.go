@@ -1,46 +1,19 @@
 package server
 
 import (
-	"io"
-	"net"
 	"net/url"
-	"sync"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // farAway returns a URL that leads to another one. Each connection takes a while to get there.
 func farAway(t *testing.T, to url.URL, takes time.Duration) url.URL {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	carry := func(near net.Conn) {
-		defer near.Close()
-		select {
-		case <-time.After(takes):
-		case <-t.Context().Done():
-			return
-		}
-		far, err := net.Dial("tcp", to.Host)
-		if err != nil {
-			return
-		}
-		var back sync.WaitGroup
-		back.Go(func() { _, _ = io.Copy(near, far); _ = near.Close() })
-		_, _ = io.Copy(far, near)
-		_ = far.Close()
-		back.Wait()
-	}
-	var all sync.WaitGroup
-	all.Go(func() {
-		for near, err := l.Accept(); err == nil; near, err = l.Accept() {
-			all.Go(func() { carry(near) })
-		}
-	})
-	t.Cleanup(func() { _ = l.Close(); all.Wait() })
-	return url.URL{Scheme: "http", Host: l.Addr().String()}
+	proxy, address := processtest.ProxyTo(t, to.Host)
+	proxy.Set(processtest.Fault{DialDelay: takes})
+	return url.URL{Scheme: "http", Host: address}
 }
 
 // Members that are far apart are given a long election timeout. That is also how long they wait for

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/node/snapshot"
 )
@@ -45,10 +46,8 @@ func fillKeys(t *testing.T, client *clientv3.Client, prefix string, batches int)
 // await waits until something is so.
 func await(t *testing.T, what string, is func() bool) {
 	t.Helper()
-	for begin := time.Now(); !is(); time.Sleep(5 * time.Millisecond) {
-		if time.Since(begin) > 20*time.Second {
-			t.Fatalf("there is no %s", what)
-		}
+	if !processtest.Poll(20*time.Second, 5*time.Millisecond, is) {
+		t.Fatalf("there is no %s", what)
 	}
 }
 

@@ -11,9 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -84,42 +82,19 @@ func TestServer_KeepsWhatItAcknowledgedOverARestart(t *testing.T) {
 	}
 }
 
-// reserve takes a free port of the loopback interface and gives it back, to be used at once.
+// reserve returns a loopback URL whose port no other test gets until this one ends.
 func reserve(t *testing.T) url.URL {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return url.URL{Scheme: "http", Host: l.Addr().String()}
+	return url.URL{Scheme: "http", Host: processtest.Addresses(t, 1)[0]}
 }
 
 // startThree starts a cluster of three members and waits until all serve.
-func startThree(t *testing.T, adjust ...func(*Config)) []*Server {
-	t.Helper()
-	for attempt := 0; ; attempt++ {
-		servers, err := tryThree(t, adjust)
-		if err == nil {
-			return servers
-		}
-		// Somebody else took a port between its reservation and its use.
-		if attempt == 5 || !errors.Is(err, syscall.EADDRINUSE) {
-			t.Fatal(err)
-		}
-	}
-}
-
-func tryThree(t *testing.T, adjust []func(*Config)) (servers []*Server, err error) {
+func startThree(t *testing.T, adjust ...func(*Config)) (servers []*Server) {
 	t.Helper()
 	var peers []url.URL
 	var members []string
 	for i := range 3 {
-		next := reserve(t)
-		for slices.Contains(peers, next) { // a port that was given back may be the next one again
-			next = reserve(t)
-		}
-		peers = append(peers, next)
+		peers = append(peers, reserve(t))
 		members = append(members, fmt.Sprintf("m%d=%s", i, peers[i].String()))
 	}
 	for i := range 3 {
@@ -132,10 +107,7 @@ func tryThree(t *testing.T, adjust []func(*Config)) (servers []*Server, err erro
 		}
 		s, err := Start(c)
 		if err != nil {
-			for _, s := range servers {
-				s.Close(context.Background())
-			}
-			return nil, err
+			t.Fatal(err)
 		}
 		t.Cleanup(func() { s.Close(context.Background()) })
 		servers = append(servers, s)
@@ -147,7 +119,7 @@ func tryThree(t *testing.T, adjust []func(*Config)) (servers []*Server, err erro
 			t.Fatalf("member %d does not get ready", i)
 		}
 	}
-	return servers, nil
+	return servers
 }
 
 func TestServer_ThreeMembers(t *testing.T) {

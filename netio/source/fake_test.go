@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -153,10 +154,8 @@ func (f *files) scratch() (port.File, error) {
 
 func (f *files) await(t *testing.T, n int32) {
 	t.Helper()
-	for begin := time.Now(); f.open.Load() != n; time.Sleep(time.Millisecond) {
-		if time.Since(begin) > time.Minute {
-			t.Fatalf("%d files are open; want %d", f.open.Load(), n)
-		}
+	if !processtest.Poll(time.Minute, time.Millisecond, func() bool { return f.open.Load() == n }) {
+		t.Fatalf("%d files are open; want %d", f.open.Load(), n)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/frame"
@@ -107,7 +108,7 @@ func TestTransport_BorrowsNothingWhereALineIsCut(t *testing.T) {
 	quick := func(c *Config) { c.IdleTimeout, c.DialTimeout = 300*time.Millisecond, 100*time.Millisecond }
 	a, b := open(t, 1, quick), open(t, 2, quick)
 	line, url := newProxy(t, b)
-	line.set(true, false)
+	line.Set(blackhole)
 	a.SetPeers([]port.Peer{{ID: 2, URLs: []string{nowhere}}})
 	b.SetPeers([]port.Peer{{ID: 1, URLs: []string{a.url}}})
 	bothWays(t, a, b)
@@ -122,7 +123,7 @@ func TestTransport_BorrowsNothingWhereALineIsCut(t *testing.T) {
 	if slices.ContainsFunc(b.inbox.all(), func(a arrival) bool { return string(a.payload) == "round the cut" }) {
 		t.Error("a message went round the cut")
 	}
-	line.set(false, false)
+	line.Set(processtest.Fault{})
 	reach(t, a, b, 2, "after")
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -19,12 +20,12 @@ func TestTransport_DialsAgain(t *testing.T) {
 	b.SetPeers([]port.Peer{{ID: 1, URLs: []string{a.url}}})
 	for i := range 5 {
 		reach(t, a, b, 2, fmt.Sprint("before cut ", i))
-		px.set(false, true)
+		px.Set(processtest.Fault{Refuse: true})
 		eventually(t, "the loss", func() bool {
 			s, _ := a.Peer(2)
 			return s.ConnectedSince.IsZero()
 		})
-		px.set(false, false)
+		px.Set(processtest.Fault{})
 	}
 	reach(t, a, b, 2, "after")
 }
@@ -37,7 +38,7 @@ func TestTransport_DirectionsAreCutOneByOne(t *testing.T) {
 	b.SetPeers([]port.Peer{{ID: 1, URLs: []string{a.url}}})
 	reach(t, a, b, 2, "one way")
 	reach(t, b, a, 1, "the other way")
-	px.set(false, true)
+	px.Set(processtest.Fault{Refuse: true})
 	eventually(t, "the loss", func() bool {
 		s, _ := a.Peer(2)
 		return s.ConnectedSince.IsZero()
@@ -62,7 +63,7 @@ func TestTransport_NoticesSilence(t *testing.T) {
 	a.SetPeers([]port.Peer{{ID: 2, URLs: []string{url}}})
 	b.SetPeers([]port.Peer{{ID: 1, URLs: []string{a.url}}})
 	reach(t, a, b, 2, "before")
-	px.set(true, false)
+	px.Set(blackhole)
 	eventually(t, "the loss at the sender", func() bool {
 		s, _ := a.Peer(2)
 		return s.ConnectedSince.IsZero()
@@ -75,7 +76,7 @@ func TestTransport_NoticesSilence(t *testing.T) {
 	if a.log.count("no data received for 200ms")+b.log.count("no data received for 200ms") == 0 {
 		t.Errorf("the reason is in neither log: %q, %q", a.log.all(), b.log.all())
 	}
-	px.set(false, false)
+	px.Set(processtest.Fault{})
 	reach(t, a, b, 2, "after")
 }
 

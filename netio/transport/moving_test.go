@@ -2,8 +2,10 @@ package transport
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -68,12 +70,12 @@ func TestTransport_ANewAddressOfTheSameMember(t *testing.T) {
 	introduceAll(a, b)
 	reach(t, a, b, 2, "before")
 	line, url := newProxy(t, b)
+	var used atomic.Bool
+	line.Set(processtest.Fault{Tap: func([]byte, bool) { used.Store(true) }})
 	a.SetPeers([]port.Peer{{ID: 2, URLs: []string{url}}})
 	eventually(t, "the new way in use", func() bool {
 		a.Send(2, port.Urgent, []byte("on"))
-		line.mu.Lock()
-		defer line.mu.Unlock()
-		return len(line.conns) > 0 && a.log.count(url) > 0
+		return used.Load() && a.log.count(url) > 0
 	})
 	reach(t, a, b, 2, "after")
 	reach(t, b, a, 1, "back")

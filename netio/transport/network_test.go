@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node/port"
 )
@@ -178,10 +179,8 @@ func introduceAll(all ...*station) {
 // eventually waits for something that no inbox tells of.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain for %s", what)
-		}
+	if !processtest.Poll(limit, time.Millisecond, ok) {
+		t.Fatalf("waited in vain for %s", what)
 	}
 }
 
@@ -194,94 +193,12 @@ func reach(t *testing.T, from, to *station, id port.MemberID, text string) {
 	})
 }
 
-// proxy is a TCP proxy in front of a member, as networks that break are made of.
-type proxy struct {
-	t        *testing.T
-	listener net.Listener
-	target   string
-	workers  sync.WaitGroup
-
-	mu    sync.Mutex
-	cond  sync.Cond
-	mute  bool // nothing is passed on, nothing is closed
-	cut   bool // connections are closed at once
-	conns map[net.Conn]bool
-}
-
-func newProxy(t *testing.T, to *station) (*proxy, string) {
+// newProxy returns a proxy in front of a station, and its URL.
+func newProxy(t *testing.T, to *station) (*processtest.Proxy, string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &proxy{t: t, listener: l, target: strings.TrimPrefix(to.url, "http://"), conns: map[net.Conn]bool{}}
-	p.cond.L = &p.mu
-	p.workers.Go(p.accept)
-	t.Cleanup(func() {
-		_ = l.Close()
-		p.set(false, true)
-		p.workers.Wait()
-	})
-	return p, "http://" + l.Addr().String()
+	p, address := processtest.ProxyTo(t, strings.TrimPrefix(to.url, "http://"))
+	return p, "http://" + address
 }
 
-func (p *proxy) accept() {
-	for {
-		in, err := p.listener.Accept()
-		if err != nil {
-			return
-		}
-		out, err := net.Dial("tcp", p.target)
-		if err != nil || !p.keep(in, out) {
-			_ = in.Close()
-			continue
-		}
-		for _, pair := range [][2]net.Conn{{in, out}, {out, in}} {
-			p.workers.Go(func() { p.pass(pair[0], pair[1]) })
-		}
-	}
-}
-
-func (p *proxy) keep(in, out net.Conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.cut {
-		_ = out.Close()
-		return false
-	}
-	p.conns[in], p.conns[out] = true, true
-	return true
-}
-
-func (p *proxy) pass(from, to net.Conn) {
-	defer to.Close()
-	defer from.Close()
-	b := make([]byte, 4096)
-	for {
-		n, err := from.Read(b)
-		if err != nil {
-			return
-		}
-		p.mu.Lock()
-		for p.mute {
-			p.cond.Wait()
-		}
-		p.mu.Unlock()
-		if _, err := to.Write(b[:n]); err != nil {
-			return
-		}
-	}
-}
-
-func (p *proxy) set(mute, cut bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.mute, p.cut = mute, cut
-	if cut {
-		for c := range p.conns {
-			_ = c.Close()
-		}
-		clear(p.conns)
-	}
-	p.cond.Broadcast()
-}
+// blackhole forwards nothing, and closes nothing.
+var blackhole = processtest.Fault{Hold: func(net.Conn, bool) bool { return true }}

@@ -55,10 +55,10 @@ func TestTransport_ALostConnectionIsNoEnd(t *testing.T) {
 	a.SetPeers([]port.Peer{{ID: 2, URLs: []string{url}}, {ID: 3, URLs: []string{"http://127.0.0.1:1"}}})
 	b.SetPeers([]port.Peer{{ID: 1, URLs: []string{a.url}}})
 	reach(t, a, b, 2, "there")
-	p.set(false, true)
+	p.Set(processtest.Fault{Refuse: true})
 	failures := func(id port.MemberID) uint64 { s, _ := a.Peer(id); return s.DialFailures }
 	eventually(t, "some attempts to dial", func() bool { return failures(2) > 3 && failures(3) > 3 })
-	p.set(false, false)
+	p.Set(processtest.Fault{})
 	reach(t, a, b, 2, "there again")
 	if len(gone) > 0 {
 		t.Errorf("the process of %d is said to have ended", <-gone)

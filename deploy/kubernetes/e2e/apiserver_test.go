@@ -23,6 +23,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	watchtools "k8s.io/client-go/tools/watch"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // TestAPIServer does what clusters live on, with each version of kube-apiserver that was built, on one member and on three.
@@ -63,7 +65,9 @@ func startAPIServer(t *testing.T, program, tls string, members []*member) *apiSe
 	for _, m := range members {
 		endpoints = append(endpoints, m.client)
 	}
-	dir, port := t.TempDir(), freePorts(t, 1)[0]
+	dir := t.TempDir()
+	address := processtest.Addresses(t, 1)[0]
+	_, port, _ := strings.Cut(address, ":")
 	tokens := filepath.Join(dir, "tokens.csv")
 	if err := os.WriteFile(tokens, []byte("a-token,admin,1,system:masters\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -72,12 +76,12 @@ func startAPIServer(t *testing.T, program, tls string, members []*member) *apiSe
 		"--etcd-servers="+strings.Join(endpoints, ","), "--etcd-cafile="+tls+"/client/ca.pem", "--etcd-certfile="+tls+"/client/cert.pem", "--etcd-keyfile="+tls+"/client/key.pem",
 		"--etcd-compaction-interval="+compactEvery.String(), "--event-ttl=3s",
 		"--watch-cache-sizes=configmaps#0", // so that lists and watches of ConfigMaps are asked of the store, and those of all else come from the cache
-		"--bind-address=127.0.0.1", fmt.Sprintf("--secure-port=%d", port), "--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none",
+		"--bind-address=127.0.0.1", "--secure-port="+port, "--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none",
 		"--tls-cert-file="+tls+"/m1/cert.pem", "--tls-private-key-file="+tls+"/m1/key.pem", "--cert-dir="+dir,
 		"--authorization-mode=RBAC", "--token-auth-file="+tokens, "--service-cluster-ip-range=10.96.0.0/16",
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file="+tls+"/m1/cert.pem", "--service-account-signing-key-file="+tls+"/m1/key.pem")
 	client, err := kubernetes.NewForConfig(&rest.Config{
-		Host: fmt.Sprintf("https://127.0.0.1:%d", port), BearerToken: "a-token", TLSClientConfig: rest.TLSClientConfig{CAFile: tls + "/m1/ca.pem"}, QPS: -1,
+		Host: "https://" + address, BearerToken: "a-token", TLSClientConfig: rest.TLSClientConfig{CAFile: tls + "/m1/ca.pem"}, QPS: -1,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +100,7 @@ func startAPIServer(t *testing.T, program, tls string, members []*member) *apiSe
 func (a *apiServer) awaitReady(t testing.TB) {
 	t.Helper()
 	eventually(t, "kube-apiserver is ready", func() error {
-		if !a.process.running() {
+		if !a.process.Runs() {
 			t.Fatal("kube-apiserver has ended")
 		}
 		text, err := a.RESTClient().Get().AbsPath("/readyz").Param("verbose", "").DoRaw(t.Context())
@@ -330,7 +334,7 @@ func (a *apiServer) leaderKilled(t *testing.T) {
 	})
 	w.await(t, 100)
 	killed := leader(t, a.members)
-	killed.kill()
+	processtest.Kill(killed.Member)
 	if len(a.members) == 1 {
 		killed.run()
 	}

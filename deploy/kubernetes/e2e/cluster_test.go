@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -14,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // patience is how long a test waits for what must come. No healthy server needs it.
@@ -22,14 +22,8 @@ const patience = 2 * time.Minute
 // eventually calls try until it returns nil.
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: still not after %v: %v", what, patience, err)
-		}
+	if err := processtest.Retry(patience, 50*time.Millisecond, try); err != nil {
+		t.Fatalf("%s: still not after %v: %v", what, patience, err)
 	}
 }
 
@@ -53,59 +47,25 @@ func certificates(t testing.TB) string {
 
 // process is a program that runs, and is started again with the same command.
 type process struct {
+	*processtest.Member
 	t    testing.TB
-	name string
 	args []string
-	log  *os.File
-	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended
 }
 
 // start runs a program until the test ends. If the test fails, the end of what the program wrote is told.
 func start(t testing.TB, name, program string, args ...string) *process {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), name+".log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &process{t: t, name: name, args: append([]string{program}, args...), log: log}
+	m := processtest.NewMember(t, name, filepath.Join(t.TempDir(), name+".log"))
+	p := &process{Member: m, t: t, args: append([]string{program}, args...)}
 	p.run()
-	t.Cleanup(func() {
-		p.kill()
-		if t.Failed() {
-			text, _ := os.ReadFile(log.Name())
-			t.Logf("the last lines of %s:\n%s", name, text[max(0, len(text)-8000):])
-		}
-		log.Close()
-	})
 	return p
 }
 
 func (p *process) run() {
 	p.t.Helper()
-	p.cmd, p.done = exec.Command(p.args[0], p.args[1:]...), make(chan struct{})
-	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
-	if err := p.cmd.Start(); err != nil {
+	err := p.Start(exec.Command(p.args[0], p.args[1:]...))
+	if err != nil {
 		p.t.Fatal(err)
-	}
-	go func(cmd *exec.Cmd, done chan struct{}) {
-		_ = cmd.Wait() // how it ended is in its log
-		close(done)
-	}(p.cmd, p.done)
-}
-
-// kill ends the program at once, as kill -9 does.
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // it may have ended by itself
-	<-p.done
-}
-
-func (p *process) running() bool {
-	select {
-	case <-p.done:
-		return false
-	default:
-		return true
 	}
 }
 
@@ -118,16 +78,15 @@ type member struct {
 // startMembers starts a cluster that takes only clients with a certificate.
 func startMembers(t testing.TB, server, tls string, count int) []*member {
 	t.Helper()
-	ports := freePorts(t, 3*count)
-	at := func(scheme string, port int) string { return fmt.Sprintf("%s://127.0.0.1:%d", scheme, port) }
+	addresses := processtest.Addresses(t, 3*count)
 	var cluster []string
 	for i := range count {
-		cluster = append(cluster, fmt.Sprintf("m%d=%s", i+1, at("https", ports[3*i+1])))
+		cluster = append(cluster, fmt.Sprintf("m%d=%s", i+1, "https://"+addresses[3*i+1]))
 	}
 	var members []*member
 	for i := range count {
 		name := fmt.Sprintf("m%d", i+1)
-		client, peer, metrics := at("https", ports[3*i]), at("https", ports[3*i+1]), at("http", ports[3*i+2])
+		client, peer, metrics := "https://"+addresses[3*i], "https://"+addresses[3*i+1], "http://"+addresses[3*i+2]
 		certs := filepath.Join(tls, name)
 		members = append(members, &member{client: client, metrics: metrics, process: start(t, name, server,
 			"--name="+name, "--data-dir="+filepath.Join(t.TempDir(), name), "--feature-gates=InitialCorruptCheck=true", "--snapshot-count=10000", "--watch-progress-notify-interval=5s",
@@ -144,7 +103,7 @@ func startMembers(t testing.TB, server, tls string, count int) []*member {
 
 func (m *member) awaitReady() {
 	m.t.Helper()
-	eventually(m.t, m.name+" is ready", func() error {
+	eventually(m.t, m.Name+" is ready", func() error {
 		_, err := get(m.metrics + "/readyz")
 		return err
 	})
@@ -183,21 +142,4 @@ func get(url string) (string, error) {
 		err = fmt.Errorf("%s: %s: %s", url, answer.Status, text)
 	}
 	return string(text), err
-}
-
-// freePorts returns ports of the loopback interface that nobody listens on, below those that systems give to outgoing connections.
-func freePorts(t testing.TB, n int) (ports []int) {
-	t.Helper()
-	for range 1000 {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 20000+rand.IntN(12000)))
-		if err != nil {
-			continue
-		}
-		defer l.Close() // all at the end, so that none is given twice
-		if ports = append(ports, l.Addr().(*net.TCPAddr).Port); len(ports) == n {
-			return ports
-		}
-	}
-	t.Fatal("no free ports")
-	return nil
 }

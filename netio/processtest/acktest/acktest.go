@@ -27,8 +27,8 @@ type Write struct {
 	Revision, Lease int64
 	// At is set by Ledger.Add.
 	At time.Time
-// MayBeLost is set by Ledger.MayLose.
-MayBeLost bool
+	// MayBeLost is set by Ledger.MayLose.
+	MayBeLost bool
 }
 
 // Ledger is a list of writes, in the order of their acknowledgment. The zero value is empty.

@@ -118,7 +118,7 @@ func (t *grayTrial) findExpiredLeases(ctx context.Context) {
 	})
 }
 
-// exitedMembers returns the members that have exited by themselves. The injector must have ended.
+// exitedMembers returns the members that exited unexpectedly. Call it after fault injection ends.
 func (t *grayTrial) exitedMembers() (members []int) {
 	for i, exited := range t.cluster.exited {
 		select {

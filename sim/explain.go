@@ -14,7 +14,8 @@ import (
 // Explain returns the report of a failed run, which it reruns to record the story. If porcupine
 // rejected the history, Explain writes an HTML visualization to the file that create returns.
 func Explain(r Result, create func(name string) (path string, file io.WriteCloser, err error)) string {
-	rerun := Simulate(Options{Seed: r.Seed, Plan: r.Plan, Story: io.Discard, Mixed: r.Mixed, Without: r.Without})
+	rerun := Simulate(Options{Seed: r.Seed, Kind: r.Kind, Plan: r.Plan, Story: io.Discard,
+		Mixed: r.Mixed, Without: r.Without})
 	var b strings.Builder
 	subject := fmt.Sprintf("seed %d", r.Seed)
 	if r.Plan != nil {
@@ -57,6 +58,9 @@ func (r *Result) command(args ...string) string {
 		command += " -plan=" + cmp.Or(r.Plan.Path, "FILE")
 	} else {
 		command += fmt.Sprintf(" -seed=%d", r.Seed)
+	}
+	if r.Kind != "" && r.Plan == nil {
+		command += " -kind=" + r.Kind
 	}
 	if r.Mixed {
 		command += " -mixed"

@@ -26,6 +26,7 @@ import (
 	"github.com/detcd/detcd/sim/counts"
 	"github.com/detcd/detcd/sim/explain"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/liveness"
 	"github.com/detcd/detcd/sim/internal/timeline"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/scenario"
@@ -36,6 +37,8 @@ import (
 // Options configures a run.
 type Options struct {
 	Seed uint64
+	// Kind, if not empty, selects a short run of that kind: see setup.DrawKind.
+	Kind string
 	// Trace, if not nil, gets a line for each event (see world.Tracer).
 	Trace io.Writer
 	// Mixed starts the run with members of two builds, regardless of the seed.
@@ -60,6 +63,7 @@ type Result struct {
 	Seed        uint64
 	Fingerprint uint64
 	Members     int    // all that ever belonged to the cluster, including added and removed ones
+	Kind        string // as Options.Kind
 	Mixed       bool   // as Options.Mixed
 	Without     string // as Options.Without
 	Simulated   time.Duration
@@ -121,7 +125,7 @@ func Simulate(o Options) Result {
 	if o.Timeline {
 		r.timeline = timeline.Record(r.Clients)
 	}
-	result := Result{Seed: config.Seed, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
+	result := Result{Seed: config.Seed, Kind: o.Kind, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
 	outer := current.Swap(&Running{result: result, world: r.World})
 	defer current.Store(outer)
 	mark.Begin()
@@ -150,6 +154,9 @@ func Simulate(o Options) Result {
 }
 
 func (o *Options) setup() (setup.Setup, error) {
+	if o.Plan == nil && o.Kind != "" {
+		return setup.DrawKind(o.Seed, o.Kind)
+	}
 	if o.Plan == nil {
 		return setup.Draw(o.Seed, fault.Rates()), nil
 	}
@@ -178,6 +185,10 @@ func (r *run) writeOutputs(tracer *world.Tracer, storyOut io.Writer) {
 
 // runPhases runs the phases that DESIGN.md explains.
 func (r *run) runPhases() {
+	if r.Setup.Kind == setup.KindLiveness {
+		r.runLiveness()
+		return
+	}
 	r.runParts(bootstrapFaults)
 	fault.StartFounders(r.Faults)
 	r.Clients.AddMix()
@@ -197,6 +208,18 @@ func (r *run) runPhases() {
 	r.runParts(dataChecks)
 	r.runOnePart(disasters)
 	r.runParts(migrations)
+}
+
+// runLiveness is a short run: a new cluster under load gets one set of faults.
+func (r *run) runLiveness() {
+	liveness.MonitorDisks(r.Cluster)
+	fault.StartFounders(r.Faults)
+	r.Faults.Freeze()
+	r.Clients.Part = setup.KindLiveness
+	liveness.CheckShort(r.Clients)
+	r.Clients.Part = ""
+	r.Faults.Heal()
+	scenario.Repair(r.Run, "after the faults end")
 }
 
 // busyRate is the minimum number of acknowledged writes per second in a busy run's fault phase.

@@ -20,6 +20,7 @@ var (
 	planFlag  = flag.String("plan", "", "run what the plan in this file tells, and print its line; a relative path begins in ./sim")
 	storyFlag = flag.String("story", "", "with -seed: write all that happens, for a person, to this file; a relative path begins in ./sim")
 
+	kindFlag     = flag.String("kind", "", "with -seed: a short run of this kind: liveness")
 	timelineFlag = flag.Bool("timeline", false, "with -seed or -plan: print an overview of the run")
 )
 
@@ -72,7 +73,7 @@ func printLine(line string) {
 }
 
 func runOne(seed uint64, trace string) error {
-	o := sim.Options{Seed: seed, Timeline: *timelineFlag}
+	o := sim.Options{Seed: seed, Kind: *kindFlag, Timeline: *timelineFlag}
 	var err error
 	if *planFlag != "" {
 		if o.Plan, err = sim.ReadPlanFile(*planFlag); err != nil {

@@ -52,7 +52,7 @@ func runMany(f flags, out io.Writer) error {
 
 // missedMarks returns the coverage marks that so many passing seeds should have reached.
 func (c *coordinator) missedMarks() sim.Marks {
-	if c.flags.seeds < sim.ManySeeds || c.flags.mixed || len(c.failed) > 0 {
+	if c.flags.seeds < sim.ManySeeds || !c.flags.wholeRuns() || len(c.failed) > 0 {
 		return nil
 	}
 	return c.sum.Totals.Marks.Missing(true)
@@ -60,7 +60,7 @@ func (c *coordinator) missedMarks() sim.Marks {
 
 // missedFloors describes the checks that a batch of passing seeds has skipped too often.
 func (c *coordinator) missedFloors() []string {
-	if c.flags.mixed || len(c.failed) > 0 {
+	if !c.flags.wholeRuns() || len(c.failed) > 0 {
 		return nil
 	}
 	return c.sum.Totals.MissedFloors()
@@ -144,7 +144,7 @@ func (c *coordinator) stopped() bool {
 // if a seed times out.
 func (c *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	cmd := exec.Command(c.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+c.flags.outputDir, fmt.Sprintf("-mixed=%v", c.flags.mixed), "-without="+c.flags.without)
-	cmd.Args = append(cmd.Args, "-limit="+c.flags.limit.String())
+	cmd.Args = append(cmd.Args, "-limit="+c.flags.limit.String(), "-kind="+c.flags.kind)
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
@@ -208,7 +208,7 @@ func (c *coordinator) addReport(r report) {
 func (c *coordinator) addMissing(seed uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := sim.Result{Seed: seed, Mixed: c.flags.mixed, Without: c.flags.without}
+	r := sim.Result{Seed: seed, Kind: c.flags.kind, Mixed: c.flags.mixed, Without: c.flags.without}
 	c.fail(seed, fmt.Sprintf("seed=%d result=FAILED: its process gave no result: %v\n"+
 		"replay it with: %s", seed, err, r.Replay()))
 	c.sum.Hung++

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/cmd/internal/parse"
+	"github.com/detcd/detcd/sim/setup"
 )
 
 const usage = `detcd-sim runs detcd clusters in a deterministic simulator, injects faults, and
@@ -19,6 +20,7 @@ Usage:
   detcd-sim -seed=42 -timeline       run one seed, and show what happened
   detcd-sim -seed=42                 print its result; minimize and explain a failure
   detcd-sim [-from=1] [-seeds=1000]  run many seeds on all CPUs
+  detcd-sim -kind=liveness           run many short liveness runs instead
   detcd-sim -plan=FILE               run a plan
 
 Commands (add -h for their flags):
@@ -65,6 +67,7 @@ type flags struct {
 	batch       bool
 	noExplain   bool
 	outputDir   string
+	kind        string
 	mixed       bool
 	without     string
 	marks       bool
@@ -99,6 +102,7 @@ func (f *flags) define() *flag.FlagSet {
 
 	set.StringVar(&f.outputDir, "pictures", os.TempDir(),
 		"`directory` for minimized plans and diagrams of non-linearizable histories")
+	defineKind(set, &f.kind)
 	set.BoolVar(&f.mixed, "mixed", false, mixedHelp)
 	set.StringVar(&f.without, "without", "", withoutHelp)
 
@@ -108,6 +112,21 @@ func (f *flags) define() *flag.FlagSet {
 	set.StringVar(&f.profile, "profile", "", "with -batch: write a CPU profile to this `file`")
 	set.Uint64Var(&f.stopAt, "at", 0, "internal: the `event` at which detcd-sim debug stops")
 	return set
+}
+
+// wholeRuns reports whether the runs are those for which the floors and marks are set.
+func (f *flags) wholeRuns() bool { return !f.mixed && f.kind == "" }
+
+// defineKind defines the flag -kind.
+func defineKind(set *flag.FlagSet, kind *string) {
+	set.Func("kind", "short runs of this `kind`, instead of whole ones: "+setup.KindLiveness,
+		func(value string) (err error) {
+			*kind = value
+			if value != "" {
+				_, err = setup.DrawKind(1, value)
+			}
+			return err
+		})
 }
 
 // parseFlags refuses positional arguments. Package flag ignores them and every flag after them, so

@@ -78,8 +78,8 @@ func run(args []string, out io.Writer) error {
 
 // runOne runs one seed or plan in this process.
 func runOne(f flags, out io.Writer) error {
-	o := sim.Options{Seed: f.seed, Mixed: f.mixed, Without: f.without, StopAt: f.stopAt,
-		Timeline: f.timeline}
+	o := sim.Options{Seed: f.seed, Kind: f.kind, Mixed: f.mixed, Without: f.without,
+		StopAt: f.stopAt, Timeline: f.timeline}
 	if f.plan != "" {
 		var err error
 		o.Plan, err = sim.ReadPlanFile(f.plan)
@@ -166,7 +166,7 @@ func runBatch(f flags, out io.Writer) error {
 	enc := json.NewEncoder(out)
 	for seed := f.from; seed < f.from+f.seeds; seed++ {
 		before := cpuTime()
-		r := sim.Simulate(sim.Options{Seed: seed, Mixed: f.mixed, Without: f.without})
+		r := sim.Simulate(sim.Options{Seed: seed, Kind: f.kind, Mixed: f.mixed, Without: f.without})
 		rep := report{Result: r, Line: r.Line(), CPU: cpuTime() - before}
 		if r.Failure != nil && !f.noExplain {
 			rep.Story = sim.Explain(r, fileCreator(f.outputDir))

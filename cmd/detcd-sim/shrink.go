@@ -34,6 +34,7 @@ func shrinkCommand(args []string, out io.Writer) error {
 	var timeout time.Duration
 	set.Var(parse.DurationFlag(&timeout, time.Minute), "within",
 		"`time` limit; the smallest plan so far is kept")
+	defineKind(set, &o.Kind)
 	set.BoolVar(&o.Mixed, "mixed", false, mixedHelp)
 	set.StringVar(&o.Without, "without", "", withoutHelp)
 	if err := parseFlags(set, args); err != nil {
@@ -101,6 +102,7 @@ func writePlan(args []string, out io.Writer) error {
 	set := flag.NewFlagSet("detcd-sim plan", flag.ContinueOnError)
 	o := sim.Options{Noted: true}
 	set.Uint64Var(&o.Seed, "seed", 1, "write the plan of this `seed`")
+	defineKind(set, &o.Kind)
 	output := set.String("o", "", "output `file` (default: print it)")
 	if err := parseFlags(set, args); err != nil {
 		return err

@@ -112,7 +112,8 @@ func (c *coordinator) verdict() string {
 			ran, c.flags.seeds, c.flags.from, c.flags.from+ran-1)
 	}
 	failed := slices.Sorted(slices.Values(c.failed))
-	first := sim.Result{Seed: failed[0], Mixed: c.flags.mixed, Without: c.flags.without}
+	first := sim.Result{Seed: failed[0], Kind: c.flags.kind, Mixed: c.flags.mixed,
+		Without: c.flags.without}
 	text := fmt.Sprintf("\nReproduce: %s\n", first.Replay())
 	if ran < c.flags.seeds {
 		text += fmt.Sprintf("Stopped early; -keep-going runs all %d seeds.\n", c.flags.seeds)

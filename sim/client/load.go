@@ -26,6 +26,8 @@ type load struct {
 	created [loadGroups]int
 	// failures counts the failed requests since the last successful one.
 	failures int
+	// part is the part that began the load. The load outlasts the random faults only within it.
+	part string
 }
 
 // AddLoad starts Setup.Load, if the run has one.
@@ -34,7 +36,7 @@ func (cl *Clients) AddLoad() {
 	if s.PeakRate <= 0 || s.Burst <= 0 || s.Keys <= 0 {
 		return
 	}
-	l := &load{run: cl, rng: cl.World.Stream("load")}
+	l := &load{run: cl, rng: cl.World.Stream("load"), part: cl.Part}
 	l.conn = Connection{Run: cl, Chance: l.rng}
 	l.conn.Move()
 	cl.ActAs(&l.conn, "load", RootUser)
@@ -49,7 +51,7 @@ func (cl *Clients) AddLoad() {
 
 func (l *load) burst() {
 	r, s := l.run, l.run.Setup.Load
-	if r.Healed {
+	if r.Healed && r.Part != l.part {
 		return
 	}
 	size, pause := s.Burst, time.Duration(s.Burst)*time.Second/time.Duration(s.PeakRate)

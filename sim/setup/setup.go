@@ -19,7 +19,9 @@ import (
 
 // Setup is the configuration that a seed draws before a run.
 type Setup struct {
-	Seed    uint64
+	Seed uint64
+	// Kind names a short run (see DrawKind). It is empty for a whole run.
+	Kind    string
 	Members int
 	// GrowTo, if not 0, is how many voters a single initial member grows to, as with kubeadm.
 	GrowTo int

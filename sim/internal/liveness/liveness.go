@@ -5,9 +5,12 @@
 // must then settle, keep one leader, and serve its clients in time. The idea is from the liveness
 // mode of TigerBeetle's simulator.
 //
-// A client with all endpoints must be served too, although it also calls the faulty members. In
-// half of the runs those get their last fault only after the core has settled. That client's calls
-// must then succeed from three election timeouts later on.
+// If only one member is faulty, a client with all endpoints must be served too, although it also
+// calls that member. In half of the runs the last fault comes only after the core has settled. That
+// client's calls must then succeed from three election timeouts later on.
+//
+// CheckShort does the same on a new cluster under load, and also gives all members one fault. What
+// a member owes follows from the injected faults, never from its own verdict.
 //
 // Concurrency: none. It runs on the goroutine of its cluster.
 package liveness
@@ -20,7 +23,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/damage"
@@ -55,8 +57,8 @@ type core struct {
 	balancer   *balancer
 	// promisedFrom is from when the balancer's calls must succeed; 0: they need not yet.
 	promisedFrom time.Duration
-	// distant are the members whose links are all slow.
-	distant []*cluster.Seat
+	// unfit are the members whose fault must end their leadership.
+	unfit []*cluster.Seat
 	// processes counts the running members.
 	processes int
 	// changedAt is when the members or the core last changed.
@@ -68,17 +70,8 @@ type core struct {
 
 // Check runs the liveness check. The faults must be frozen. Outside the core they stay active.
 func Check(clients *client.Clients) {
-	c := &core{Clients: clients, candidates: slices.Clone(clients.Seats)}
-	chance := c.World.Stream("core")
-	chance.Shuffle(len(c.candidates), func(i, j int) {
-		c.candidates[i], c.candidates[j] = c.candidates[j], c.candidates[i]
-	})
-	if i := slices.Index(c.candidates, c.Leader()); i >= 0 && chance.Permille(500) {
-		c.candidates = append(slices.Delete(c.candidates, i, i+1), c.Leader())
-	}
-	for _, s := range c.Seats {
-		s.Absent = true // once down, it stays down
-	}
+	chance := clients.World.Stream("core")
+	c := newCore(clients, chance, 500)
 	c.addQuorum(c.Rosters.Now().Voters)
 	c.Story.Highlight("only %v are healed, and must serve", c.members)
 	late := chance.Permille(500)
@@ -97,17 +90,44 @@ func Check(clients *client.Clients) {
 	deadline := c.World.Now() + client.ServeWithin
 	c.Advance(c.World.Now()+inFlight, nil)
 	c.balancer = newBalancer(c.Clients, c.endpoints)
-	for c.settle(deadline) && !c.observe() {
-	}
+	c.judge(deadline)
 	if late && c.Failure == nil && len(c.outsiders()) > 0 {
 		c.breakOutsiders(chance)
-		c.adapt()
-		c.changedAt = c.World.Now()
-		c.promisedFrom = c.changedAt + redirectWithin*c.Setup.ElectionTimeout()
-		deadline = c.changedAt + client.ServeWithin
-		for c.settle(deadline) && !c.observe() {
-		}
+		c.judgeNewFaults()
 	}
+	c.stop()
+}
+
+// newCore returns an empty core. leaderLast is the permille of runs in which the leader joins last.
+func newCore(clients *client.Clients, chance *prng.Source, leaderLast int) *core {
+	c := &core{Clients: clients, candidates: slices.Clone(clients.Seats)}
+	chance.Shuffle(len(c.candidates), func(i, j int) {
+		c.candidates[i], c.candidates[j] = c.candidates[j], c.candidates[i]
+	})
+	if i := slices.Index(c.candidates, c.Leader()); i >= 0 && chance.Permille(leaderLast) {
+		c.candidates = append(slices.Delete(c.candidates, i, i+1), c.Leader())
+	}
+	for _, s := range c.Seats {
+		s.Absent = true // once down, it stays down
+	}
+	return c
+}
+
+// judge runs until the core has settled, and has then met its deadlines.
+func (c *core) judge(deadline time.Duration) {
+	for c.settle(deadline) && !c.observe() {
+	}
+}
+
+// judgeNewFaults is judge for faults that have just begun.
+func (c *core) judgeNewFaults() {
+	c.adapt()
+	c.changedAt = c.World.Now()
+	c.promisedFrom = c.changedAt + redirectWithin*c.Setup.ElectionTimeout()
+	c.judge(c.changedAt + client.ServeWithin)
+}
+
+func (c *core) stop() {
 	c.balancer.stop()
 	for _, p := range c.probes {
 		p.stop()
@@ -173,71 +193,13 @@ func (c *core) noteChange() {
 func (c *core) endpoints() []*cluster.Seat {
 	return slices.DeleteFunc(c.Voters(), func(s *cluster.Seat) bool {
 		return s.Process == nil || s.Host.Paused() || !client.IsOpen(s) || s.Absent &&
-			(damage.Damaged(s) || verdict.ErraticMember.If(&c.Counts, c.hasErraticLinks(s) ||
-				c.Effects.Has(s.Host, effect.SlowDisk, effect.SlowLane, effect.FailingDisk)))
+			(damage.Damaged(s) || c.isErratic(s))
 	})
 }
 
 func (c *core) outsiders() []*cluster.Seat {
 	return slices.DeleteFunc(slices.Clone(c.Seats), func(s *cluster.Seat) bool {
 		return !s.Absent || s.Process == nil
-	})
-}
-
-// breakOutsiders adds a permanent fault to most running members outside the core. Few of the
-// random faults are active at any one moment.
-func (c *core) breakOutsiders(chance *prng.Source) {
-	for _, s := range c.outsiders() {
-		switch chance.Weighted([]int{1, 3, 1, 1, 3, 3, 2}) {
-		case 1:
-			c.Story.Highlight("%s's WAL hangs for good", s.Name)
-			c.Effects.StallLane(s.Host, cluster.WALLane)
-		case 2:
-			c.Story.Highlight("%s stays down", s.Name)
-			s.Crash(chance.Permille(500))
-		case 3:
-			c.Story.Highlight("%s is paused for good", s.Name)
-			c.Effects.Pause(s.Host)
-		case 4:
-			c.Story.Highlight("%s is partly partitioned for good", s.Name)
-			for _, cut := range c.Effects.Isolate(s.Host) {
-				if chance.Permille(400) {
-					effect.Handle{cut}.Release()
-				}
-			}
-		case 5:
-			c.Story.Highlight("%s's disk is full for good", s.Name)
-			c.Effects.FillDisk(s.Host, "snap", 0)
-		case 6:
-			c.makeDistant(s)
-		}
-	}
-}
-
-// makeDistant delays all messages of a member, so much that it must not lead.
-func (c *core) makeDistant(s *cluster.Seat) {
-	if c.hasErraticLinks(s) {
-		return
-	}
-	delay := max(c.Setup.ElectionTimeout()/4, c.Setup.Ticks(3)/2)
-	c.Story.Highlight("%s's messages are delayed by %v for good", s.Name, delay)
-	c.distant = append(c.distant, s)
-	for _, other := range c.Seats {
-		for class := port.Urgent; class <= port.Bulk && other != s; class++ {
-			c.Effects.Delay(s.Host, other.Host, class, delay)
-			c.Effects.Delay(other.Host, s.Host, class, delay)
-		}
-	}
-}
-
-// hasErraticLinks reports whether a random fault loses or delays some messages of a member.
-func (c *core) hasErraticLinks(s *cluster.Seat) bool {
-	return slices.ContainsFunc(c.Effects.On(s.Host), func(e effect.Target) bool {
-		uniform := slices.ContainsFunc(c.distant, func(d *cluster.Seat) bool {
-			return d.Host == e.Host || d.Host == e.Peer
-		})
-		return e.Kind == effect.LossyLink || e.Kind == effect.NoisyLink ||
-			e.Kind == effect.SlowLink && !uniform
 	})
 }
 
@@ -300,8 +262,7 @@ func (c *core) adapt() {
 	mixed := c.Checks.Older != 0
 	for _, s := range c.outsiders() {
 		leads := s.Process.Role == node.Leader && now-c.ledSince > 2*c.Setup.ElectionTimeout()
-		erratic := leads && c.hasErraticLinks(s) || c.cannotCompact(s)
-		if verdict.ErraticMember.If(&c.Counts, erratic) ||
+		if leads && c.isErratic(s) || verdict.HungCompaction.If(&c.Counts, c.cannotCompact(s)) ||
 			verdict.MixedBuilds.If(&c.Counts, mixed && (leads && c.isFaulty(s) || c.holdsAlarm(s))) ||
 			verdict.NoPreVote.If(&c.Counts, c.Setup.Node.DisablePreVote && c.campaigns(s)) {
 			c.Story.Highlight("the operator stops %s", s.Name)
@@ -322,7 +283,8 @@ func (c *core) checkBalancer(mixed bool) {
 	}
 	c.processes = running
 	failed := c.promisedFrom != 0 && c.balancer.failedFrom >= c.promisedFrom
-	if failed && !verdict.MixedBuilds.If(&c.Counts, mixed) {
+	if failed && !verdict.SeveralFaulty.If(&c.Counts, c.faultyMembers() > 1) &&
+		!verdict.MixedBuilds.If(&c.Counts, mixed) {
 		c.Failf(promiseRedirect, "%v are healthy, but a client with all endpoints %s (last at %s)",
 			c.members, c.balancer.problem, c.balancer.seat.Name)
 	}
@@ -330,26 +292,37 @@ func (c *core) checkBalancer(mixed bool) {
 
 func (c *core) isFaulty(s *cluster.Seat) bool { return s.Absent && len(c.Effects.On(s.Host)) > 0 }
 
-// mustHandOver reports whether a member has a fault with which it must not stay the leader.
-func (c *core) mustHandOver(s *cluster.Seat) bool {
-	if !c.isFaulty(s) {
-		return false
+// faultyMembers counts the members that are down, damaged or have a fault.
+func (c *core) faultyMembers() (n int) {
+	for _, s := range c.Seats {
+		if s.Absent && !s.Removed && (s.Process == nil || damage.Damaged(s) || c.isFaulty(s)) {
+			n++
+		}
 	}
-	return s.Host.Paused() || c.hasHungWAL(s) ||
-		slices.Contains(c.distant, s) || c.hasErraticLinks(s) || c.Checks.Older != 0 ||
-		s.Process.Member.Status().Health.Cause == node.DiskFull
+	return n
 }
 
-// owes reports whether a member of the core must serve its own clients. Under a faulty leader,
-// which may not reach it, it may instead know that it is unhealthy, and redirect them.
+// mustHandOver reports whether a member has a fault with which it must not stay the leader.
+func (c *core) mustHandOver(s *cluster.Seat) bool {
+	return c.isFaulty(s) && (s.Host.Paused() || c.hasHungWAL(s) || slices.Contains(c.unfit, s) ||
+		c.isErratic(s) || c.Checks.Older != 0)
+}
+
+// owes reports whether a member of the core must serve its own clients. It need not if a faulty
+// leader is cut from it or distant, and may stay.
 func (c *core) owes(p *probe) bool {
-	leader := c.Leader()
-	if leader != nil && c.isFaulty(leader) && p.seat.Process != nil &&
-		p.seat.Process.Member.Status().Health.Cause != node.Healthy {
+	if leader := c.Leader(); leader != nil && c.isFaulty(leader) && c.isLinkFaulty(leader, p.seat) {
 		p.excusedAt = c.World.Now()
 		return false
 	}
 	return !p.seat.Removed
+}
+
+// isLinkFaulty reports whether a fault affects the messages between two members.
+func (c *core) isLinkFaulty(a, b *cluster.Seat) bool {
+	return slices.ContainsFunc(c.Effects.On(a.Host), func(e effect.Target) bool {
+		return e.Host == b.Host || e.Peer == b.Host
+	})
 }
 
 // campaigns reports whether a member's term is ahead of the leader's, or about to be.
@@ -426,10 +399,7 @@ func (c *core) observe() (decided bool) {
 			}
 		}
 	}
-	faulty := slices.ContainsFunc(c.Seats, func(s *cluster.Seat) bool {
-		return s.Absent && !s.Removed && (s.Process == nil || len(c.Effects.On(s.Host)) > 0)
-	})
-	if faulty {
+	if c.faultyMembers() > 0 {
 		verdict.FaultyOutsider.Pass(&c.Counts)
 	}
 	verdict.CoreLiveness.Pass(&c.Counts)

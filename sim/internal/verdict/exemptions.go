@@ -72,7 +72,13 @@ var (
 // A liveness check is skipped or relaxed.
 var (
 	ErraticMember = exemption("erratic member",
-		"a member outside the core delays or loses only some messages or I/O")
+		"a member outside the core loses some of its messages")
+	SlowConnection = exemption("slow connection",
+		"only one class of a member's messages is delayed, which heartbeats may not show")
+	HungCompaction = exemption("hung compaction",
+		"a member whose snapshot writes hang keeps NOSPACE raised, and is stopped")
+	SeveralFaulty = exemption("several faulty members",
+		"the healthy ones must serve, but a call at a faulty one may fail")
 	WriteInSnapshot = exemption("write in a snapshot",
 		"a member that receives a forwarded write within a snapshot does not learn its result")
 	MixedBuilds = exemption("mixed builds",

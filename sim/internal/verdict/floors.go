@@ -12,6 +12,7 @@ const (
 	FaultyOutsider Check = "beside a faulty member"
 	CoreRequest    Check = "core requests"
 	AllEndpoints   Check = "all endpoints"
+	EqualMembers   Check = "equal members" // only in short runs, which have no floors
 	Recovery       Check = "recovery"
 	Replay         Check = "log replay"
 	Porcupine      Check = "porcupine"

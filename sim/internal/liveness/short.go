@@ -1,0 +1,161 @@
+package liveness
+
+import (
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/prng"
+)
+
+const (
+	promiseEqual = "if no member is better, health changes nothing"
+	promiseSlow  = "slow is not dead"
+)
+
+// monitored is set for a member that measures its free disk space.
+type monitored bool
+
+// MonitorDisks makes all members measure their disks, as in production. It must precede the start.
+func MonitorDisks(c *cluster.Cluster) {
+	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
+		*cluster.Local[monitored](p.Seat) = true
+		ports.Space = &node.SpacePorts{
+			Lane:        p.Seat.Host.LaneApart("space", c.Setup.DiskLeast, c.Setup.DiskMost),
+			Apart:       true,
+			MemoryLimit: func() space.Limit { return space.Limit{Bytes: space.Unbounded} },
+		}
+	})
+}
+
+// CheckShort loads a new cluster, and gives one member, several or all a fault.
+func CheckShort(clients *client.Clients) {
+	defer Steady(clients.Cluster)()
+	serving := func() bool {
+		return clients.Checks.Serving() && clients.Leader() != nil &&
+			!slices.ContainsFunc(clients.Seats, (*cluster.Seat).Unready)
+	}
+	if !clients.Advance(client.ServeWithin, serving) {
+		clients.Failf(promiseServes, "a new cluster does not start: %s", clients.Positions())
+		return
+	}
+	chance := clients.World.Stream("core")
+	clients.AddLoad()
+	clients.Advance(clients.World.Now()+chance.Duration(time.Second, 2*time.Second), nil)
+	c := newCore(clients, chance, 600)
+	c.balancer = newBalancer(c.Clients, c.endpoints)
+	defer c.stop()
+
+	faulty := 1
+	switch chance.Weighted([]int{6, len(c.Seats) - 3, 3}) {
+	case 1:
+		faulty = len(c.Seats) / 2
+	case 2:
+		c.checkEqual(chance)
+		return
+	}
+	for _, s := range c.candidates[:len(c.Seats)-faulty] {
+		c.add(s)
+	}
+	for _, s := range c.outsiders() {
+		c.breakMember(s, chance)
+	}
+	c.judgeNewFaults()
+}
+
+// checkEqual gives all members the same fault. That must neither move the leader nor send clients
+// away. If they are merely slow, they must serve, and replace a leader that crashes.
+func (c *core) checkEqual(chance *prng.Source) {
+	for _, s := range c.Seats {
+		c.add(s)
+	}
+	timeout := c.Setup.ElectionTimeout()
+	serves := true
+	switch chance.Weighted([]int{5, 3, 1, 1}) {
+	case 0:
+		write := min(c.drawTimeouts(chance, 3), c.Setup.RequestTimeout()/3)
+		for _, s := range c.Seats {
+			c.slowWAL(s, write)
+		}
+	case 1:
+		c.delayAllLinks(chance.Duration(timeout/10, timeout*6/10))
+	case 2:
+		lane := chance.Intn(len(cluster.Lanes))
+		for _, s := range c.Seats {
+			c.hangLane(s, lane)
+		}
+		serves = false
+	case 3:
+		for _, s := range c.Seats {
+			c.fillDisk(s)
+		}
+		// Each member measures its disk once a second. Until then it does look better.
+		c.Advance(c.World.Now()+time.Second+redirectWithin*timeout, nil)
+		serves = false
+	}
+	c.checkUnchanged(2 * window * timeout)
+	if !serves {
+		return
+	}
+	c.checkEachServes()
+	if leader := c.Leader(); leader != nil && chance.Permille(500) {
+		leader.Absent = true
+		c.crash(leader, chance)
+		c.checkEachServes()
+	}
+}
+
+func (c *core) delayAllLinks(rtt time.Duration) {
+	c.Story.Highlight("all round trips take %v longer for good", rtt)
+	for _, from := range c.Seats {
+		for _, to := range c.Seats {
+			if from != to {
+				c.delay(from, to, rtt/2)
+			}
+		}
+	}
+}
+
+// checkUnchanged fails at the first election or redirect within d.
+func (c *core) checkUnchanged(d time.Duration) {
+	leaders := c.Counts.Leaders
+	for end := c.World.Now() + d; c.World.Now() < end && c.Failure == nil; {
+		c.Advance(c.World.Now()+c.Setup.Ticks(1)/2, nil)
+		if c.Counts.Leaders != leaders || c.Leader() == nil {
+			c.Failf(promiseEqual, "all have the same fault, but the leader left: %s", c.Positions())
+		}
+		for _, s := range c.Seats {
+			if s.Process != nil && s.Process.Member.Status().Health.Wait != 0 {
+				c.Failf(promiseEqual, "all have the same fault, but %s sends clients away: %+v",
+					s.Name, s.Process.Member.Status().Health)
+			}
+		}
+	}
+	verdict.EqualMembers.Pass(&c.Counts)
+}
+
+// checkEachServes waits until a patient client has finished a new round at each running member.
+func (c *core) checkEachServes() {
+	began := c.World.Now()
+	for _, s := range c.Seats[len(c.probes):] {
+		p := newProbe(c.Clients, s)
+		p.deadline = c.Setup.RequestTimeout()
+		p.moveTo(s)
+		c.probes = append(c.probes, p)
+	}
+	waiting := 0
+	served := func() bool {
+		waiting = slices.IndexFunc(c.probes, func(p *probe) bool {
+			return !p.seat.Absent && p.succeededAt < began
+		})
+		return waiting < 0
+	}
+	if !c.Advance(began+client.ServeWithin, served) && waiting >= 0 {
+		c.Failf(promiseSlow, "after %v, %v; %s", client.ServeWithin, c.probes[waiting], c.Positions())
+	}
+	verdict.CoreLiveness.Pass(&c.Counts)
+}

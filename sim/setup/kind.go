@@ -1,0 +1,56 @@
+package setup
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/detcd/detcd/sim/prng"
+)
+
+// KindLiveness is the Setup.Kind of a short run that only checks liveness.
+const KindLiveness = "liveness"
+
+// DrawKind draws the setup of a short run.
+func DrawKind(seed uint64, kind string) (Setup, error) {
+	if kind != KindLiveness {
+		return Setup{}, fmt.Errorf("no kind of run is named %q; use %s, or none for a whole run",
+			kind, KindLiveness)
+	}
+	const ms = time.Millisecond
+	rng := prng.New(seed, kind)
+	s := Plain()
+	s.Seed = seed
+	s.Kind = kind
+	s.Chance = 0
+	s.Members = 3 + 2*rng.Weighted([]int{3, 2})
+	for range s.Members {
+		s.Drift = append(s.Drift, rng.Between(-DriftMost, DriftMost))
+	}
+	s.NoticedEnds = rng.Permille(500)
+	s.Fair.DelayLeast = 100 * time.Microsecond
+	s.Fair.DelayMost = rng.Duration(300*time.Microsecond, 10*ms)
+	// The latency varies little, so that disks which are slowed alike stay equal.
+	s.DiskLeast = rng.Duration(ms/2, 4*ms)
+	s.DiskMost = s.DiskLeast * 5 / 4
+	s.Load = LoadSetup{Rate: 40, PeakRate: 40, Burst: 2, Keys: 10, ValueBytes: 1000}
+
+	n := &s.Node
+	if rng.Permille(400) {
+		n.TickInterval = rng.Duration(50*ms, 100*ms)
+		n.ElectionTicks = 5 + rng.Intn(6)
+	}
+	n.RequestTimeout = 0
+	n.AlarmQuota = 1 << 30
+	n.CompareInterval = time.Hour
+	if rng.Permille(500) { // a lagging member needs the leader's WAL, or a snapshot
+		n.CatchUpEntries = 50
+		n.SnapshotEntries = 200
+		n.RetainBytes = rng.Between(1, 64<<10)
+	}
+	if rng.Permille(500) {
+		n.Limits.ValuesFrom = 100
+		n.Limits.ValueMemory = 4 << 10
+		n.Limits.ValueFileBytes = 16 << 10
+	}
+	return s, nil
+}

@@ -68,6 +68,8 @@ var grayFaults = []grayFault{
 	{name: "hung-log", label: "follower's fsync and server log hang", inject: hangDiskAndLog},
 	{name: "full-disk", label: "follower's disk is full", inject: leaveSpace(0, sickMember)},
 	{name: "low-disk", label: "follower has 50 MB free", inject: leaveSpace(lowSpace, sickMember)},
+	{name: "full-leader", label: "leader's disk is full", onLeader: true,
+		inject: leaveSpace(0, sickMember)},
 	{name: "stall", label: "follower's fsync stalls once for 2.5 s", inject: stallOnce},
 	{name: "busy-disk", label: "follower's fsync takes 0.8 s, 500 more puts/s", extraPuts: 500,
 		inject: delaySyncs(800 * time.Millisecond)},
@@ -91,6 +93,7 @@ var grayFaults = []grayFault{
 	{name: "slow-election", label: "leader crashes, followers' fsync takes 1 s", onLeader: true,
 		minMeasure: 35 * time.Second, timeout: 10 * time.Second,
 		inject: together(delaySyncsAt(time.Second, 1, 2), crashSoon)},
+	{name: "no-quorum", label: "both followers crash", onLeader: true, inject: crashFollowers},
 	{name: "removal", label: "one disk is full, a healthy member is removed",
 		minMeasure: 20 * time.Second, mtu: maxMTU,
 		before: outgrowDisk, inject: removeHealthyMember},
@@ -310,6 +313,14 @@ func crashSoon(ctx context.Context, t *grayTrial) error {
 	sleep(ctx, 2*time.Second)
 	t.stopped[sickMember] = true
 	return t.cluster.procs[sickMember].Process.Kill()
+}
+
+func crashFollowers(_ context.Context, t *grayTrial) (err error) {
+	for _, member := range []int{1, 2} {
+		t.stopped[member] = true
+		err = errors.Join(err, t.cluster.procs[member].Process.Kill())
+	}
+	return err
 }
 
 func crashLoop(ctx context.Context, t *grayTrial) error {

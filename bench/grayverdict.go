@@ -33,6 +33,11 @@ func judge(runs, referenceRuns []grayResult) (worse findings, pairs int) {
 func compareResults(r, reference grayResult) findings {
 	found := findings{}
 	for client, cell := range reference.Cells {
+		if hasLeader, checked := reference.Checks[checkLeader]; checked && !hasLeader {
+			// Without a leader its watches had no events to miss, so they prove nothing.
+			cell.Lost = map[string][]int{lostLease: cell.Lost[lostLease],
+				lostBusy: r.Cells[client].Lost[lostBusy], lostQuiet: r.Cells[client].Lost[lostQuiet]}
+		}
 		found[client] = compareCells(r.Cells[client], cell)
 	}
 	for _, check := range slices.Sorted(maps.Keys(reference.Checks)) {

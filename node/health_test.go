@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -74,9 +74,9 @@ func TestHandover_OutlastsTheBacklogOfASlowLeader(t *testing.T) {
 	}
 }
 
-// The links take one entry per round trip, so the backlog needs half a minute.
+// The links take one entry per round trip, so no transfer can finish.
 func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
-	mark.Named("a leader steps down, as its backlog delays a transfer").Expect(t)
+	mark.Named("a leader steps down for a quorum without it").Expect(t)
 	for _, test := range []struct {
 		name      string
 		slow      port.MemberID
@@ -119,6 +119,24 @@ func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
 	}
 }
 
+// A saturated uplink delays the leader's heartbeats, but would delay its successor's too.
+func TestHandover_TheLeaderDiscountsItsOwnTraffic(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	term := l.member.Status().Term
+	for i := range 300 {
+		l.propose(putValue("k", strings.Repeat("x", 20_000))) // 3.2 Mbit/s to both followers
+		if i == 10 {
+			c.delay(l.id, 500*time.Millisecond)
+		}
+		c.run(tick)
+	}
+	if got := c.leader().member.Status().Term; got != term {
+		t.Fatalf("under load there were %d elections", got-term)
+	}
+	c.until("the idle leader, which is still slow, hands over", func() bool { return !l.leads() })
+}
+
 func TestHandover_HealthOutranksAvoidance(t *testing.T) {
 	mark.Named("a leader that avoids leadership hands it over").Expect(t)
 	c := newCluster(t, 3, nil)
@@ -136,54 +154,40 @@ func TestHandover_HealthOutranksAvoidance(t *testing.T) {
 	}
 }
 
+// A read is retried long before its first response arrives.
 func TestReads_SucceedOverASlowLink(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
-	c.delay(2, 700*time.Millisecond)
-	read := &outcome[*statemachine.View]{}
-	c.seat(2).turn(func() { c.seat(2).member.Linearize(Rank{}, read.is(c)) })
-	c.until("the read ends", read.come)
-	if read.err != nil {
-		t.Fatal(read.err)
+	for rtt := 700 * time.Millisecond; rtt < 5*time.Second; rtt += 700 * time.Millisecond {
+		c.delay(2, rtt) // in steps, so that the member keeps its leader
+		read := &outcome[*statemachine.View]{}
+		c.seat(2).turn(func() { c.seat(2).member.Linearize(Rank{}, read.is(c)) })
+		c.until("the read ends", read.come)
+		if read.err != nil {
+			t.Fatalf("round trip of %v: %v", rtt, read.err)
+		}
+		read.value.Release()
 	}
-	read.value.Release()
 }
 
-// newMeasuredCluster returns three members that monitor their disks. Member 1 leads.
-func newMeasuredCluster(t *testing.T) *cluster {
-	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 1 << 30 })
-	c.elect(1).raised().apply(large("a"))
-	for _, s := range c.seats {
-		s.size = 1 << 30
-		s.member.ports.Space = &SpacePorts{Lane: s.member.ports.ReachLane,
-			MemoryLimit: func() space.Limit { return space.Limit{Bytes: space.Unbounded} }}
+func TestReads_OnlyThoseThatAreRetriedFailAtAStalledMember(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l, f := c.elect(1).raised(), c.seat(2)
+	f.stall(2500 * time.Millisecond)
+	l.apply(put("k", 0))
+	c.until("it is stalled", func() bool { return f.health().Cause == WALStalled })
+	f.stall(0)
+	l.apply(put("k", 0))
+	var patient, retried outcome[*statemachine.View]
+	f.turn(func() {
+		f.member.Linearize(Rank{}, patient.is(c))
+		f.member.Linearize(Rank{Retries: true}, retried.is(c))
+	})
+	c.until("both reads end", func() bool { return patient.come() && retried.come() })
+	if patient.err != nil || retried.err == nil {
+		t.Fatalf("the read without retries has %v, and the other %v", patient.err, retried.err)
 	}
-	c.run(2 * time.Second)
-	return c
-}
-
-func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
-	c := newMeasuredCluster(t)
-	full := c.seat(1)
-	full.size = full.bytesOf("") + 1
-	c.run(6 * time.Second)
-	last := c.leader().apply(large("b"))
-	c.run(time.Second)
-	if full.leads() || full.health().Cause != DiskFull || len(c.leader().alarms()) > 0 ||
-		full.member.log.LastIndex() >= last.Index {
-		t.Fatalf("the full member has %+v, and the alarms are %v", full.health(), c.leader().alarms())
-	}
-	c.seat(2).size = c.seat(2).bytesOf("") + 1
-	c.run(6 * time.Second)
-	if len(c.leader().alarms()) == 0 {
-		t.Fatal("two of three disks are full, and there is no alarm")
-	}
-	full.size = 1 << 30
-	c.seat(2).size = 1 << 30
-	c.run(10 * time.Second)
-	if len(c.leader().alarms()) > 0 || full.member.Status().Applied < last.Index {
-		t.Fatalf("with space it has %+v, and the alarms are %v", full.health(), c.leader().alarms())
-	}
+	patient.value.Release()
 }
 
 func TestRemoval_ReachesAFollowerThatRaftHasLeftBehind(t *testing.T) {
@@ -197,39 +201,6 @@ func TestRemoval_ReachesAFollowerThatRaftHasLeftBehind(t *testing.T) {
 	if !errors.Is(write.err, ErrElsewhere) {
 		t.Errorf("the write ends with %v", write.err)
 	}
-}
-
-func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
-	c := newMeasuredCluster(t)
-	for _, s := range c.seats {
-		s.size = s.bytesOf("") + 1
-	}
-	c.run(8 * time.Second)
-	l := c.leader()
-	l.stall(time.Minute)
-	l.propose(put("k", 0))
-	c.run(3 * time.Second)
-	if l.member.Status().Leader == l.id {
-		t.Fatalf("it still leads, with %+v", l.health())
-	}
-}
-
-func TestFullDisk_TheLeaderReadsNoEntriesForIt(t *testing.T) {
-	c := newMeasuredCluster(t)
-	l, full := c.seat(1), c.seat(2)
-	l.member.env.Config().CatchUpEntries = 10
-	full.size = full.bytesOf("") + 1
-	c.run(3 * time.Second)
-	var last Applied
-	for range 200 {
-		last = l.apply(large("a"))
-		c.run(50 * time.Millisecond)
-	}
-	if _, total := l.member.log.CatchUps(); total > 0 {
-		t.Errorf("the leader began %d catch-ups of a member that takes no entries", total)
-	}
-	full.size = 1 << 30
-	c.until("it catches up", func() bool { return full.member.Status().Applied >= last.Index })
 }
 
 func TestRemoval_ReachesAFormerLeaderWithUncommittedEntries(t *testing.T) {
@@ -287,7 +258,7 @@ func TestHandover_ALeaderThatCannotCatchUpAQuorumStepsDown(t *testing.T) {
 		}
 		c.lose = func(from, to port.MemberID, _ []byte) bool { return from != f.id && to != f.id }
 		l.propose(put("lost", 0))
-		c.run(8 * time.Second)
+		c.run(12 * time.Second)
 		if s := c.seat(2).member.Status(); !c.seat(2).leads() || s.Term != term+1 {
 			t.Fatalf("member %d leads term %d, after term %d", s.Leader, s.Term, term)
 		}
@@ -369,7 +340,7 @@ func TestHandover_SlowCatchUpReadsFinish(t *testing.T) {
 func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 	for name, othersRun := range map[string]bool{"steps down": true, "has no successor": false} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 5, nil)
+			c := newCluster(t, 5, func(c *Config) { c.RequestTimeout = time.Minute })
 			l := c.elect(1).raised()
 			term := l.member.Status().Term
 			c.lose = func(from, to port.MemberID, _ []byte) bool { return from == l.id && to > 3 }
@@ -378,7 +349,7 @@ func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 			}
 			c.seat(2).stall(time.Hour)
 			write := c.seat(3).propose(put("k", 0))
-			c.run(6 * time.Second)
+			c.run(12 * time.Second)
 			stays := l.leads() && l.member.Status().Term == term
 			applied := write.come() && write.err == nil
 			if applied != othersRun || stays == othersRun {
@@ -388,7 +359,6 @@ func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 	}
 }
 
-// Disks this slow could not finish another election.
 func TestHandover_ALeaderStaysIfAllDisksAreSlow(t *testing.T) {
 	faults := map[string]func(*cluster){
 		"a dead voter": func(c *cluster) { c.seats[len(c.seats)-1].kill() },
@@ -419,65 +389,6 @@ func TestHandover_ALeaderStaysIfAllDisksAreSlow(t *testing.T) {
 					t.Errorf("%s, %d voters, writes of %d ms: the leader has left", name, voters, ms)
 				}
 			}
-		}
-	}
-}
-
-func TestHealth_OnlyADistantFollowerIsAvoidedAfterItHasLagged(t *testing.T) {
-	for rtt, want := range map[time.Duration]bool{2 * hop: false, 600 * time.Millisecond: true} {
-		c := newCluster(t, 3, nil)
-		l := c.elect(1).raised()
-		f := c.seat(3)
-		c.delay(f.id, rtt)
-		c.lose = func(_, to port.MemberID, b []byte) bool { return to == f.id && isAppend(b) }
-		l.apply(put("k", 0))
-		c.until("it lags", func() bool { return f.health().Cause == Lagging })
-		c.lose = nil
-		c.until("it has caught up", func() bool { return f.health().Cause == Healthy })
-		if h := f.health(); (h.Wait > 0) != want || h.Redirects(5*time.Second) {
-			t.Errorf("round trip of %v: %+v", rtt, h)
-		}
-		c.run(4 * time.Second)
-		if h := f.health(); h.Wait != 0 {
-			t.Errorf("round trip of %v, later: %+v", rtt, h)
-		}
-	}
-}
-
-// Until its lag has had time to grow, nothing else shows whether it keeps up with its successor.
-func TestHealth_OnlyADistantLeaderIsAvoidedAfterItsHandover(t *testing.T) {
-	for rtt, want := range map[time.Duration]bool{2 * hop: false, 500 * time.Millisecond: true} {
-		c := newCluster(t, 3, nil)
-		l := c.elect(1).raised()
-		c.delay(l.id, rtt)
-		l.member.env.Config().AvoidLeadership = true
-		c.until("it hands over", func() bool { return !l.leads() })
-		c.run(2 * tick)
-		if h := l.health(); h.Cause != Healthy || (h.Wait > 0) != want || h.Redirects(5*time.Second) {
-			t.Errorf("round trip of %v: %+v", rtt, h)
-		}
-		l.apply(put("k", 0))
-		c.run(5 * time.Second)
-		if h := l.health(); h.Wait != 0 {
-			t.Errorf("round trip of %v, later: %+v", rtt, h)
-		}
-	}
-}
-
-func TestHealth_AFollowerIsAvoidedBeforeAHandoverCutsItOff(t *testing.T) {
-	mark.Named("a follower does not reach a likely successor of its leader").Expect(t)
-	for lastCut := port.MemberID(2); lastCut <= 4; lastCut++ {
-		c := newCluster(t, 5, nil)
-		l, f := c.elect(1).raised(), c.seat(5)
-		c.lose = func(from, to port.MemberID, _ []byte) bool {
-			return to == f.id && from != l.id && from <= lastCut
-		}
-		c.delay(l.id, 500*time.Millisecond)
-		c.until("the transfer begins", func() bool {
-			return l.member.env.Raft().BasicStatus().LeadTransferee != 0
-		})
-		if h := f.health(); h.Cause != Healthy || h.Wait == 0 || h.Redirects(5*time.Second) {
-			t.Errorf("cut from members 2 to %d, it has %+v", lastCut, h)
 		}
 	}
 }
@@ -529,21 +440,48 @@ func TestElection_FollowsAStallOfAllDisks(t *testing.T) {
 	}
 }
 
-// Reports alone make the lag up to two heartbeat intervals, and a late one adds a third.
-func TestHealth_ANearFollowerServesOnceItHasCaughtUp(t *testing.T) {
-	for ticks := 5; ticks <= 10; ticks++ {
-		c := newCluster(t, 3, func(c *Config) { c.ElectionTicks = ticks })
+// Each failed election gives the next one more time.
+func TestElection_FinishesOnSlowDisks(t *testing.T) {
+	const ms = time.Millisecond
+	for _, writes := range [][2]time.Duration{
+		{1000 * ms, 1300 * ms}, {0, 2200 * ms}, {2200 * ms, 0}, {3000 * ms, 3000 * ms}, {0, 6000 * ms},
+	} {
+		c := newCluster(t, 3, nil)
 		l := c.elect(1).raised()
-		f := c.seat(3)
-		c.lose = func(_, to port.MemberID, b []byte) bool { return to == f.id && isAppend(b) }
-		l.apply(put("k", 0))
-		c.until("it lags", func() bool { return f.health().Cause == Lagging })
-		c.lose = nil
-		c.until("it has caught up", func() bool { return f.health().Cause == Healthy })
-		f.cut = true
-		c.until("a heartbeat is late", func() bool { return f.health().Lag > 2*tick })
-		if h := f.health(); h.Wait != 0 {
-			t.Errorf("election timeout of %d ticks: %+v", ticks, h)
+		term := l.member.Status().Term
+		c.seat(2).stall(writes[0])
+		c.seat(3).stall(writes[1])
+		l.kill()
+		if elections := c.leader().member.Status().Term - term; elections > 5 {
+			t.Errorf("with WAL writes of %v, it took %d elections", writes, elections)
+		}
+	}
+}
+
+func TestHealth_AnElectionDoesNotHealAMuteMember(t *testing.T) {
+	c := newCluster(t, 5, nil)
+	c.elect(1).raised()
+	mute := c.seat(5)
+	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == mute.id }
+	c.until("it redirects", func() bool { return mute.health().Redirects(0) })
+	c.elect(2)
+	for range 30 {
+		if h := mute.health(); !h.Redirects(0) {
+			t.Fatalf("under the new leader it has %+v", h)
+		}
+		c.run(tick)
+	}
+}
+
+// A rolling change of the timeouts reaches the leader before its followers.
+func TestHealth_ALeaderWithLongerTimeoutsHasHealthyFollowers(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	config := c.elect(1).raised().member.env.Config()
+	config.TickInterval, config.ElectionTicks = 800*time.Millisecond, 5
+	for range 300 {
+		c.run(tick / 3)
+		if h := c.seat(2).health(); h.Cause != Healthy {
+			t.Fatalf("at %v: %+v", c.now(), h)
 		}
 	}
 }

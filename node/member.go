@@ -54,9 +54,10 @@ type Member struct {
 	heartbeats      *peer.Heartbeats
 	leaderWait      *peer.LeaderWait
 
-	health      *health.Monitor
-	handover    *health.Handover
-	catchUpLane health.CatchUpLane
+	health        *health.Monitor
+	handover      *health.Handover
+	electionTimer *health.ElectionTimer
+	catchUpLane   health.CatchUpLane
 
 	scrubber         *integrity.Scrubber
 	valueRepair      *integrity.ValueRepair

@@ -142,6 +142,9 @@ func (m *Member) dispatch(msg *raftpb.Message) {
 // sendRaft encodes a message of the outbox, and passes it to the network.
 func (m *Member) sendRaft(msg *raftpb.Message) {
 	if len(msg.GetEntries()) > 0 && msg.GetType() == raftpb.MsgApp {
+		for _, e := range msg.GetEntries() {
+			m.handover.EntrySent(len(e.GetData()))
+		}
 		wire.SendEntries(m.network, msg)
 		return
 	}
@@ -161,6 +164,21 @@ func (m *Member) maybeWithhold(to port.MemberID, msg *raftpb.Message) bool {
 		m.raft.SnapshotSent(to, raft.SnapshotFailure)
 	}
 	return true
+}
+
+// relieveFullFollowers sends the leader's state to the full followers that would gain space by it.
+func (m *Member) relieveFullFollowers() {
+	if !m.env.IsLeaderIn(m.env.Term()) || m.env.Stopping() {
+		return
+	}
+	transfers, conf := m.storage.Transfers(), m.env.ConfState()
+	for _, ids := range [...][]uint64{conf.GetVoters(), conf.GetLearners()} {
+		for _, id := range ids {
+			if to := port.MemberID(id); m.health.SnapshotDue(to, transfers.Sender().Sending()) {
+				transfers.Offer(to)
+			}
+		}
+	}
 }
 
 // deliver dispatches the responses that waited for a write or an apply.

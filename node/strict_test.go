@@ -24,20 +24,10 @@ func TestStrictCheck_DoesNotCountAPendingVoter(t *testing.T) {
 	c.until("the new voter is connected", func() bool { return l.ConnectedFor(added.id) > 0 })
 	c.seat(3).cut = true
 
-	remove := func(id port.MemberID) error {
-		o := &outcome[Applied]{}
-		change := statemachine.MemberChange{
-			Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(id)},
-		}
-		strict := Change{MemberChange: change, Strict: true}
-		l.turn(func() { l.member.ChangeMembers(strict, o.is(c)) })
-		c.until("the removal is answered", o.come)
-		return o.err
-	}
-	if err := remove(2); !errors.Is(err, rpctypes.ErrGRPCUnhealthy) {
+	if err := l.removeStrictly(2); !errors.Is(err, rpctypes.ErrGRPCUnhealthy) {
 		t.Fatalf("removing a voter that the quorum needs: error %v", err)
 	}
-	if err := remove(3); err != nil {
+	if err := l.removeStrictly(3); err != nil {
 		t.Errorf("removing the unreachable voter: error %v", err)
 	}
 }

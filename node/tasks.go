@@ -72,6 +72,7 @@ func (m *Member) listTasks() tasks {
 		m.log.StallTask(),
 		m.health,   // after the stall task, whose result it reads
 		m.handover, // after health
+		m.electionTimer,
 		m.admission,
 		m.promotions,
 		m.autoCompactor,

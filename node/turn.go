@@ -67,6 +67,7 @@ var atTick = []func(*Member){
 	func(m *Member) { m.backlog.Update(m.proposals, m.reads) },
 	func(m *Member) { m.tasks.tick(m.env.Now()) },
 	func(m *Member) { m.log.Settle() },
+	(*Member).relieveFullFollowers,
 }
 
 // EndTurn does the work that this turn's calls have queued. It sends messages, writes the WAL,
@@ -104,9 +105,8 @@ func (m *Member) tickRaft() {
 		m.bootstrap.Tick()
 		return
 	}
-	if !m.pause.Active() && !m.handover.Abstains() {
+	if !m.pause.Active() && m.electionTimer.Runs() {
 		m.raft.Tick()
-		m.handover.ExtendTransfer()
 		m.failover.Tick()
 	}
 	m.campaignAlone()

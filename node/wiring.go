@@ -136,10 +136,11 @@ func (m *Member) wireRequests(env *core.Env) {
 			return m.formats.PeerSupports(id, v)
 		},
 		LogSuspect: func() bool { return m.inbox.LogSuspect() },
-		CannotApply: func() bool {
-			cause := m.health.Verdict().Cause
-			return cause == WALStalled || cause == DiskFull
+		CannotApply: func(retries bool) bool {
+			h := m.health.Verdict()
+			return h.Cause == DiskFull || retries && h.Cause == WALStalled && h.Wait != 0
 		},
+		Successor:    func() port.MemberID { return m.handover.Successor() },
 		StillExpired: func(leases []int64) bool { return m.leaseLeader.StillExpired(leases) },
 		TrimCheckpoints: func(requests []*pb.InternalRaftRequest) bool {
 			return m.leaseLeader.TrimCheckpoints(requests)
@@ -206,7 +207,8 @@ func (m *Member) wireStorage(env *core.Env) {
 func (m *Member) wireMembership(env *core.Env) {
 	ports := &m.layers.membership
 	m.admission = membership.NewAdmission(env, ports, m.log, m.history, m.proposals)
-	m.changes = membership.NewChanges(env, ports, m.proposals, m.admission, m.formats.ExpectRemoval)
+	m.changes = membership.NewChanges(env, ports, m.proposals, m.admission, m.formats.ExpectRemoval,
+		func(id port.MemberID) bool { return m.health.IsFull(id) })
 	m.removal = membership.NewRemoval(env, m.admission, m.retire)
 	m.departures = membership.NewDepartures(env, ports, m.log, m.proposals, m.departed)
 	m.promotions = membership.NewPromotions(env, ports, m.changes)
@@ -228,6 +230,8 @@ func (m *Member) wireServices(env *core.Env) {
 		StateMemory:    func() int64 { return m.machine.Memory() },
 		ReplayBytes:    m.storage.ReplayBytes,
 		QuorumHasSpace: func() (has, known bool) { return m.health.QuorumHasSpace() },
+		QuorumGoesOn:   func() bool { return m.health.QuorumGoesOn() },
+		TakeSnapshot:   m.storage.RenewSnapshot,
 	})
 	m.space = m.spaceMonitor
 	m.alarmClearer = quota.NewAlarmClearer(env, m.proposals, func() bool { return m.space.KeepsAlarm() },
@@ -243,15 +247,16 @@ func (m *Member) wireServices(env *core.Env) {
 }
 
 func (m *Member) wireHealth(env *core.Env) {
-	m.health = health.NewMonitor(env, m.network, &m.catchUpLane, health.Hooks{
+	hooks := health.Hooks{
 		WALWait:   m.log.WriteWait,
 		ReadTicks: func() int { return m.storage.ValueFiles().ReadTicks() },
-		LowOnDisk: m.spaceMonitor.LowOnDisk,
-		DiskFull:  m.spaceMonitor.DiskFull,
-
-		SnapshotUnreadable: func() bool { return m.storage.Transfers().Unreadable() },
+	}
+	m.health = health.NewMonitor(env, m.network, &m.catchUpLane, m.spaceMonitor, hooks)
+	m.electionTimer = health.NewElectionTimer(env, hooks)
+	sender := m.storage.Transfers().Sender()
+	m.handover = health.NewHandover(env, m.health, m.electionTimer, &m.raft, health.Replication{
+		LastIndex: m.log.LastIndex, Chunks: sender.Acknowledged, Sending: sender.Sending,
 	})
-	m.handover = health.NewHandover(env, m.health, &m.raft, m.log.LastIndex)
 }
 
 // spaceVerdict reports the quota layer's latest check of free memory and disk space.

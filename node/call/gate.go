@@ -292,6 +292,10 @@ func (g *Gate) admit(caller Caller, m Replica, method string, validationErr erro
 	}
 	s := m.Status()
 	awaitLeader, err := g.checkMember(caller, &s, method, scopeData, false)
+	if err == nil && s.Health.Cause == node.DiskFull {
+		proceed(node.ErrElsewhere)
+		return
+	}
 	if awaitLeader {
 		m.AwaitLeader(proceed)
 		return

@@ -41,7 +41,8 @@ func isHealthCheck(r *pb.RangeRequest) bool {
 
 // rank returns the call's scheduling rank.
 func (p *Pending[Req, Resp]) rank() node.Rank {
-	rank := node.Rank{Client: p.caller.Client(), Address: p.caller.Address, First: p.priority}
+	rank := node.Rank{Client: p.caller.Client(), Address: p.caller.Address, First: p.priority,
+		Retries: p.caller.Retries}
 	// Logins and membership queries must not depend on a shadow's source, which may be gone.
 	rank.Local = p.need.Kind == Linearize &&
 		(p.stage != admitted || p.method.scopeOf(p.request) != scopeData)

@@ -2,7 +2,6 @@ package call
 
 import (
 	"hash/crc32"
-	"strconv"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -26,7 +25,7 @@ var (
 // yet, so clientv3 may repeat it even if it is a write.
 //
 // Other clients take ErrElsewhere for a failure, so they wait here in case the member recovers. The
-// exception is a full disk, which only an operator frees. etcd's member would have exited.
+// exception is a full disk, at which etcd's member exits: package frontend closes their connection.
 func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	if !p.unhealthy {
 		return nil
@@ -51,18 +50,11 @@ func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	return node.ErrElsewhere
 }
 
-// maxDigestBytes is the size from which a request's digest covers only that size.
-const maxDigestBytes = 4 << 10
-
-// digest identifies a call across its attempts on one connection. Other calls may share it.
+// digest is equal for all attempts of a call, and for other calls with the same request.
 func (p *Pending[Req, Resp]) digest() uint32 {
 	b := []byte(p.caller.Address + p.method.Method)
 	if request, ok := any(p.request).(proto.Message); ok {
-		size := proto.Size(request)
-		b = strconv.AppendInt(b, int64(size), 10)
-		if size < maxDigestBytes {
-			b, _ = proto.MarshalOptions{}.MarshalAppend(b, request)
-		}
+		b, _ = proto.MarshalOptions{}.MarshalAppend(b, request) // a partial result is good enough
 	}
 	return crc32.ChecksumIEEE(b)
 }

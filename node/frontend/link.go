@@ -2,11 +2,13 @@ package frontend
 
 import (
 	"container/list"
+	"errors"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend/encode"
 	"github.com/detcd/detcd/node/port"
@@ -41,10 +43,13 @@ type Link struct {
 	watch        *encode.WatchEncoder
 	element      *list.Element   // in Server.longLived
 	growing      *growingRequest // nil unless a message waits for memory
+	address      string          // call.Caller.Address
 	requestBytes int32
 	methodIndex  uint8
 	// buffered reports that messages are compressed or converted one by one.
 	buffered, requiresLeader bool
+	// retries is set if the client is clientv3.
+	retries bool
 	// resumable is set if the client reopens the stream at its next endpoint after ErrElsewhere.
 	resumable, isKeepAlive, isHealthWatch bool
 	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
@@ -106,6 +111,9 @@ func (l *Link) Finish(err error) {
 		s.longLived.Remove(l.element)
 		l.element = nil
 		s.Host.Unlock()
+	}
+	if err != nil && errors.Is(err, node.ErrElsewhere) {
+		l.server.moveClient(l)
 	}
 	l.stream.Finish(StatusOf(err))
 }

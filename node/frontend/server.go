@@ -16,11 +16,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend/encode"
 	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 )
 
@@ -51,6 +50,10 @@ type Server struct {
 	longLived     list.List // Links of Endless methods
 	noLeaderTicks int
 	stopped       bool
+	// goAwayAt is the earliest time for the next GOAWAY of a member that merely redirects.
+	goAwayAt port.Instant
+	// shed has the client addresses whose connections a full member has just closed.
+	shed map[string]shedClient
 }
 
 // NewServer returns a server that is not serving yet. If newPool is not nil, calls reuse memory.
@@ -84,34 +87,17 @@ func (s *Server) Tick() {
 	if status.Leader != 0 || status.ExpectsLeader {
 		s.noLeaderTicks = 0
 	}
+	s.forgetShedClients()
 	for l := range s.links {
 		switch {
 		case l.requiresLeader && s.noLeaderTicks >= maxNoLeaderTicks:
 			l.Call.End(rpctypes.ErrGRPCNoLeader)
 		case l.shouldRedirect(status.Health):
-			markStreamRedirected.Hit()
-			l.Call.End(node.ErrElsewhere)
+			s.redirect(l)
 		case l.isHealthWatch:
 			l.Call.Wake() // it may have sent a status that no Tick has seen
 		}
 	}
-}
-
-var markStreamRedirected = mark.New("an unhealthy member redirects a stream")
-
-// shouldRedirect reports whether a stream should move to another member. Keep-alives need only the
-// leader. A watch that requires no leader stays, as it may be replaying history that this member
-// has. Only a full disk, on which etcd would exit, ends the watches of all clients.
-func (l *Link) shouldRedirect(h node.Health) bool {
-	switch {
-	case h.Cause == node.DiskFull:
-		return !l.isKeepAlive && !l.isHealthWatch
-	case !l.resumable || !h.Redirects(0):
-		return false
-	case l.isKeepAlive:
-		return h.Cause == node.NoQuorum
-	}
-	return l.requiresLeader && h.Cause != node.ReadStalled
 }
 
 // Stop ends all current and future long-lived streams. Range streams and snapshots may finish.
@@ -139,6 +125,8 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	l.buffered = caller.Copies > 0
 	l.requiresLeader = caller.RequiresLeader
 	l.isKeepAlive = m.handler == serve.KeepAlive
+	l.address = caller.Address
+	l.retries = caller.Retries
 	l.resumable = caller.Retries && (l.isKeepAlive || m.handler == serve.Watch)
 	l.isHealthWatch = m.Path == healthpb.Health_Watch_FullMethodName
 	caller.Retries = caller.Retries && m.Unary || l.resumable // clientv3 retries no other stream
@@ -156,11 +144,10 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 		if s.stopped {
 			l.Call.End(rpctypes.ErrGRPCStopped)
 		}
+		if redirect {
+			s.redirect(l)
+		}
 		s.Host.Unlock()
-	}
-	if redirect {
-		// Some versions of clientv3 reopen a stream without a pause.
-		s.Host.After(s.ElectionTimeout/10, func() { s.redirect(l) })
 	}
 }
 
@@ -170,15 +157,6 @@ func (s *Server) expectsRecovery() bool {
 	s.Host.Lock()
 	defer s.Host.Unlock()
 	return s.noLeaderTicks < maxNoLeaderTicks
-}
-
-// redirect ends a stream with ErrElsewhere, unless it has ended.
-func (s *Server) redirect(l *Link) {
-	s.Host.Lock()
-	defer s.Host.Unlock()
-	if l.element != nil {
-		l.Call.End(node.ErrElsewhere)
-	}
 }
 
 // Caller identifies the caller from a request's header. The token is in etcd's metadata field, or

@@ -41,6 +41,8 @@ type Stream struct {
 	// memory is reserved for single, if it arrived in chunks.
 	memory serve.Reservation
 	sent   int64 // bytes of all responses
+	// refused makes Finish refuse the stream, unless it has sent a response.
+	refused bool
 
 	// The connection's lock guards the rest.
 	request *rpc.Request // nil after Finish
@@ -230,7 +232,7 @@ func (s *Stream) retryable(st *status.Status) bool {
 	if s.out.message.remaining > 0 {
 		return errors.Is(st.Err(), serve.ErrStalled)
 	}
-	return s.sent == 0 && s.method.Path == serve.RangeStream.Path &&
+	return s.sent == 0 && (s.refused || s.method.Path == serve.RangeStream.Path) &&
 		errors.Is(st.Err(), node.ErrElsewhere)
 }
 

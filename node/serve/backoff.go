@@ -16,33 +16,26 @@ func (c *Call) TimeLeft() time.Duration {
 	return 0
 }
 
-// redirectTable holds, by digest, the recent attempts of calls at an unhealthy member. A collision
-// only makes a first attempt count as a later one.
-type redirectTable [4096]struct {
-	attempts int
-	expires  port.Instant
-}
+// redirectTable holds, by digest, the latest calls that an unhealthy member has redirected. A
+// collision only makes a first attempt count as a retry.
+type redirectTable [4096]struct{ at, deadline port.Instant }
 
-const (
-	// maxEndpoints is how many unhealthy members may delay a call before it comes back.
-	maxEndpoints = 7
-	// slowAttempts is how often a member that is merely slow redirects a call. clientv3 shares its
-	// round robin between calls, so a retry may come back although there are healthy endpoints.
-	slowAttempts = 6
-)
+// maxEndpoints is how many unhealthy members may delay a call before it comes back.
+const maxEndpoints = 7
 
 // backoff returns how long to delay the call, and the error that then ends it. Without an error,
 // the health check is repeated. A first attempt is redirected at once, so a client with a healthy
 // endpoint loses only a round trip.
 //
-// A call that keeps coming back has no such endpoint. A member that can meet the deadline then
-// serves it. Any other delays it: clientv3 makes 100 attempts, nearly without a pause, and they
-// must last until its deadline, as a waiting call would.
+// A call that comes back may have no such endpoint. A member that can meet the deadline then serves
+// it. Any other delays it: clientv3 makes 100 attempts, nearly without a pause, and they must last
+// until its deadline, as a waiting call would.
 func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	carrier := c.carrier
-	now := carrier.Host.Now()
-	delay := carrier.ElectionTimeout
+	now, delay := carrier.Host.Now(), carrier.ElectionTimeout
+	var deadline port.Instant
 	if remaining := c.TimeLeft(); remaining > 0 {
+		deadline = now.Add(remaining)
 		delay = min(max(remaining/24, delay/16), delay)
 	}
 	carrier.Host.Lock()
@@ -50,17 +43,16 @@ func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	if carrier.redirects == nil {
 		carrier.redirects = new(redirectTable)
 	}
-	r := &carrier.redirects[need.Digest%uint32(len(carrier.redirects))]
-	if now >= r.expires {
-		r.attempts = 0
-	}
-	r.attempts++
-	r.expires = max(r.expires, now.Add(maxEndpoints*delay+carrier.ElectionTimeout))
-	switch {
-	case r.attempts == 1, need.InTime && r.attempts <= slowAttempts:
+	last := &carrier.redirects[need.Digest%uint32(len(carrier.redirects))]
+	// A retry keeps its deadline. That of a new call with an equal request advances with the time.
+	elapsed := now.Sub(last.at)
+	if last.at == 0 || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
+		deadline.Sub(last.deadline) > elapsed/2 {
+		last.at = now
+		last.deadline = deadline
 		return 0, node.ErrElsewhere
-	case need.InTime:
-		r.attempts = 0
+	}
+	if need.InTime {
 		return 0, nil
 	}
 	return delay, nil

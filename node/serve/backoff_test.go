@@ -17,25 +17,41 @@ func (h *clockHost) Now() port.Instant { return h.now }
 func (*clockHost) Lock()               {}
 func (*clockHost) Unlock()             {}
 
-func TestBackoff_ByAttempt(t *testing.T) {
-	host := new(clockHost)
-	c := &Call{carrier: New(Config{Host: host, ElectionTimeout: time.Second})}
-	attempt := func(need call.Need, wantDelay time.Duration, wantRedirect bool) {
+// timedLink is a call's link with a deadline, or without one if that is 0.
+type timedLink struct {
+	Link
+	host     *clockHost
+	deadline port.Instant
+}
+
+func (l timedLink) TimeLeft() time.Duration { return max(l.deadline.Sub(l.host.now), 0) }
+
+func TestBackoff_DelaysOnlyRetries(t *testing.T) {
+	const timeout = 24 * time.Second
+	host := &clockHost{now: 1}
+	carrier := New(Config{Host: host, ElectionTimeout: time.Second})
+	attempt := func(need call.Need, deadline port.Instant, wantDelay, wantRedirect bool) {
 		t.Helper()
+		c := &Call{carrier: carrier, link: timedLink{host: host, deadline: deadline}}
 		delay, err := c.backoff(need)
-		if delay != wantDelay || (err != nil) != wantRedirect {
+		if (delay > 0) != wantDelay || (err != nil) != wantRedirect {
 			t.Fatalf("%+v: the delay is %v, and the error %v", need, delay, err)
 		}
+		host.now = host.now.Add(time.Millisecond)
 	}
 	late, slow := call.Need{Digest: 1}, call.Need{Digest: 2, InTime: true}
-	attempt(late, 0, true)
-	attempt(late, time.Second, false)
-	for range 2 { // a client with no other endpoint is served in the end
-		for range slowAttempts {
-			attempt(slow, 0, true)
-		}
-		attempt(slow, 0, false)
+	first := host.now.Add(timeout)
+	attempt(late, first, false, true)
+	attempt(late, first, true, false)
+	for range 10 { // a client that polls one key
+		attempt(late, host.now.Add(timeout), false, true)
 	}
+	attempt(late, first, true, false)
+
+	attempt(slow, first, false, true)
+	attempt(slow, first, false, false) // a client with no other endpoint is served
+
 	host.now = host.now.Add(time.Minute)
-	attempt(late, 0, true)
+	attempt(late, 0, false, true)
+	attempt(late, 0, true, false)
 }

@@ -4,8 +4,6 @@ import (
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
-
-	"github.com/detcd/detcd/node"
 )
 
 // readinessService is the service name under which gRPC health reports the member's verdict. The
@@ -69,7 +67,7 @@ func (h *healthJob) step(c *Call) (stepResult, error) {
 func (*healthJob) release(*Call) {}
 
 func (c *Carrier) health(withVerdict bool) *healthpb.HealthCheckResponse {
-	if !c.Serving.Load() || withVerdict && c.Member.Status().Health.Cause != node.Healthy {
+	if !c.Serving.Load() || withVerdict && c.Member.Status().Health.Wait != 0 {
 		return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_NOT_SERVING}
 	}
 	return &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}

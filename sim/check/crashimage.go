@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -40,7 +41,7 @@ type changeStep struct {
 func (ps *processState) maybeCheckCrashImage() {
 	s, c := ps.Seat, ps.checks
 	walSyncs, snapSyncs := s.Host.Disk("wal").Syncs(), s.Host.Disk("snap").Syncs()
-	if walSyncs+snapSyncs == ps.syncs || c.ByHand {
+	if walSyncs+snapSyncs == ps.syncs || c.ByHand || c.Setup.Kind == setup.KindLiveness {
 		return
 	}
 	firstTurn := ps.syncs == 0

@@ -51,6 +51,8 @@ type Config struct {
 	Start func([]*frontend.Stream, *Peer)
 	// Begin starts calls of the methods passed to Divert. It must not block.
 	Begin func([]*Call)
+	// Accepts, if not nil, decides whether a new connection to a gRPC listener is served.
+	Accepts func(host string) bool
 	// ConnContext, if not nil, modifies the context of Scope.Plain requests, as in http.Server.
 	ConnContext func(context.Context, net.Conn) context.Context
 }
@@ -161,6 +163,11 @@ func (s *Server) Serve(l net.Listener, scope Scope) error {
 // add starts serving a connection.
 func (s *Server) add(socket net.Conn, scope Scope) {
 	c := newConn(s, socket, scope)
+	if scope.GRPC && s.config.Accepts != nil && !s.config.Accepts(c.peer.Host) {
+		c.cancel()
+		go socket.Close() // with TLS, this writes
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing {

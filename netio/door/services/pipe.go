@@ -163,6 +163,13 @@ func (p *pipe) Finish(s *status.Status) {
 	p.cleanup()
 }
 
+// Disconnect implements frontend.Disconnecter.
+func (p *pipe) Disconnect() {
+	if p.delivery != nil {
+		p.delivery.Disconnect()
+	}
+}
+
 // sendRequest queues a request message. An oversized one ends the call, as on a connection.
 func (p *pipe) sendRequest(m any) error {
 	b, err := proto.Marshal(m.(proto.Message))

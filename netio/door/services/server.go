@@ -197,7 +197,7 @@ func (srv *Server) initRPCServer() {
 	s := rpcserver.New(rpcserver.Config{
 		HTTP2: http2Config(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.frontend.Codec,
 		Stream: srv.interceptStream, Start: srv.startCalls, ConnContext: srv.config.ConnContext,
-		Budget: srv.budget,
+		Budget: srv.budget, Accepts: srv.frontend.Accepts,
 	})
 	for _, d := range serviceDescs {
 		s.RegisterService(d, nil)

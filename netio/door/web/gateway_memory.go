@@ -62,6 +62,9 @@ func (s *Server) newDelivery(
 	w http.ResponseWriter, r *http.Request, limit int64,
 ) (*http.Request, *bodyMemory) {
 	d, ctx := delivery.New(r.Context(), w)
+	if r.Header.Get("Origin") == "" { // a browser has no other endpoint, and can show an error
+		d.Conn, _ = ctx.Value(connKey{}).(net.Conn)
+	}
 	m := &bodyMemory{
 		budget: s.config.Budget, delivery: d, ctx: ctx, client: shares.Network(hostOf(r.RemoteAddr)),
 		size: limit, declared: r.ContentLength >= 0,

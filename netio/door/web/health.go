@@ -227,24 +227,26 @@ func (s *Server) checkReady(ctx context.Context) error {
 // the code, as people and monitors read it. A timeout of this server or of the member gives the
 // same error.
 //
-// A healthy status does not replace the read: it detects quorum loss 1.5 election timeouts later
-// than etcd's probe, and a shadow's read also needs the source.
+// An unhealthy member fails at once, unless no other is better. A healthy status does not replace
+// the read: it detects quorum loss 1.5 election timeouts later than etcd's probe, and a shadow's
+// read also needs the source.
 func (s *Server) checkRead(ctx context.Context) error {
 	if s.config.Astray != nil {
 		if err := s.config.Astray(); err != nil {
 			return err
 		}
 	}
-	err := s.checkHealthCause()
-	if err != nil {
-		return err
+	if s.member.Status().Health.Wait != 0 {
+		if err := s.checkHealthCause(); err != nil {
+			return err
+		}
 	}
 	result := s.member.Wait(ctx, call.Need{Kind: call.Linearize})
 	if result.Err == nil {
 		result.View.Release()
 		return nil
 	}
-	err = rpctypes.Error(result.Err)
+	err := rpctypes.Error(result.Err)
 	if errors.Is(result.Err, context.DeadlineExceeded) {
 		err = rpctypes.ErrTimeout
 	}

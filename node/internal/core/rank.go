@@ -18,6 +18,9 @@ type Rank struct {
 	// Local marks a linearizable read that does not concern keys. A shadow serves it without
 	// querying its source.
 	Local bool
+	// Retries marks a linearizable read that is repeated after an error, so a member with a stalled
+	// disk may fail it early.
+	Retries bool
 	// Patience signals cancellation. If it is nil, the caller never gives up.
 	Patience Patience
 }

@@ -39,7 +39,7 @@ func (d Disks) Reserve() int64 { return min((d.DataFree+d.Snapshot+d.Older+d.Log
 // Shortage reports whether the member is low on disk space, and why. The segment sizes in s are not
 // used. reserve is the alarm's reserve, and wasLow the result of the previous check.
 func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bool) {
-	oldWAL := max(0, d.Log-s.Replay-2*d.Segment)
+	oldWAL := d.oldWAL(s)
 	data := Shortage{For: ForSnapshot, Need: s.MaxSnapshot() + reserve}
 	data.Available = d.DataFree + d.Older
 	wal := Shortage{For: ForWAL, Need: d.Segment + reserve, Available: d.LogFree + oldWAL}
@@ -55,6 +55,25 @@ func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bo
 		return wal, true
 	}
 	return Shortage{}, false
+}
+
+// oldWAL returns the size of the segments that can be deleted.
+func (d Disks) oldWAL(s Sizes) int64 { return max(0, d.Log-s.Replay-2*d.Segment) }
+
+// Exhausted reports whether a member that has a Shortage cannot go on. It uses only s.Replay and
+// s.FullSegment. was is the result of the previous check.
+func (d Disks) Exhausted(s Sizes, was bool) bool {
+	available := d.DataFree + d.Older + d.oldWAL(s)
+	if d.Apart {
+		available = min(d.DataFree+d.Older, d.LogFree+d.oldWAL(s))
+	}
+	return Lacks(s.FullSegment/2, available, was)
+}
+
+// GainsBySnapshot reports whether an Exhausted member with a state of own bytes can receive a
+// leader's of stored bytes, and would then be able to go on.
+func (d Disks) GainsBySnapshot(own, stored, fullSegment int64) bool {
+	return stored+stored/4 < d.DataFree+d.Older && own-stored > fullSegment/2
 }
 
 // Lacks reports whether too little is available for the alarm to be off. wasLow is the result of

@@ -71,6 +71,11 @@
 //     the WAL (Disks.Reserve).
 //   - It is cleared only when 1/16 more than needed is free, so that it does not flap (Lacks).
 //
+// A member that is low on space, but needs no alarm:
+//
+//   - It goes on until less than 1/2 of a segment is free or reclaimable. That covers the writes
+//     between two checks, and a small snapshot from the leader (Disks.Exhausted).
+//
 // # One disk or two
 //
 // Disks.Apart is the only statement of whether the WAL has a disk of its own, and only the alarm

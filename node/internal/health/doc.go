@@ -1,14 +1,16 @@
 // Package health decides whether a member can serve clients, and whether it should lead.
+// docs/concepts.md lists the rules.
 //
 // Members add a report to one heartbeat per tick, and to its response. A report echoes the
 // receiver's last timestamp, so it proves a round trip without a message of its own. From these and
-// from its disks, Monitor derives the member's Verdict. Handover moves leadership away from a
-// member that is unhealthy, slow, or configured to avoid it.
+// from its disks, Monitor derives the member's Verdict. Handover moves leadership to a better
+// member, and ElectionTimer gives slow elections the time to finish.
 //
 // Invariants:
 //   - A verdict affects availability only. No write or read is correct because of it.
 //   - A member compares only timestamps of its own clock.
-//   - A member that hears from the leader redirects clients only while a quorum is healthy.
+//   - Each action needs evidence of a better member. Only a member without a leader cannot have
+//     any, and assumes one.
 //   - A build without reports ignores them, and is sent no pings.
 //
 // Concurrency: none. All methods run on the event loop.

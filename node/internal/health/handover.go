@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/mark"
@@ -8,275 +9,289 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Handover is the task that moves leadership to a better member. Its reasons are, in order:
+// Handover is the task that moves leadership away from a member that still sends heartbeats, so
+// that no election would start. It has two rules:
 //
-//  1. The leader is unhealthy, its CatchUpLane hangs, or its only quorum has a stalled WAL or
-//     needs a snapshot that it cannot read. It still sends heartbeats, so no election would start.
-//  2. Its round trip to a quorum is slow, and a survey shows that a follower's takes under half.
-//  3. It is configured to avoid leadership, and a survey shows a follower that would not be slow.
+//   - The leader transfers to a follower that has a lesser handicap, or is twice as near to a
+//     quorum.
+//   - It steps down if that transfer fails or replication is stuck, and a survey shows a quorum
+//     without it. Otherwise it stays: it still serves reads and renewals.
 //
-// Raft takes no proposals during a transfer, so attempts are spaced. If all members are equally
-// slow, none is better, and there is no transfer.
+// Load must trigger neither, as it would follow the role. So the leader discounts the delay that
+// its own messages may cause.
 type Handover struct {
 	core.NopTask
 	env     *core.Env
 	monitor *Monitor
+	timer   *ElectionTimer
 	raft    *core.RawNode
-	// lastIndex returns the end of this member's log.
-	lastIndex func() uint64
-	// retryAt delays the next attempt of an unhealthy leader.
-	retryAt port.Instant
-	// surveyAt delays the next survey, by backoff after an attempt. Both outlast a term, so that
-	// members cannot pass leadership back and forth.
-	surveyAt port.Instant
-	backoff  time.Duration
-	attempt  attempt
-	// commit is the leader's commit index, and progressAt when it last advanced or covered the log.
-	commit     uint64
-	progressAt port.Instant
-	// campaignAt delays this member's campaigns after it has stepped down.
-	campaignAt port.Instant
+	log     Replication
+
+	// attemptAt is the time of the last transfer or step-down, and backoff the pause after it. Both
+	// outlast a term, so that members cannot pass leadership back and forth.
+	attemptAt port.Instant
+	backoff   time.Duration
+	// transferred is set if this term's last attempt was a transfer.
+	transferred bool
+
+	// queueing is how long the entries sent so far would occupy the slowest supported link.
+	queueing time.Duration
+	// rtt is the round trip to a quorum without queueing. fastAt is when it was last below slowRTT.
+	rtt    time.Duration
+	fastAt port.Instant
+	// progress is the most that followers have received of the log up to commit. progressAt is when
+	// either last grew, or the whole log was committed.
+	commit, progress uint64
+	progressAt       port.Instant
 }
 
-// attempt is a transfer in progress. Its target must have the log up to last, and had it up to
-// match when Raft was last asked.
-type attempt struct {
-	to          port.MemberID
-	last, match uint64
+// Replication is the leader's state outside Raft.
+type Replication struct {
+	// LastIndex returns the end of this member's log.
+	LastIndex func() uint64
+	// Chunks returns a follower's progress in a snapshot transfer, and Sending whether any runs.
+	Chunks  func(port.MemberID) uint32
+	Sending func() bool
 }
 
 // Durations in election timeouts.
 const (
 	// retryTimeouts leaves as much time for writes as a failed transfer takes from them.
 	retryTimeouts = 2
-	// electionTimeouts is how long followers may take to campaign after their leader steps down.
-	electionTimeouts = 2
-	// restTimeouts is the pause after a survey that has found no better member.
-	restTimeouts = 5
+	// abstainTimeouts lets the followers miss their leader, and then campaign at least once.
+	abstainTimeouts = 3
+	// stuckTimeouts exceeds two WAL writes of maxWALTimeouts in a row.
+	stuckTimeouts = 2*maxWALTimeouts + 1
 	// stableTimeouts is for how long a follower must be healthy to be preferred without need.
 	stableTimeouts = 10
+	maxQueueing    = 20
 	minBackoff     = 10
-	maxBackoff     = 320
 )
+
+// byteTime is the time for one byte on the slowest link that is expected to carry a leader's
+// traffic: 2 Mbit/s.
+const byteTime = 4 * time.Microsecond
+
+// handicap ranks what speaks against a member as leader.
+type handicap int
+
+const (
+	noHandicap handicap = iota
+	avoids
+	// impaired is a member that is low on disk space, or cannot catch up a follower.
+	impaired
+	// failing is a member whose WAL is stalled or about to fail.
+	failing
+)
+
+func handicapOf(cause Cause, f flags) handicap {
+	switch {
+	case cause == WALStalled || cause == DiskFull || f.has(outOfSpace):
+		return failing
+	case f.has(lowOnDisk | catchUpStalled):
+		return impaired
+	case f.has(avoidsLeadership):
+		return avoids
+	}
+	return noHandicap
+}
 
 // NewHandover returns the task that gives up leadership.
 func NewHandover(
-	env *core.Env, monitor *Monitor, raft *core.RawNode, lastIndex func() uint64,
+	env *core.Env, monitor *Monitor, timer *ElectionTimer, raft *core.RawNode, log Replication,
 ) *Handover {
-	return &Handover{env: env, monitor: monitor, raft: raft, lastIndex: lastIndex}
+	return &Handover{env: env, monitor: monitor, timer: timer, raft: raft, log: log}
 }
 
 var (
 	markStalledLeader = mark.Rare("a leader whose disk stalls hands leadership over")
-	markAllStalled    = mark.Rare("a leader's disk stalls, and nobody has more of the log on " +
-		"a disk")
-	markSlowLeader  = mark.Rare("a slow leader hands leadership to a faster member")
-	markNoneFaster  = mark.Rare("a survey finds no better leader")
-	markAvoidLeader = mark.Staged("a leader that avoids leadership hands it over")
+	markSlowLeader    = mark.Rare("a slow leader hands leadership to a faster member")
+	markAvoidLeader   = mark.Staged("a leader that avoids leadership hands it over")
+	markNoneBetter    = mark.Rare("a slow or stalled leader finds no better member")
+	markStepDown      = mark.Rare("a leader steps down for a quorum without it")
 )
 
 // BeginTerm implements core.Task.
 func (h *Handover) BeginTerm(uint64) {
-	h.retryAt = 0
+	h.transferred = false
+	h.queueing = 0
+	h.progress = 0
 	h.progressAt = h.env.Now()
-	h.attempt = attempt{}
+	h.fastAt = h.env.Now()
 }
 
-func (h *Handover) begin(to port.MemberID) {
-	h.attempt = attempt{to, h.lastIndex(), h.env.MatchIndex(to)}
-	h.raft.TransferLeadership(to)
-}
-
-var (
-	markTransferExtended = mark.Rare("a leadership transfer waits for a target that catches up")
-	markLongBacklog      = mark.Staged("a leader steps down, as its backlog delays a transfer")
-)
-
-// ExtendTransfer restarts a transfer whose target still catches up. Raft gives up after an election
-// timeout, which a slow leader may need for its backlog alone. New proposals would wait behind that
-// backlog anyway. It must follow Raft's tick at once, or they would add to it.
-//
-// If the rest of the backlog would take longer than an election, the leader steps down instead.
-func (h *Handover) ExtendTransfer() {
-	a := &h.attempt
-	if a.to == 0 || h.env.Raft().BasicStatus().LeadTransferee != 0 {
-		return
-	}
-	match := h.env.MatchIndex(a.to)
-	if !h.env.IsLeader() || match <= a.match || match >= a.last || !isFit(h.monitor.peer(a.to)) {
-		*a = attempt{}
-		return
-	}
-	backlog := a.last - match
-	if backlog > electionTimeouts*(match-a.match) && h.reportsOtherQuorum(uint64(a.to)) {
-		markLongBacklog.Hit()
-		h.env.Log(port.Warn, "stepping down because replication is too slow for a leadership "+
-			"transfer; check this member's network", "to", a.to, "backlog-entries", backlog)
-		*a = attempt{}
-		h.stepDown(h.env.Now())
-		return
-	}
-	markTransferExtended.Hit()
-	a.match = match
-	h.raft.TransferLeadership(a.to)
-}
+// EntrySent records the size of an entry that was sent to a follower.
+func (h *Handover) EntrySent(bytes int) { h.queueing += time.Duration(bytes) * byteTime }
 
 // Tick implements core.Task. It must follow Monitor.Tick.
 func (h *Handover) Tick(now port.Instant) {
-	if !h.env.IsLeader() || h.env.Stopping() || h.env.Err() != nil || h.attempt.to != 0 {
+	if !h.env.IsLeader() || h.env.Stopping() || h.env.Err() != nil {
 		return
 	}
-	m := h.monitor
+	h.measure(now)
 	timeout := h.env.ElectionTimeout()
-	cause := m.verdict.Cause
-	if cause == Healthy && m.hooks.LowOnDisk() {
-		cause = DiskFull // another leader may find a quorum with space
-	}
-	h.trackCommit(now)
-	if cause != Healthy {
-		h.leaveUnhealthy(now, cause)
-	}
-	if h.attempt.to == 0 && m.catchUpStalled && h.hasLaggingFollower() {
-		h.leaveStalled(now)
+	own := h.ownHandicap()
+	stuck := now.Sub(h.progressAt) > stuckTimeouts*timeout+h.queueing
+	needsSurvey := own > avoids || stuck || h.fastAt != now ||
+		own == avoids && h.successor(h.isPreferred) != 0
+	h.monitor.survey.set(needsSurvey && !h.anyVoter(isOlderBuild), now)
+	if !needsSurvey || h.env.Raft().BasicStatus().LeadTransferee != 0 {
 		return
 	}
-	if h.attempt.to == 0 && h.needsUnreadableSnapshot(now) {
-		if h.maybeStepDown(now) {
-			h.env.Log(port.Warn, "stepping down because the snapshot for a lagging follower is "+
-				"unreadable, and nothing commits; check this member's disk")
-		}
-		return
-	}
-	if h.attempt.to == 0 && h.needsStalledFollower() {
-		steppedDown := h.maybeStepDown(now)
-		if steppedDown {
-			h.env.Log(port.Warn, "stepping down because nothing commits: a follower's WAL is "+
-				"stalled, and others are unreachable; check this member's network")
-		}
-		return
-	}
-	if cause != Healthy {
-		m.survey = survey{}
-		return
-	}
-	slow := m.isSlowLeader()
-	avoids := h.env.Config().AvoidLeadership && h.successor(0, h.isPreferred) != 0
+
+	to := h.successor(func(id port.MemberID) bool { return h.improves(id, own) != "" })
+	markNoneBetter.HitIf(to == 0 && own != avoids)
+	waited := now.Sub(h.attemptAt)
+	due := h.attemptAt == 0 || waited >= h.backoff || own == failing && waited >= retryTimeouts*timeout
+	failed := h.transferred && waited < retryTimeouts*timeout && to != 0 &&
+		h.improves(to, own) != reasonAvoids
 	switch {
-	case !slow && !avoids || now < h.surveyAt || h.hasOlderVoter():
-		m.survey = survey{}
-	case !m.survey.active:
-		m.survey = survey{active: true, since: now}
-	default:
-		m.survey.successors = m.selectVoters(func(p *peer) bool {
-			return m.isFresh(p) && h.isBetter(p, slow)
-		})
-		if m.survey.complete(now, timeout) {
-			h.leaveSurveyed(now, slow)
-		}
+	case (failed || stuck && due) && h.anyVoter(reportsOtherQuorum):
+		h.stepDown(now, failed)
+	case to != 0 && due:
+		h.transfer(now, to, h.improves(to, own))
 	}
 }
 
-// leaveUnhealthy tries to hand over to a healthy follower. After a stalled write, that follower
-// must have a clearly faster disk, and entries on it that this member lacks. It may be low on disk
-// space if no other qualifies, as under the NOSPACE alarm.
-func (h *Handover) leaveUnhealthy(now port.Instant, cause Cause) {
-	if cause == NoQuorum || now < h.retryAt {
-		return // without a quorum, Raft steps down
+// measure updates queueing, rtt and progress.
+func (h *Handover) measure(now port.Instant) {
+	m, timeout, tick := h.monitor, h.env.ElectionTimeout(), h.env.Config().TickInterval
+	h.queueing = min(max(h.queueing-tick, 0), maxQueueing*timeout)
+	// It is measured in ticks, so less than two would be noise.
+	slowRTT := max(timeout/5, 2*tick)
+	h.rtt = m.quorumRTT(now, m.termAt) - h.queueing
+	if h.rtt <= slowRTT || h.log.Sending() {
+		h.fastAt = now
 	}
-	var minMatch uint64
-	if cause == WALStalled {
-		minMatch = h.env.MatchIndex(h.env.ID()) + 1
+
+	commit := h.env.Raft().BasicStatus().GetCommit()
+	var progress uint64
+	for _, id := range h.env.ConfState().GetVoters() {
+		follower := port.MemberID(id)
+		progress += min(h.env.MatchIndex(follower), commit) + uint64(h.log.Chunks(follower))
 	}
-	faster := func(p *peer) bool { return 2*p.report.walLatency < h.monitor.walLatency.value }
-	to := h.successor(minMatch, func(p *peer) bool {
-		if cause == WALStalled {
-			return isFit(p) && faster(p)
-		}
-		return p.hasReport && isFit(p) && (cause == DiskFull || h.hasFastDisk(p))
-	})
-	if to == 0 && cause == WALStalled {
-		to = h.successor(minMatch, func(p *peer) bool {
-			return p.report.cause == Healthy && faster(p)
-		})
+	if commit != h.commit || commit == h.log.LastIndex() || progress > h.progress {
+		h.commit = commit
+		h.progress = progress
+		h.progressAt = now
 	}
-	if to == 0 {
-		markAllStalled.HitIf(cause == WALStalled)
-		return
-	}
-	markStalledLeader.HitIf(cause == WALStalled)
-	h.retryAt = now.Add(retryTimeouts * h.env.ElectionTimeout())
-	h.env.Log(port.Warn, "transferring leadership because this member is unhealthy", "to", to,
-		"cause", cause.String())
-	h.begin(to)
 }
 
-// isBetter reports whether a follower would lead better, by its survey result. The margins keep the
+// ownHandicap ignores hung catch-up reads until a follower needs them.
+func (h *Handover) ownHandicap() handicap {
+	f := h.monitor.ownFlags()
+	lags := func(id uint64) bool {
+		p := h.monitor.peer(port.MemberID(id))
+		return h.monitor.isFresh(p) && p.report.cause == Lagging &&
+			h.env.MatchIndex(port.MemberID(id)) < h.commit
+	}
+	conf := h.env.ConfState()
+	if !slices.ContainsFunc(conf.GetVoters(), lags) && !slices.ContainsFunc(conf.GetLearners(), lags) {
+		f &^= catchUpStalled
+	}
+	return handicapOf(h.monitor.verdict.Cause, f)
+}
+
+// The reasons for a transfer, as they are logged.
+const (
+	reasonStalled  = "this member is unhealthy"
+	reasonImpaired = "this member's disk is low on space, or its reads for a lagging follower hang"
+	reasonSlow     = "this member is slow"
+	reasonAvoids   = "this member avoids it"
+)
+
+// improves returns why a follower would lead better than this member, or "". The margins keep the
 // reasons from alternating: a preferred follower will not find this member twice as fast.
-func (h *Handover) isBetter(p *peer, slow bool) bool {
-	m := h.monitor
-	rtt := p.report.quorumRTT
-	faster := slow && 2*rtt < m.quorumRTT
-	preferred := h.env.Config().AvoidLeadership && h.isPreferred(p) &&
-		rtt < max(m.slowRTT()/2, m.quorumRTT*3/2)
-	return isFit(p) && h.hasFastDisk(p) && (faster || preferred)
+func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
+	m, p, timeout := h.monitor, h.monitor.peer(id), h.env.ElectionTimeout()
+	r := &p.report
+	theirs := handicapOf(r.cause, r.flags)
+	if m.verdict.Cause == WALStalled {
+		// An entry that only the follower has on disk is proof even from a build without reports.
+		ahead := h.env.MatchIndex(id) > h.env.MatchIndex(h.env.ID())
+		if ahead && r.cause == Healthy && 2*r.walLatency < m.walLatency.value {
+			return reasonStalled
+		}
+		return ""
+	}
+	// The followers of a slow leader may be unhealthy because of it.
+	slow := h.env.Now().Sub(h.fastAt) >= surveyTimeouts*timeout
+	switch {
+	case !p.hasReport || !h.hasFastDisk(p):
+	case slow && theirs <= max(own, avoids) && r.flags.has(surveyed) && 2*r.quorumRTT < h.rtt:
+		return reasonSlow
+	case r.cause != Healthy || theirs >= own:
+	case own > avoids:
+		return reasonImpaired
+	case h.isPreferred(id) && r.flags.has(surveyed) && r.quorumRTT < max(timeout/10, h.rtt*3/2):
+		return reasonAvoids
+	}
+	return ""
 }
 
-// leaveSurveyed hands over if the survey shows a better follower.
-func (h *Handover) leaveSurveyed(now port.Instant, slow bool) {
-	m := h.monitor
-	timeout := h.env.ElectionTimeout()
-	to := h.successor(0, func(p *peer) bool {
-		return p.report.flags.has(surveyed) && h.isBetter(p, slow)
+func (h *Handover) transfer(now port.Instant, to port.MemberID, reason string) {
+	markStalledLeader.HitIf(reason == reasonStalled)
+	markSlowLeader.HitIf(reason == reasonSlow)
+	markAvoidLeader.HitIf(reason == reasonAvoids)
+	level := port.Warn
+	if reason == reasonAvoids {
+		level = port.Info
+	}
+	h.env.Log(level, "transferring leadership because "+reason, "to", to,
+		"cause", h.monitor.verdict.Cause.String(), "quorum-rtt", max(h.rtt, 0))
+	h.backOff(now)
+	h.transferred = true
+	h.raft.TransferLeadership(to)
+}
+
+func (h *Handover) stepDown(now port.Instant, transferFailed bool) {
+	markStepDown.Hit()
+	reason := "the leadership transfer has failed"
+	if !transferFailed {
+		reason = "nothing commits"
+		h.backOff(now)
+	}
+	h.env.Log(port.Warn, "stepping down because "+reason+", and the other members form a "+
+		"quorum; check this member's disk and network")
+	h.monitor.survey = survey{}
+	h.timer.resumeAt = now.Add(abstainTimeouts * h.env.ElectionTimeout())
+	h.raft.StepDown()
+}
+
+// backOff records an attempt. The pause doubles if the attempt has come about as early as allowed.
+// It has no limit, so that any catch-up finishes under some leader.
+func (h *Handover) backOff(now port.Instant) {
+	shortest := minBackoff * h.env.ElectionTimeout()
+	switch waited := now.Sub(h.attemptAt); {
+	case h.attemptAt == 0 || waited > 4*max(h.backoff, 2*shortest):
+		h.backoff = shortest
+	case waited >= h.backoff:
+		h.backoff *= 2
+	}
+	h.attemptAt = now
+}
+
+// Successor returns the best follower to lead after this member stops or is removed, or 0.
+func (h *Handover) Successor() port.MemberID {
+	to := h.successor(func(id port.MemberID) bool {
+		p := h.monitor.peer(id)
+		return p.report.cause == Healthy && h.hasFastDisk(p)
 	})
 	if to == 0 {
-		// The followers' results take a round trip to arrive.
-		if now.Sub(m.survey.since) > (surveyTimeouts+1)*timeout {
-			markNoneFaster.Hit()
-			h.surveyAt = now.Add(restTimeouts * timeout)
-		}
-		return
+		to = h.env.Successor(0)
 	}
-	if now.Sub(h.surveyAt) > maxBackoff*timeout {
-		h.backoff = 0
-	}
-	h.backoff = min(max(2*h.backoff, minBackoff*timeout), maxBackoff*timeout)
-	h.surveyAt = now.Add(h.backoff)
-	if slow {
-		markSlowLeader.Hit()
-		h.env.Log(port.Warn, "transferring leadership because this member is slow", "to", to,
-			"quorum-rtt", m.quorumRTT, "successor-quorum-rtt", m.peer(to).report.quorumRTT)
-	} else {
-		markAvoidLeader.Hit()
-		h.env.Log(port.Info, "transferring leadership because this member avoids it", "to", to)
-	}
-	h.begin(to)
+	return to
 }
 
-// Successor returns the best follower to lead after this member stops, or 0.
-func (h *Handover) Successor() port.MemberID {
-	if to := h.successor(0, func(p *peer) bool { return isFit(p) && h.hasFastDisk(p) }); to != 0 {
-		return to
-	}
-	return h.env.Successor(0)
-}
-
-// successor returns the best eligible follower, or 0. Those that avoid leadership come last.
-func (h *Handover) successor(minMatch uint64, eligible func(*peer) bool) port.MemberID {
-	for _, unwanted := range [...]flags{avoidsLeadership, 0} {
-		to := h.env.SuccessorAmong(minMatch, func(id port.MemberID) bool {
-			p := h.monitor.peer(id)
-			return !p.report.flags.has(unwanted) && eligible(p)
+// successor returns an eligible follower with the least handicap, or 0.
+func (h *Handover) successor(eligible func(port.MemberID) bool) (to port.MemberID) {
+	for most := noHandicap; most <= failing && to == 0; most++ {
+		to = h.env.SuccessorAmong(0, func(id port.MemberID) bool {
+			r := &h.monitor.peer(id).report
+			return handicapOf(r.cause, r.flags) <= most && eligible(id)
 		})
-		if to != 0 {
-			return to
-		}
 	}
-	return 0
-}
-
-// isFit reports whether nothing in a follower's report speaks against it as a leader.
-func isFit(p *peer) bool {
-	return p.report.cause == Healthy && !p.report.flags.has(lowOnDisk|catchUpStalled)
+	return to
 }
 
 func (h *Handover) hasFastDisk(p *peer) bool {
@@ -284,17 +299,19 @@ func (h *Handover) hasFastDisk(p *peer) bool {
 }
 
 // isPreferred reports whether a follower is worth leaving a working leader for.
-func (h *Handover) isPreferred(p *peer) bool {
-	return p.hasReport && !p.report.flags.has(avoidsLeadership) && isFit(p) &&
+func (h *Handover) isPreferred(id port.MemberID) bool {
+	p := h.monitor.peer(id)
+	return p.hasReport && handicapOf(p.report.cause, p.report.flags) == noHandicap &&
 		h.env.Now().Sub(p.healthySince) >= stableTimeouts*h.env.ElectionTimeout()
 }
 
-// hasOlderVoter reports whether a running voter would not understand pings.
-func (h *Handover) hasOlderVoter() bool {
-	for _, id := range h.env.ConfState().GetVoters() {
-		if p := h.monitor.peer(port.MemberID(id)); !p.hasReport && h.monitor.isFresh(p) {
-			return true
-		}
-	}
-	return false
+// anyVoter reports whether a voter that was heard recently matches.
+func (h *Handover) anyVoter(match func(*peer) bool) bool {
+	return slices.ContainsFunc(h.env.ConfState().GetVoters(), func(id uint64) bool {
+		p := h.monitor.peer(port.MemberID(id))
+		return h.monitor.isFresh(p) && match(p)
+	})
 }
+
+func isOlderBuild(p *peer) bool       { return !p.hasReport }
+func reportsOtherQuorum(p *peer) bool { return p.report.flags.has(otherQuorum) }

@@ -15,10 +15,17 @@ type Hooks struct {
 	// ReadTicks returns for how many calls a read of a value file has been in flight. It is called
 	// once per tick.
 	ReadTicks func() int
-	// LowOnDisk reports a shortage of disk space, and DiskFull that it keeps entries out.
-	LowOnDisk, DiskFull func() bool
-	// SnapshotUnreadable reports that this member cannot read its state for a follower's snapshot.
-	SnapshotUnreadable func() bool
+}
+
+// Disk is the member's latest verdict on its free disk space.
+type Disk interface {
+	// LowOnDisk reports a shortage. OutOfSpace reports one at which writes will soon fail.
+	LowOnDisk() bool
+	OutOfSpace() bool
+	// DiskFull reports that the member takes no entries for that reason.
+	DiskFull() bool
+	// GainsBySnapshot reports whether a leader's state of this size fits, and would free space.
+	GainsBySnapshot(stored int64) bool
 }
 
 // Monitor is the task that keeps the member's Verdict.
@@ -27,6 +34,7 @@ type Monitor struct {
 	env     *core.Env
 	network port.Network
 	hooks   Hooks
+	disk    Disk
 	lane    *CatchUpLane
 	peers   map[port.MemberID]*peer // looked up, never ranged
 
@@ -41,20 +49,18 @@ type Monitor struct {
 	targets   []target
 	// samples are earlier lags, at least an election timeout apart, the older one first.
 	samples [2]sample
-	// probationEnd is when a member that has lagged, or may lag after a handover, is trusted again.
-	probationEnd port.Instant
-	// quorum is the leader's last summary, and quorumAt when it was made or heard; 0: never.
-	quorum   flags
-	quorumAt port.Instant
-	// spaceAt is when this leader last saw a healthy quorum with disk space.
-	spaceAt port.Instant
+	// summary is the part of the leader's last report that describes the cluster. summaryAt is when
+	// it was made or heard; 0: never.
+	summary   report
+	summaryAt port.Instant
+	// spaceAt and goesOnAt are when this leader last saw a quorum for those flags.
+	spaceAt, goesOnAt port.Instant
 
-	readTicks      int
+	readWait       time.Duration
 	catchUpStalled bool
-	walLatency     peak
-	// quorumRTT is the smoothed round trip time to a quorum. A follower measures it in a survey.
-	quorumRTT time.Duration
-	survey    survey
+	// diskLatency covers WAL writes and reads of values.
+	walLatency, diskLatency peak
+	survey                  survey
 
 	buffer   []byte
 	measures []time.Duration
@@ -98,23 +104,30 @@ func (p *peak) observe(value time.Duration, now port.Instant, keep time.Duration
 const peakTimeouts = 3
 
 // NewMonitor returns the task that judges the member's health.
-func NewMonitor(env *core.Env, network port.Network, lane *CatchUpLane, hooks Hooks) *Monitor {
+func NewMonitor(
+	env *core.Env, network port.Network, lane *CatchUpLane, disk Disk, hooks Hooks,
+) *Monitor {
 	return &Monitor{
-		env: env, network: network, lane: lane, hooks: hooks, peers: map[port.MemberID]*peer{},
+		env: env, network: network, lane: lane, disk: disk, hooks: hooks,
+		peers: map[port.MemberID]*peer{}, summary: report{delay: Forever},
 	}
 }
 
 // Verdict returns the member's health.
 func (m *Monitor) Verdict() Verdict { return m.verdict }
 
-// QuorumHasSpace reports whether a quorum of healthy voters has disk space, as the last leader saw
-// it. known is false until there was one.
+// QuorumHasSpace reports whether a quorum of working voters is not low on disk space, as the last
+// leader saw it. known is false until there was one.
 func (m *Monitor) QuorumHasSpace() (has, known bool) {
-	return m.quorum.has(quorumHasSpace), m.quorumAt != 0
+	return m.summary.flags.has(quorumHasSpace), m.summaryAt != 0
 }
 
-// BeginTerm implements core.Task. An election shows that there is a quorum, so clients need not
-// wait for the first round trips. Hearing from the same leader again shows nothing of the kind.
+// QuorumGoesOn reports whether the last leader saw a quorum of working voters that are not out of
+// disk space.
+func (m *Monitor) QuorumGoesOn() bool { return m.summary.flags.has(quorumGoesOn) }
+
+// BeginTerm implements core.Task. An election shows that there is a quorum, so its members get time
+// for their first round trips. One that had lost contact may only hear the leader, and gets none.
 func (m *Monitor) BeginTerm(term uint64) {
 	if m.env.Leader() == 0 || term == m.term {
 		return
@@ -122,8 +135,9 @@ func (m *Monitor) BeginTerm(term uint64) {
 	now := m.env.Now()
 	m.term = term
 	m.termAt = now
-	m.contactAt = now
-	m.quorumRTT = 0
+	if m.env.IsLeader() || m.verdict.Cause != NoQuorum {
+		m.contactAt = now
+	}
 	m.survey = survey{}
 	if m.tickAt != 0 {
 		m.judge(now)
@@ -133,34 +147,32 @@ func (m *Monitor) BeginTerm(term uint64) {
 // Tick implements core.Task.
 func (m *Monitor) Tick(now port.Instant) {
 	if m.tickAt == 0 {
-		m.tickAt = now
 		m.contactAt = now
 		m.currentAt = now
 	}
-	elapsed := now.Sub(m.tickAt)
 	m.tickAt = now
 	if m.env.Err() != nil {
 		return
 	}
-	m.readTicks = m.hooks.ReadTicks()
-	m.catchUpStalled = m.lane.tick(m.env.Config().ElectionTicks)
-	m.walLatency.observe(m.hooks.WALWait(), now, peakTimeouts*m.env.ElectionTimeout())
+	config, keep := m.env.Config(), peakTimeouts*m.env.ElectionTimeout()
+	m.readWait = time.Duration(m.hooks.ReadTicks()) * config.TickInterval
+	m.catchUpStalled = m.lane.tick(config.ElectionTicks)
+	m.walLatency.observe(m.hooks.WALWait(), now, keep)
+	m.diskLatency.observe(max(m.hooks.WALWait(), m.readWait), now, keep)
 	if m.env.IsLeader() {
 		m.lead(now)
-		m.measureRTT(now, elapsed, m.termAt)
 	} else if m.survey.active {
-		m.continueSurvey(now, elapsed)
+		m.continueSurvey(now)
 	}
 	m.judge(now)
 }
 
 // lead updates what a leader knows from its followers, and has this tick's heartbeats report it.
 func (m *Monitor) lead(now port.Instant) {
-	silence := m.quorumMax(func(p *peer) time.Duration { return now.Sub(p.echoedAt) })
+	silence := m.quorumMax(0, func(p *peer) time.Duration { return now.Sub(p.echoedAt) })
 	m.contactAt = max(m.contactAt, now.Add(-silence))
 	m.addTarget(m.env.Raft().BasicStatus().GetCommit())
-	m.quorum = m.summarize(now)
-	m.quorumAt = now
+	m.summarize(now)
 	for _, ids := range [...][]uint64{m.env.ConfState().GetVoters(), m.env.ConfState().GetLearners()} {
 		for _, id := range ids {
 			m.peer(port.MemberID(id)).due = true
@@ -175,13 +187,9 @@ func (m *Monitor) followLeader(r *report) {
 		m.contactAt = max(m.contactAt, min(r.echo, now.Add(-r.silence)))
 	}
 	m.addTarget(r.commit)
-	m.quorum = r.flags & (quorumHealthy | quorumHasSpace)
-	m.quorumAt = now
-	if r.flags.has(surveying) != m.survey.active {
-		m.survey = survey{active: r.flags.has(surveying), since: now}
-		m.quorumRTT = 0
-	}
-	m.survey.successors = r.successors
+	m.summary = *r
+	m.summaryAt = now
+	m.survey.set(r.flags.has(surveying), now)
 }
 
 func (m *Monitor) addTarget(commit uint64) {
@@ -204,27 +212,20 @@ func (m *Monitor) advance() {
 }
 
 // maxLag is the lag from which a member is unhealthy. It exceeds the duration of an election, and
-// leaves half of three election timeouts for clients to move.
+// leaves half of three election timeouts for clients to move. Reports alone take two heartbeat
+// intervals, and the leader's may be the longer one.
 func (m *Monitor) maxLag() time.Duration {
 	timeout := m.env.ElectionTimeout()
-	return timeout + max(timeout/2, m.reportLag())
+	return timeout + max(timeout/2, 3*max(m.env.Config().TickInterval, m.summary.interval))
 }
 
-// reportLag bounds the lag of a near follower that is current. Reports alone take two ticks.
-func (m *Monitor) reportLag() time.Duration { return 3 * m.env.Config().TickInterval }
-
-// slowRTT is the round trip time to a quorum from which a leader is slow. It is measured in ticks,
-// so less than two would be noise.
-func (m *Monitor) slowRTT() time.Duration {
-	return max(m.env.ElectionTimeout()/5, 2*m.env.Config().TickInterval)
-}
-
-func (m *Monitor) isSlowLeader() bool { return m.env.IsLeader() && m.quorumRTT > m.slowRTT() }
+// delay is the measure by which members are compared: how long a call may have to wait here.
+func (m *Monitor) delay(lag time.Duration) time.Duration { return max(lag, m.diskLatency.value) }
 
 var (
 	markUnhealthy = mark.New("a member finds that it is unhealthy")
 	markLagging   = mark.New("a member that hears from the leader lags too far to serve")
-	markAllSick   = mark.New("an unhealthy member keeps its clients, as no quorum is healthy")
+	markAllSick   = mark.New("an unhealthy member keeps its clients, as no quorum is better")
 )
 
 // judge updates the verdict.
@@ -232,10 +233,6 @@ func (m *Monitor) judge(now port.Instant) {
 	m.advance()
 	v := Verdict{Lag: now.Sub(m.currentAt)}
 	v.Cause = m.cause(now, v.Lag)
-	// A slow leader is current only because it limits the write rate. Its successor will not.
-	if v.Cause == Lagging || m.isSlowLeader() || m.mayMissSuccessor(now) {
-		m.probationEnd = now.Add(2 * m.maxLag())
-	}
 	v.Wait = m.expectedWait(now, v)
 	if now.Sub(m.samples[1].at) >= m.env.ElectionTimeout() {
 		m.samples = [2]sample{m.samples[1], {v.Lag, now}}
@@ -243,7 +240,7 @@ func (m *Monitor) judge(now port.Instant) {
 	was := m.verdict.Cause
 	m.verdict = v
 	switch {
-	case v.Cause == was || m.quorumAt == 0 || m.env.Stopping():
+	case v.Cause == was || m.summaryAt == 0 || m.env.Stopping():
 	case v.Cause == Healthy:
 		m.env.Log(port.Info, "this member is healthy again")
 	default:
@@ -260,30 +257,26 @@ func (m *Monitor) cause(now port.Instant, lag time.Duration) Cause {
 		return NoQuorum
 	case m.hooks.WALWait() >= m.env.ElectionTimeout():
 		return WALStalled
-	case m.hooks.DiskFull():
+	case m.disk.DiskFull():
 		return DiskFull
 	case lag > m.maxLag() && len(m.targets) > 0:
 		return Lagging
-	case m.readTicks >= m.env.Config().ElectionTicks:
+	case m.readWait >= m.env.ElectionTimeout():
 		return ReadStalled
 	}
 	return Healthy
 }
 
-// expectedWait returns Verdict.Wait. A member with a steady lag still serves calls, only late. If
-// the lag grows by a quarter of the time that passes, they will soon time out.
+// expectedWait returns Verdict.Wait. A quorum is better if it has under half of this member's
+// delay. A member with a steady lag still serves calls, only late. If the lag grows by a quarter of
+// the time that passes, they will soon time out.
 func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 	if v.Cause == Healthy {
-		// A follower whose link is too slow for the write rate is current after each snapshot, but
-		// falls behind again before a forwarded write returns.
-		distant := v.Lag > max(m.maxLag()/4, m.reportLag())
-		if now < m.probationEnd && distant && !m.env.IsLeader() {
-			return v.Lag
-		}
 		return 0
 	}
-	informed := now.Sub(m.quorumAt) <= m.env.ElectionTimeout() && v.Cause != NoQuorum
-	if informed && v.Cause != DiskFull && !m.quorum.has(quorumHealthy) {
+	informed := v.Cause != NoQuorum || m.env.Leader() != 0 && now.Sub(m.summaryAt) <= m.maxLag()
+	reportAge := 2 * m.env.Config().TickInterval
+	if informed && v.Cause != DiskFull && (m.delay(v.Lag)-reportAge)/2 <= m.summary.delay {
 		markAllSick.Hit()
 		return 0
 	}

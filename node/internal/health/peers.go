@@ -7,7 +7,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -27,8 +26,10 @@ type peer struct {
 	// unreportedSince is when its first heartbeat or response since its last report arrived, or 0.
 	// unreportedAt is when the last such message did.
 	unreportedSince, unreportedAt port.Instant
-	// walStalled is set if its last pong showed a WAL write too slow for an election.
+	// walStalled is set if its last pong showed a WAL write above maxWALTimeouts.
 	walStalled bool
+	// snapshotAt is when this leader last offered or sent it a snapshot for its full disk.
+	snapshotAt port.Instant
 	// due is set if the next heartbeat or response to it takes a report.
 	due bool
 }
@@ -64,22 +65,31 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		stamp:      now,
 		echo:       p.report.stamp,
 		cause:      m.verdict.Cause,
-		quorumRTT:  m.surveyResult(now),
+		flags:      m.ownFlags(),
 		walLatency: m.walLatency.value,
-		flags: lowOnDisk.when(m.hooks.LowOnDisk()) |
-			catchUpStalled.when(m.catchUpStalled) |
-			otherQuorum.when(m.reachesOtherQuorum(now)) |
-			avoidsLeadership.when(m.env.Config().AvoidLeadership) |
-			surveyed.when(m.survey.complete(now, m.env.ElectionTimeout())),
 	}
 	if msg.GetType() == raftpb.MsgHeartbeat {
-		r.flags |= m.quorum | surveying.when(m.survey.active)
+		r.flags |= m.summary.flags | surveying.when(m.survey.active)
 		r.commit = m.env.Raft().BasicStatus().GetCommit()
 		r.silence = now.Sub(m.contactAt)
-		r.successors = m.survey.successors
+		r.delay = m.summary.delay
+		r.interval = m.env.Config().TickInterval
+		r.stored = m.summary.stored
+		r.full = m.summary.full
+	} else {
+		gains := m.disk.DiskFull() && m.disk.GainsBySnapshot(m.summary.stored)
+		r.flags |= m.surveyFlags(now) | wantsSnapshot.when(gains && m.summary.stored > 0)
+		r.quorumRTT = m.survey.rtt.value
+		r.delay = m.delay(m.verdict.Lag)
 	}
 	m.buffer = r.appendTo(mark.Recycle(m.buffer))
 	return m.buffer
+}
+
+// ownFlags returns the flags that describe this member in any role.
+func (m *Monitor) ownFlags() flags {
+	return lowOnDisk.when(m.disk.LowOnDisk()) | outOfSpace.when(m.disk.OutOfSpace()) |
+		catchUpStalled.when(m.catchUpStalled) | avoidsLeadership.when(m.env.Config().AvoidLeadership)
 }
 
 // Observe takes a heartbeat or its response, after Raft has. encoded is its report, or nil.
@@ -99,10 +109,11 @@ func (m *Monitor) Observe(from port.MemberID, msg *raftpb.Message, encoded []byt
 	if msg.GetTerm() != s.GetTerm() || fromLeader && s.Lead != uint64(from) {
 		return nil
 	}
-	r := report{echo: now, commit: msg.GetCommit()} // all that a build without reports shows
+	// A build without reports shows no more than this.
+	r := report{echo: now, commit: msg.GetCommit(), delay: Forever}
 	if encoded != nil {
 		var err error
-		r, err = decodeReport(encoded)
+		r, err = decodeReport(encoded, fromLeader)
 		if err != nil {
 			return err
 		}
@@ -147,46 +158,38 @@ func (p *peer) noteEcho(echo, now port.Instant) {
 	}
 }
 
-// IsFull reports whether a follower has said that it takes no entries for lack of disk space.
+// IsFull reports whether a member is known to take no entries for lack of disk space.
 func (m *Monitor) IsFull(id port.MemberID) bool {
-	p := m.peers[id]
-	return p != nil && p.hasReport && p.report.cause == DiskFull
-}
-
-// ping starts a round trip to each other voter.
-func (m *Monitor) ping(now port.Instant) {
-	for _, id := range m.env.ConfState().GetVoters() {
-		if to := port.MemberID(id); to != m.env.ID() {
-			m.sendPing(to, report{stamp: now})
-		}
-	}
-}
-
-func (m *Monitor) sendPing(to port.MemberID, r report) {
-	m.network.Send(to, port.Urgent, r.appendTo([]byte{wire.KindPing}))
-}
-
-// ReceivePing handles a message of wire.KindPing.
-func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
-	r, err := decodeReport(payload[1:])
 	switch {
-	case err != nil:
-	case r.flags.has(pong):
-		p := m.peer(from)
-		p.noteEcho(r.echo, m.env.Now())
-		p.walStalled = r.walLatency > m.env.ElectionTimeout()/2
-	default:
-		m.sendPing(from, report{echo: r.stamp, flags: pong, walLatency: m.walLatency.value})
+	case id == m.env.ID():
+		return m.disk.DiskFull()
+	case !m.env.IsLeader():
+		return slices.Contains(m.summary.full, id)
 	}
-	return err
+	p := m.peers[id]
+	return p != nil && p.report.cause == DiskFull
 }
 
-// quorumMax returns the largest measure among the quorum of voters with the smallest ones. This
-// member's is 0.
-func (m *Monitor) quorumMax(measure func(*peer) time.Duration) time.Duration {
+// snapshotTimeouts is the pause between two snapshots for a full follower, in election timeouts.
+const snapshotTimeouts = 10
+
+// SnapshotDue reports whether this leader should now send its state to a full follower. That
+// replaces the follower's uncompacted history, which it has no space to compact by the log.
+func (m *Monitor) SnapshotDue(id port.MemberID, sending bool) bool {
+	p, now := m.peer(id), m.env.Now()
+	rested := now.Sub(p.snapshotAt) > snapshotTimeouts*m.env.ElectionTimeout()
+	if !p.report.flags.has(wantsSnapshot) || !m.isFresh(p) || !rested && !sending {
+		return false
+	}
+	p.snapshotAt = now
+	return !sending
+}
+
+// quorumMax returns the largest measure among the quorum of voters with the smallest ones.
+func (m *Monitor) quorumMax(own time.Duration, measure func(*peer) time.Duration) time.Duration {
 	all := m.measures[:0]
 	for _, id := range m.env.ConfState().GetVoters() {
-		var d time.Duration
+		d := own
 		if port.MemberID(id) != m.env.ID() {
 			d = measure(m.peer(port.MemberID(id)))
 		}
@@ -200,53 +203,59 @@ func (m *Monitor) quorumMax(measure func(*peer) time.Duration) time.Duration {
 	return all[len(all)/2]
 }
 
-// selectVoters returns the other voters that match.
-func (m *Monitor) selectVoters(match func(*peer) bool) (set voterSet) {
-	for i, id := range m.env.ConfState().GetVoters() {
-		if port.MemberID(id) != m.env.ID() && match(m.peer(port.MemberID(id))) {
-			set |= 1 << i
-		}
-	}
-	return set
-}
-
 // spaceTimeouts is for how many election timeouts a quorum with space may be unhealthy.
 const spaceTimeouts = 3
 
-// summarize returns the flags that a leader derives from the voters' reports. A build without
-// reports counts as unhealthy, so that clients and alarms are handled as it expects.
-func (m *Monitor) summarize(now port.Instant) flags {
-	var healthy, withSpace, full int
-	count := func(cause Cause, low bool) {
-		if cause == Healthy {
-			healthy++
+// summarize derives a leader's summary from the voters' reports. A build without reports counts as
+// unhealthy, so that clients and alarms are handled as it expects.
+func (m *Monitor) summarize(now port.Instant) {
+	timeout := m.env.ElectionTimeout()
+	latest := func(p *peer) report {
+		switch {
+		case p.heardAt < m.termAt && now.Sub(m.termAt) < timeout:
+			return report{} // it has had no time to respond to this leader
+		case p.hasReport && m.isFresh(p):
+			return p.report
 		}
-		if low {
-			full++
-		} else if cause == Healthy || cause == ReadStalled {
-			withSpace++
-		}
+		return report{cause: NoQuorum, delay: Forever}
 	}
 	voters := m.env.ConfState().GetVoters()
-	for _, id := range voters {
-		if port.MemberID(id) == m.env.ID() {
-			count(m.verdict.Cause, m.hooks.LowOnDisk())
-			continue
+	hasQuorum := func(match func(report) bool) bool {
+		n := 0
+		for _, id := range voters {
+			r := report{cause: m.verdict.Cause, flags: m.ownFlags()}
+			if port.MemberID(id) != m.env.ID() {
+				r = latest(m.peer(port.MemberID(id)))
+			}
+			if match(r) {
+				n++
+			}
 		}
-		p := m.peer(port.MemberID(id))
-		if p.heardAt < m.termAt && now.Sub(m.termAt) < m.env.ElectionTimeout() {
-			count(Healthy, false) // it has had no time to respond to this leader
-		} else if p.hasReport && m.isFresh(p) {
-			count(p.report.cause, p.report.flags.has(lowOnDisk))
-		}
-	}
-	quorum := len(voters)/2 + 1
-	if withSpace >= quorum {
-		m.spaceAt = now
+		return n > len(voters)/2
 	}
 	// A full member that resumes must take all that it has missed. So a voter with space may be
 	// away or slow for a moment.
-	recently := now.Sub(m.spaceAt) < spaceTimeouts*m.env.ElectionTimeout()
-	return quorumHealthy.when(healthy >= quorum) |
-		quorumHasSpace.when(recently && len(voters)-full >= quorum)
+	worksWithout := func(shortage flags, seenAt *port.Instant) bool {
+		hasSpace := func(r report) bool { return !r.flags.has(shortage) && r.cause != DiskFull }
+		works := func(r report) bool { return r.cause == Healthy || r.cause == ReadStalled }
+		if hasQuorum(func(r report) bool { return hasSpace(r) && works(r) }) {
+			*seenAt = now
+		}
+		return now.Sub(*seenAt) < spaceTimeouts*timeout && hasQuorum(hasSpace)
+	}
+	s := report{full: m.summary.full[:0]}
+	s.flags = quorumHealthy.when(hasQuorum(func(r report) bool { return r.cause == Healthy })) |
+		quorumHasSpace.when(worksWithout(lowOnDisk, &m.spaceAt)) |
+		quorumGoesOn.when(worksWithout(outOfSpace, &m.goesOnAt))
+	s.delay = m.quorumMax(m.delay(m.verdict.Lag), func(p *peer) time.Duration {
+		return latest(p).delay
+	})
+	s.stored, _ = m.env.Machine().Published().Sizes()
+	for _, id := range voters {
+		if m.IsFull(port.MemberID(id)) {
+			s.full = append(s.full, port.MemberID(id))
+		}
+	}
+	m.summary = s
+	m.summaryAt = now
 }

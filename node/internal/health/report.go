@@ -9,7 +9,7 @@ import (
 )
 
 // report is what a member tells a peer about itself. It is encoded as uvarints, in the order of the
-// fields. A later build may append more.
+// fields, with a 0 after walLatency. A later build may append more.
 type report struct {
 	// stamp is the sender's time. echo is the last stamp that it has of the receiver, or 0.
 	stamp, echo port.Instant
@@ -19,12 +19,20 @@ type report struct {
 	commit uint64
 	// silence is the time since a leader's last round trip to a quorum began.
 	silence time.Duration
-	// quorumRTT is the result of a follower's survey. It is final with surveyed.
+	// quorumRTT is the result of a follower's survey. It is valid with surveyed.
 	quorumRTT time.Duration
 	// walLatency is the longest recent WAL write, including the one in flight.
 	walLatency time.Duration
-	// successors is a leader's survey.successors. It is encoded only with surveying.
-	successors voterSet
+
+	// The reports of version 0.2.0 lack the rest.
+
+	// delay is a follower's Monitor.delay, or the largest one in a leader's best quorum.
+	delay time.Duration
+	// interval is a leader's heartbeat interval, and stored the size of its state.
+	interval time.Duration
+	stored   int64
+	// full are the voters that a leader knows to be DiskFull. Their number precedes them.
+	full []port.MemberID
 }
 
 type flags uint64
@@ -32,8 +40,9 @@ type flags uint64
 const (
 	lowOnDisk flags = 1 << iota
 	avoidsLeadership
-	// quorumHealthy and quorumHasSpace are the leader's summary of the voters.
+	// quorumHealthy means that a quorum of voters is Healthy. Only version 0.2.0 acts on it.
 	quorumHealthy
+	// quorumHasSpace means that a quorum of working voters is not lowOnDisk.
 	quorumHasSpace
 	// surveying asks the followers to measure their round trip to a quorum.
 	surveying
@@ -44,6 +53,12 @@ const (
 	catchUpStalled
 	// otherQuorum means that a surveyed follower reaches a quorum without the leader.
 	otherQuorum
+	// outOfSpace means that the sender's disk is about to fail its writes.
+	outOfSpace
+	// quorumGoesOn means that a quorum of working voters is not outOfSpace.
+	quorumGoesOn
+	// wantsSnapshot means that a full follower would regain space by the leader's state.
+	wantsSnapshot
 )
 
 func (f flags) has(flag flags) bool { return f&flag != 0 }
@@ -56,31 +71,36 @@ func (f flags) when(condition bool) flags {
 	return 0
 }
 
-// reportFields is the number of fields that every report has.
-const reportFields = 8
+// Every report has minFields numbers, and those of this build have allFields before report.full.
+const minFields, allFields = 8, 13
 
 func (r *report) appendTo(b []byte) []byte {
-	for _, n := range [reportFields]uint64{
+	for _, n := range [allFields]uint64{
 		uint64(r.stamp), uint64(r.echo), uint64(r.cause), uint64(r.flags), r.commit,
-		uint64(r.silence), uint64(r.quorumRTT), uint64(r.walLatency),
+		uint64(r.silence), uint64(r.quorumRTT), uint64(r.walLatency), 0,
+		uint64(r.delay), uint64(r.interval), uint64(r.stored), uint64(len(r.full)),
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
-	if r.flags.has(surveying) {
-		b = binary.AppendUvarint(b, uint64(r.successors))
+	for _, id := range r.full {
+		b = binary.AppendUvarint(b, uint64(id))
 	}
 	return b
 }
 
-func decodeReport(b []byte) (report, error) {
-	var n [reportFields]uint64
-	for i := range n {
+// decodeReport decodes a report. If it is from version 0.2.0, it derives the missing fields.
+func decodeReport(b []byte, fromLeader bool) (report, error) {
+	n := make([]uint64, 0, allFields)
+	for len(b) > 0 {
 		value, size := binary.Uvarint(b)
 		if size <= 0 {
 			return report{}, wire.ErrShortMessage
 		}
-		n[i] = value
+		n = append(n, value)
 		b = b[size:]
+	}
+	if len(n) < minFields || len(n) >= allFields && uint64(len(n)-allFields) < n[allFields-1] {
+		return report{}, wire.ErrShortMessage
 	}
 	r := report{
 		stamp:      port.Instant(n[0]),
@@ -92,12 +112,19 @@ func decodeReport(b []byte) (report, error) {
 		quorumRTT:  time.Duration(n[6]),
 		walLatency: time.Duration(n[7]),
 	}
-	if r.flags.has(surveying) && len(b) > 0 { // an older build's report ends here
-		set, size := binary.Uvarint(b)
-		if size <= 0 {
-			return report{}, wire.ErrShortMessage
+	if len(n) < allFields {
+		r.flags |= quorumGoesOn.when(r.flags.has(quorumHasSpace))
+		r.delay = Forever
+		if fromLeader && r.flags.has(quorumHealthy) || !fromLeader && r.cause == Healthy {
+			r.delay = 0
 		}
-		r.successors = voterSet(set)
+		return r, nil
+	}
+	r.delay = time.Duration(n[9])
+	r.interval = time.Duration(n[10])
+	r.stored = int64(n[11])
+	for _, id := range n[allFields:][:n[12]] {
+		r.full = append(r.full, port.MemberID(id))
 	}
 	return r, nil
 }

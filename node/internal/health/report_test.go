@@ -1,28 +1,39 @@
 package health
 
-import "testing"
+import (
+	"reflect"
+	"testing"
+
+	"github.com/detcd/detcd/node/port"
+)
 
 func TestReport_DecodesAcrossBuilds(t *testing.T) {
-	plain := report{stamp: 7, commit: 9}
-	older := report{stamp: 7, commit: 9, flags: surveying}
-	current := older
-	current.successors = 0b110
+	current := report{stamp: 7, commit: 9, delay: 3, interval: 4, stored: 5, full: []port.MemberID{6}}
 	encoded := current.appendTo(nil)
+	const working = quorumHealthy | quorumHasSpace
 	for name, test := range map[string]struct {
-		encoded []byte
-		want    report
+		encoded    []byte
+		fromLeader bool
+		want       report
 	}{
-		"this build":                   {encoded, current},
-		"an older build":               {encoded[:len(encoded)-1], older},
-		"a later build":                {append(current.appendTo(nil), 5), current},
-		"a later build, not surveying": {append(plain.appendTo(nil), 5), plain},
+		"this build":                {encoded, true, current},
+		"a later build":             {append(current.appendTo(nil), 5), true, current},
+		"0.2.0, a healthy follower": {[]byte{7, 0, 0, 0, 0, 0, 0, 0}, false, report{stamp: 7}},
+		"0.2.0, a stalled follower": {[]byte{7, 0, 2, 0, 0, 0, 0, 0}, false,
+			report{stamp: 7, cause: WALStalled, delay: Forever}},
+		"0.2.0, a leader with a healthy quorum": {[]byte{7, 0, 2, byte(working), 0, 0, 0, 0}, true,
+			report{stamp: 7, cause: WALStalled, flags: working | quorumGoesOn}},
+		"0.2.0, a surveying leader without one": {[]byte{7, 0, 0, byte(surveying), 0, 0, 0, 0, 6},
+			true, report{stamp: 7, flags: surveying, delay: Forever}},
 	} {
-		if got, err := decodeReport(test.encoded); err != nil || got != test.want {
+		got, err := decodeReport(test.encoded, test.fromLeader)
+		if err != nil || !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: got %+v, %v; want %+v", name, got, err, test.want)
 		}
 	}
-	encoded[len(encoded)-1] |= 0x80
-	if _, err := decodeReport(encoded); err == nil {
-		t.Error("a truncated field is accepted")
+	for _, short := range [][]byte{encoded[:minFields-1], encoded[:len(encoded)-1], {0x80}} {
+		if _, err := decodeReport(short, true); err == nil {
+			t.Errorf("the truncated report %v is accepted", short)
+		}
 	}
 }

@@ -3,84 +3,90 @@ package health
 import (
 	"time"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 )
 
-// survey is a time in which followers ping each other, to measure how fast each would lead.
-// Followers exchange no messages otherwise. The leader starts and ends it through its reports.
+// survey is a time in which followers ping each other, to show whether they would do better than
+// their leader. They exchange no messages otherwise. The leader asks for it in its reports.
 type survey struct {
 	active bool
 	since  port.Instant
-	// successors are the followers to which the leader would hand over, by their results so far.
-	successors voterSet
+	// rtt is a follower's longest recent round trip to a quorum.
+	rtt peak
 }
 
-// voterSet has one bit per voter, in the order of the ConfState. Members may briefly disagree on
-// that after a membership change, so it is only fit for hints.
-type voterSet uint64
+// Durations in election timeouts.
+const (
+	// surveyTimeouts is how long a follower measures before its result counts.
+	surveyTimeouts = 2
+	// maxWALTimeouts is the longest WAL write of a member that counts towards another quorum.
+	maxWALTimeouts = 2
+)
 
-// surveyTimeouts is how many election timeouts a measurement takes to settle.
-const surveyTimeouts = 2
-
-func (s *survey) complete(now port.Instant, electionTimeout time.Duration) bool {
-	return s.active && now.Sub(s.since) >= surveyTimeouts*electionTimeout
+func (s *survey) set(active bool, now port.Instant) {
+	if active != s.active {
+		*s = survey{active: active, since: now}
+	}
 }
 
 // continueSurvey is a follower's part. It ends the survey if the leader has gone silent.
-func (m *Monitor) continueSurvey(now port.Instant, elapsed time.Duration) {
-	if now.Sub(m.quorumAt) > m.env.ElectionTimeout() {
+func (m *Monitor) continueSurvey(now port.Instant) {
+	if now.Sub(m.summaryAt) > m.env.ElectionTimeout() {
 		m.survey = survey{}
 		return
 	}
-	m.measureRTT(now, elapsed, m.survey.since)
-	m.ping(now)
-}
-
-var markMayMissSuccessor = mark.Staged("a follower does not reach a likely successor of its leader")
-
-// mayMissSuccessor reports whether this follower does not reach one of the likely successors of its
-// leader. The handover may then cut it off, with the calls that it has accepted.
-func (m *Monitor) mayMissSuccessor(now port.Instant) bool {
-	if m.survey.successors == 0 || m.env.IsLeader() {
-		return false
-	}
-	unreachable := m.selectVoters(func(p *peer) bool {
-		return now.Sub(max(p.echoedAt, m.survey.since)) > m.maxLag()
-	})
-	mayMiss := unreachable&m.survey.successors != 0
-	markMayMissSuccessor.HitIf(mayMiss)
-	return mayMiss
-}
-
-// surveyResult returns the quorumRTT to report. The average starts at 0, and would make every
-// follower look fast. So the last round trips bound it until it has settled.
-func (m *Monitor) surveyResult(now port.Instant) time.Duration {
-	timeout := m.env.ElectionTimeout()
-	if !m.survey.active || m.env.IsLeader() || m.survey.complete(now, timeout) {
-		return m.quorumRTT
-	}
-	return max(m.quorumRTT, m.quorumMax(func(p *peer) time.Duration {
-		if p.echoedAt < m.survey.since {
-			return timeout
+	m.survey.rtt.observe(m.quorumRTT(now, m.survey.since), now, surveyTimeouts*m.env.ElectionTimeout())
+	for _, id := range m.env.ConfState().GetVoters() {
+		if to := port.MemberID(id); to != m.env.ID() {
+			m.sendPing(to, report{stamp: now})
 		}
-		return p.rtt
-	}))
+	}
 }
 
-// measureRTT updates quorumRTT from the round trips that began at each tick after since. One that
-// is overdue counts too, so a process that is starved of CPU is slow even on a fast network.
-//
-// The average is weighted by time, over about an election timeout.
-func (m *Monitor) measureRTT(now port.Instant, elapsed time.Duration, since port.Instant) {
-	rtt := m.quorumMax(func(p *peer) time.Duration {
+func (m *Monitor) sendPing(to port.MemberID, r report) {
+	m.network.Send(to, port.Urgent, r.appendTo([]byte{wire.KindPing}))
+}
+
+// ReceivePing handles a message of wire.KindPing.
+func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
+	r, err := decodeReport(payload[1:], false)
+	switch {
+	case err != nil:
+	case r.flags.has(pong):
+		p := m.peer(from)
+		p.noteEcho(r.echo, m.env.Now())
+		p.walStalled = r.walLatency > maxWALTimeouts*m.env.ElectionTimeout()
+	default:
+		m.sendPing(from, report{echo: r.stamp, flags: pong, walLatency: m.walLatency.value})
+	}
+	return err
+}
+
+// quorumRTT returns the round trip time to a quorum, by those that began at each tick after since.
+// One that is overdue counts too.
+func (m *Monitor) quorumRTT(now, since port.Instant) time.Duration {
+	return m.quorumMax(0, func(p *peer) time.Duration {
 		overdue := now.Sub(max(p.echoedAt, since)) - m.env.Config().TickInterval
 		if p.echoedAt < since {
 			return max(overdue, 0)
 		}
 		return max(overdue, p.rtt)
 	})
-	timeout := m.env.ElectionTimeout()
-	percent := 100 * min(elapsed, timeout) / timeout
-	m.quorumRTT += (min(rtt, timeout) - m.quorumRTT) * max(percent, 1) / 100
+}
+
+// surveyFlags returns a follower's surveyed and otherQuorum.
+func (m *Monitor) surveyFlags(now port.Instant) flags {
+	if !m.survey.active {
+		return 0
+	}
+	timeout, leader := m.env.ElectionTimeout(), m.peer(m.env.Leader())
+	silence := m.quorumMax(0, func(p *peer) time.Duration {
+		if p == leader || p.echoedAt == 0 || p.walStalled {
+			return Forever
+		}
+		return now.Sub(p.echoedAt)
+	})
+	return surveyed.when(now.Sub(m.survey.since) >= surveyTimeouts*timeout) |
+		otherQuorum.when(silence <= timeout && m.walLatency.value <= maxWALTimeouts*timeout)
 }

@@ -46,7 +46,7 @@ type Verdict struct {
 	// healthy follower's is one or two heartbeat intervals.
 	Lag time.Duration
 	// Wait is how long a call that needs the cluster is expected to take here, or Forever. It is 0
-	// if the member is healthy and not about to fall behind, or knows that no other would do better.
+	// if the member is healthy, or knows that no quorum would do better.
 	Wait time.Duration
 }
 

@@ -257,7 +257,9 @@ func (l *Leader) ConfirmLeadership() {
 	calls := l.queue
 	term := l.env.Term()
 	l.queue = nil
-	l.hooks.Linearize(core.InternalRank, func(v *statemachine.View, err error) {
+	rank := core.InternalRank
+	rank.Retries = true
+	l.hooks.Linearize(rank, func(v *statemachine.View, err error) {
 		if v != nil {
 			v.Release()
 		}

@@ -47,6 +47,8 @@ type Changes struct {
 	expectRemoval func(port.MemberID)
 	// hasStarted is Admission.HasStarted.
 	hasStarted func(id port.MemberID) bool
+	// isFull reports that a member takes no entries for lack of disk space.
+	isFull func(id port.MemberID) bool
 	// idCount counts the member ids generated in this run.
 	idCount uint64
 }
@@ -63,7 +65,7 @@ type changeBatch = window.Batch[pendingChange, core.Applied, struct{}]
 // NewChanges returns the queue of the membership changes that clients request here.
 func NewChanges(
 	env *core.Env, ports *Ports, p core.Proposer, admission *Admission,
-	expectRemoval func(port.MemberID),
+	expectRemoval func(port.MemberID), isFull func(port.MemberID) bool,
 ) *Changes {
 	ch := &Changes{
 		env:           env,
@@ -71,6 +73,7 @@ func NewChanges(
 		propose:       p.ProposeChange,
 		expectRemoval: expectRemoval,
 		hasStarted:    admission.HasStarted,
+		isFull:        isFull,
 	}
 	ch.window = window.New(window.Options{
 		MaxInFlight: core.MaxPendingChanges,

@@ -27,7 +27,7 @@ func (ch *Changes) checkStrict(c *statemachine.MemberChange) error {
 		if m.Name != "" {
 			started++
 		}
-		if ch.isConnected(m.ID, ch.env.Config().HealthyAfter) {
+		if ch.isAvailable(m.ID, ch.env.Config().HealthyAfter) {
 			connected++
 		}
 	}
@@ -56,15 +56,17 @@ func (ch *Changes) checkStrict(c *statemachine.MemberChange) error {
 		if started < majority(voters-1) {
 			return statemachine.ErrNotEnoughStarted
 		}
-		// Removing an unreachable member does not reduce availability.
-		if ch.isConnected(target.ID, 0) && connected-1 < majority(voters-1) {
+		// Removing an unavailable member does not reduce availability.
+		if ch.isAvailable(target.ID, 0) && connected-1 < majority(voters-1) {
 			return rpctypes.ErrGRPCUnhealthy
 		}
 	}
 	return nil
 }
 
-// isConnected reports whether id is this member, or has been connected for longer than d.
-func (ch *Changes) isConnected(id uint64, d time.Duration) bool {
-	return port.MemberID(id) == ch.env.ID() || ch.ports.Network.ConnectedFor(port.MemberID(id)) > d
+// isAvailable reports whether a member takes entries, and is this one or has been connected for
+// longer than d.
+func (ch *Changes) isAvailable(id uint64, d time.Duration) bool {
+	member := port.MemberID(id)
+	return !ch.isFull(member) && (member == ch.env.ID() || ch.ports.Network.ConnectedFor(member) > d)
 }

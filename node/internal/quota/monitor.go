@@ -47,6 +47,10 @@ type Hooks struct {
 	ReplayBytes func() int64
 	// QuorumHasSpace reports whether a quorum of healthy voters has disk space, once that is known.
 	QuorumHasSpace func() (has, known bool)
+	// QuorumGoesOn reports whether a quorum of healthy voters is at least not out of disk space.
+	QuorumGoesOn func() bool
+	// TakeSnapshot requests a snapshot, after which the older WAL segments can be deleted.
+	TakeSnapshot func()
 }
 
 // walUsage is the part of raftlog.Log that measures its disk.
@@ -59,8 +63,8 @@ type walUsage interface {
 // more data, and raises the NOSPACE alarm if it does not. It runs only if Ports.Space is set.
 // AlarmClearer clears the alarm.
 //
-// A full disk needs no alarm while a quorum has space. The member then takes no more entries, which
-// keeps its reserve, and the cluster continues without it.
+// A low disk needs no alarm while a quorum has space. The member goes on until it is out of space.
+// Then it takes no more entries, as long as the cluster can continue without it.
 type SpaceMonitor struct {
 	core.NopTask
 	env     *core.Env
@@ -73,6 +77,7 @@ type SpaceMonitor struct {
 	lowOnMemory  bool // see LowOnMemory
 	shortage     shortage
 	reason       string // describes the shortage, or is empty
+	outOfSpace   bool   // see OutOfSpace
 	diskFull     bool   // see DiskFull
 	replayTarget int64  // see ReplayTarget
 	proposing    bool   // a proposal to raise the alarm is in flight
@@ -118,16 +123,23 @@ type shortage struct{ memory, disk bool }
 // LowOnDisk reports that the last measurement found too little disk space.
 func (m *SpaceMonitor) LowOnDisk() bool { return m.shortage.disk }
 
+// OutOfSpace reports that the disk is not only low, but will soon fail writes.
+func (m *SpaceMonitor) OutOfSpace() bool { return m.outOfSpace }
+
 // DiskFull reports that the member must take no entries until it has disk space again.
-func (m *SpaceMonitor) DiskFull() bool {
-	has, _ := m.hooks.QuorumHasSpace()
-	return m.diskFull && has
+func (m *SpaceMonitor) DiskFull() bool { return m.diskFull && m.hooks.QuorumGoesOn() }
+
+// GainsBySnapshot reports whether a leader's state of this size fits on the disk, and is smaller
+// than this member's by enough to end its shortage.
+func (m *SpaceMonitor) GainsBySnapshot(stored int64) bool {
+	own, _ := m.env.Machine().Published().Sizes()
+	return diskspace.Disks(m.disks).GainsBySnapshot(own, stored, m.env.Config().SegmentBytes)
 }
 
 // NeedsAlarm reports that the whole cluster must stop storing data for this member's sake.
 func (m *SpaceMonitor) NeedsAlarm() bool {
 	has, known := m.hooks.QuorumHasSpace()
-	return m.shortage.memory || m.shortage.disk && known && !has
+	return m.shortage.memory || m.shortage.disk && known && !has && !m.DiskFull()
 }
 
 // KeepsAlarm reports that this member must not clear an alarm: it needs one, or may.
@@ -212,6 +224,12 @@ func (m *SpaceMonitor) check() {
 	use.Stored, _ = view.Sizes()
 	wasLow := m.reason != ""
 	disk := m.disks.Shortage(&use, wasLow)
+	wasOut := m.outOfSpace
+	sizes := diskspace.Sizes{Replay: use.Log, FullSegment: m.env.Config().SegmentBytes}
+	m.outOfSpace = disk != "" && diskspace.Disks(m.disks).Exhausted(sizes, wasOut)
+	if m.outOfSpace && !wasOut && m.disks.Log > m.disks.Segment {
+		m.hooks.TakeSnapshot() // a new segment may have taken the space that the old one will free
+	}
 	if m.hooks.Joining() {
 		// It cannot raise the alarm yet, but catching up must not use up its reserve.
 		m.setShortage(view, "", disk)
@@ -231,19 +249,21 @@ var markDiskFull = mark.Rare("a member with a full disk takes no entries, and ra
 // setShortage records the descriptions of the shortages. A member with an alarm of its own keeps
 // taking entries: the alarm bounds them, and it must apply the one that clears the alarm.
 func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string) {
+	if disk != "" && !m.shortage.disk {
+		m.env.Log(port.Warn, "this member is low on disk space", "short-of", disk)
+	}
 	m.shortage = shortage{memory: memory != "", disk: disk != ""}
 	m.reason = cmp.Or(memory, disk)
 	own := func(a *pb.AlarmMember) bool {
 		return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == uint64(m.env.ID())
 	}
 	wasFull := m.diskFull
-	quorumHasSpace, _ := m.hooks.QuorumHasSpace()
-	m.diskFull = m.shortage == shortage{disk: true} && quorumHasSpace && !m.proposing &&
+	m.diskFull = m.outOfSpace && !m.shortage.memory && m.hooks.QuorumGoesOn() && !m.proposing &&
 		!slices.ContainsFunc(view.Alarms(), own)
 	if m.diskFull && !wasFull {
 		markDiskFull.Hit()
 		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
-			"is freed on its disk; the other members go on", "short-of", disk)
+			"is freed on its disk; it closes client connections, and the other members go on", "short-of", disk)
 	}
 }
 

@@ -33,6 +33,7 @@ type Appender struct {
 	confChanges confChangeQueue
 	// hasStarted is Hooks.HasStarted.
 	hasStarted func(id port.MemberID) bool
+	successor  func() port.MemberID // Hooks.Successor
 	// scratch is reused to decode forwarded batches, which are only inspected here.
 	scratch statemachine.Scratch
 }
@@ -43,6 +44,7 @@ func NewAppender(env *core.Env, hooks *Hooks, raft *core.RawNode) *Appender {
 		env:        env,
 		raft:       raft,
 		hasStarted: hooks.HasStarted,
+		successor:  hooks.Successor,
 		unapplied:  make(map[statemachine.Origin][]int64),
 		revoking:   make(map[int64]int),
 	}

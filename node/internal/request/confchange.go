@@ -135,7 +135,7 @@ func (a *Appender) maybeTransferLeadership(c *statemachine.MemberChange) bool {
 		return false
 	}
 	a.confChanges.transferTried = true
-	to := a.env.Successor(0)
+	to := a.successor()
 	if to == 0 {
 		return false
 	}

@@ -27,8 +27,11 @@ type Hooks struct {
 	PeerSupports func(id port.MemberID, v format.Version) bool
 	// LogSuspect reports that this member may run on an old copy of its data.
 	LogSuspect func() bool
-	// CannotApply reports that the member applies no entries until its disk recovers.
-	CannotApply func() bool
+	// CannotApply reports that a read should not wait for this member's disk to recover, as another
+	// member would serve it. retries is its Rank.Retries.
+	CannotApply func(retries bool) bool
+	// Successor returns the follower that should lead next, or 0.
+	Successor func() port.MemberID
 	// StillExpired reports whether the leader may still revoke these leases.
 	StillExpired func(leases []int64) bool
 	// TrimCheckpoints removes the checkpoints of revoked leases, and reports whether it did.

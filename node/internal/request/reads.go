@@ -22,7 +22,7 @@ var (
 	markReadTooEarly = mark.New(
 		"a new leader receives a read before an entry of its term is applied")
 	markReadIndexLate = mark.New(
-		"a ReadIndex response arrives after its request has failed or was retried")
+		"a ReadIndex response arrives after its request has failed or was answered")
 	markReadIndexUnapplied = mark.New("a read index is confirmed but not applied yet")
 	markReadStalled        = mark.Rare(
 		"a read fails at once because the member cannot apply entries")
@@ -33,14 +33,15 @@ var (
 // served from any state that has applied that index.
 //
 // Reads that wait together form a batch, which shares one ReadIndex request. A confirmed batch is
-// parked in the window until the state machine reaches its index.
+// parked in the window until the state machine reaches its index. No read joins a batch once it is
+// sent, so the response to any of its attempts confirms it, however late.
 type Reads struct {
 	env              *core.Env
 	requestReadIndex func(context []byte) // passes a ReadIndex request to Raft
 	window           *window.Window[readRequest, *statemachine.View, readBatchState]
 	views            *state.Views
 	ports            *Ports
-	cannotApply      func() bool // Hooks.CannotApply
+	cannotApply      func(retries bool) bool // Hooks.CannotApply
 	backlog          *Backlog
 	// readAtSource is Hooks.ReadAtSource.
 	readAtSource func(done func(*statemachine.View, error))
@@ -51,6 +52,7 @@ type Reads struct {
 // readRequest is the payload of a read.
 type readRequest struct {
 	local     bool               // Rank.Local
+	retries   bool               // Rank.Retries
 	confirmed func(index uint64) // from Ports.TraceRead, or nil
 }
 
@@ -86,11 +88,10 @@ func NewReads(
 		Timeout:            env.Config().RequestTimeout,
 		ExpireIndividually: true,
 		Retry:              retry,
-		Backoff:            true, // or no round trip above that time would ever confirm a read
+		Backoff:            true,
 		MaxRetry:           max(retry, env.ElectionTimeout()),
 		RetryUnsent:        retry,
 		NumberedFrom:       env.Config().Limits.NumberedFrom,
-		Renumber:           true, // a late response must not confirm a retry
 	}, r, env.Later)
 	return r
 }
@@ -109,7 +110,7 @@ func (r *Reads) Linearize(rank core.Rank, done func(*statemachine.View, error)) 
 		return
 	}
 	r.env.RequestTurn()
-	read := readRequest{local: rank.Local}
+	read := readRequest{local: rank.Local, retries: rank.Retries}
 	if r.ports.TraceRead != nil {
 		read.confirmed = r.ports.TraceRead()
 	}
@@ -173,10 +174,12 @@ func (r *Reads) Serve() {
 	for b := range r.window.Parked {
 		if b.State.index > applied {
 			markReadIndexUnapplied.Hit()
-			if r.cannotApply() {
+			if r.cannotApply(true) {
 				// Fail now, so that the client can try another member.
 				markReadStalled.Hit()
-				r.window.Fail(b, rpctypes.ErrGRPCTimeout)
+				r.window.FailSome(b, func(read pendingRead) bool {
+					return r.cannotApply(read.Payload.retries)
+				}, rpctypes.ErrGRPCTimeout)
 			}
 			continue
 		}

@@ -87,9 +87,6 @@ func (t *Transfers) Tick(port.Instant) {
 // AfterApply resumes an incoming transfer that waited for a local snapshot.
 func (t *Transfers) AfterApply(uint64) { t.receiver.Resume() }
 
-// Unreadable reports whether a read of the state for an outgoing snapshot has failed recently.
-func (t *Transfers) Unreadable() bool { return t.sender.Paused() }
-
 // Stop stops all outgoing transfers.
 func (t *Transfers) Stop() { t.sender.Stop() }
 
@@ -113,6 +110,22 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 		Message:  encoded,
 		State:    t.env.Config().Limits.SnapshotOf(view),
 		Compress: t.allowsValueFiles(to),
+	})
+}
+
+var markUnrequested = mark.Staged("a full follower is sent a snapshot that frees its disk")
+
+// Offer sends the current state to a follower, although Raft has not requested that. The follower
+// installs and acknowledges it like any snapshot, and keeps its term and vote.
+func (t *Transfers) Offer(to port.MemberID) {
+	snapshot, err := t.offers.offer()
+	if err != nil {
+		return // nothing is applied yet
+	}
+	markUnrequested.Hit()
+	t.Start(&raftpb.Message{
+		Type: raftpb.MsgSnap.Enum(), From: new(uint64(t.env.ID())), To: new(uint64(to)),
+		Term: new(t.env.Term()), Snapshot: snapshot,
 	})
 }
 

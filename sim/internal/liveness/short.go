@@ -97,7 +97,7 @@ func (c *core) checkEqual(chance *prng.Source) {
 		c.Advance(c.World.Now()+time.Second+redirectWithin*timeout, nil)
 		serves = false
 	}
-	c.checkUnchanged(2 * window * timeout)
+	c.checkUnchanged(window * timeout)
 	if !serves {
 		return
 	}

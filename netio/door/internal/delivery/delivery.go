@@ -6,6 +6,7 @@ package delivery
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,8 @@ type Delivery struct {
 	Header serve.Reservation
 	// StreamProgress, unless nil, measures the progress of an HTTP/2 response.
 	StreamProgress func() int64
+	// Conn, unless nil, is the connection that Disconnect closes.
+	Conn io.Closer
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -122,6 +125,14 @@ func (d *Delivery) Abort() {
 	defer d.mu.Unlock()
 	if d.control != nil {
 		_ = d.control.SetWriteDeadline(time.Now())
+	}
+}
+
+// Disconnect closes Conn without a response.
+func (d *Delivery) Disconnect() {
+	if d.Conn != nil {
+		d.Abort()
+		go d.Conn.Close() // with TLS, this writes
 	}
 }
 

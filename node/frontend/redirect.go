@@ -1,0 +1,141 @@
+package frontend
+
+import (
+	"maps"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+)
+
+// This file moves the streams and connections of an unhealthy member's clients. Package call
+// decides which unary calls are redirected.
+
+var (
+	markStreamRedirected = mark.New("an unhealthy member redirects a stream")
+	markGoAway           = mark.Rare("an unhealthy member asks a client to reconnect")
+)
+
+// shouldRedirect reports whether a stream should move to another member. Keep-alives need only the
+// leader. A watch that requires no leader stays, as it may be replaying history that this member
+// has. Only a full disk, on which etcd would exit, ends the watches of all clients.
+func (l *Link) shouldRedirect(h node.Health) bool {
+	switch {
+	case h.Cause == node.DiskFull:
+		return !l.isKeepAlive && !l.isHealthWatch
+	case !l.resumable || !h.Redirects(0):
+		return false
+	case l.isKeepAlive:
+		return h.Cause == node.NoQuorum
+	}
+	return l.requiresLeader && h.Cause != node.ReadStalled
+}
+
+// redirect ends a stream with ErrElsewhere, after a pause. In it, clientv3's watchers learn where to
+// resume. Also, some of its versions reopen a stream at once. The caller holds the host's lock.
+func (s *Server) redirect(l *Link) {
+	markStreamRedirected.Hit()
+	if l.resumable && !l.redirected {
+		l.Call.ReportProgress()
+	}
+	s.Host.After(s.ElectionTimeout/10, func() {
+		s.Host.Lock()
+		defer s.Host.Unlock()
+		if l.element != nil {
+			l.Call.End(node.ErrElsewhere)
+		}
+	})
+}
+
+// Disconnecter is a ByteStream that can close its connection.
+type Disconnecter interface {
+	// Disconnect is called before Finish, for a call that has had no effect.
+	Disconnect()
+}
+
+// goAwayInterval bounds the rate of handshakes that redirects cause, as during quorum loss.
+const goAwayInterval = 10 * time.Millisecond
+
+// moveClient closes the connection of a redirected call. Otherwise a client behind a load balancer
+// would return for ever, and one without retries would never try another endpoint.
+func (s *Server) moveClient(l *Link) {
+	h := s.Member.Status().Health
+	stream, isGRPC := l.stream.(*Stream)
+	switch {
+	case h.Cause == node.DiskFull && isGRPC:
+		// gRPC itself retries a refused call once. clientv3 does more for ErrElsewhere.
+		stream.refused = !l.retries
+		if stream.conn.goAway(0) {
+			s.noteShed(l.address)
+		}
+	case h.Cause == node.DiskFull:
+		if d, ok := l.stream.(Disconnecter); ok {
+			d.Disconnect()
+		}
+	case h.Wait != 0 && isGRPC && l.retries:
+		s.Host.Lock()
+		now := s.Host.Now()
+		due := now >= s.goAwayAt
+		s.Host.Unlock()
+		if due && stream.conn.goAway(s.ElectionTimeout) {
+			markGoAway.Hit()
+			s.Host.Lock()
+			s.goAwayAt = now.Add(goAwayInterval)
+			s.Host.Unlock()
+		}
+	}
+}
+
+// goAway begins a graceful shutdown of a connection that has reached an age. It reports whether it
+// did. Calls in flight and streams continue.
+func (c *Conn) goAway(minAge time.Duration) bool {
+	c.transport.Lock()
+	defer c.transport.Unlock()
+	now := c.transport.Now()
+	if c.goingAway || c.closed || now.Sub(c.openedAt) < minAge {
+		return false
+	}
+	c.goingAway = true
+	c.RPC.Shutdown(now)
+	return true
+}
+
+// shedClient counts the reconnects that are expected from one address, until a deadline.
+type shedClient struct {
+	reconnects int
+	deadline   port.Instant
+}
+
+func (s *Server) noteShed(address string) {
+	s.Host.Lock()
+	defer s.Host.Unlock()
+	if s.shed == nil {
+		s.shed = map[string]shedClient{}
+	}
+	s.shed[address] = shedClient{s.shed[address].reconnects + 1, s.Host.Now().Add(s.ElectionTimeout)}
+}
+
+// forgetShedClients needs the host's lock.
+func (s *Server) forgetShedClients() {
+	now := s.Host.Now()
+	maps.DeleteFunc(s.shed, func(_ string, c shedClient) bool { return now > c.deadline })
+}
+
+// Accepts reports whether to serve a new gRPC connection. A gRPC client tries its next endpoint
+// only if a handshake fails, but a probe's handshake looks the same. So a full member refuses just
+// the reconnect that follows each connection that it has closed.
+func (s *Server) Accepts(address string) bool {
+	if s.Member.Status().Health.Cause != node.DiskFull {
+		return true
+	}
+	s.Host.Lock()
+	defer s.Host.Unlock()
+	c := s.shed[address]
+	if c.reconnects == 0 || s.Host.Now() > c.deadline {
+		return true
+	}
+	c.reconnects--
+	s.shed[address] = c
+	return false
+}

@@ -1,0 +1,181 @@
+package node
+
+import (
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// newMeasuredCluster returns three members that monitor their disks. Member 1 leads.
+func newMeasuredCluster(t *testing.T, changes ...func(*Config)) *cluster {
+	c := newCluster(t, 3, func(c *Config) {
+		c.AlarmQuota = 1 << 30
+		for _, change := range changes {
+			change(c)
+		}
+	})
+	c.elect(1).raised().apply(large("a"))
+	for _, s := range c.seats {
+		s.size = 1 << 30
+		s.member.ports.Space = &SpacePorts{Lane: s.member.ports.ReachLane,
+			MemoryLimit: func() space.Limit { return space.Limit{Bytes: space.Unbounded} }}
+	}
+	c.run(2 * time.Second)
+	return c
+}
+
+// With WAL segments of 1 MiB, a disk with noSpace is full, and one with littleSpace only low.
+const noSpace, littleSpace = 1, 800 << 10
+
+func (s *seat) leaveFree(bytes int64) { s.size = s.bytesOf("") + bytes }
+
+func (s *seat) removeStrictly(id port.MemberID) error {
+	o := &outcome[Applied]{}
+	change := statemachine.MemberChange{
+		Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(id)},
+	}
+	s.turn(func() { s.member.ChangeMembers(Change{MemberChange: change, Strict: true}, o.is(s.c)) })
+	s.c.until("the removal is answered", o.come)
+	return o.err
+}
+
+func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
+	c := newMeasuredCluster(t)
+	full := c.seat(1)
+	full.leaveFree(noSpace)
+	c.run(6 * time.Second)
+	last := c.leader().apply(large("b"))
+	c.run(time.Second)
+	if full.leads() || full.health().Cause != DiskFull || len(c.leader().alarms()) > 0 ||
+		full.member.log.LastIndex() >= last.Index {
+		t.Fatalf("the full member has %+v, and the alarms are %v", full.health(), c.leader().alarms())
+	}
+	c.seat(2).leaveFree(noSpace)
+	c.run(6 * time.Second)
+	if len(c.leader().alarms()) == 0 || full.health().Cause != Healthy {
+		t.Fatalf("with two of three disks full, the first has %+v, and the alarms are %v",
+			full.health(), c.leader().alarms())
+	}
+	full.size = 1 << 30
+	c.seat(2).size = 1 << 30
+	c.run(10 * time.Second)
+	if len(c.leader().alarms()) > 0 || full.member.Status().Applied < last.Index {
+		t.Fatalf("with space it has %+v, and the alarms are %v", full.health(), c.leader().alarms())
+	}
+}
+
+func TestFullDisk_ALowMemberServesAndCounts(t *testing.T) {
+	c := newMeasuredCluster(t)
+	low := c.seat(2)
+	low.leaveFree(littleSpace)
+	c.run(6 * time.Second)
+	low.apply(put("k", 0))
+	if !low.member.spaceMonitor.LowOnDisk() || low.health().Cause != Healthy || len(low.alarms()) > 0 {
+		t.Fatalf("the low member has %+v, and the alarms are %v", low.health(), low.alarms())
+	}
+	if err := low.removeStrictly(3); err != nil {
+		t.Errorf("removing a member beside it: %v", err)
+	}
+}
+
+// The full member has no space for its backlog, so it must not be called back for the alarm.
+func TestFullDisk_StaysOutWhileASecondDiskIsOnlyLow(t *testing.T) {
+	c := newMeasuredCluster(t)
+	l, full := c.seat(1), c.seat(2)
+	full.leaveFree(noSpace)
+	c.run(3 * time.Second)
+	last := l.apply(large("b"))
+	c.seat(3).leaveFree(littleSpace)
+	c.run(10 * time.Second)
+	alarms := l.alarms()
+	if len(alarms) != 1 || alarms[0] != 3 || full.member.log.LastIndex() >= last.Index {
+		t.Fatalf("the full member has %+v, and the alarms are %v", full.health(), alarms)
+	}
+}
+
+func TestFullDisk_IsNotCountedAsAvailable(t *testing.T) {
+	c := newMeasuredCluster(t)
+	c.seat(2).leaveFree(noSpace)
+	c.run(6 * time.Second)
+	for _, s := range c.seats {
+		if err := s.removeStrictly(3); !errors.Is(err, rpctypes.ErrGRPCUnhealthy) {
+			t.Fatalf("removing a healthy member at member %d: error %v", s.id, err)
+		}
+	}
+	if err := c.seat(3).removeStrictly(2); err != nil {
+		t.Errorf("removing the full member: %v", err)
+	}
+}
+
+func TestFullDisk_RecoversAfterACompaction(t *testing.T) {
+	mark.Named("a full follower is sent a snapshot that frees its disk").Expect(t)
+	c := newMeasuredCluster(t, func(c *Config) {
+		c.SnapshotBytes, c.Limits.ValueFileBytes, c.Limits.ValueMemory = 1<<20, 100_000, 20_000
+	})
+	l, full := c.seat(1), c.seat(2)
+	full.size = 6 << 20
+	random := rand.NewChaCha8([32]byte{})
+	overwrite := func() Applied {
+		r := large("a")
+		_, _ = random.Read(r.Put.Value)
+		c.run(50 * time.Millisecond)
+		return l.apply(r)
+	}
+	for i := 0; i < 2000 && full.health().Cause != DiskFull; i++ {
+		overwrite()
+	}
+	c.run(30 * time.Second)
+	if full.health().Cause != DiskFull || l.snapshotsSent > 0 {
+		t.Fatalf("before the compaction it has %+v, after %d snapshots", full.health(), l.snapshotsSent)
+	}
+	before := full.member.env.RaftHardState()
+	l.apply(compact(l.member.machine.Revision(), true))
+	c.until("it is healthy", func() bool { return full.health().Cause == Healthy })
+	last := overwrite()
+	c.until("it takes entries", func() bool { return full.member.Status().Applied >= last.Index })
+	after := full.member.env.RaftHardState()
+	if l.snapshotsSent != 1 || after.Term != before.Term || after.Vote != before.Vote {
+		t.Errorf("after %d snapshots it has %+v; it had %+v", l.snapshotsSent, after, before)
+	}
+}
+
+func TestFullDisk_TheLeaderSendsItNothingThatFreesNoSpace(t *testing.T) {
+	c := newMeasuredCluster(t)
+	l, full := c.seat(1), c.seat(2)
+	l.member.env.Config().CatchUpEntries = 10
+	full.leaveFree(noSpace)
+	c.run(3 * time.Second)
+	var last Applied
+	for range 200 {
+		last = l.apply(large("a"))
+		c.run(50 * time.Millisecond)
+	}
+	if _, total := l.member.log.CatchUps(); total > 0 || l.snapshotsSent > 0 {
+		t.Errorf("the leader began %d catch-ups, and sent %d snapshots", total, l.snapshotsSent)
+	}
+	full.size = 1 << 30
+	c.until("it catches up", func() bool { return full.member.Status().Applied >= last.Index })
+}
+
+func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
+	c := newMeasuredCluster(t)
+	for _, s := range c.seats {
+		s.leaveFree(noSpace)
+	}
+	c.run(8 * time.Second)
+	l := c.leader()
+	l.stall(time.Minute)
+	l.propose(put("k", 0))
+	c.run(3 * time.Second)
+	if l.member.Status().Leader == l.id {
+		t.Fatalf("it still leads, with %+v", l.health())
+	}
+}

@@ -121,7 +121,8 @@ func TestFullDisk_RecoversAfterACompaction(t *testing.T) {
 		c.SnapshotBytes, c.Limits.ValueFileBytes, c.Limits.ValueMemory = 1<<20, 100_000, 20_000
 	})
 	l, full := c.seat(1), c.seat(2)
-	full.size = 6 << 20
+	full.size = 6400 << 10
+	full.member.ports.Space.Apart = true // or all files of its one directory would count as WAL
 	random := rand.NewChaCha8([32]byte{})
 	overwrite := func() Applied {
 		r := large("a")
@@ -131,8 +132,10 @@ func TestFullDisk_RecoversAfterACompaction(t *testing.T) {
 	}
 	for i := 0; i < 2000 && full.health().Cause != DiskFull; i++ {
 		overwrite()
+		if full.health().Cause == DiskFull {
+			c.run(30 * time.Second) // its own snapshot may free a WAL segment
+		}
 	}
-	c.run(30 * time.Second)
 	if full.health().Cause != DiskFull || l.snapshotsSent > 0 {
 		t.Fatalf("before the compaction it has %+v, after %d snapshots", full.health(), l.snapshotsSent)
 	}

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/detcd/detcd/node/port"
 )
 
 func TestLimits_WhatCanNotWorkIsRefused(t *testing.T) {
@@ -35,7 +33,9 @@ func TestLimits_ALogThatNobodyCanCommitStopsGrowing(t *testing.T) {
 	c := newCluster(t, 3, func(c *Config) { c.RequestTimeout, c.Limits.UncommittedBytes = time.Second, most*len(value) })
 	l := c.elect(1)
 	c.run(time.Second)
-	c.lose = func(_, _ port.MemberID, payload []byte) bool { return isAppend(payload) }
+	for _, f := range c.seats[1:] {
+		f.stall(41 * time.Second)
+	}
 	committed := l.member.log.LastIndex()
 	for range 20 {
 		for range 10 {
@@ -46,6 +46,9 @@ func TestLimits_ALogThatNobodyCanCommitStopsGrowing(t *testing.T) {
 	if n := l.member.log.LastIndex() - committed; l.member.env.Role() != Leader || n < most/2 || n > most {
 		t.Errorf("the member is a %v, with %d entries that are not committed, want up to %d", l.member.env.Role(), n, most)
 	}
-	c.lose = nil
+	for _, f := range c.seats[1:] {
+		f.stall(0)
+	}
+	c.run(2 * time.Second)
 	l.apply(put("a", 0))
 }

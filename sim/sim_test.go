@@ -114,7 +114,8 @@ const shrinkWithin = 10 * time.Second
 // shrunk returns a small run that fails as another one; that one itself if there is none.
 func shrunk(r sim.Result) sim.Result {
 	end := time.Now().Add(shrinkWithin)
-	small, err := shrink.Small(sim.Options{Seed: r.Seed}, nil, func() bool { return time.Now().After(end) })
+	small, err := shrink.Small(sim.Options{Seed: r.Seed, Kind: r.Kind}, nil,
+		func() bool { return time.Now().After(end) })
 	if err == nil {
 		small.Path = filepath.Join(os.TempDir(), fmt.Sprintf("detcd-seed-%d.plan", r.Seed))
 		err = os.WriteFile(small.Path, []byte(small.String()), 0o644)
@@ -146,6 +147,15 @@ var seeds = []uint64{1, 3, 4, 5, 7, 9, 10, 13, 16, 19, 21, 22, 23, 25, 26, 27, 2
 	11, 31, 36, 44, // calls go as bytes
 	41, 102, // members keep the past
 	6, 12, 63, 73, // members reach each other by addresses
+}
+
+func TestShortLiveness(t *testing.T) {
+	for seed := range uint64(150) {
+		r := sim.Simulate(sim.Options{Seed: seed + 1, Kind: "liveness"})
+		if r.Failure != nil {
+			t.Fatal(sim.Explain(r, inDir(t.ArtifactDir())))
+		}
+	}
 }
 
 // The plans in testdata/plans once showed a bug, or reach something that seeds seldom do.

@@ -54,9 +54,9 @@ func proposeNoop(p *cluster.Process, done func(node.Applied, error)) {
 }
 
 // Unproved makes a leader fail to confirm its leadership for a lease renewal through each member,
-// and still remain leader. The leader's WAL stalls briefly, and its MsgTimeoutNow is dropped. The
-// cluster is healthy afterwards, so each renewal must get a response. Among random faults, a
-// forgotten renewal would time out unnoticed.
+// and still remain leader. The leader's WAL stalls briefly, and the messages of a handover are
+// dropped. The cluster is healthy afterwards, so each renewal must get a response. Among random
+// faults, a forgotten renewal would time out unnoticed.
 func Unproved(r *Run) {
 	electionTimeout, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
 	if !r.begin(len(r.Voters()) >= 3 && r.Setup.RequestTimeout() >= 2*electionTimeout) {
@@ -72,7 +72,8 @@ func Unproved(r *Run) {
 	l, leaders := r.Leader(), r.Counts.Leaders
 	blockTransfer := true
 	r.On.Sending.Add(func(m cluster.Message) bool {
-		return blockTransfer && check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil
+		return blockTransfer && (check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil ||
+			node.MessageKind(m.Payload) == "ping")
 	})
 	r.Story.Highlight("leader %s's WAL hangs during lease renewals", l.Name)
 	hang := hangWAL(r, l.Process)

@@ -11,7 +11,7 @@ import (
 )
 
 // grayVersion invalidates saved results. Increment it after a change of a fault or a client.
-const grayVersion = 1
+const grayVersion = 2
 
 // The keys of grayResult.Checks.
 const (

@@ -131,7 +131,7 @@ func (t *grayTrial) compactPastQuietWatches(ctx context.Context) (err error) {
 
 // wakeQuietWatches puts quietKey through every member, as any of them may be unavailable.
 func (t *grayTrial) wakeQuietWatches(ctx context.Context) {
-	t.atAllMembers(ctx, 3*time.Second, func(ctx context.Context, member int) {
+	t.atAllMembers(ctx, t.fault.requestTimeout()-2*time.Second, func(ctx context.Context, member int) {
 		revision, err := plainClient{t.members[member]}.put(ctx, quietKey, "")
 		if err == nil {
 			t.locked(func() { t.quietPuts[revision] = time.Now() })

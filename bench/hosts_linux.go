@@ -72,9 +72,11 @@ func openTun(address netip.Addr, mtu int) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", tunDevice, err)
 	}
+	// CUBIC is Linux's default. BBR would send almost nothing for 10 s after the delay rises.
 	const script = `ip link set lo up
 		ip address add $0/24 dev gray
-		ip link set gray txqueuelen 10000 mtu $1 up`
+		ip link set gray txqueuelen 10000 mtu $1 up
+		ip route replace 192.0.2.0/24 dev gray congctl cubic`
 	cmd := exec.Command("sh", "-ec", script, address.String(), fmt.Sprint(mtu))
 	text, err := cmd.CombinedOutput()
 	if err != nil {

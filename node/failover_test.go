@@ -205,3 +205,29 @@ func TestFailover_ALeaderHandsOverInEveryPhaseOfTheQuorumCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestFailover_AClusterThatStartsDoesNotWaitForTheTimeout(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.ElectionTicks, c.CampaignAtStart = 250, true })
+	c.leader().raised()
+	for _, s := range c.seats {
+		s.kill()
+	}
+	c.run(time.Second) // for the last heartbeats
+	c.seat(2).open()
+	c.run(5 * time.Second)
+	c.seat(3).open()
+	c.run(2 * time.Second)
+	if !c.seat(2).leads() && !c.seat(3).leads() {
+		t.Fatal("there is no leader two seconds after a quorum has started")
+	}
+
+	// A member that cannot hear the leader yet does not depose it.
+	l := c.leader()
+	term := l.member.Status().Term
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == l.id && to == 1 }
+	c.seat(1).open()
+	c.run(2 * time.Second)
+	if !l.leads() || l.member.Status().Term != term {
+		t.Error("the last member's start has caused an election")
+	}
+}

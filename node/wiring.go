@@ -174,7 +174,7 @@ func (m *Member) wirePeers(env *core.Env) {
 	m.outbox = peer.NewOutbox(env.Config().Limits.AppendBytes, m.sendRaft)
 	m.formats = peer.NewFormats(env, ports, m.proposals, m.history.Origin)
 	m.hints = peer.NewCommitHints(env, ports, &m.raft, m.log, m.formats)
-	m.failover = peer.NewFailover(env, &m.raft, m.handleReadyWithin)
+	m.failover = peer.NewFailover(env, ports, &m.raft, m.handleReadyWithin)
 	m.leaderTransfers = peer.NewLeaderTransfers(env, &m.raft)
 	m.heartbeats = peer.NewHeartbeats(env)
 	m.leaderWait = peer.NewLeaderWait(env)

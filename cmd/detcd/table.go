@@ -51,8 +51,9 @@ var flagTable = []spec{
 		help: "Time without a heartbeat before a follower starts an election, in milliseconds. " +
 			"It must be at least 5 times --heartbeat-interval, and at most 50000."},
 	{group: groupMember, name: "initial-election-tick-advance", kind: kindBool, def: "true",
-		support: noEffect,
-		help:    "election ticks are not fast-forwarded at startup"},
+		field: "CampaignAtStart",
+		help: "After a start, campaign as soon as a quorum is connected and no leader is heard, " +
+			"instead of after the election timeout. It needs --pre-vote."},
 	{group: groupMember, name: "listen-peer-urls", kind: kindURLs, def: "http://localhost:2380",
 		field: "ListenPeerURLs",
 		help:  "Comma-separated URLs to listen on for peer traffic."},

@@ -71,6 +71,8 @@ type Member struct {
 
 	HeartbeatInterval, ElectionTimeout time.Duration
 	PreVote                            bool
+	// CampaignAtStart is --initial-election-tick-advance. See node.Config.
+	CampaignAtStart bool
 	// SnapshotEntries is the number of entries that triggers a snapshot. If 0, only the WAL's
 	// growth in bytes does.
 	SnapshotEntries uint64
@@ -179,6 +181,7 @@ func Default() Member {
 		HeartbeatInterval:    100 * time.Millisecond,
 		ElectionTimeout:      time.Second,
 		PreVote:              true,
+		CampaignAtStart:      true,
 		CatchUpEntries:       5000,
 		BackupKeep:           7 * 24 * time.Hour,
 		FollowCompare:        10 * time.Minute,

@@ -264,6 +264,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		CatchUpEntries:  c.CatchUpEntries,
 		PromoteLearners: c.PromoteLearners,
 		AvoidLeadership: c.AvoidLeadership,
+		CampaignAtStart: c.CampaignAtStart,
 		History:         c.History,
 		AlarmQuota:      alarmQuota(c),
 		CompareInterval: c.CorruptCheckTime,

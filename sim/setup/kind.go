@@ -40,6 +40,7 @@ func DrawKind(seed uint64, kind string) (Setup, error) {
 		n.ElectionTicks = 5 + rng.Intn(6)
 	}
 	n.RequestTimeout = 0
+	n.CampaignAtStart = true
 	n.AlarmQuota = 1 << 30
 	n.CompareInterval = time.Hour
 	if rng.Permille(500) { // a lagging member needs the leader's WAL, or a snapshot

@@ -9,6 +9,7 @@ import (
 // pickExitDetection draws whether members notice a peer's exit, and how often a live leader is
 // falsely reported as exited.
 func (se *Setup) pickExitDetection() {
+	se.Node.CampaignAtStart = prng.New(se.Seed, "campaign at start").Permille(500)
 	s := prng.New(se.Seed, "ends of processes")
 	se.NoticedEnds = s.Permille(400)
 	if se.NoticedEnds && s.Permille(400) {

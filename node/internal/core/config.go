@@ -51,6 +51,9 @@ type Config struct {
 	ElectionTicks int
 	// DisablePreVote turns off the pre-vote phase of elections (etcd's --pre-vote=false).
 	DisablePreVote bool
+	// CampaignAtStart makes a starting member campaign once it is connected to a quorum and hears no
+	// leader, without waiting for the election timeout. It needs pre-votes.
+	CampaignAtStart bool
 	// AvoidLeadership makes the member campaign last, and hand leadership to a healthy member that
 	// does not avoid it.
 	AvoidLeadership bool

@@ -32,12 +32,18 @@ var (
 // A silent leader gets a whole election timeout. Then the followers campaign in the same order,
 // instead of waiting for Raft's random timeout, which takes up to twice as long.
 //
+// With Config.CampaignAtStart, the members of a cluster that has just started campaign in that
+// order too.
+//
 // A false report is harmless: an election needs a quorum, and so does a linearizable read. The
 // followers that still hear the old leader reject the vote, and it continues with its next
 // heartbeat.
 type Failover struct {
-	env  *core.Env
-	raft *core.RawNode
+	env   *core.Env
+	raft  *core.RawNode
+	ports *Ports
+	// started is set once this process has known a leader, or scheduled its first campaign.
+	started bool
 	// ignoreUntil is the earliest time at which another report is believed. So repeated false
 	// reports cause no more elections than election timeouts would.
 	ignoreUntil port.Instant
@@ -51,8 +57,8 @@ type Failover struct {
 }
 
 // NewFailover returns the fast failover of a member. handleReady processes Raft's Ready at once.
-func NewFailover(env *core.Env, raft *core.RawNode, handleReady func()) *Failover {
-	return &Failover{env: env, raft: raft, handleReady: handleReady}
+func NewFailover(env *core.Env, ports *Ports, raft *core.RawNode, handleReady func()) *Failover {
+	return &Failover{env: env, ports: ports, raft: raft, handleReady: handleReady}
 }
 
 // PeerExited handles the network's report that a peer's process has exited. If the peer is the
@@ -91,6 +97,9 @@ func (f *Failover) BeginTerm() { f.HeardFrom(f.env.Leader()) }
 // Tick must follow each tick of Raft. Without pre-votes it leaves a silent leader to Raft, since a
 // needless campaign would then depose the leader.
 func (f *Failover) Tick() {
+	if !f.started {
+		f.maybeCampaignAtStart()
+	}
 	if f.env.Role() != core.Follower || f.env.Leader() == 0 || f.env.Config().DisablePreVote {
 		return
 	}
@@ -101,6 +110,28 @@ func (f *Failover) Tick() {
 		// election timeout after that, all of them grant pre-votes.
 		wait := max(0, f.heardAt.Add(f.env.ElectionTimeout()).Sub(f.env.Now()))
 		f.scheduleCampaign(f.env.Leader(), f.env.Term(), wait)
+	}
+}
+
+var markCampaignAtStart = mark.Rare("a starting member schedules an early campaign")
+
+// maybeCampaignAtStart waits for a quorum, and then leaves a running leader two heartbeats.
+func (f *Failover) maybeCampaignAtStart() {
+	config, voters := f.env.Config(), f.env.ConfState().GetVoters()
+	if !config.CampaignAtStart || config.DisablePreVote || f.env.Leader() != 0 || len(voters) == 1 {
+		f.started = true
+		return
+	}
+	connected := 0
+	for _, id := range voters {
+		if port.MemberID(id) == f.env.ID() || f.ports.Network.ConnectedFor(port.MemberID(id)) > 0 {
+			connected++
+		}
+	}
+	if connected > len(voters)/2 {
+		markCampaignAtStart.Hit()
+		f.started = true
+		f.scheduleCampaign(0, f.env.Term(), 2*config.TickInterval)
 	}
 }
 

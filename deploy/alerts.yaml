@@ -43,6 +43,15 @@ groups:
           summary: Member {{ $labels.instance }} is unhealthy ({{ $labels.cause }}).
           description: Fault tolerance is reduced until it recovers. See docs/monitoring.md#health.
 
+      # After a compaction, a member that has the space for the compacted data recovers by itself.
+      - alert: DetcdDiskFull
+        expr: detcd_unhealthy{job="detcd", cause="disk_full"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Member {{ $labels.instance }} is out of disk space, and serves no clients.
+          description: Free space on its disk, or compact. If it stays full, replace the member. See docs/maintenance.md#full-disk.
+
       # The range bridges restarts. Both sides fire, as neither can tell which one is right.
       - alert: DetcdDifferentHistories
         expr: max_over_time(detcd_foreign_peers{job="detcd"}[5m]) > 0

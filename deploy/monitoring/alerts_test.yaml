@@ -72,6 +72,20 @@ tests:
               summary: Member a is unhealthy (lagging).
               description: Fault tolerance is reduced until it recovers. See docs/monitoring.md#health.
 
+  - name: one disk stays full; another one has recovered
+    interval: 1m
+    input_series:
+      - {series: 'detcd_unhealthy{job="detcd", instance="a", cause="disk_full"}', values: 1x10}
+      - {series: 'detcd_unhealthy{job="detcd", instance="b", cause="disk_full"}', values: 1 1 0x8}
+    alert_rule_test:
+      - alertname: DetcdDiskFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: detcd, instance: a, cause: disk_full, severity: critical}
+            exp_annotations:
+              summary: Member a is out of disk space, and serves no clients.
+              description: Free space on its disk, or compact. If it stays full, replace the member. See docs/maintenance.md#full-disk.
+
   - name: a client floods one member; another one waits for a leader, as all do
     interval: 1m
     input_series:

@@ -238,7 +238,7 @@ func TestHandover_ALeaderWithHungCatchUpReadsLeaves(t *testing.T) {
 	c := newCluster(t, 3, keepOnDisk)
 	l, f := c.elect(1).raised(), c.seat(3)
 	lagBehind(l, f, time.Hour, l)
-	c.run(6 * time.Second)
+	c.run(13 * time.Second)
 	if !c.seat(2).leads() || !level(l, f)() {
 		t.Errorf("member %d leads; the follower has %+v", c.leader().id, f.health())
 	}

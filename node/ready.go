@@ -166,21 +166,6 @@ func (m *Member) maybeWithhold(to port.MemberID, msg *raftpb.Message) bool {
 	return true
 }
 
-// relieveFullFollowers sends the leader's state to the full followers that would gain space by it.
-func (m *Member) relieveFullFollowers() {
-	if !m.env.IsLeaderIn(m.env.Term()) || m.env.Stopping() {
-		return
-	}
-	transfers, conf := m.storage.Transfers(), m.env.ConfState()
-	for _, ids := range [...][]uint64{conf.GetVoters(), conf.GetLearners()} {
-		for _, id := range ids {
-			if to := port.MemberID(id); m.health.SnapshotDue(to, transfers.Sender().Sending()) {
-				transfers.Offer(to)
-			}
-		}
-	}
-}
-
 // deliver dispatches the responses that waited for a write or an apply.
 func (m *Member) deliver(responses []*raftpb.Message) {
 	for _, r := range responses {

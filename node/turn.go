@@ -67,7 +67,11 @@ var atTick = []func(*Member){
 	func(m *Member) { m.backlog.Update(m.proposals, m.reads) },
 	func(m *Member) { m.tasks.tick(m.env.Now()) },
 	func(m *Member) { m.log.Settle() },
-	(*Member).relieveFullFollowers,
+	func(m *Member) {
+		for follower := range m.health.WantingSnapshot {
+			m.storage.Transfers().Offer(follower)
+		}
+	},
 }
 
 // EndTurn does the work that this turn's calls have queued. It sends messages, writes the WAL,

@@ -22,6 +22,8 @@ func debugCommand(args []string) error {
 	plan := set.String("plan", "", "debug the plan in this `file`")
 	address := set.String("address", "", "debug the run at this `address` of the playground")
 	mixed := set.Bool("mixed", false, mixedHelp)
+	var kind string
+	defineKind(set, &kind)
 	without := set.String("without", "", withoutHelp)
 	if err := parseFlags(set, args); err != nil {
 		return err
@@ -37,6 +39,9 @@ func debugCommand(args []string) error {
 	program, script := filepath.Join(dir, "detcd-sim"), filepath.Join(dir, "stop")
 	main := "./cmd/detcd-sim"
 	run := []string{fmt.Sprintf("-at=%d", *stopAt), fmt.Sprintf("-mixed=%v", *mixed), "-without=" + *without}
+	if kind != "" {
+		run = append(run, "-kind="+kind)
+	}
 	switch {
 	case *address != "":
 		main, run = "./cmd/detcd-playground", []string{"replay", run[0], *address}

@@ -1,12 +1,10 @@
 package frontend
 
 import (
-	"maps"
 	"time"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/port"
 )
 
 // This file moves the streams and connections of an unhealthy member's clients. Package call
@@ -67,22 +65,17 @@ func (s *Server) moveClient(l *Link) {
 		// gRPC itself retries a refused call once. clientv3 does more for ErrElsewhere.
 		stream.refused = !l.retries
 		if stream.conn.goAway(0) {
-			s.noteShed(l.address)
+			s.expectReconnect(l.address)
 		}
 	case h.Cause == node.DiskFull:
 		if d, ok := l.stream.(Disconnecter); ok {
 			d.Disconnect()
 		}
 	case h.Wait != 0 && isGRPC && l.retries:
-		s.Host.Lock()
 		now := s.Host.Now()
-		due := now >= s.goAwayAt
-		s.Host.Unlock()
-		if due && stream.conn.goAway(s.ElectionTimeout) {
+		if int64(now) >= s.goAwayAt.Load() && stream.conn.goAway(s.ElectionTimeout) {
 			markGoAway.Hit()
-			s.Host.Lock()
-			s.goAwayAt = now.Add(goAwayInterval)
-			s.Host.Unlock()
+			s.goAwayAt.Store(int64(now.Add(goAwayInterval)))
 		}
 	}
 }
@@ -101,41 +94,27 @@ func (c *Conn) goAway(minAge time.Duration) bool {
 	return true
 }
 
-// shedClient counts the reconnects that are expected from one address, until a deadline.
-type shedClient struct {
-	reconnects int
-	deadline   port.Instant
-}
-
-func (s *Server) noteShed(address string) {
+// expectReconnect makes Accepts refuse one more connection of a client.
+func (s *Server) expectReconnect(address string) {
 	s.Host.Lock()
 	defer s.Host.Unlock()
-	if s.shed == nil {
-		s.shed = map[string]shedClient{}
+	if s.reconnects[0] == nil {
+		s.reconnects[0] = map[string]int{}
 	}
-	s.shed[address] = shedClient{s.shed[address].reconnects + 1, s.Host.Now().Add(s.ElectionTimeout)}
-}
-
-// forgetShedClients needs the host's lock.
-func (s *Server) forgetShedClients() {
-	now := s.Host.Now()
-	maps.DeleteFunc(s.shed, func(_ string, c shedClient) bool { return now > c.deadline })
+	s.reconnects[0][address]++
 }
 
 // Accepts reports whether to serve a new gRPC connection. A gRPC client tries its next endpoint
 // only if a handshake fails, but a probe's handshake looks the same. So a full member refuses just
 // the reconnect that follows each connection that it has closed.
 func (s *Server) Accepts(address string) bool {
-	if s.Member.Status().Health.Cause != node.DiskFull {
-		return true
-	}
 	s.Host.Lock()
 	defer s.Host.Unlock()
-	c := s.shed[address]
-	if c.reconnects == 0 || s.Host.Now() > c.deadline {
-		return true
+	for _, expected := range [...]map[string]int{s.reconnects[1], s.reconnects[0]} {
+		if expected[address] > 0 {
+			expected[address]--
+			return false
+		}
 	}
-	c.reconnects--
-	s.shed[address] = c
-	return false
+	return true
 }

@@ -16,10 +16,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend/encode"
 	"github.com/detcd/detcd/node/http2"
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 )
 
@@ -45,15 +45,16 @@ type Server struct {
 	// Codec encodes all messages, and counts their bytes.
 	Codec    *encode.Codec
 	handlers []serve.Method // by Method.Index
+	// goAwayAt is the earliest port.Instant for the next GOAWAY of a member that merely redirects.
+	goAwayAt atomic.Int64
 
 	// The host's lock guards the rest.
 	longLived     list.List // Links of Endless methods
 	noLeaderTicks int
 	stopped       bool
-	// goAwayAt is the earliest time for the next GOAWAY of a member that merely redirects.
-	goAwayAt port.Instant
-	// shed has the client addresses whose connections a full member has just closed.
-	shed map[string]shedClient
+	// reconnects counts, by client address, the connections that a full member has closed since the
+	// last Tick, and in the interval before.
+	reconnects [2]map[string]int
 }
 
 // NewServer returns a server that is not serving yet. If newPool is not nil, calls reuse memory.
@@ -87,7 +88,7 @@ func (s *Server) Tick() {
 	if status.Leader != 0 || status.ExpectsLeader {
 		s.noLeaderTicks = 0
 	}
-	s.forgetShedClients()
+	s.reconnects = [2]map[string]int{nil, s.reconnects[0]}
 	for l := range s.links {
 		switch {
 		case l.requiresLeader && s.noLeaderTicks >= maxNoLeaderTicks:

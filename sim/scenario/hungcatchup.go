@@ -43,9 +43,7 @@ func HungCatchUp(r *Run) {
 	isolation.Release()
 	proposeNoop(leader.Process, func(node.Applied, error) {})
 
-	// The leader tolerates this long a read if earlier ones were slow.
-	const maxStallTimeouts = 60
-	limit := maxStallTimeouts*r.Setup.ElectionTimeout() + client.ServeWithin
+	limit := client.ServeWithin
 	caughtUp := func() bool {
 		return lagging.Process != nil && lagging.Process.Member.Status().Applied >= target
 	}

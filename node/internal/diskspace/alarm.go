@@ -60,7 +60,7 @@ func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bo
 // oldWAL returns the size of the segments that can be deleted.
 func (d Disks) oldWAL(s Sizes) int64 { return max(0, d.Log-s.Replay-2*d.Segment) }
 
-// Exhausted reports whether a member that has a Shortage cannot go on. It uses only s.Replay and
+// Exhausted reports whether a member has too little space to go on. It uses only s.Replay and
 // s.FullSegment. was is the result of the previous check.
 func (d Disks) Exhausted(s Sizes, was bool) bool {
 	available := d.DataFree + d.Older + d.oldWAL(s)

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"slices"
 	"time"
 
 	"github.com/detcd/detcd/mark"
@@ -134,7 +133,7 @@ func (h *Handover) Tick(now port.Instant) {
 	stuck := now.Sub(h.progressAt) > stuckTimeouts*timeout+h.queueing
 	needsSurvey := own > avoids || stuck || h.fastAt != now ||
 		own == avoids && h.successor(h.isPreferred) != 0
-	h.monitor.survey.set(needsSurvey && !h.anyVoter(isOlderBuild), now)
+	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(isOlderBuild), now)
 	if !needsSurvey || h.env.Raft().BasicStatus().LeadTransferee != 0 {
 		return
 	}
@@ -146,7 +145,7 @@ func (h *Handover) Tick(now port.Instant) {
 	failed := h.transferred && waited < retryTimeouts*timeout && to != 0 &&
 		h.improves(to, own) != reasonAvoids
 	switch {
-	case (failed || stuck && due) && h.anyVoter(reportsOtherQuorum):
+	case (failed || stuck && due) && h.monitor.anyPeer(reportsOtherQuorum):
 		h.stepDown(now, failed)
 	case to != 0 && due:
 		h.transfer(now, to, h.improves(to, own))
@@ -180,13 +179,10 @@ func (h *Handover) measure(now port.Instant) {
 // ownHandicap ignores hung catch-up reads until a follower needs them.
 func (h *Handover) ownHandicap() handicap {
 	f := h.monitor.ownFlags()
-	lags := func(id uint64) bool {
-		p := h.monitor.peer(port.MemberID(id))
-		return h.monitor.isFresh(p) && p.report.cause == Lagging &&
-			h.env.MatchIndex(port.MemberID(id)) < h.commit
+	lags := func(id port.MemberID, p *peer) bool {
+		return p.report.cause == Lagging && h.env.MatchIndex(id) < h.commit
 	}
-	conf := h.env.ConfState()
-	if !slices.ContainsFunc(conf.GetVoters(), lags) && !slices.ContainsFunc(conf.GetLearners(), lags) {
+	if f.has(catchUpStalled) && !h.monitor.anyPeer(lags) {
 		f &^= catchUpStalled
 	}
 	return handicapOf(h.monitor.verdict.Cause, f)
@@ -305,13 +301,6 @@ func (h *Handover) isPreferred(id port.MemberID) bool {
 		h.env.Now().Sub(p.healthySince) >= stableTimeouts*h.env.ElectionTimeout()
 }
 
-// anyVoter reports whether a voter that was heard recently matches.
-func (h *Handover) anyVoter(match func(*peer) bool) bool {
-	return slices.ContainsFunc(h.env.ConfState().GetVoters(), func(id uint64) bool {
-		p := h.monitor.peer(port.MemberID(id))
-		return h.monitor.isFresh(p) && match(p)
-	})
-}
+func isOlderBuild(_ port.MemberID, p *peer) bool { return !p.hasReport }
 
-func isOlderBuild(p *peer) bool       { return !p.hasReport }
-func reportsOtherQuorum(p *peer) bool { return p.report.flags.has(otherQuorum) }
+func reportsOtherQuorum(_ port.MemberID, p *peer) bool { return p.report.flags.has(otherQuorum) }

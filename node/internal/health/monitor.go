@@ -39,9 +39,10 @@ type Monitor struct {
 	peers   map[port.MemberID]*peer // looked up, never ranged
 
 	verdict Verdict
-	// tickAt is the time of the last tick. termAt is when the leader of term became known.
-	tickAt, termAt port.Instant
-	term           uint64
+	ticked  bool
+	// termAt is when the leader of term became known.
+	termAt port.Instant
+	term   uint64
 	// contactAt is when the last round trip to a quorum began: directly, or through the leader.
 	contactAt port.Instant
 	// The member has applied all that was committed at currentAt. targets will advance that.
@@ -56,8 +57,7 @@ type Monitor struct {
 	// spaceAt and goesOnAt are when this leader last saw a quorum for those flags.
 	spaceAt, goesOnAt port.Instant
 
-	readWait       time.Duration
-	catchUpStalled bool
+	readWait time.Duration
 	// diskLatency covers WAL writes and reads of values.
 	walLatency, diskLatency peak
 	survey                  survey
@@ -80,28 +80,22 @@ type sample struct {
 	at  port.Instant
 }
 
-// peak is the largest recent value of a measurement.
+// peak is the largest value of a measurement in the current period, and in the one before.
 type peak struct {
-	value time.Duration
-	at    port.Instant
-	// next is the largest value since then. It replaces an expired peak, as the current value may
-	// be that of a slow write that has just begun.
-	next   time.Duration
-	nextAt port.Instant
+	value, current time.Duration
+	since          port.Instant
 }
 
-func (p *peak) observe(value time.Duration, now port.Instant, keep time.Duration) {
-	if value >= p.next {
-		p.next = value
-		p.nextAt = now
-	}
-	if p.next >= p.value || now.Sub(p.at) > keep {
-		*p = peak{value: p.next, at: p.nextAt}
-	}
-}
+// peakTimeouts is the length of a period, in election timeouts.
+const peakTimeouts = 2
 
-// peakTimeouts is for how many election timeouts a peak is remembered.
-const peakTimeouts = 3
+func (p *peak) observe(value time.Duration, now port.Instant, electionTimeout time.Duration) {
+	if now.Sub(p.since) >= peakTimeouts*electionTimeout {
+		*p = peak{value: p.current, since: now}
+	}
+	p.current = max(p.current, value)
+	p.value = max(p.value, value)
+}
 
 // NewMonitor returns the task that judges the member's health.
 func NewMonitor(
@@ -139,26 +133,25 @@ func (m *Monitor) BeginTerm(term uint64) {
 		m.contactAt = now
 	}
 	m.survey = survey{}
-	if m.tickAt != 0 {
+	if m.ticked {
 		m.judge(now)
 	}
 }
 
 // Tick implements core.Task.
 func (m *Monitor) Tick(now port.Instant) {
-	if m.tickAt == 0 {
+	if !m.ticked {
 		m.contactAt = now
 		m.currentAt = now
 	}
-	m.tickAt = now
+	m.ticked = true
 	if m.env.Err() != nil {
 		return
 	}
-	config, keep := m.env.Config(), peakTimeouts*m.env.ElectionTimeout()
-	m.readWait = time.Duration(m.hooks.ReadTicks()) * config.TickInterval
-	m.catchUpStalled = m.lane.tick(config.ElectionTicks)
-	m.walLatency.observe(m.hooks.WALWait(), now, keep)
-	m.diskLatency.observe(max(m.hooks.WALWait(), m.readWait), now, keep)
+	m.readWait = time.Duration(m.hooks.ReadTicks()) * m.env.Config().TickInterval
+	m.lane.running += min(m.lane.pending, 1)
+	m.walLatency.observe(m.hooks.WALWait(), now, m.env.ElectionTimeout())
+	m.diskLatency.observe(max(m.hooks.WALWait(), m.readWait), now, m.env.ElectionTimeout())
 	if m.env.IsLeader() {
 		m.lead(now)
 	} else if m.survey.active {
@@ -173,10 +166,8 @@ func (m *Monitor) lead(now port.Instant) {
 	m.contactAt = max(m.contactAt, now.Add(-silence))
 	m.addTarget(m.env.Raft().BasicStatus().GetCommit())
 	m.summarize(now)
-	for _, ids := range [...][]uint64{m.env.ConfState().GetVoters(), m.env.ConfState().GetLearners()} {
-		for _, id := range ids {
-			m.peer(port.MemberID(id)).due = true
-		}
+	for _, p := range m.members {
+		p.due = true
 	}
 }
 
@@ -188,6 +179,7 @@ func (m *Monitor) followLeader(r *report) {
 	}
 	m.addTarget(r.commit)
 	m.summary = *r
+	m.summary.flags &= quorumHealthy | quorumHasSpace | quorumGoesOn
 	m.summaryAt = now
 	m.survey.set(r.flags.has(surveying), now)
 }

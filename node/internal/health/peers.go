@@ -28,8 +28,6 @@ type peer struct {
 	unreportedSince, unreportedAt port.Instant
 	// walStalled is set if its last pong showed a WAL write above maxWALTimeouts.
 	walStalled bool
-	// snapshotAt is when this leader last offered or sent it a snapshot for its full disk.
-	snapshotAt port.Instant
 	// due is set if the next heartbeat or response to it takes a report.
 	due bool
 }
@@ -41,6 +39,28 @@ func (m *Monitor) peer(id port.MemberID) *peer {
 		m.peers[id] = p
 	}
 	return p
+}
+
+// members yields the voters and learners, including this member.
+func (m *Monitor) members(yield func(port.MemberID, *peer) bool) {
+	conf := m.env.ConfState()
+	for _, ids := range [...][]uint64{conf.GetVoters(), conf.GetLearners()} {
+		for _, id := range ids {
+			if !yield(port.MemberID(id), m.peer(port.MemberID(id))) {
+				return
+			}
+		}
+	}
+}
+
+// anyPeer reports whether a member that was heard recently matches.
+func (m *Monitor) anyPeer(match func(port.MemberID, *peer) bool) bool {
+	for id, p := range m.members {
+		if m.isFresh(p) && match(id, p) {
+			return true
+		}
+	}
+	return false
 }
 
 // Forget drops what is known of a removed peer.
@@ -88,8 +108,10 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 
 // ownFlags returns the flags that describe this member in any role.
 func (m *Monitor) ownFlags() flags {
+	config := m.env.Config()
 	return lowOnDisk.when(m.disk.LowOnDisk()) | outOfSpace.when(m.disk.OutOfSpace()) |
-		catchUpStalled.when(m.catchUpStalled) | avoidsLeadership.when(m.env.Config().AvoidLeadership)
+		catchUpStalled.when(m.lane.running > catchUpTimeouts*config.ElectionTicks) |
+		avoidsLeadership.when(config.AvoidLeadership)
 }
 
 // Observe takes a heartbeat or its response, after Raft has. encoded is its report, or nil.
@@ -170,19 +192,12 @@ func (m *Monitor) IsFull(id port.MemberID) bool {
 	return p != nil && p.report.cause == DiskFull
 }
 
-// snapshotTimeouts is the pause between two snapshots for a full follower, in election timeouts.
-const snapshotTimeouts = 10
-
-// SnapshotDue reports whether this leader should now send its state to a full follower. That
-// replaces the follower's uncompacted history, which it has no space to compact by the log.
-func (m *Monitor) SnapshotDue(id port.MemberID, sending bool) bool {
-	p, now := m.peer(id), m.env.Now()
-	rested := now.Sub(p.snapshotAt) > snapshotTimeouts*m.env.ElectionTimeout()
-	if !p.report.flags.has(wantsSnapshot) || !m.isFresh(p) || !rested && !sending {
-		return false
-	}
-	p.snapshotAt = now
-	return !sending
+// WantingSnapshot yields the full followers that would regain space by this leader's state. That
+// replaces their uncompacted history, which they have no space to compact by the log.
+func (m *Monitor) WantingSnapshot(yield func(port.MemberID) bool) {
+	m.anyPeer(func(id port.MemberID, p *peer) bool {
+		return m.env.IsLeaderIn(m.env.Term()) && p.report.flags.has(wantsSnapshot) && !yield(id)
+	})
 }
 
 // quorumMax returns the largest measure among the quorum of voters with the smallest ones.

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/node/internal/wire"
@@ -36,7 +37,7 @@ func (m *Monitor) continueSurvey(now port.Instant) {
 		m.survey = survey{}
 		return
 	}
-	m.survey.rtt.observe(m.quorumRTT(now, m.survey.since), now, surveyTimeouts*m.env.ElectionTimeout())
+	m.survey.rtt.observe(m.quorumRTT(now, m.survey.since), now, m.env.ElectionTimeout())
 	for _, id := range m.env.ConfState().GetVoters() {
 		if to := port.MemberID(id); to != m.env.ID() {
 			m.sendPing(to, report{stamp: now})
@@ -77,7 +78,7 @@ func (m *Monitor) quorumRTT(now, since port.Instant) time.Duration {
 
 // surveyFlags returns a follower's surveyed and otherQuorum.
 func (m *Monitor) surveyFlags(now port.Instant) flags {
-	if !m.survey.active {
+	if !m.survey.active || !slices.Contains(m.env.ConfState().GetVoters(), uint64(m.env.ID())) {
 		return 0
 	}
 	timeout, leader := m.env.ElectionTimeout(), m.peer(m.env.Leader())

@@ -161,7 +161,7 @@ func (c *Client) Send(b *batch) bool {
 	if c.env.IsLeader() {
 		c.leader.handleRequest(c.env.ID(), r)
 	} else {
-		c.ports.Network.Send(c.env.Leader(), port.Normal, r.Encode())
+		c.ports.Network.Send(c.env.Leader(), port.Urgent, r.Encode())
 	}
 	return true
 }

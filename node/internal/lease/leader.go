@@ -394,7 +394,7 @@ func (l *Leader) respond(c *call) {
 		return
 	}
 	resp := response{incarnation: c.incarnation, sequence: c.sequence, results: c.results}
-	l.ports.Network.Send(c.from, port.Normal, resp.encode())
+	l.ports.Network.Send(c.from, port.Urgent, resp.encode())
 }
 
 // dropCall discards a request for which leadership could not be confirmed in time, so that its

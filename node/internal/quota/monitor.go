@@ -123,7 +123,7 @@ type shortage struct{ memory, disk bool }
 // LowOnDisk reports that the last measurement found too little disk space.
 func (m *SpaceMonitor) LowOnDisk() bool { return m.shortage.disk }
 
-// OutOfSpace reports that the disk is not only low, but will soon fail writes.
+// OutOfSpace reports that the disk will soon fail writes.
 func (m *SpaceMonitor) OutOfSpace() bool { return m.outOfSpace }
 
 // DiskFull reports that the member must take no entries until it has disk space again.
@@ -226,7 +226,7 @@ func (m *SpaceMonitor) check() {
 	disk := m.disks.Shortage(&use, wasLow)
 	wasOut := m.outOfSpace
 	sizes := diskspace.Sizes{Replay: use.Log, FullSegment: m.env.Config().SegmentBytes}
-	m.outOfSpace = disk != "" && diskspace.Disks(m.disks).Exhausted(sizes, wasOut)
+	m.outOfSpace = diskspace.Disks(m.disks).Exhausted(sizes, wasOut)
 	if m.outOfSpace && !wasOut && m.disks.Log > m.disks.Segment {
 		m.hooks.TakeSnapshot() // a new segment may have taken the space that the old one will free
 	}
@@ -263,7 +263,8 @@ func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string)
 	if m.diskFull && !wasFull {
 		markDiskFull.Hit()
 		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
-			"is freed on its disk; it closes client connections, and the other members go on", "short-of", disk)
+			"is freed on its disk; it closes client connections, and the other members go on",
+			"short-of", cmp.Or(disk, "disk: less than half a WAL segment is free"))
 	}
 }
 

@@ -59,6 +59,7 @@ type Transfers struct {
 	// valid while the applied index is appliedAtBegin.
 	refusedBytes   atomic.Int64
 	appliedAtBegin uint64
+	offerAt        port.Instant // the earliest time for the next Offer
 	// spool is the intake of the incoming snapshot if an ingest was refused, and else nil.
 	spool *spool
 }
@@ -115,9 +116,20 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 
 var markUnrequested = mark.Staged("a full follower is sent a snapshot that frees its disk")
 
+// offerTimeouts is the pause between a transfer and the next Offer, in election timeouts.
+const offerTimeouts = 10
+
 // Offer sends the current state to a follower, although Raft has not requested that. The follower
-// installs and acknowledges it like any snapshot, and keeps its term and vote.
+// installs and acknowledges it like any snapshot, and keeps its term and vote. It does nothing
+// during other transfers, or soon after them.
 func (t *Transfers) Offer(to port.MemberID) {
+	due := t.env.Now() >= t.offerAt && !t.sender.Sending()
+	if due || t.sender.Sending() {
+		t.offerAt = t.env.Now().Add(offerTimeouts * t.env.ElectionTimeout())
+	}
+	if !due || t.env.Stopping() {
+		return
+	}
 	snapshot, err := t.offers.offer()
 	if err != nil {
 		return // nothing is applied yet

@@ -270,7 +270,10 @@ func TestHealth_SaysWhatIsWrong(t *testing.T) {
 		}
 	}
 	for _, cause := range node.HealthCauses {
-		b.InTurn(func() { b.State.Health.Cause = cause })
+		b.InTurn(func() { b.State.Health = node.Health{Cause: cause} }) // no quorum is better
+		expect("/readyz", 200, "ok")
+		expect("/health", 200, `{"health":"true","reason":""}`)
+		b.InTurn(func() { b.State.Health.Wait = time.Minute })
 		why := cause.String() + ": " + cause.Description()
 		if cause == node.NoQuorum {
 			why = "etcdserver: request timed out (" + why + ")"
@@ -281,7 +284,7 @@ func TestHealth_SaysWhatIsWrong(t *testing.T) {
 		expect("/health?serializable=true", 200, `{"health":"true","reason":""}`)
 		expect("/livez", 200, "ok")
 	}
-	b.InTurn(func() { b.State.Health.Cause = node.Healthy })
+	b.InTurn(func() { b.State.Health = node.Health{} })
 	stuck.Store(true)
 	expect("/livez", 503, "[-]serializable_read failed: stuck")
 	expect("/health?serializable=true", 503, `{"health":"false","reason":"RANGE ERROR:stuck"}`)
@@ -344,7 +347,7 @@ func TestHealth_OnlyReadinessHasTheVerdict(t *testing.T) {
 	b := doortest.NewSingle()
 	address := opened(t, b, func(*Config) {})
 	client := healthpb.NewHealthClient(doortest.Dial(t, address).ActiveConnection())
-	b.InTurn(func() { b.State.Health.Cause = node.NoQuorum })
+	b.InTurn(func() { b.State.Health = node.Health{Cause: node.NoQuorum, Wait: time.Minute} })
 	list, err := client.List(t.Context(), &healthpb.HealthListRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -367,7 +370,7 @@ func TestHealthWatch_SeesTheEndOfAShortFault(t *testing.T) {
 	client := healthpb.NewHealthClient(doortest.Dial(t, address).ActiveConnection())
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	b.InTurn(func() { b.State.Health.Cause = node.Lagging })
+	b.InTurn(func() { b.State.Health = node.Health{Cause: node.Lagging, Wait: time.Minute} })
 	stream, err := client.Watch(ctx, &healthpb.HealthCheckRequest{Service: "detcd.readiness"})
 	if err != nil {
 		t.Fatal(err)
@@ -379,6 +382,6 @@ func TestHealthWatch_SeesTheEndOfAShortFault(t *testing.T) {
 		if err != nil || got.Status != want {
 			t.Fatalf("got %v and error %v, want %v", got, err, want)
 		}
-		b.InTurn(func() { b.State.Health.Cause = node.Healthy })
+		b.InTurn(func() { b.State.Health = node.Health{} })
 	}
 }

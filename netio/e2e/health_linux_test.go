@@ -72,8 +72,9 @@ func TestStalledFsync_AQuietWatchSurvivesAnEarlierCompaction(t *testing.T) {
 	noError(t, errorOf(newClient(t, m).Compact(t.Context(), put(t, writer, "k", ""))))
 	restore := m.slowDisk(hung)
 	put(t, writer, "k", "")
-	awaitLine(t, m, `"cause":"wal_stalled"`) // after a second
-	time.Sleep(2500 * time.Millisecond) // a shorter stall does not always end the stream
+	awaitLine(t, m, `"cause":"wal_stalled"`)
+	// A shorter stall does not always end the stream.
+	time.Sleep(2500 * time.Millisecond)
 	restore()
 	put(t, writer, "quiet", "")
 	for name, watch := range watches {

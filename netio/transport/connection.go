@@ -19,6 +19,10 @@ import (
 // waits for at most one such write.
 const batchBytes = 128 << 10
 
+// After a write that took slowWrite, the batches start over at minBatchBytes, and double with each
+// fast one. On a slow link a full batch would delay heartbeats and renewals by seconds.
+const slowWrite, minBatchBytes = 20 * time.Millisecond, 4 << 10
+
 // connection is a peer connection that has completed its handshake.
 type connection struct {
 	net.Conn
@@ -123,9 +127,11 @@ func (p *peer) write(c *connection) error {
 	defer pings.Stop()
 	var frames []frame.Frame
 	buffer := p.appendPing(make([]byte, 0, batchBytes+frame.HeaderBytes+frame.FragmentBytes))
+	limit := batchBytes
 	for {
 		if len(buffer) > 0 {
-			if err := c.SetWriteDeadline(time.Now().Add(p.t.config.WriteTimeout)); err != nil {
+			began := time.Now()
+			if err := c.SetWriteDeadline(began.Add(p.t.config.WriteTimeout)); err != nil {
 				return err
 			}
 			n, err := writeBatch(c.Conn, buffer)
@@ -134,6 +140,10 @@ func (p *peer) write(c *connection) error {
 				return err
 			}
 			buffer = mark.Recycle(buffer)
+			limit = min(2*limit, batchBytes)
+			if time.Since(began) > slowWrite {
+				limit = minBatchBytes
+			}
 		}
 		buffer = p.appendPending(c, buffer)
 		select {
@@ -142,7 +152,7 @@ func (p *peer) write(c *connection) error {
 		default:
 		}
 		var current bool
-		frames, current = p.nextFrames(c, frames[:0], batchBytes, len(buffer) == 0)
+		frames, current = p.nextFrames(c, frames[:0], limit, len(buffer) == 0)
 		for i := range frames {
 			buffer = frames[i].Append(buffer)
 			if frames[i].Flags&frame.Last != 0 {

@@ -8,7 +8,7 @@ import (
 
 // maxUnsentBytes limits the unsent data in the kernel. The default grows to megabytes, which would
 // delay urgent messages on a slow link.
-const maxUnsentBytes = 128 << 10
+const maxUnsentBytes = 16 << 10
 
 // tune limits the kernel's unsent data, so that urgent messages can overtake others in the queues.
 // A failure only delays urgent messages.

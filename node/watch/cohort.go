@@ -61,6 +61,7 @@ type cohort struct {
 type watcher struct {
 	id             int64
 	next           int64 // first revision to send; a live cohort's next applies if it is higher
+	sentUpTo       int64 // revision of its last response with events, or the one before its start
 	cohort         *cohort
 	slot           int // index in cohort.watchers
 	fragment       bool

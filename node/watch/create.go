@@ -56,6 +56,7 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 	if w.next == 0 {
 		w.next = head + 1
 	}
+	w.sentUpTo = w.next - 1
 	markWatchFuture.HitIf(w.next > head+1)
 	s.watchers[id] = w
 	s.addToCohort(w, s.topicFor(sp, head, auth), eventOptionsOf(r), head)

@@ -51,6 +51,23 @@ func (s *Stream) NotifyProgress() {
 	}
 }
 
+// NotifyUnresumable schedules a progress notification for each watcher whose client would resume
+// at a compacted revision. The others get none: their client has not asked for it, and clientv3
+// 3.4 and early 3.5 resume at the notification's revision, and would get its events twice.
+func (s *Stream) NotifyUnresumable() {
+	v := s.port.AcquireView()
+	defer v.Release()
+	s.forEachCohort(func(c *cohort) {
+		for _, w := range c.watchers {
+			if w.sentUpTo < v.CompactRevision() && !w.progressDue {
+				w.progressDue = true
+				s.progress.due++
+				s.progress.raiseTarget(v.Revision())
+			}
+		}
+	})
+}
+
 func (s *Stream) forEachCohort(f func(*cohort)) {
 	for _, t := range s.topics {
 		t.forEachCohort(f)

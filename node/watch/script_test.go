@@ -44,6 +44,7 @@ import (
 //	watch RANGE [id=N] [start=REVISION] [prev-kv] [fragment] [notify] [no-put] [no-delete]
 //	cancel ID, progress    requests of the client's
 //	notify                 the time for periodic progress has come
+//	leave                  the member is about to redirect the stream
 //	step [COUNT]           the stream takes one step, or so many; read: as many as there is work for
 //	race                   one step; between its marks and its view, a turn applies all that the
 //	                       member lags behind
@@ -316,6 +317,8 @@ func (s *script) client(l line) {
 		c.stream.Handle(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 	case "notify":
 		c.stream.NotifyProgress()
+	case "leave":
+		c.stream.NotifyUnresumable()
 	case "close":
 		c.stream.Close()
 	case "stats":

@@ -257,7 +257,6 @@ type fixedVerdict struct{ space, memory bool }
 func (v fixedVerdict) LowOnSpace() bool  { return v.space }
 func (v fixedVerdict) LowOnMemory() bool { return v.memory }
 func (v fixedVerdict) KeepsAlarm() bool  { return v.space }
-func (fixedVerdict) DiskFull() bool      { return false }
 
 // damagedValues counts the values that the member wants from its peers.
 func (s *seat) damagedValues() int {

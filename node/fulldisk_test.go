@@ -72,6 +72,22 @@ func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
 	}
 }
 
+func TestFullDisk_TheLeaderLeavesForASlowerDisk(t *testing.T) {
+	c := newMeasuredCluster(t)
+	l := c.seat(1)
+	c.seat(2).stall(700 * time.Millisecond)
+	c.seat(3).stall(700 * time.Millisecond)
+	l.apply(put("k", 0))
+	l.leaveFree(noSpace)
+	for i := 0; l.leads(); i++ {
+		if i > 20 {
+			t.Fatalf("it still leads, with %+v", l.health())
+		}
+		l.propose(put("k", 0))
+		c.run(time.Second)
+	}
+}
+
 func TestFullDisk_ALowMemberServesAndCounts(t *testing.T) {
 	c := newMeasuredCluster(t)
 	low := c.seat(2)

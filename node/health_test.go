@@ -119,6 +119,44 @@ func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
 	}
 }
 
+// Handovers that are merely preferred must not use up the attempts for an emergency.
+func TestHandover_TransfersDoNotDelayAStepDown(t *testing.T) {
+	c := newCluster(t, 5, func(c *Config) { c.RequestTimeout = time.Minute })
+	l := c.elect(1).raised()
+	l.member.env.Config().AvoidLeadership = true
+	for range 8 {
+		for i := 0; l.leads(); i++ {
+			if i > 400 {
+				t.Fatal("the backoff has no limit")
+			}
+			c.run(time.Second)
+		}
+		c.run(20 * time.Second)
+		c.elect(1)
+	}
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == l.id && to > 3 }
+	c.seat(2).stall(time.Hour)
+	write := c.seat(3).propose(put("k", 0))
+	c.run(12 * time.Second)
+	if !write.come() || write.err != nil {
+		t.Errorf("the write has %+v", write)
+	}
+}
+
+func TestHandover_ADistantLeaderAvoidsLeadershipUnderLoad(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	c.delay(0, 120*time.Millisecond)
+	l.member.env.Config().AvoidLeadership = true
+	for i := 0; l.leads(); i++ {
+		if i > 200 {
+			t.Fatal("it still leads")
+		}
+		l.propose(putValue("k", strings.Repeat("x", 20_000)))
+		c.run(tick)
+	}
+}
+
 // A saturated uplink delays the leader's heartbeats, but would delay its successor's too.
 func TestHandover_TheLeaderDiscountsItsOwnTraffic(t *testing.T) {
 	c := newCluster(t, 3, nil)

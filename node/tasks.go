@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/health"
 	"github.com/detcd/detcd/node/internal/integrity"
 	"github.com/detcd/detcd/node/internal/lease"
 	"github.com/detcd/detcd/node/internal/membership"
@@ -70,14 +71,14 @@ func (m *Member) listTasks() tasks {
 		m.leaderTransfers,
 		m.formats,
 		m.log.StallTask(),
-		m.health,   // after the stall task, whose result it reads
-		m.handover, // after health
-		m.electionTimer,
 		m.admission,
 		m.promotions,
 		m.autoCompactor,
 		m.alarmClearer,
 		m.spaceMonitor,
+		m.health,   // after the stall task and the space monitor, whose results it reads
+		m.handover, // after health
+		m.electionTimer,
 		m.startup,
 		m.tokenKeys,
 		store.Budget,
@@ -95,6 +96,7 @@ func (m *Member) listTasks() tasks {
 // Appliers are found by their method. With this list, a misspelt one does not compile.
 var _ = [...]core.Applier{
 	(*lease.Leader)(nil),
+	(*health.Monitor)(nil),
 	(*integrity.CompactionHashes)(nil),
 	(*membership.Removal)(nil),
 	(*membership.Startup)(nil),

@@ -2,6 +2,7 @@ package node
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/internal/core"
@@ -136,9 +137,14 @@ func (m *Member) wireRequests(env *core.Env) {
 			return m.formats.PeerSupports(id, v)
 		},
 		LogSuspect: func() bool { return m.inbox.LogSuspect() },
-		CannotApply: func(retries bool) bool {
-			h := m.health.Verdict()
-			return h.Cause == DiskFull || retries && h.Cause == WALStalled && h.Wait != 0
+		CannotApply: func(retries bool) error {
+			switch h := m.health.Verdict(); {
+			case h.Cause == DiskFull:
+				return ErrElsewhere
+			case retries && h.Cause == WALStalled && h.Wait != 0:
+				return rpctypes.ErrGRPCTimeout
+			}
+			return nil
 		},
 		Successor:    func() port.MemberID { return m.handover.Successor() },
 		StillExpired: func(leases []int64) bool { return m.leaseLeader.StillExpired(leases) },
@@ -159,7 +165,7 @@ func (m *Member) wirePeers(env *core.Env) {
 	ports := &m.layers.peer
 	m.inbox = peer.NewInbox(env, ports, &m.raft, m.log, peer.Hooks{
 		Paused:       m.paused,
-		Backpressure: func() bool { return m.storage.Backpressure() || m.space.DiskFull() },
+		Backpressure: func() bool { return m.storage.Backpressure() || m.health.RefusesEntries() },
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
 			return m.storage.Transfers().Obsolete(from, msg) || m.departures.TakeResponse(from, msg)
 		},
@@ -188,6 +194,7 @@ func (m *Member) wireStorage(env *core.Env) {
 		PeerFormat:   m.formats.NewestOf,
 		BackedUp:     func() uint64 { return m.shipper.NeedsAfter() },
 		LowOnSpace:   m.lowOnSpace,
+		DiskFull:     func() bool { return m.spaceMonitor.DiskFull() },
 		LowOnMemory:  func() bool { return m.space.LowOnMemory() },
 		ValueDamaged: func(v *statemachine.ValueError) { m.valueRepair.ReportDamage(v) },
 	}
@@ -250,6 +257,7 @@ func (m *Member) wireHealth(env *core.Env) {
 	hooks := health.Hooks{
 		WALWait:   m.log.WriteWait,
 		ReadTicks: func() int { return m.storage.ValueFiles().ReadTicks() },
+		Proposing: func() bool { return m.proposals.Pending() > 0 },
 	}
 	m.health = health.NewMonitor(env, m.network, &m.catchUpLane, m.spaceMonitor, hooks)
 	m.electionTimer = health.NewElectionTimer(env, hooks)
@@ -263,6 +271,5 @@ func (m *Member) wireHealth(env *core.Env) {
 type spaceVerdict interface {
 	LowOnSpace() bool
 	LowOnMemory() bool
-	DiskFull() bool
 	KeepsAlarm() bool
 }

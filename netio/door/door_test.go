@@ -256,6 +256,7 @@ func TestHealth_SaysWhatIsWrong(t *testing.T) {
 	b := doortest.NewSingle()
 	var stuck atomic.Bool
 	url := "http://" + opened(t, b, func(c *Config) {
+		c.HealthTimeout = time.Second
 		c.Stuck = func() error {
 			if stuck.Load() {
 				return errors.New("stuck")
@@ -271,9 +272,12 @@ func TestHealth_SaysWhatIsWrong(t *testing.T) {
 	}
 	for _, cause := range node.HealthCauses {
 		b.InTurn(func() { b.State.Health = node.Health{Cause: cause} }) // no quorum is better
-		expect("/readyz", 200, "ok")
-		expect("/health", 200, `{"health":"true","reason":""}`)
-		b.InTurn(func() { b.State.Health.Wait = time.Minute })
+		// A read waits for a stalled WAL write, as in etcd, and this one never ends.
+		if cause != node.WALStalled {
+			expect("/readyz", 200, "ok")
+			expect("/health", 200, `{"health":"true","reason":""}`)
+			b.InTurn(func() { b.State.Health.Wait = time.Minute })
+		}
 		why := cause.String() + ": " + cause.Description()
 		if cause == node.NoQuorum {
 			why = "etcdserver: request timed out (" + why + ")"

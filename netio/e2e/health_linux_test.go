@@ -118,6 +118,7 @@ var probeTable = map[string]struct{ etcd, detcd, reason string }{
 	"CORRUPT: single leader follower":  {etcd: "200 503 503 503 503 SERVING"},
 	"no quorum: leader follower":       {etcd: "200 503 503 200 200 SERVING"},
 	"slow fsync: single":               {etcd: "200 200 200 200 200 SERVING"},
+	"hung fsync: single":               {etcd: "200 503 503 200 200 SERVING"},
 	"follower's fsync hangs: leader":   {etcd: "200 200 200 200 200 SERVING"},
 	"follower's fsync hangs: follower": {etcd: "200 503 503 200 200 SERVING"},
 
@@ -261,8 +262,13 @@ func probeStates(t *testing.T, stock bool) {
 	writes.awaitSteps(1)
 	time.Sleep(1200 * time.Millisecond) // the next fsync is older than an election timeout
 	expect("slow fsync", 0)
-	writes.stop()
 	restore()
+	if !stock { // once its backend hangs too, most of etcd's probes give no response at all
+		restore = single.slowDisk(hung)
+		expect("hung fsync", answerPatience)
+		restore()
+	}
+	writes.stop()
 
 	restore = follower.slowDisk(hung)
 	put(t, newClient(t, leader), "k", "")

@@ -39,7 +39,7 @@ func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	if !redirect && p.step.Kind == Renew {
 		return nil // each redirect would cost its client a new stream
 	}
-	if p.caller.Retries && !waited {
+	if h.Cause != node.DiskFull && !waited {
 		p.need = Need{Kind: Backoff, Digest: p.digest(), InTime: !redirect}
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/door/internal/delivery"
+	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/netio/shares"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/frontend"
@@ -62,8 +63,12 @@ func (s *Server) newDelivery(
 	w http.ResponseWriter, r *http.Request, limit int64,
 ) (*http.Request, *bodyMemory) {
 	d, ctx := delivery.New(r.Context(), w)
-	if r.Header.Get("Origin") == "" { // a browser has no other endpoint, and can show an error
-		d.Conn, _ = ctx.Value(connKey{}).(net.Conn)
+	// A browser has no other endpoint, and can show an error.
+	if conn, ok := ctx.Value(connKey{}).(net.Conn); ok && r.Header.Get("Origin") == "" {
+		d.Conn = conn
+		if tlsConn := listen.TLS(conn); tlsConn != nil {
+			d.Conn = tlsConn.NetConn() // closing TLS would write to it
+		}
 	}
 	m := &bodyMemory{
 		budget: s.config.Budget, delivery: d, ctx: ctx, client: shares.Network(hostOf(r.RemoteAddr)),

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -215,6 +216,9 @@ func (s *Server) checkHealthCause() error {
 	}
 }
 
+// stallPollInterval is how often a probe checks whether a stalled WAL write has finished.
+const stallPollInterval = 20 * time.Millisecond
+
 // checkReady is checkRead once clients are served.
 func (s *Server) checkReady(ctx context.Context) error {
 	if !s.ready.Load() {
@@ -240,6 +244,14 @@ func (s *Server) checkRead(ctx context.Context) error {
 		if err := s.checkHealthCause(); err != nil {
 			return err
 		}
+	}
+	// The read does not touch the disk. etcd's waits for the WAL write in flight, so that it passes
+	// on a slow disk, and fails on a hung one.
+	for s.member.Status().Health.Cause == node.WALStalled && ctx.Err() == nil {
+		time.Sleep(stallPollInterval)
+	}
+	if ctx.Err() != nil {
+		return cmp.Or(s.checkHealthCause(), error(rpctypes.ErrTimeout))
 	}
 	result := s.member.Wait(ctx, call.Need{Kind: call.Linearize})
 	if result.Err == nil {

@@ -70,6 +70,12 @@ func (d Disks) Exhausted(s Sizes, was bool) bool {
 	return Lacks(s.FullSegment/2, available, was)
 }
 
+// GainsByOwnSnapshot reports whether a snapshot would let an Exhausted member delete WAL on the disk
+// that it lacks. A new segment may have just taken the space that its predecessor will free.
+func (d Disks) GainsByOwnSnapshot() bool {
+	return d.Log > d.Segment && (!d.Apart || d.LogFree <= d.DataFree)
+}
+
 // GainsBySnapshot reports whether an Exhausted member with a state of own bytes can receive a
 // leader's of stored bytes, and would then be able to go on.
 func (d Disks) GainsBySnapshot(own, stored, fullSegment int64) bool {

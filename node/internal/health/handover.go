@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/mark"
@@ -26,16 +27,14 @@ type Handover struct {
 	raft    *core.RawNode
 	log     Replication
 
-	// attemptAt is the time of the last transfer or step-down, and backoff the pause after it. Both
-	// outlast a term, so that members cannot pass leadership back and forth.
-	attemptAt port.Instant
-	backoff   time.Duration
+	// transfers and stepDowns outlast a term, so that members cannot pass leadership back and forth.
+	transfers, stepDowns backoff
 	// transferred is set if this term's last attempt was a transfer.
 	transferred bool
 
 	// queueing is how long the entries sent so far would occupy the slowest supported link.
 	queueing time.Duration
-	// rtt is the round trip to a quorum without queueing. fastAt is when it was last below slowRTT.
+	// rtt is the round trip to a quorum. fastAt is when it was last short, apart from queueing.
 	rtt    time.Duration
 	fastAt port.Instant
 	// progress is the most that followers have received of the log up to commit. progressAt is when
@@ -64,7 +63,10 @@ const (
 	// stableTimeouts is for how long a follower must be healthy to be preferred without need.
 	stableTimeouts = 10
 	maxQueueing    = 20
-	minBackoff     = 10
+	// calmTimeouts without need for an attempt reset its backoff.
+	calmTimeouts = 60
+	minBackoff   = 10
+	maxBackoff   = 320
 )
 
 // byteTime is the time for one byte on the slowest link that is expected to carry a leader's
@@ -133,21 +135,19 @@ func (h *Handover) Tick(now port.Instant) {
 	stuck := now.Sub(h.progressAt) > stuckTimeouts*timeout+h.queueing
 	needsSurvey := own > avoids || stuck || h.fastAt != now ||
 		own == avoids && h.successor(h.isPreferred) != 0
-	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(isOlderBuild), now)
+	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(h.isOlderVoter), now)
 	if !needsSurvey || h.env.Raft().BasicStatus().LeadTransferee != 0 {
 		return
 	}
 
 	to := h.successor(func(id port.MemberID) bool { return h.improves(id, own) != "" })
 	markNoneBetter.HitIf(to == 0 && own != avoids)
-	waited := now.Sub(h.attemptAt)
-	due := h.attemptAt == 0 || waited >= h.backoff || own == failing && waited >= retryTimeouts*timeout
-	failed := h.transferred && waited < retryTimeouts*timeout && to != 0 &&
-		h.improves(to, own) != reasonAvoids
+	recent := now.Sub(h.transfers.at) < retryTimeouts*timeout
+	failed := h.transferred && recent && to != 0 && h.improves(to, own) != reasonAvoids
 	switch {
-	case (failed || stuck && due) && h.monitor.anyPeer(reportsOtherQuorum):
+	case (failed || stuck && h.stepDowns.due(now)) && h.monitor.anyPeer(reportsOtherQuorum):
 		h.stepDown(now, failed)
-	case to != 0 && due:
+	case to != 0 && (h.transfers.due(now) || own == failing && !recent):
 		h.transfer(now, to, h.improves(to, own))
 	}
 }
@@ -158,8 +158,8 @@ func (h *Handover) measure(now port.Instant) {
 	h.queueing = min(max(h.queueing-tick, 0), maxQueueing*timeout)
 	// It is measured in ticks, so less than two would be noise.
 	slowRTT := max(timeout/5, 2*tick)
-	h.rtt = m.quorumRTT(now, m.termAt) - h.queueing
-	if h.rtt <= slowRTT || h.log.Sending() {
+	h.rtt = m.quorumRTT(now, m.termAt)
+	if h.rtt-h.queueing <= slowRTT || h.log.Sending() {
 		h.fastAt = now
 	}
 
@@ -213,8 +213,9 @@ func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
 	// The followers of a slow leader may be unhealthy because of it.
 	slow := h.env.Now().Sub(h.fastAt) >= surveyTimeouts*timeout
 	switch {
-	case !p.hasReport || !h.hasFastDisk(p):
-	case slow && theirs <= max(own, avoids) && r.flags.has(surveyed) && 2*r.quorumRTT < h.rtt:
+	case !p.hasReport || own != failing && !h.hasFastDisk(p):
+	case slow && theirs <= max(own, avoids) && r.flags.has(surveyed) &&
+		2*r.quorumRTT < h.rtt-h.queueing:
 		return reasonSlow
 	case r.cause != Healthy || theirs >= own:
 	case own > avoids:
@@ -234,8 +235,8 @@ func (h *Handover) transfer(now port.Instant, to port.MemberID, reason string) {
 		level = port.Info
 	}
 	h.env.Log(level, "transferring leadership because "+reason, "to", to,
-		"cause", h.monitor.verdict.Cause.String(), "quorum-rtt", max(h.rtt, 0))
-	h.backOff(now)
+		"cause", h.monitor.verdict.Cause.String(), "quorum-rtt", h.rtt)
+	h.transfers.record(now, h.env.ElectionTimeout())
 	h.transferred = true
 	h.raft.TransferLeadership(to)
 }
@@ -245,7 +246,7 @@ func (h *Handover) stepDown(now port.Instant, transferFailed bool) {
 	reason := "the leadership transfer has failed"
 	if !transferFailed {
 		reason = "nothing commits"
-		h.backOff(now)
+		h.stepDowns.record(now, h.env.ElectionTimeout())
 	}
 	h.env.Log(port.Warn, "stepping down because "+reason+", and the other members form a "+
 		"quorum; check this member's disk and network")
@@ -254,17 +255,20 @@ func (h *Handover) stepDown(now port.Instant, transferFailed bool) {
 	h.raft.StepDown()
 }
 
-// backOff records an attempt. The pause doubles if the attempt has come about as early as allowed.
-// It has no limit, so that any catch-up finishes under some leader.
-func (h *Handover) backOff(now port.Instant) {
-	shortest := minBackoff * h.env.ElectionTimeout()
-	switch waited := now.Sub(h.attemptAt); {
-	case h.attemptAt == 0 || waited > 4*max(h.backoff, 2*shortest):
-		h.backoff = shortest
-	case waited >= h.backoff:
-		h.backoff *= 2
+// backoff spaces attempts by a pause that doubles. at is the time of the last one.
+type backoff struct {
+	at    port.Instant
+	pause time.Duration
+}
+
+func (b *backoff) due(now port.Instant) bool { return now.Sub(b.at) >= b.pause }
+
+func (b *backoff) record(now port.Instant, electionTimeout time.Duration) {
+	if now.Sub(b.at) > b.pause+calmTimeouts*electionTimeout {
+		b.pause = 0
 	}
-	h.attemptAt = now
+	b.pause = min(max(2*b.pause, minBackoff*electionTimeout), maxBackoff*electionTimeout)
+	b.at = now
 }
 
 // Successor returns the best follower to lead after this member stops or is removed, or 0.
@@ -301,6 +305,9 @@ func (h *Handover) isPreferred(id port.MemberID) bool {
 		h.env.Now().Sub(p.healthySince) >= stableTimeouts*h.env.ElectionTimeout()
 }
 
-func isOlderBuild(_ port.MemberID, p *peer) bool { return !p.hasReport }
+// isOlderVoter reports whether a member would get pings, and not understand them.
+func (h *Handover) isOlderVoter(id port.MemberID, p *peer) bool {
+	return !p.hasReport && slices.Contains(h.env.ConfState().GetVoters(), uint64(id))
+}
 
 func reportsOtherQuorum(_ port.MemberID, p *peer) bool { return p.report.flags.has(otherQuorum) }

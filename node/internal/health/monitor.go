@@ -15,6 +15,8 @@ type Hooks struct {
 	// ReadTicks returns for how many calls a read of a value file has been in flight. It is called
 	// once per tick.
 	ReadTicks func() int
+	// Proposing reports whether writes wait for their entries.
+	Proposing func() bool
 }
 
 // Disk is the member's latest verdict on its free disk space.
@@ -57,6 +59,8 @@ type Monitor struct {
 	// spaceAt and goesOnAt are when this leader last saw a quorum for those flags.
 	spaceAt, goesOnAt port.Instant
 
+	// fullAt is since when the disk is full, or 0.
+	fullAt   port.Instant
 	readWait time.Duration
 	// diskLatency covers WAL writes and reads of values.
 	walLatency, diskLatency peak
@@ -158,6 +162,22 @@ func (m *Monitor) Tick(now port.Instant) {
 		m.continueSurvey(now)
 	}
 	m.judge(now)
+}
+
+// AfterApply implements core.Applier. A full member refuses calls before it refuses entries.
+func (m *Monitor) AfterApply(uint64) {
+	if full := m.disk.DiskFull(); !full {
+		m.fullAt = 0
+	} else if m.fullAt == 0 && m.ticked {
+		m.fullAt = m.env.Now()
+		m.judge(m.fullAt)
+	}
+}
+
+// RefusesEntries reports that the disk is full, and the writes in flight have had time to finish.
+func (m *Monitor) RefusesEntries() bool {
+	return m.fullAt != 0 &&
+		(!m.hooks.Proposing() || m.env.Now().Sub(m.fullAt) > 2*m.env.Config().TickInterval)
 }
 
 // lead updates what a leader knows from its followers, and has this tick's heartbeats report it.

@@ -99,6 +99,9 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 	} else {
 		gains := m.disk.DiskFull() && m.disk.GainsBySnapshot(m.summary.stored)
 		r.flags |= m.surveyFlags(now) | wantsSnapshot.when(gains && m.summary.stored > 0)
+		if r.cause == DiskFull && !m.RefusesEntries() {
+			r.cause = Healthy // or the leader would withhold them
+		}
 		r.quorumRTT = m.survey.rtt.value
 		r.delay = m.delay(m.verdict.Lag)
 	}

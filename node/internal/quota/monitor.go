@@ -157,13 +157,17 @@ const (
 
 // AfterApply measures the disks or checks the state against the last measurement, if either is due.
 func (m *SpaceMonitor) AfterApply(uint64) {
-	if m.ports.Space == nil || m.env.Stopping() || m.env.Now() < m.checkAt {
+	if m.ports.Space == nil || m.env.Stopping() {
+		return
+	}
+	// A member that catches up can write far more than its reserve in one interval.
+	grown := m.measured && !m.measuring &&
+		m.hooks.ReplayBytes()-m.replayBytes > diskspace.Disks(m.disks).Reserve()
+	if m.env.Now() < m.checkAt && !(grown && m.shortage.disk) {
 		return
 	}
 	m.checkAt = m.env.Now().Add(checkInterval)
 	current := m.measured && m.snapshotIndex == m.log.Snapshot().Index
-	// A member that catches up can write far more than its reserve in one interval.
-	grown := m.hooks.ReplayBytes()-m.replayBytes > diskspace.Disks(m.disks).Reserve()
 	if !m.measuring && (!current || grown || m.env.Now() >= m.measureAt) {
 		m.measure()
 	} else if current { // also while a measurement hangs
@@ -226,9 +230,10 @@ func (m *SpaceMonitor) check() {
 	disk := m.disks.Shortage(&use, wasLow)
 	wasOut := m.outOfSpace
 	sizes := diskspace.Sizes{Replay: use.Log, FullSegment: m.env.Config().SegmentBytes}
-	m.outOfSpace = diskspace.Disks(m.disks).Exhausted(sizes, wasOut)
-	if m.outOfSpace && !wasOut && m.disks.Log > m.disks.Segment {
-		m.hooks.TakeSnapshot() // a new segment may have taken the space that the old one will free
+	// Without the space for a snapshot, the WAL must not outgrow the memory for a restart either.
+	m.outOfSpace = diskspace.Disks(m.disks).Exhausted(sizes, wasOut) || disk != "" && m.lowOnMemory
+	if m.outOfSpace && !wasOut && diskspace.Disks(m.disks).GainsByOwnSnapshot() {
+		m.hooks.TakeSnapshot()
 	}
 	if m.hooks.Joining() {
 		// It cannot raise the alarm yet, but catching up must not use up its reserve.

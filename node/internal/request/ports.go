@@ -27,9 +27,9 @@ type Hooks struct {
 	PeerSupports func(id port.MemberID, v format.Version) bool
 	// LogSuspect reports that this member may run on an old copy of its data.
 	LogSuspect func() bool
-	// CannotApply reports that a read should not wait for this member's disk to recover, as another
-	// member would serve it. retries is its Rank.Retries.
-	CannotApply func(retries bool) bool
+	// CannotApply returns an error if a read should not wait for this member's disk to recover, as
+	// another member would serve it. retries is its Rank.Retries.
+	CannotApply func(retries bool) error
 	// Successor returns the follower that should lead next, or 0.
 	Successor func() port.MemberID
 	// StillExpired reports whether the leader may still revoke these leases.

@@ -41,7 +41,7 @@ type Reads struct {
 	window           *window.Window[readRequest, *statemachine.View, readBatchState]
 	views            *state.Views
 	ports            *Ports
-	cannotApply      func(retries bool) bool // Hooks.CannotApply
+	cannotApply      func(retries bool) error // Hooks.CannotApply
 	backlog          *Backlog
 	// readAtSource is Hooks.ReadAtSource.
 	readAtSource func(done func(*statemachine.View, error))
@@ -174,12 +174,12 @@ func (r *Reads) Serve() {
 	for b := range r.window.Parked {
 		if b.State.index > applied {
 			markReadIndexUnapplied.Hit()
-			if r.cannotApply(true) {
+			if err := r.cannotApply(true); err != nil {
 				// Fail now, so that the client can try another member.
 				markReadStalled.Hit()
 				r.window.FailSome(b, func(read pendingRead) bool {
-					return r.cannotApply(read.Payload.retries)
-				}, rpctypes.ErrGRPCTimeout)
+					return r.cannotApply(read.Payload.retries) != nil
+				}, err)
 			}
 			continue
 		}

@@ -52,6 +52,8 @@ type Hooks struct {
 	BackedUp func() uint64
 	// LowOnSpace reports that the member is not known to have space for more data.
 	LowOnSpace func() bool
+	// DiskFull reports that the member takes no entries, and must keep its last free space.
+	DiskFull func() bool
 	// LowOnMemory reports that a restart may lack the memory to replay the WAL.
 	LowOnMemory func() bool
 	// ValueDamaged reports a value that cannot be read. Any goroutine may call it.
@@ -125,6 +127,7 @@ func New(
 		machine:         machine,
 		log:             log,
 		snapshotWriting: s.snapshots.writing,
+		diskFull:        hooks.DiskFull,
 	}
 	s.collector = collector{
 		env:        env,

@@ -36,6 +36,7 @@ type valueFiles struct {
 	outside statemachine.Outside
 	// snapshotWriting reports whether a snapshot file is being written.
 	snapshotWriting func() bool
+	diskFull        func() bool // Hooks.DiskFull
 
 	// busy reports that values are being written.
 	busy bool
@@ -124,7 +125,7 @@ func (v *valueFiles) backpressure() bool {
 }
 
 // ready reports whether this task may start a write now.
-func (v *valueFiles) ready() bool { return !v.busy && v.mayWrite() }
+func (v *valueFiles) ready() bool { return !v.busy && v.mayWrite() && !v.diskFull() }
 
 // mayWrite reports whether any task may write to the value files now.
 func (v *valueFiles) mayWrite() bool {

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/sim/client"
@@ -15,6 +18,7 @@ import (
 const (
 	promiseEqual = "if no member is better, health changes nothing"
 	promiseSlow  = "slow is not dead"
+	promiseFreed = "a full member recovers after a compaction"
 )
 
 // monitored is set for a member that measures its free disk space.
@@ -32,7 +36,8 @@ func MonitorDisks(c *cluster.Cluster) {
 	})
 }
 
-// CheckShort loads a new cluster, and gives one member, several or all a fault.
+// CheckShort loads a new cluster, and gives one member, several or all a fault. A few runs let
+// revision history fill a disk instead.
 func CheckShort(clients *client.Clients) {
 	defer Steady(clients.Cluster)()
 	serving := func() bool {
@@ -51,11 +56,14 @@ func CheckShort(clients *client.Clients) {
 	defer c.stop()
 
 	faulty := 1
-	switch chance.Weighted([]int{6, len(c.Seats) - 3, 3}) {
+	switch chance.Weighted([]int{12, 2 * (len(c.Seats) - 3), 6, 1}) {
 	case 1:
 		faulty = len(c.Seats) / 2
 	case 2:
 		c.checkEqual(chance)
+		return
+	case 3:
+		c.checkCompactionFreesDisk(chance)
 		return
 	}
 	for _, s := range c.candidates[:len(c.Seats)-faulty] {
@@ -65,6 +73,36 @@ func CheckShort(clients *client.Clients) {
 		c.breakMember(s, chance)
 	}
 	c.judgeNewFaults()
+}
+
+// checkCompactionFreesDisk fills a member's disk with old versions of one key, and compacts them.
+func (c *core) checkCompactionFreesDisk(chance *prng.Source) {
+	for _, s := range c.Seats {
+		c.add(s)
+	}
+	const valueBytes, writes = 1500, 100
+	full := c.candidates[len(c.Seats)-1]
+	c.Story.Highlight("%s's disk has no space for %d more versions", full.Name, writes)
+	c.Effects.FillDisk(full.Host, "snap", 2*c.Setup.Node.SegmentBytes)
+	writer := c.Add()
+	writer.At = c.candidates[0]
+	send := func(request proto.Message) (succeeded bool) {
+		done := false
+		writer.Done = func(ok bool) { done, succeeded = true, ok }
+		writer.Send(request, "F")
+		c.Advance(c.World.Now()+client.ServeWithin, func() bool { return done })
+		return succeeded
+	}
+	for range writes {
+		value := make([]byte, valueBytes)
+		chance.Read(value)
+		send(&pb.PutRequest{Key: []byte("F"), Value: value})
+		c.Advance(c.World.Now()+150*time.Millisecond, nil)
+	}
+	if !send(&pb.CompactionRequest{Revision: writer.Seen}) {
+		c.Failf(promiseAlarm, "a compaction at %s fails: %s", writer.At.Name, c.Positions())
+	}
+	c.checkEachServes(promiseFreed)
 }
 
 // checkEqual gives all members the same fault. That must neither move the leader nor send clients
@@ -101,11 +139,11 @@ func (c *core) checkEqual(chance *prng.Source) {
 	if !serves {
 		return
 	}
-	c.checkEachServes()
+	c.checkEachServes(promiseSlow)
 	if leader := c.Leader(); leader != nil && chance.Permille(500) {
 		leader.Absent = true
 		c.crash(leader, chance)
-		c.checkEachServes()
+		c.checkEachServes(promiseSlow)
 	}
 }
 
@@ -139,7 +177,7 @@ func (c *core) checkUnchanged(d time.Duration) {
 }
 
 // checkEachServes waits until a patient client has finished a new round at each running member.
-func (c *core) checkEachServes() {
+func (c *core) checkEachServes(promise string) {
 	began := c.World.Now()
 	for _, s := range c.Seats[len(c.probes):] {
 		p := newProbe(c.Clients, s)
@@ -155,7 +193,7 @@ func (c *core) checkEachServes() {
 		return waiting < 0
 	}
 	if !c.Advance(began+client.ServeWithin, served) && waiting >= 0 {
-		c.Failf(promiseSlow, "after %v, %v; %s", client.ServeWithin, c.probes[waiting], c.Positions())
+		c.Failf(promise, "after %v, %v; %s", client.ServeWithin, c.probes[waiting], c.Positions())
 	}
 	verdict.CoreLiveness.Pass(&c.Counts)
 }

@@ -26,7 +26,7 @@ type Delivery struct {
 	Header serve.Reservation
 	// StreamProgress, unless nil, measures the progress of an HTTP/2 response.
 	StreamProgress func() int64
-	// Conn, unless nil, is the connection that Disconnect closes.
+	// Conn, unless nil, is the connection that Disconnect closes. Closing it must not block.
 	Conn io.Closer
 
 	ctx    context.Context
@@ -131,8 +131,7 @@ func (d *Delivery) Abort() {
 // Disconnect closes Conn without a response.
 func (d *Delivery) Disconnect() {
 	if d.Conn != nil {
-		d.Abort()
-		go d.Conn.Close() // with TLS, this writes
+		_ = d.Conn.Close() // the client may have closed it
 	}
 }
 

@@ -28,6 +28,8 @@ type snapshotter struct {
 	receiving func() bool
 	// lowOnMemory is Hooks.LowOnMemory.
 	lowOnMemory func() bool
+	// diskFull is Hooks.DiskFull.
+	diskFull func() bool
 
 	// bytesSince and entriesSince count the entries applied since the last snapshot began. They
 	// include the entries replayed at startup. So a member that always exits before a snapshot is
@@ -236,7 +238,8 @@ func (s *snapshotter) due() bool {
 		s.dueForMemory(threshold) {
 		return true
 	}
-	idle := s.idle() && s.bytesSince >= threshold/earlyDivisor
+	// A full member only seems idle, and needs its last space for the leader's snapshot.
+	idle := s.idle() && s.bytesSince >= threshold/earlyDivisor && !s.diskFull()
 	shrunk := s.shrunk()
 	markSnapshotIdle.HitIf(idle)
 	markSnapshotShrunk.HitIf(shrunk)

@@ -150,6 +150,7 @@ func New(
 		values:      &s.values,
 		receiving:   s.transfers.receiver.Expecting,
 		lowOnMemory: hooks.LowOnMemory,
+		diskFull:    hooks.DiskFull,
 	}
 	s.budget = budget{env: env, ports: ports, values: &s.values}
 	return s

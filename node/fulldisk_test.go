@@ -72,6 +72,20 @@ func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
 	}
 }
 
+func TestFullDisk_ALeaderThatTheQuorumNeedsKeepsItsClients(t *testing.T) {
+	c := newMeasuredCluster(t)
+	c.seat(2).leaveFree(noSpace)
+	c.run(6 * time.Second)
+	l := c.seat(1)
+	l.leaveFree(noSpace)
+	for range 600 {
+		c.run(5 * time.Millisecond)
+		if l.health().Cause == DiskFull {
+			t.Fatal("the leader sheds its clients, although no quorum goes on without it")
+		}
+	}
+}
+
 func TestFullDisk_TheLeaderLeavesForASlowerDisk(t *testing.T) {
 	c := newMeasuredCluster(t)
 	l := c.seat(1)

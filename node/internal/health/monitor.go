@@ -166,7 +166,10 @@ func (m *Monitor) Tick(now port.Instant) {
 
 // AfterApply implements core.Applier. A full member refuses calls before it refuses entries.
 func (m *Monitor) AfterApply(uint64) {
-	if full := m.disk.DiskFull(); !full {
+	if m.fullAt == 0 && m.disk.DiskFull() && m.env.IsLeader() {
+		m.summarize(m.env.Now()) // the last summary still counts on this member's space
+	}
+	if !m.disk.DiskFull() {
 		m.fullAt = 0
 	} else if m.fullAt == 0 && m.ticked {
 		m.fullAt = m.env.Now()

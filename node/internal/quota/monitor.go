@@ -231,7 +231,8 @@ func (m *SpaceMonitor) check() {
 	wasOut := m.outOfSpace
 	sizes := diskspace.Sizes{Replay: use.Log, FullSegment: m.env.Config().SegmentBytes}
 	// Without the space for a snapshot, the WAL must not outgrow the memory for a restart either.
-	m.outOfSpace = diskspace.Disks(m.disks).Exhausted(sizes, wasOut) || disk != "" && m.lowOnMemory
+	m.outOfSpace = diskspace.Disks(m.disks).Exhausted(sizes, wasOut) ||
+		disk != "" && use.Log > m.ReplayTarget()
 	if m.outOfSpace && !wasOut && diskspace.Disks(m.disks).GainsByOwnSnapshot() {
 		m.hooks.TakeSnapshot()
 	}

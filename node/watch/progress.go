@@ -52,14 +52,14 @@ func (s *Stream) NotifyProgress() {
 }
 
 // NotifyUnresumable schedules a progress notification for each watcher whose client would resume
-// at a compacted revision. The others get none: their client has not asked for it, and clientv3
-// 3.4 and early 3.5 resume at the notification's revision, and would get its events twice.
+// before this member's revision. Another member may have compacted that. A watcher with events at
+// the revision gets none: clientv3 3.4 and early 3.5 resume there, and would get them twice.
 func (s *Stream) NotifyUnresumable() {
 	v := s.port.AcquireView()
 	defer v.Release()
 	s.forEachCohort(func(c *cohort) {
 		for _, w := range c.watchers {
-			if w.sentUpTo < v.CompactRevision() && !w.progressDue {
+			if w.sentUpTo < v.Revision() && !w.progressDue {
 				w.progressDue = true
 				s.progress.due++
 				s.progress.raiseTarget(v.Revision())

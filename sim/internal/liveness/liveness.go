@@ -55,6 +55,8 @@ type core struct {
 	members    []*cluster.Seat
 	probes     []*probe
 	balancer   *balancer
+	// stepDeadline is how long each step of a probe may take.
+	stepDeadline time.Duration
 	// promisedFrom is from when the balancer's calls must succeed; 0: they need not yet.
 	promisedFrom time.Duration
 	// unfit are the members whose fault must end their leadership.
@@ -100,7 +102,8 @@ func Check(clients *client.Clients) {
 
 // newCore returns an empty core. leaderLast is the permille of runs in which the leader joins last.
 func newCore(clients *client.Clients, chance *prng.Source, leaderLast int) *core {
-	c := &core{Clients: clients, candidates: slices.Clone(clients.Seats)}
+	c := &core{Clients: clients, candidates: slices.Clone(clients.Seats),
+		stepDeadline: client.CalmWithin}
 	chance.Shuffle(len(c.candidates), func(i, j int) {
 		c.candidates[i], c.candidates[j] = c.candidates[j], c.candidates[i]
 	})
@@ -255,7 +258,7 @@ func (c *core) adapt() {
 	for _, s := range c.Voters() {
 		probed := slices.ContainsFunc(c.probes, func(p *probe) bool { return p.seat == s })
 		if !probed && slices.Contains(c.members, s) {
-			c.probes = append(c.probes, newProbe(c.Clients, s))
+			c.probes = append(c.probes, newProbe(c.Clients, s, c.stepDeadline))
 		}
 	}
 

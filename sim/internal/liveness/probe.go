@@ -57,8 +57,9 @@ var (
 	errCanceled = errors.New("the member has canceled it")
 )
 
-func newProbe(c *client.Clients, s *cluster.Seat) *probe {
+func newProbe(c *client.Clients, s *cluster.Seat, deadline time.Duration) *probe {
 	p := newSession(c, "probe of "+s.Name, 900+s.Host.Index(), s.Name)
+	p.deadline = deadline
 	p.moveTo(s)
 	p.nextRound()
 	return p

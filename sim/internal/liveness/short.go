@@ -59,6 +59,7 @@ func CheckShort(clients *client.Clients) {
 	switch chance.Weighted([]int{12, 2 * (len(c.Seats) - 3), 6, 1}) {
 	case 1:
 		faulty = len(c.Seats) / 2
+		c.stepDeadline = c.Setup.RequestTimeout() // several faults are promised only progress
 	case 2:
 		c.checkEqual(chance)
 		return
@@ -180,10 +181,7 @@ func (c *core) checkUnchanged(d time.Duration) {
 func (c *core) checkEachServes(promise string) {
 	began := c.World.Now()
 	for _, s := range c.Seats[len(c.probes):] {
-		p := newProbe(c.Clients, s)
-		p.deadline = c.Setup.RequestTimeout()
-		p.moveTo(s)
-		c.probes = append(c.probes, p)
+		c.probes = append(c.probes, newProbe(c.Clients, s, c.Setup.RequestTimeout()))
 	}
 	waiting := 0
 	served := func() bool {

@@ -14,8 +14,8 @@ import (
 //
 //   - The leader transfers to a follower that has a lesser handicap, or is twice as near to a
 //     quorum.
-//   - It steps down if that transfer fails or replication is stuck, and a survey shows a quorum
-//     without it. Otherwise it stays: it still serves reads and renewals.
+//   - It steps down if that transfer fails or it cannot store writes, and a survey shows a quorum
+//     without it that can. Otherwise it stays: it still serves reads and renewals.
 //
 // Load must trigger neither, as it would follow the role. So the leader discounts the delay that
 // its own messages may cause.
@@ -133,7 +133,10 @@ func (h *Handover) Tick(now port.Instant) {
 	timeout := h.env.ElectionTimeout()
 	own := h.ownHandicap()
 	stuck := now.Sub(h.progressAt) > stuckTimeouts*timeout+h.queueing
-	needsSurvey := own > avoids || stuck || h.fastAt != now ||
+	// A quorum that needs a low disk commits only under the NOSPACE alarm.
+	hasSpace, _ := h.monitor.QuorumHasSpace()
+	lacksSpace := !hasSpace && h.monitor.anyPeer(h.isLowVoter)
+	needsSurvey := own > avoids || stuck || lacksSpace || h.fastAt != now ||
 		own == avoids && h.successor(h.isPreferred) != 0
 	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(h.isOlderVoter), now)
 	if !needsSurvey || h.env.Raft().BasicStatus().LeadTransferee != 0 {
@@ -144,8 +147,9 @@ func (h *Handover) Tick(now port.Instant) {
 	markNoneBetter.HitIf(to == 0 && own != avoids)
 	recent := now.Sub(h.transfers.at) < retryTimeouts*timeout
 	failed := h.transferred && recent && to != 0 && h.improves(to, own) != reasonAvoids
+	stuck = stuck || lacksSpace && h.anyReports(otherQuorumHasSpace)
 	switch {
-	case (failed || stuck && h.stepDowns.due(now)) && h.monitor.anyPeer(reportsOtherQuorum):
+	case (failed || stuck && h.stepDowns.due(now)) && h.anyReports(otherQuorum):
 		h.stepDown(now, failed)
 	case to != 0 && (h.transfers.due(now) || own == failing && !recent):
 		h.transfer(now, to, h.improves(to, own))
@@ -245,11 +249,11 @@ func (h *Handover) stepDown(now port.Instant, transferFailed bool) {
 	markStepDown.Hit()
 	reason := "the leadership transfer has failed"
 	if !transferFailed {
-		reason = "nothing commits"
+		reason = "nothing commits, or only with a disk that is low on space"
 		h.stepDowns.record(now, h.env.ElectionTimeout())
 	}
-	h.env.Log(port.Warn, "stepping down because "+reason+", and the other members form a "+
-		"quorum; check this member's disk and network")
+	h.env.Log(port.Warn, "stepping down for a quorum of the other members; check this member's "+
+		"disk and network", "reason", reason)
 	h.monitor.survey = survey{}
 	h.timer.resumeAt = now.Add(abstainTimeouts * h.env.ElectionTimeout())
 	h.raft.StepDown()
@@ -305,9 +309,19 @@ func (h *Handover) isPreferred(id port.MemberID) bool {
 		h.env.Now().Sub(p.healthySince) >= stableTimeouts*h.env.ElectionTimeout()
 }
 
-// isOlderVoter reports whether a member would get pings, and not understand them.
-func (h *Handover) isOlderVoter(id port.MemberID, p *peer) bool {
-	return !p.hasReport && slices.Contains(h.env.ConfState().GetVoters(), uint64(id))
+func (h *Handover) isVoter(id port.MemberID) bool {
+	return slices.Contains(h.env.ConfState().GetVoters(), uint64(id))
 }
 
-func reportsOtherQuorum(_ port.MemberID, p *peer) bool { return p.report.flags.has(otherQuorum) }
+// isOlderVoter reports whether a member would get pings, and not understand them.
+func (h *Handover) isOlderVoter(id port.MemberID, p *peer) bool {
+	return !p.hasReport && h.isVoter(id)
+}
+
+func (h *Handover) isLowVoter(id port.MemberID, p *peer) bool {
+	return p.report.flags.has(lowOnDisk) && h.isVoter(id)
+}
+
+func (h *Handover) anyReports(f flags) bool {
+	return h.monitor.anyPeer(func(_ port.MemberID, p *peer) bool { return p.report.flags.has(f) })
+}

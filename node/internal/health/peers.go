@@ -26,8 +26,8 @@ type peer struct {
 	// unreportedSince is when its first heartbeat or response since its last report arrived, or 0.
 	// unreportedAt is when the last such message did.
 	unreportedSince, unreportedAt port.Instant
-	// walStalled is set if its last pong showed a WAL write above maxWALTimeouts.
-	walStalled bool
+	// pong is its last response to a ping.
+	pong report
 	// due is set if the next heartbeat or response to it takes a report.
 	due bool
 }

@@ -59,6 +59,8 @@ const (
 	quorumGoesOn
 	// wantsSnapshot means that a full follower would regain space by the leader's state.
 	wantsSnapshot
+	// otherQuorumHasSpace is otherQuorum among the members that are not lowOnDisk.
+	otherQuorumHasSpace
 )
 
 func (f flags) has(flag flags) bool { return f&flag != 0 }

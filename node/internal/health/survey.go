@@ -57,11 +57,15 @@ func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
 	case r.flags.has(pong):
 		p := m.peer(from)
 		p.noteEcho(r.echo, m.env.Now())
-		p.walStalled = r.walLatency > maxWALTimeouts*m.env.ElectionTimeout()
+		p.pong = r
 	default:
-		m.sendPing(from, report{echo: r.stamp, flags: pong, walLatency: m.walLatency.value})
+		m.sendPing(from, m.pong(r.stamp))
 	}
 	return err
+}
+
+func (m *Monitor) pong(echo port.Instant) report {
+	return report{echo: echo, flags: pong | m.ownFlags()&lowOnDisk, walLatency: m.walLatency.value}
 }
 
 // quorumRTT returns the round trip time to a quorum, by those that began at each tick after since.
@@ -76,18 +80,24 @@ func (m *Monitor) quorumRTT(now, since port.Instant) time.Duration {
 	})
 }
 
-// surveyFlags returns a follower's surveyed and otherQuorum.
+// surveyFlags returns a follower's surveyed, otherQuorum and otherQuorumHasSpace.
 func (m *Monitor) surveyFlags(now port.Instant) flags {
 	if !m.survey.active || !slices.Contains(m.env.ConfState().GetVoters(), uint64(m.env.ID())) {
 		return 0
 	}
 	timeout, leader := m.env.ElectionTimeout(), m.peer(m.env.Leader())
-	silence := m.quorumMax(0, func(p *peer) time.Duration {
-		if p == leader || p.echoedAt == 0 || p.walStalled {
-			return Forever
+	reaches := func(unwanted flags) bool {
+		counts := func(r report) bool {
+			return r.walLatency <= maxWALTimeouts*timeout && !r.flags.has(unwanted)
 		}
-		return now.Sub(p.echoedAt)
-	})
+		silence := m.quorumMax(0, func(p *peer) time.Duration {
+			if p == leader || p.echoedAt == 0 || !counts(p.pong) {
+				return Forever
+			}
+			return now.Sub(p.echoedAt)
+		})
+		return silence <= timeout && counts(m.pong(0))
+	}
 	return surveyed.when(now.Sub(m.survey.since) >= surveyTimeouts*timeout) |
-		otherQuorum.when(silence <= timeout && m.walLatency.value <= maxWALTimeouts*timeout)
+		otherQuorum.when(reaches(0)) | otherQuorumHasSpace.when(reaches(lowOnDisk))
 }

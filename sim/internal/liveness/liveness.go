@@ -57,6 +57,8 @@ type core struct {
 	balancer   *balancer
 	// stepDeadline is how long each step of a probe may take.
 	stepDeadline time.Duration
+	// progressOnly lets a core whose probe has failed settle again, until the run's deadline.
+	progressOnly bool
 	// promisedFrom is from when the balancer's calls must succeed; 0: they need not yet.
 	promisedFrom time.Duration
 	// unfit are the members whose fault must end their leadership.
@@ -397,6 +399,10 @@ func (c *core) observe() (decided bool) {
 		for _, p := range c.probes {
 			if waits(p) && c.World.Now() > began+client.ServeWithin ||
 				p.failedAt > began && c.owes(p) && p.excusedAt < p.failedFrom {
+				if c.progressOnly {
+					c.noteChange()
+					return false
+				}
 				c.Failf(promiseServes, "%v are healthy and %s leads, but %v",
 					c.members, leader.Seat, p)
 			}

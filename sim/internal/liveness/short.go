@@ -59,7 +59,9 @@ func CheckShort(clients *client.Clients) {
 	switch chance.Weighted([]int{12, 2 * (len(c.Seats) - 3), 6, 1}) {
 	case 1:
 		faulty = len(c.Seats) / 2
-		c.stepDeadline = c.Setup.RequestTimeout() // several faults are promised only progress
+		// Several faults are promised only progress.
+		c.stepDeadline = c.Setup.RequestTimeout()
+		c.progressOnly = true
 	case 2:
 		c.checkEqual(chance)
 		return

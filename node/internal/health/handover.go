@@ -133,9 +133,7 @@ func (h *Handover) Tick(now port.Instant) {
 	timeout := h.env.ElectionTimeout()
 	own := h.ownHandicap()
 	stuck := now.Sub(h.progressAt) > stuckTimeouts*timeout+h.queueing
-	// A quorum that needs a low disk commits only under the NOSPACE alarm.
-	hasSpace, _ := h.monitor.QuorumHasSpace()
-	lacksSpace := !hasSpace && h.monitor.anyPeer(h.isLowVoter)
+	lacksSpace := h.needsLowVoter()
 	needsSurvey := own > avoids || stuck || lacksSpace || h.fastAt != now ||
 		own == avoids && h.successor(h.isPreferred) != 0
 	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(h.isOlderVoter), now)
@@ -309,17 +307,23 @@ func (h *Handover) isPreferred(id port.MemberID) bool {
 		h.env.Now().Sub(p.healthySince) >= stableTimeouts*h.env.ElectionTimeout()
 }
 
-func (h *Handover) isVoter(id port.MemberID) bool {
-	return slices.Contains(h.env.ConfState().GetVoters(), uint64(id))
-}
-
 // isOlderVoter reports whether a member would get pings, and not understand them.
 func (h *Handover) isOlderVoter(id port.MemberID, p *peer) bool {
-	return !p.hasReport && h.isVoter(id)
+	return !p.hasReport && slices.Contains(h.env.ConfState().GetVoters(), uint64(id))
 }
 
-func (h *Handover) isLowVoter(id port.MemberID, p *peer) bool {
-	return p.report.flags.has(lowOnDisk) && h.isVoter(id)
+// needsLowVoter reports that this leader commits only under the NOSPACE alarm, and misses a voter
+// that another leader may reach. If it hears all, no other would do better.
+func (h *Handover) needsLowVoter() bool {
+	var low, missing bool
+	for _, id := range h.env.ConfState().GetVoters() {
+		p := h.monitor.peer(port.MemberID(id))
+		fresh := h.monitor.isFresh(p)
+		low = low || fresh && p.report.flags.has(lowOnDisk)
+		missing = missing || !fresh && port.MemberID(id) != h.env.ID()
+	}
+	hasSpace, _ := h.monitor.QuorumHasSpace()
+	return !hasSpace && low && missing
 }
 
 func (h *Handover) anyReports(f flags) bool {

@@ -46,9 +46,10 @@ func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	last := &carrier.redirects[need.Digest%uint32(len(carrier.redirects))]
 	// A retry keeps its deadline. That of a new call with an equal request advances with the time.
 	elapsed := now.Sub(last.at)
-	if last.at == 0 || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
-		deadline.Sub(last.deadline) > elapsed/2 {
-		last.at = now
+	first := last.at == 0 || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
+		deadline.Sub(last.deadline) > elapsed/2
+	last.at = now
+	if first {
 		last.deadline = deadline
 		return 0, node.ErrElsewhere
 	}

@@ -246,7 +246,11 @@ var (
 // If the disk lacks space, this segment and later ones are smaller; see diskspace.ShrunkSegment.
 func (l *Log) allocateSegment(h *header, minSize, batchSize int64) (port.File, error) {
 	for {
-		h.size = roundUp(max(l.segmentBytes.Load(), minSize))
+		size := l.segmentBytes.Load()
+		if free, err := l.disk.Room(); err == nil {
+			size = diskspace.SparingSegment(size, free, l.minSegmentBytes)
+		}
+		h.size = roundUp(max(size, minSize))
 		h.firstBatchBytes = 0
 		if batchSize > h.size/largeBatchDivisor {
 			markLargeBatch.Hit()

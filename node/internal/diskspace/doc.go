@@ -26,7 +26,7 @@
 // The WAL:
 //
 //   - Before a new segment, 1.5 segments are reclaimed, so that the segment does not leave the disk
-//     full (FreeForSegment).
+//     full (FreeForSegment). If less is free, that segment takes 1/4 of it (SparingSegment).
 //   - If a segment does not fit, segments shrink to 1/4 of the largest file that does, because the
 //     next segment and a snapshot need space too (ShrunkSegment). They keep at least 1/64 of the
 //     configured size, which bounds the number of files and rotations (MinSegment).

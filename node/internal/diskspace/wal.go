@@ -19,6 +19,15 @@ func MinSegment(configured int64) int64 { return configured / 64 }
 // the largest file that does fit, and minimum is the WAL's MinSegment.
 func ShrunkSegment(largest, minimum int64) int64 { return max(largest/4, minimum) }
 
+// SparingSegment returns the size of the next segment. One that would only just fit is smaller, or
+// it would leave no space for the snapshot that frees its predecessor.
+func SparingSegment(size, free, minimum int64) int64 {
+	if free < size || free >= FreeForSegment(size) {
+		return size
+	}
+	return min(size, ShrunkSegment(free, minimum))
+}
+
 // SnapshotInterval returns the WAL growth after which a snapshot of a small state is due, given
 // the configured interval and the current and configured sizes of a segment.
 func SnapshotInterval(configured, segment, fullSegment int64) int64 {

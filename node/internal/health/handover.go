@@ -215,7 +215,7 @@ func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
 	// The followers of a slow leader may be unhealthy because of it.
 	slow := h.env.Now().Sub(h.fastAt) >= surveyTimeouts*timeout
 	switch {
-	case !p.hasReport || own != failing && !h.hasFastDisk(p):
+	case !p.hasReport || p.heardAt < m.termAt || own != failing && !h.hasFastDisk(p):
 	case slow && theirs <= max(own, avoids) && r.flags.has(surveyed) &&
 		2*r.quorumRTT < h.rtt-h.queueing:
 		return reasonSlow
@@ -253,6 +253,7 @@ func (h *Handover) stepDown(now port.Instant, transferFailed bool) {
 	h.env.Log(port.Warn, "stepping down for a quorum of the other members; check this member's "+
 		"disk and network", "reason", reason)
 	h.monitor.survey = survey{}
+	h.monitor.avoidUntil = now.Add(stableTimeouts * h.env.ElectionTimeout())
 	h.timer.resumeAt = now.Add(abstainTimeouts * h.env.ElectionTimeout())
 	h.raft.StepDown()
 }

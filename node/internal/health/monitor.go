@@ -59,6 +59,8 @@ type Monitor struct {
 	// spaceAt and goesOnAt are when this leader last saw a quorum for those flags.
 	spaceAt, goesOnAt port.Instant
 
+	// avoidUntil keeps the next leader from transferring back to a member that has stepped down.
+	avoidUntil port.Instant
 	// fullAt is since when the disk is full, or 0.
 	fullAt   port.Instant
 	readWait time.Duration

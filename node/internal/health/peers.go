@@ -114,7 +114,7 @@ func (m *Monitor) ownFlags() flags {
 	config := m.env.Config()
 	return lowOnDisk.when(m.disk.LowOnDisk()) | outOfSpace.when(m.disk.OutOfSpace()) |
 		catchUpStalled.when(m.lane.running > catchUpTimeouts*config.ElectionTicks) |
-		avoidsLeadership.when(config.AvoidLeadership)
+		avoidsLeadership.when(config.AvoidLeadership || m.env.Now() < m.avoidUntil)
 }
 
 // Observe takes a heartbeat or its response, after Raft has. encoded is its report, or nil.

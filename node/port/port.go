@@ -47,7 +47,8 @@ type Calendar interface {
 type Class uint8
 
 const (
-	// Urgent messages (heartbeats, votes, acknowledgements, renewals) are small, and overtake the others.
+	// Urgent messages (heartbeats, votes, acknowledgements, renewals) are small, and overtake the
+	// others.
 	Urgent Class = iota
 	// Normal messages carry log entries and forwarded requests.
 	Normal

@@ -27,7 +27,7 @@ func (m *Member) handleReady() {
 		if len(rd.ReadStates) > 0 {
 			m.reads.Confirm(rd.ReadStates)
 		}
-		for _, msg := range releasePreVotes(holdVoteRequests(rd.Messages)) {
+		for _, msg := range m.releasePreVotes(holdVoteRequests(rd.Messages)) {
 			m.dispatch(msg)
 			if m.env.Err() != nil {
 				return
@@ -88,7 +88,13 @@ var markPreVote = mark.New("a pre-vote response is sent without waiting for the 
 
 // releasePreVotes sends pre-vote responses at once. Raft queues them behind the fsync, like votes.
 // But a pre-vote changes no persistent state, and a busy disk would delay the election.
-func releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
+//
+// A stalled WAL holds them back, as in etcd. The vote would not follow in time, and the failed
+// election would depose a candidate that can win.
+func (m *Member) releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
+	if m.log.Stalled() {
+		return messages
+	}
 	var released []*raftpb.Message
 	for _, msg := range messages {
 		if msg.GetTo() != raft.LocalAppendThread {

@@ -292,6 +292,8 @@ func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 		return 0
 	}
 	informed := v.Cause != NoQuorum || m.env.Leader() != 0 && now.Sub(m.summaryAt) <= m.maxLag()
+	// After an election, the reports still show the lag that it has caused at every member.
+	informed = informed && now.Sub(m.termAt) > m.maxLag()
 	reportAge := 2 * m.env.Config().TickInterval
 	if informed && v.Cause != DiskFull && (m.delay(v.Lag)-reportAge)/2 <= m.summary.delay {
 		markAllSick.Hit()

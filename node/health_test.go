@@ -46,6 +46,25 @@ func TestHealth_AFollowerCutFromTheLeaderRedirects(t *testing.T) {
 	}
 }
 
+func TestHealth_OnlyALongStallBesideABetterQuorumIsStuck(t *testing.T) {
+	for stalled, want := range map[int]bool{1: true, 3: false} {
+		c := newCluster(t, 3, nil)
+		l, f := c.elect(1).raised(), c.seat(3)
+		for id := 3; id > 3-stalled; id-- {
+			c.seat(port.MemberID(id)).stall(time.Hour)
+		}
+		l.propose(put("k", 0))
+		c.run(4 * time.Second)
+		if h := f.health(); h.Cause != WALStalled || h.Stuck {
+			t.Errorf("%d stalled for 4 s: %+v", stalled, h)
+		}
+		c.run(2 * time.Second)
+		if h := f.health(); h.Stuck != want {
+			t.Errorf("%d stalled for 6 s: %+v", stalled, h)
+		}
+	}
+}
+
 func TestHandover_OnlyToAFasterMember(t *testing.T) {
 	for slow, transfers := range map[port.MemberID]uint64{0: 0, 1: 1, 2: 0} {
 		c := newCluster(t, 3, nil)

@@ -106,6 +106,46 @@ func TestStalledFsync_AClientBehindABalancerMoves(t *testing.T) {
 	writeAndRead(t, "clientv3 behind a balancer", client)
 }
 
+// A client without retries waits out a short stall, as in etcd. It leaves a member that is stuck.
+func TestStalledFsync_AClientWithoutRetriesWaitsAndThenMoves(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	c := startCluster(t, 3)
+	leader := c.leader()
+	m, writer := c.others(leader)[0], newClient(t, leader)
+	pickFirst := func(members ...*member) clientv3.KV {
+		return clientv3.NewKVFromKVClient(pb.NewKVClient(dialPlain(t, "pick_first", members...)), nil)
+	}
+	pinned, mobile := pickFirst(m), pickFirst(m, leader)
+	writeAndRead(t, "before the stall", mobile)
+	load := newWorkload(t, "one endpoint")
+	load.loop(func(ctx context.Context) error {
+		return errors.Join(errorOf(pinned.Put(ctx, "k", "v")), errorOf(pinned.Get(ctx, "k")))
+	})
+	restore := m.slowDisk(hung)
+	awaitLine(t, m, `"cause":"wal_stalled"`)
+	restore()
+	awaitLine(t, m, "this member is healthy again")
+	load.awaitSteps(20)
+	if err := load.failed.Load(); err != nil {
+		t.Errorf("a short stall: %v", *err)
+	}
+	load.stop()
+
+	m.slowDisk(hung)
+	eventually(t, "the client has moved", func() error {
+		put(t, writer, "k", "")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		r, err := mobile.Get(ctx, "k")
+		if err == nil && r.Header.MemberId != leader.id() {
+			return errors.New("the stalled member still serves")
+		}
+		return err
+	})
+	writeAndRead(t, "after the move", mobile)
+}
+
 // probePaths are the first columns of probeTable. The last is gRPC health without a service name.
 var probePaths = []string{"/livez", "/readyz", "/health", "/health?serializable=true",
 	"/health?exclude=NOSPACE&serializable=true"}

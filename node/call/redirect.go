@@ -24,14 +24,15 @@ var (
 // checkHealth sends a call to another member if it would be slow here. The call has had no effect
 // yet, so clientv3 may repeat it even if it is a write.
 //
-// Other clients take ErrElsewhere for a failure, so they wait here in case the member recovers. The
-// exception is a full disk, at which etcd's member exits: package frontend closes their connection.
+// Other clients take ErrElsewhere for a failure, so they wait here in case the member recovers. If
+// it is full or stuck, package frontend closes their connection, which every client understands.
 func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	if !p.unhealthy {
 		return nil
 	}
 	h := p.member.Status().Health
-	if h.Wait == 0 || !p.caller.Retries && h.Cause != node.DiskFull || !p.affectedBy(h.Cause) {
+	sheds := h.Cause == node.DiskFull || h.Stuck && !p.caller.Retries && p.step.Kind != Renew
+	if h.Wait == 0 || !p.caller.Retries && !sheds || !p.affectedBy(h.Cause) {
 		markRecovered.HitIf(waited && h.Wait == 0)
 		return nil
 	}
@@ -39,7 +40,7 @@ func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	if !redirect && p.step.Kind == Renew {
 		return nil // each redirect would cost its client a new stream
 	}
-	if h.Cause != node.DiskFull && !waited {
+	if !sheds && !waited {
 		p.need = Need{Kind: Backoff, Digest: p.digest(), InTime: !redirect}
 		return nil
 	}

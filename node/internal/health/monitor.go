@@ -61,6 +61,8 @@ type Monitor struct {
 
 	// avoidUntil keeps the next leader from transferring back to a member that has stepped down.
 	avoidUntil port.Instant
+	// hopefulAt is when calls were last expected to finish here, or no better quorum was known.
+	hopefulAt port.Instant
 	// fullAt is since when the disk is full, or 0.
 	fullAt   port.Instant
 	readWait time.Duration
@@ -251,6 +253,10 @@ func (m *Monitor) judge(now port.Instant) {
 	v := Verdict{Lag: now.Sub(m.currentAt)}
 	v.Cause = m.cause(now, v.Lag)
 	v.Wait = m.expectedWait(now, v)
+	if v.Wait != Forever || !m.hearsLeader(now) {
+		m.hopefulAt = now
+	}
+	v.Stuck = now.Sub(m.hopefulAt) > m.env.Config().RequestTimeout/2
 	if now.Sub(m.samples[1].at) >= m.env.ElectionTimeout() {
 		m.samples = [2]sample{m.samples[1], {v.Lag, now}}
 	}
@@ -284,6 +290,10 @@ func (m *Monitor) cause(now port.Instant, lag time.Duration) Cause {
 	return Healthy
 }
 
+func (m *Monitor) hearsLeader(now port.Instant) bool {
+	return m.env.Leader() != 0 && now.Sub(m.summaryAt) <= m.maxLag()
+}
+
 // expectedWait returns Verdict.Wait. A quorum is better if it has under half of this member's
 // delay. A member with a steady lag still serves calls, only late. If the lag grows by a quarter of
 // the time that passes, they will soon time out.
@@ -291,9 +301,8 @@ func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 	if v.Cause == Healthy {
 		return 0
 	}
-	informed := v.Cause != NoQuorum || m.env.Leader() != 0 && now.Sub(m.summaryAt) <= m.maxLag()
 	// After an election, the reports still show the lag that it has caused at every member.
-	informed = informed && now.Sub(m.termAt) > m.maxLag()
+	informed := (v.Cause != NoQuorum || m.hearsLeader(now)) && now.Sub(m.termAt) > m.maxLag()
 	reportAge := 2 * m.env.Config().TickInterval
 	if informed && v.Cause != DiskFull && (m.delay(v.Lag)-reportAge)/2 <= m.summary.delay {
 		markAllSick.Hit()

@@ -48,6 +48,9 @@ type Verdict struct {
 	// Wait is how long a call that needs the cluster is expected to take here, or Forever. It is 0
 	// if the member is healthy, or knows that no quorum would do better.
 	Wait time.Duration
+	// Stuck reports that Wait has been Forever for half a request timeout, while the leader saw a
+	// better quorum. The first calls are timing out, so clients without retries should move too.
+	Stuck bool
 }
 
 // Forever is the Wait of a member at which calls are expected to time out.

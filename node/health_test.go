@@ -65,6 +65,20 @@ func TestHealth_OnlyALongStallBesideABetterQuorumIsStuck(t *testing.T) {
 	}
 }
 
+func TestHealth_AMemberThatResumesIsNotStuck(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l, f := c.elect(1).raised(), c.seat(3)
+	f.host.Pause()
+	l.apply(put("k", 0))
+	c.run(10 * time.Second)
+	f.host.Resume()
+	for end := c.now() + 2*time.Second; c.world.Step(end); {
+		if h := f.health(); h.Stuck {
+			t.Fatalf("it has %+v", h)
+		}
+	}
+}
+
 func TestHandover_OnlyToAFasterMember(t *testing.T) {
 	for slow, transfers := range map[port.MemberID]uint64{0: 0, 1: 1, 2: 0} {
 		c := newCluster(t, 3, nil)

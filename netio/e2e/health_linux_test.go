@@ -17,7 +17,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/processtest"
 )
@@ -106,17 +108,18 @@ func TestStalledFsync_AClientBehindABalancerMoves(t *testing.T) {
 	writeAndRead(t, "clientv3 behind a balancer", client)
 }
 
-// A client without retries waits out a short stall, as in etcd. It leaves a member that is stuck.
+// A client without retries waits out a short stall, as in etcd. A stuck member refuses its calls, but
+// keeps its connection for what it can still serve.
 func TestStalledFsync_AClientWithoutRetriesWaitsAndThenMoves(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)
 	leader := c.leader()
 	m, writer := c.others(leader)[0], newClient(t, leader)
-	pickFirst := func(members ...*member) clientv3.KV {
-		return clientv3.NewKVFromKVClient(pb.NewKVClient(dialPlain(t, "pick_first", members...)), nil)
+	plain := func(policy string, members ...*member) clientv3.KV {
+		return clientv3.NewKVFromKVClient(pb.NewKVClient(dialPlain(t, policy, members...)), nil)
 	}
-	pinned, mobile := pickFirst(m), pickFirst(m, leader)
+	pinned, mobile := plain("pick_first", m), plain("round_robin", m, leader)
 	writeAndRead(t, "before the stall", mobile)
 	load := newWorkload(t, "one endpoint")
 	load.loop(func(ctx context.Context) error {
@@ -133,17 +136,20 @@ func TestStalledFsync_AClientWithoutRetriesWaitsAndThenMoves(t *testing.T) {
 	load.stop()
 
 	m.slowDisk(hung)
-	eventually(t, "the client has moved", func() error {
+	eventually(t, "the member refuses calls", func() error {
 		put(t, writer, "k", "")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		r, err := mobile.Get(ctx, "k")
-		if err == nil && r.Header.MemberId != leader.id() {
-			return errors.New("the stalled member still serves")
+		if _, err := pinned.Get(ctx, "k"); status.Code(err) != codes.Unavailable {
+			return fmt.Errorf("a read has %v", err)
 		}
-		return err
+		return nil
 	})
-	writeAndRead(t, "after the move", mobile)
+	writeAndRead(t, "round_robin beside a stuck member", mobile)
+	for range 20 {
+		_, _ = pinned.Put(t.Context(), "k", "") // refused
+		noError(t, errorOf(pinned.Get(t.Context(), "k", clientv3.WithSerializable())))
+	}
 }
 
 // probePaths are the first columns of probeTable. The last is gRPC health without a service name.

@@ -25,7 +25,7 @@ var (
 // yet, so clientv3 may repeat it even if it is a write.
 //
 // Other clients take ErrElsewhere for a failure, so they wait here in case the member recovers. If
-// it is full or stuck, package frontend closes their connection, which every client understands.
+// it is full or stuck, package frontend refuses the call in a way that their libraries understand.
 func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	if !p.unhealthy {
 		return nil

@@ -60,12 +60,14 @@ const goAwayInterval = 10 * time.Millisecond
 func (s *Server) moveClient(l *Link) {
 	h := s.Member.Status().Health
 	stream, isGRPC := l.stream.(*Stream)
-	sheds := h.Cause == node.DiskFull || h.Stuck && !l.retries
+	full := h.Cause == node.DiskFull
+	sheds := full || h.Stuck && !l.retries
 	switch {
 	case sheds && isGRPC:
 		// gRPC itself retries a refused call once. clientv3 does more for ErrElsewhere.
 		stream.refused = !l.retries
-		if stream.conn.goAway(0) {
+		// A stuck member keeps the connection: it still serves renewals and serializable reads.
+		if full && stream.conn.goAway(0) {
 			s.expectReconnect(l.address)
 		}
 	case sheds:
@@ -106,8 +108,8 @@ func (s *Server) expectReconnect(address string) {
 }
 
 // Accepts reports whether to serve a new gRPC connection. A gRPC client tries its next endpoint
-// only if a handshake fails, but a probe's handshake looks the same. So a member refuses just the
-// reconnect that follows each connection that it has closed.
+// only if a handshake fails, but a probe's handshake looks the same. So a full member refuses just
+// the reconnect that follows each connection that it has closed.
 func (s *Server) Accepts(address string) bool {
 	s.Host.Lock()
 	defer s.Host.Unlock()

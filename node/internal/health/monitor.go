@@ -61,8 +61,9 @@ type Monitor struct {
 
 	// avoidUntil keeps the next leader from transferring back to a member that has stepped down.
 	avoidUntil port.Instant
-	// hopefulAt is when calls were last expected to finish here, or no better quorum was known.
-	hopefulAt port.Instant
+	// hopeless is for how long calls were expected to time out beside a better quorum. It counts
+	// ticks, so that a member that resumes after a pause gets time to catch up.
+	hopeless time.Duration
 	// fullAt is since when the disk is full, or 0.
 	fullAt   port.Instant
 	readWait time.Duration
@@ -157,6 +158,7 @@ func (m *Monitor) Tick(now port.Instant) {
 		return
 	}
 	m.readWait = time.Duration(m.hooks.ReadTicks()) * m.env.Config().TickInterval
+	m.hopeless += m.env.Config().TickInterval
 	m.lane.running += min(m.lane.pending, 1)
 	m.walLatency.observe(m.hooks.WALWait(), now, m.env.ElectionTimeout())
 	m.diskLatency.observe(max(m.hooks.WALWait(), m.readWait), now, m.env.ElectionTimeout())
@@ -254,9 +256,10 @@ func (m *Monitor) judge(now port.Instant) {
 	v.Cause = m.cause(now, v.Lag)
 	v.Wait = m.expectedWait(now, v)
 	if v.Wait != Forever || !m.hearsLeader(now) {
-		m.hopefulAt = now
+		m.hopeless = 0
 	}
-	v.Stuck = now.Sub(m.hopefulAt) > m.env.Config().RequestTimeout/2
+	timeout := m.env.Config().RequestTimeout
+	v.Stuck = m.hopeless > timeout/2 && m.delay(v.Lag) > timeout/4*3
 	if now.Sub(m.samples[1].at) >= m.env.ElectionTimeout() {
 		m.samples = [2]sample{m.samples[1], {v.Lag, now}}
 	}

@@ -44,11 +44,13 @@ func (c *Call) backoff(need call.Need) (time.Duration, error) {
 		carrier.redirects = new(redirectTable)
 	}
 	last := &carrier.redirects[need.Digest%uint32(len(carrier.redirects))]
-	// A retry keeps its deadline. That of a new call with an equal request advances with the time.
-	elapsed := now.Sub(last.at)
+	// A retry keeps its deadline, and a new call with an equal request has another.
+	elapsed, shift := now.Sub(last.at), deadline.Sub(last.deadline)
 	first := last.at == 0 || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
-		deadline.Sub(last.deadline) > elapsed/2
-	last.at = now
+		shift > elapsed/2 || shift < -carrier.ElectionTimeout
+	if first || deadline != 0 {
+		last.at = now
+	}
 	if first {
 		last.deadline = deadline
 		return 0, node.ErrElsewhere

@@ -55,3 +55,17 @@ func TestBackoff_DelaysOnlyRetries(t *testing.T) {
 	attempt(late, 0, false, true)
 	attempt(late, 0, true, false)
 }
+
+func TestBackoff_ALongDeadlineDelaysNoLaterCall(t *testing.T) {
+	host := &clockHost{now: 1}
+	carrier := New(Config{Host: host, ElectionTimeout: time.Second})
+	timeout := time.Hour
+	for i := range 5 {
+		c := &Call{carrier: carrier, link: timedLink{host: host, deadline: host.now.Add(timeout)}}
+		if delay, _ := c.backoff(call.Need{Digest: 1}); delay > 0 {
+			t.Errorf("the first attempt of call %d is delayed by %v", i, delay)
+		}
+		timeout = 5 * time.Second
+		host.now = host.now.Add(timeout)
+	}
+}

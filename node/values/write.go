@@ -199,9 +199,7 @@ func (f *Files) flush() error {
 	}
 	w.file.bytes.Store(w.offset)
 	if !w.published {
-		w.file.slot = f.handles.leastUsedSlot(*f.table.Load())
-		table := append(slices.Clone(*f.table.Load()), w.file)
-		f.table.Store(&table)
+		f.publish(w.file)
 		f.preopen(w.file)
 		w.published = true
 	}
@@ -209,6 +207,13 @@ func (f *Files) flush() error {
 		return f.syncFile()
 	}
 	return nil
+}
+
+// publish adds the newest file to the table.
+func (f *Files) publish(vf *file) {
+	vf.slot = f.handles.leastUsedSlot(*f.table.Load())
+	table := append(slices.Clone(*f.table.Load()), vf)
+	f.table.Store(&table)
 }
 
 var markFileAbandoned = mark.Rare("a value file is abandoned after a failed write")
@@ -220,8 +225,11 @@ func (f *Files) abandonFile() error {
 	if w.published {
 		return f.finishFile()
 	}
-	name := Name(w.file.number)
+	vf, name := w.file, Name(w.file.number)
+	size, _ := w.out.Size() // an estimate is enough
 	if err := errors.Join(w.close(), f.disk.Remove(name)); err != nil {
+		vf.bytes.Store(size)
+		f.publish(vf) // as garbage, so that its removal is retried
 		return fmt.Errorf("values: remove %s: %w", name, err)
 	}
 	return nil

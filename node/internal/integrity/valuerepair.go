@@ -68,6 +68,8 @@ type ValueRepair struct {
 	// tickets counts the insertions into the queue.
 	tickets uint64
 	waiters []repairWaiter // oldest first
+	// rereading is set while failed values are read from this member's own disk again.
+	rereading bool
 
 	// preferred is the peer that supplied the last value. It is tried first.
 	preferred port.MemberID
@@ -113,6 +115,7 @@ type damagedValue struct {
 	everRefused []port.MemberID // peers that lack the value
 	compacted   bool            // one of them has compacted it
 	failures    int             // failed attempts
+	rereads     int             // the value of failures when the own disk was last tried
 }
 
 type repairState uint8
@@ -394,6 +397,7 @@ func (r *ValueRepair) busy() bool { return len(r.queue) >= 4*maxInflight }
 // sweep checks the next few tracked values. It drops those that are resolved or compacted, and
 // retries failed ones whose delay has passed.
 func (r *ValueRepair) sweep() {
+	var retried []*damagedValue
 	for range min(len(r.tracked), maxInflight) {
 		d := r.tracked[0]
 		r.tracked[0] = nil
@@ -405,7 +409,42 @@ func (r *ValueRepair) sweep() {
 		if !r.busy() {
 			r.maybeRetry(d, min(d.failures*RetryTicks, maxRetryTicks))
 		}
+		if d.failures > d.rereads && !r.rereading {
+			d.rereads = d.failures
+			retried = append(retried, d)
+		}
 	}
+	if len(retried) > 0 {
+		r.reread(retried)
+	}
+}
+
+var markValueReadable = mark.Rare("a value that no peer has supplied can be read again")
+
+// reread resolves the values that this member's disk returns after all. An I/O error may pass, and
+// without a peer's copy they would count as lost until a restart.
+func (r *ValueRepair) reread(failed []*damagedValue) {
+	view := r.server.views.AcquireView()
+	var readable []*damagedValue
+	r.rereading = true
+	r.ports.ScrubLane.Run(func() {
+		for _, d := range failed {
+			if kv, err := view.ValueAt(d.Key, d.Revision); kv != nil && err == nil {
+				readable = append(readable, d)
+			}
+		}
+	}, func() {
+		view.Release()
+		r.rereading = false
+		for _, d := range readable {
+			if r.damaged[d.Revision] == d {
+				markValueReadable.Hit()
+				r.setState(d, stateResolved)
+				r.countAndLog(&r.counts.repaired, port.Warn, "a value that was reported as damaged "+
+					"can be read again; check the disk", d)
+			}
+		}
+	})
 }
 
 // recheck reports whether a value still needs repair, and marks it as resolved if not.

@@ -57,6 +57,8 @@ func (u *baseUploader) due(r *run, point archive.Point, written uint64) (archive
 
 // pin pins a view and reserves the lane. The caller must then call upload or release.
 func (u *baseUploader) pin(kind archive.Kind, view *statemachine.View, point archive.Point) {
+	// The state at a time excludes the entries of that millisecond, which the view may have.
+	point.UnixMs++
 	o := archive.Object{History: view.Shipping().History, Kind: kind, Point: point}
 	u.busy = true
 	u.pinned = newStateContent(o, view, &u.env.Config().Limits)

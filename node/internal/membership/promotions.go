@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"maps"
+
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
@@ -20,7 +22,7 @@ type Promotions struct {
 	ports         *Ports
 	requestChange func(c Change, done func(core.Applied, error))
 
-	progress  map[uint64]*learnerProgress // of the connected learners; never iterated
+	progress  map[uint64]*learnerProgress // of the connected learners
 	promoting bool                        // a promotion is in flight
 }
 
@@ -45,6 +47,10 @@ func (p *Promotions) Tick(port.Instant) {
 		p.env.Stopping() || p.env.Err() != nil || !p.env.AppliedOwnTerm() {
 		return
 	}
+	maps.DeleteFunc(p.progress, func(id uint64, _ *learnerProgress) bool {
+		m, _ := p.env.Machine().Member(id)
+		return !m.Learner // an operator has promoted or removed it
+	})
 	for _, m := range p.env.Machine().Members() {
 		if !m.Learner {
 			continue

@@ -5,6 +5,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 )
 
@@ -67,4 +68,31 @@ func (m *Member) Matches() map[port.MemberID]uint64 {
 		matches[port.MemberID(id)] = pr.Match
 	})
 	return matches
+}
+
+// Books are a member's records of its files, on which it bases retention and garbage collection.
+type Books struct {
+	// Segments are the WAL's files, oldest first. SnapshotBytes is the size of the latest snapshot.
+	Segments      []wal.Span
+	SnapshotBytes int64
+	// ValueFiles are the value files, and LiveBytes how much of each the state references.
+	ValueFiles []values.File
+	LiveBytes  []int64
+	// ValuesInFiles is the running sum of LiveBytes.
+	ValuesInFiles int64
+}
+
+// Books returns the records that the simulator compares with the disks. Call it while all lanes are
+// idle.
+func (m *Member) Books() Books {
+	b := Books{
+		Segments:      m.log.Segments(),
+		SnapshotBytes: m.log.Snapshot().Bytes,
+		ValueFiles:    m.storage.ValueFiles().List(),
+		ValuesInFiles: m.machine.ValuesInFiles(),
+	}
+	for _, f := range b.ValueFiles {
+		b.LiveBytes = append(b.LiveBytes, m.machine.FileUse(f.Number).Bytes)
+	}
+	return b
 }

@@ -79,8 +79,19 @@ var steadyChecks = []Part{
 	recoveryPart("calm", Looks, scenario.Calm),
 	recoveryPart("expiries", Looks, scenario.AwaitExpiries),
 	recoveryPart("ships", Asks, scenario.Ships),
-	recoveryPart("remains", Looks, scenario.Remains),
 }
+
+// restChecks end every kind of run. No member restarts before them, as that would reset whatever a
+// fault has left stuck.
+var restChecks = []Part{
+	recoveryPart("background work", Asks, scenario.BackgroundWork),
+	recoveryPart("latency", Asks, scenario.Latency),
+	recoveryPart("remains", Looks, scenario.Remains),
+	recoveryPart("idle state", Looks, scenario.IdleState),
+}
+
+// bucketChecks restore what the cluster has uploaded.
+var bucketChecks = []Part{recoveryPart("shipped", Looks, scenario.ShippedLeads)}
 
 // scenarios leave a healthy cluster behind. A seed plays one. Those that need a rare setup weigh
 // the most.
@@ -109,7 +120,7 @@ var scenarios = []Part{
 var dataChecks = []Part{
 	recoveryPart("power loss", Strikes, scenario.LosesPower),
 	recoveryPart("past", Looks, scenario.PastLeads),
-	recoveryPart("shipped", Looks, scenario.ShippedLeads),
+	bucketChecks[0],
 	recoveryPart("salvage", Strikes, scenario.Salvage),
 	recoveryPart("anew", Strikes, scenario.BeginsAnew),
 	recoveryPart("rest", Asks, scenario.Rest),
@@ -133,7 +144,7 @@ var migrations = []Part{recoveryPart("move", Strikes, shadow.Move)}
 // has them.
 var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
 	[]Part{recoveryPart(actor.CalmClients, Asks, nil)},
-	steadyChecks, scenarios, dataChecks, disasters, migrations)
+	steadyChecks, restChecks, scenarios, dataChecks, disasters, migrations)
 
 // planNames returns the names that plans may use.
 func planNames() (known plan.Names) {

@@ -17,6 +17,9 @@ func (r *Result) Line() string {
 	if r.Failure != nil {
 		result = "FAILED(" + strings.ReplaceAll(r.Failure.Promise, " ", "-") + ")"
 	}
+	if r.Kind != "" {
+		result += " kind=" + r.Kind
+	}
 	return fmt.Sprintf("seed=%d fingerprint=%016x members=%d simulated=%ds events=%d ops=%d crashes=%d partitions=%d result=%s",
 		r.Seed, r.Fingerprint, r.Members, int64(r.Simulated.Seconds()), r.Events, r.Ops, r.World.Crashes, r.Counts.Partitions, result)
 }

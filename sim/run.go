@@ -37,7 +37,7 @@ import (
 // Options configures a run.
 type Options struct {
 	Seed uint64
-	// Kind, if not empty, selects a short run of that kind: see setup.DrawKind.
+	// Kind, if not empty, selects a focused run of that kind: see setup.DrawKind.
 	Kind string
 	// Trace, if not nil, gets a line for each event (see world.Tracer).
 	Trace io.Writer
@@ -200,17 +200,22 @@ func (r *run) runPhases() {
 	if r.Setup.HasQuota() {
 		actor.CallOperator(r.Actors) // a plan may set a quota, and leave the operator out
 	}
+	if r.Setup.Kind != "" {
+		r.endFocused()
+		return
+	}
 	r.runParts(livenessPhase)
 	r.Faults.Heal()
 	scenario.Repair(r.Run, "after the faults end")
 	r.runParts(steadyChecks)
+	r.runParts(restChecks)
 	r.runOnePart(scenarios)
 	r.runParts(dataChecks)
 	r.runOnePart(disasters)
 	r.runParts(migrations)
 }
 
-// runLiveness is a short run: a new cluster under load gets one set of faults.
+// runLiveness is a focused run: a new cluster under load gets one set of faults.
 func (r *run) runLiveness() {
 	liveness.MonitorDisks(r.Cluster)
 	fault.StartFounders(r.Faults)
@@ -218,8 +223,16 @@ func (r *run) runLiveness() {
 	r.Clients.Part = setup.KindLiveness
 	liveness.CheckShort(r.Clients)
 	r.Clients.Part = ""
+	r.endFocused()
+}
+
+// endFocused heals a focused run, and judges the processes that have been through its faults.
+func (r *run) endFocused() {
 	r.Faults.Heal()
 	scenario.Repair(r.Run, "after the faults end")
+	r.runParts(restChecks)
+	r.runParts(bucketChecks)
+	r.AwaitConvergence()
 }
 
 // busyRate is the minimum number of acknowledged writes per second in a busy run's fault phase.

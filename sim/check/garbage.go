@@ -134,6 +134,9 @@ func (ps *processState) detectCollectorDelays() {
 	case ioErrors != max(g.ioErrors, s.RefusalsAtStart):
 		g.ioErrors = ioErrors
 		ps.deferGarbageCheck(noSpaceTicks)
+		if s.Host.Disk("snap").ReadFailed(ValuePrefix) {
+			ps.deferGarbageCheck(stuckTicks)
+		}
 	case g.checkedAt < slowBefore, len(g.pendingSince) > 0 && g.pendingSince[0] < slowBefore,
 		status.Installing, status.SnapshotOverdue, ps.roots.slowView != nil, s.Stopping, s.Removed, ps.Failed,
 		ps.lacksSpaceToCollect(), ps.isRestoredCandidate():

@@ -69,6 +69,7 @@ func Plain(s *cluster.Seat, p statemachine.Piece) *mvccpb.KeyValue {
 	if err != nil {
 		return nil
 	}
+	defer f.Close()
 	frame, kv := make([]byte, p.Bytes), &mvccpb.KeyValue{}
 	if _, err := f.ReadAt(frame, p.Offset); err != nil || frame[headerBytes-1] != plainKind || proto.Unmarshal(frame[headerBytes:], kv) != nil {
 		return nil

@@ -26,6 +26,7 @@ import (
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
@@ -53,6 +54,8 @@ type Clients struct {
 	Quiet      bool
 	QuietUntil int64
 	Calm       Calm
+	// Timed turns off the simulated scheduling delays, while a check measures latencies.
+	Timed bool
 	// Compacted is the newest compaction revision acknowledged to any client. All clients draw
 	// revisions around it.
 	Compacted int64
@@ -171,6 +174,9 @@ func (cl *Clients) CloseDoor(p *cluster.Process, done func()) {
 // Holds describes a resource that a member has leaked, or returns "".
 func Holds(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks() }
 
+// API returns the client API server of a process.
+func API(p *cluster.Process) *frontend.Server { return stateOf(p).runtime.api }
+
 // AddMix adds the Setup.Clients clients, which send random requests drawn from Setup.Mix.
 func (cl *Clients) AddMix() {
 	for range cl.Setup.Clients {
@@ -276,7 +282,8 @@ func (cl *Clients) checkValueError(s *cluster.Seat, err error) bool {
 	if !errors.As(err, &valueErr) {
 		return false
 	}
-	if !verdict.DamagedValue.If(&cl.Counts, s.ValuesDamaged) {
+	unreadable := s.Host.Disk("snap").ReadFailed(check.ValuePrefix)
+	if !verdict.DamagedValue.If(&cl.Counts, s.ValuesDamaged || unreadable) {
 		cl.Failf("damage is real",
 			"%s reports an unreadable value, but its disk is undamaged: %v",
 			s.Name, err)

@@ -111,12 +111,18 @@ func (s *watchStream) runSoon(fn func()) {
 	if s.watcher.Chance.Permille(150) {
 		wait = s.watcher.Chance.Duration(0, 100*time.Millisecond) // a busy member
 	}
+	if s.watcher.Run.Timed {
+		wait = 0
+	}
 	s.lastQueuedAt = s.nextArrival(s.lastQueuedAt, wait)
 	s.runInTurn(s.lastQueuedAt, fn)
 }
 
 // schedulingDelay draws how long the woken call waits to run.
 func (s *watchStream) schedulingDelay() time.Duration {
+	if s.watcher.Run.Timed {
+		return 0
+	}
 	return s.watcher.Chance.Duration(0, 3*time.Millisecond)
 }
 

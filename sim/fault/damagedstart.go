@@ -141,7 +141,8 @@ func checkDamageReport(p *cluster.Process, file string, offset int64, repaired b
 	s := p.Seat
 	deleted := slices.ContainsFunc(cluster.DiskNames, func(name string) bool {
 		d := s.Host.Disk(name)
-		return d.Wreck(file) || d.Wreck(strings.Replace(file, ".log", ".seg", 1))
+		renamed := strings.Replace(file, ".log", ".seg", 1)
+		return d.Wreck(file) || d.Wreck(renamed) || d.ReadFailed(file) || d.ReadFailed(renamed)
 	})
 	if !repaired && !deleted && !s.MayBeDamaged && !check.Defective(s) &&
 		!(s.ValuesDamaged && check.IsValueFile(file)) {

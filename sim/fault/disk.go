@@ -2,16 +2,9 @@ package fault
 
 import (
 	"cmp"
-	"errors"
-	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // injectSlowDisk makes a member's disks slow for a while.
@@ -117,24 +110,4 @@ func injectFullDiskRestart(in *Injector, f *injection) bool {
 	s.Restart(false)
 	in.Effects.FillDisk(s.Host, "snap", freeBytes).For(d)
 	return true
-}
-
-// isDiskError reports whether err wraps an error that the member's disk has returned to this
-// process.
-func isDiskError(s *cluster.Seat, err error) bool {
-	return s.Refusals() > s.RefusalsAtStart && !errors.Is(err, wal.ErrCorrupt) &&
-		(errors.Is(err, port.ErrNoSpace) || errors.Is(err, world.ErrUnreadable))
-}
-
-var diskErrorExcuse = cluster.Excuse{
-	Why: verdict.DiskError.Name,
-	Applies: func(s *cluster.Seat, err error, starting bool) bool {
-		if !starting && isDiskError(s, err) {
-			s.Cluster.Counts.Failed++
-			return true
-		}
-		// A start needs no space for value files.
-		return isDiskError(s, err) &&
-			!(errors.Is(err, port.ErrNoSpace) && strings.Contains(err.Error(), check.ValuePrefix))
-	},
 }

@@ -106,6 +106,9 @@ var kinds = []kind{
 		lasts: span{500 * ms, 8 * sec}, new: stateless(injectSlowWAL)},
 	{name: "io errors", seeds: 300, every: span{5 * sec, 25 * sec}, lasts: span{2 * sec, 20 * sec},
 		new: stateless(injectIOErrors)},
+	{name: "failing sites", lasts: span{sec, 40 * sec}, new: stateless(injectSiteErrors)},
+	{name: "broken catch-up", minMembers: 3, lasts: span{200 * ms, 30 * sec},
+		new: newBrokenCatchUps},
 }
 
 // Rates returns the frequency of each kind, for setup.Draw.

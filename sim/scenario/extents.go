@@ -63,7 +63,7 @@ func LosesStretches(r *Run) {
 	}
 	l.verify(present)
 	r.destroyed = true
-	r.awaitConvergence()
+	r.AwaitConvergence()
 }
 
 // inject damages the members' disks, and makes each member read some of the damage.

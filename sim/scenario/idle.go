@@ -21,7 +21,7 @@ func Rest(r *Run) {
 	if !r.begin(true) {
 		return
 	}
-	defer r.awaitConvergence()
+	defer r.AwaitConvergence()
 	if r.Setup.Node.Limits.ValueFileBytes > 0 && rng.Permille(500) {
 		compactAll(r, rng.Permille(600))
 		if s := r.Present()[rng.Intn(len(r.Present()))]; rng.Permille(300) {
@@ -70,5 +70,5 @@ func compactAll(r *Run, deleteKeys bool) {
 	}
 	r.request(c, &pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("the last one")}, "a")
 	r.request(c, &pb.CompactionRequest{Revision: c.Seen}, "")
-	r.awaitConvergence()
+	r.AwaitConvergence()
 }

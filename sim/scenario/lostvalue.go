@@ -38,7 +38,7 @@ func LosesValue(r *Run) {
 		return
 	}
 	r.destroyed = true
-	defer r.awaitConvergence()
+	defer r.AwaitConvergence()
 	r.Counts.LostValues++
 	c := r.Clients.Add()
 	c.At = s

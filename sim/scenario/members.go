@@ -33,7 +33,7 @@ func DiesWithinChange(r *Run) {
 	if len(r.Voters())%2 == 1 {
 		addLearner(r)
 	}
-	if !r.awaitConvergence() || !awaitStableLeader(r) {
+	if !r.AwaitConvergence() || !awaitStableLeader(r) {
 		return
 	}
 	change := statemachine.MemberChange{Kind: statemachine.Remove}

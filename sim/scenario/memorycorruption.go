@@ -37,7 +37,7 @@ func corruptMemory(r *Run) bool {
 	// Only received entries are corrupted. A leader receives none, and a candidate may become
 	// leader.
 	mayLead := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Role != node.Follower }
-	if !r.awaitConvergence() ||
+	if !r.AwaitConvergence() ||
 		!awaitStableLeader(r) || slices.ContainsFunc(corrupt, mayLead) {
 		for _, s := range corrupt {
 			s.Closed = false

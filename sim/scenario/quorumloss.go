@@ -26,7 +26,7 @@ import (
 // loseAllButOne plays that disaster.
 func loseAllButOne(r *Run) {
 	rng := r.World.Stream("last ones")
-	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastOnes == 0) || !r.awaitConvergence() {
+	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastOnes == 0) || !r.AwaitConvergence() {
 		return
 	}
 	var history uint64

@@ -19,7 +19,7 @@ func RemovedUnderLoad(r *Run) {
 		return
 	}
 	r.AllowChanges()
-	if !r.awaitConvergence() || !awaitStableLeader(r) {
+	if !r.AwaitConvergence() || !awaitStableLeader(r) {
 		return
 	}
 	s := followers(r, r.World.Stream("removed under load"))[0]

@@ -98,8 +98,8 @@ func (r *Run) await(description string, done func() bool) bool {
 	return r.Failure == nil
 }
 
-// awaitConvergence waits until all members have the same entries, and no request is in flight.
-func (r *Run) awaitConvergence() bool {
+// AwaitConvergence waits until all members have the same entries, and no request is in flight.
+func (r *Run) AwaitConvergence() bool {
 	return r.await("the members to agree", func() bool { return converged(r) })
 }
 
@@ -117,6 +117,17 @@ func (r *Run) request(c *client.Client, m proto.Message, group string) *lineariz
 	r.Clients.WidenWindows() // with a tiny window a long list would time out
 	r.await("a response", func() bool { return c.Op < 0 })
 	return &r.Clients.History[op]
+}
+
+// persist is request for a client that may have to log in first. It reports whether it succeeded.
+func (r *Run) persist(c *client.Client, m proto.Message, group string) bool {
+	for {
+		op := r.request(c, m, group)
+		if r.Failure != nil || !client.OfIdentity(op.Err) {
+			return op.Outcome == linearizability.Answered
+		}
+		r.sleep(r.Setup.Ticks(1))
+	}
 }
 
 // shuffled returns members in a random order.

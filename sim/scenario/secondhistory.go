@@ -43,7 +43,7 @@ func SecondHistory(r *Run) {
 	rng := r.World.Stream("second history")
 	b := &splitBrain{Run: r, rng: rng}
 	wiped := b.chooseSides()
-	if !r.begin(wiped != nil) || !r.awaitConvergence() {
+	if !r.begin(wiped != nil) || !r.AwaitConvergence() {
 		return
 	}
 	history := b.survivors[0].Process.Member.Status().HistoryID

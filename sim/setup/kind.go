@@ -2,25 +2,45 @@ package setup
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// KindLiveness is the Setup.Kind of a short run that only checks liveness.
-const KindLiveness = "liveness"
+// The kinds of focused runs. Each stresses one subsystem of a new cluster for a few seconds.
+const (
+	KindLiveness   = "liveness"
+	KindDisk       = "disk"
+	KindCatchUp    = "catch-up"
+	KindMembership = "membership"
+	KindClients    = "clients"
+	KindBackup     = "backup"
+)
 
-// DrawKind draws the setup of a short run.
+// Kinds lists the kinds of focused runs.
+var Kinds = []string{KindLiveness, KindDisk, KindCatchUp, KindMembership, KindClients, KindBackup}
+
+// DrawKind draws the setup of a focused run.
 func DrawKind(seed uint64, kind string) (Setup, error) {
-	if kind != KindLiveness {
-		return Setup{}, fmt.Errorf("no kind of run is named %q; use %s, or none for a whole run",
-			kind, KindLiveness)
+	if !slices.Contains(Kinds, kind) {
+		return Setup{}, fmt.Errorf("no kind of run is named %q; use one of %s, or none for a whole run",
+			kind, strings.Join(Kinds, ", "))
 	}
+	if kind == KindLiveness {
+		return drawLiveness(seed), nil
+	}
+	return presets[kind].draw(seed, kind), nil
+}
+
+// drawLiveness draws production's timeouts more often than a preset, as they decide its deadlines.
+func drawLiveness(seed uint64) Setup {
 	const ms = time.Millisecond
-	rng := prng.New(seed, kind)
+	rng := prng.New(seed, KindLiveness)
 	s := Plain()
 	s.Seed = seed
-	s.Kind = kind
+	s.Kind = KindLiveness
 	s.Chance = 0
 	s.Members = 3 + 2*rng.Weighted([]int{3, 2})
 	for range s.Members {
@@ -53,5 +73,5 @@ func DrawKind(seed uint64, kind string) (Setup, error) {
 		n.Limits.ValueMemory = 4 << 10
 		n.Limits.ValueFileBytes = 16 << 10
 	}
-	return s, nil
+	return s
 }

@@ -13,7 +13,7 @@ import (
 // scenario checks latency.
 func (se *Setup) pickFlood() {
 	s := prng.New(se.Seed, "floods")
-	se.Floods = s.Permille(100) && se.Lag.Rounds == 0
+	se.Floods = s.Permille(100) && se.Lag.Rounds == 0 && se.Kind == ""
 	if !se.Floods {
 		return
 	}
@@ -64,7 +64,7 @@ type LagSetup struct {
 // more than they retain.
 func (se *Setup) pickLag() {
 	s := prng.New(se.Seed, "lag")
-	if selected := s.Permille(250); !selected || se.Members < 3 {
+	if selected := s.Permille(250); !selected || se.Members < 3 || se.Kind != "" {
 		return
 	}
 	se.Lag = LagSetup{Rounds: 1 + s.Intn(2), Writers: 2 + s.Intn(4), Pause: s.Duration(time.Millisecond, 20*time.Millisecond),
@@ -103,7 +103,7 @@ type LoadSetup struct {
 // processes, and limits too small for any load.
 func (se *Setup) pickLoad(faults []Rate) {
 	s := prng.New(se.Seed, "load")
-	if se.Mix.Alarms || se.Lag.Rounds > 0 || se.Floods || !s.Permille(900) {
+	if se.Mix.Alarms || se.Lag.Rounds > 0 || se.Floods || !s.Permille(900) || se.Kind != "" {
 		return
 	}
 	l := &se.Load

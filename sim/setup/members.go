@@ -64,6 +64,10 @@ func (se *Setup) pickRetainLog() {
 	se.TightDisks = false
 	se.Infancy = false
 	se.Turnover = 0
+	se.dropDestructiveFaults()
+}
+
+func (se *Setup) dropDestructiveFaults() {
 	for _, name := range []string{"wipe", "old copy", "bad disk", "crammed", "damage", "rot", "unreadable", "misdirect"} {
 		delete(se.Faults, name)
 	}

@@ -8,7 +8,7 @@ import (
 
 // pickMigration makes some runs end with a migration to a shadow, and draws the shadow's limits.
 func (se *Setup) pickMigration() {
-	se.Moves = prng.New(se.Seed, "moves").Permille(120)
+	se.Moves = prng.New(se.Seed, "moves").Permille(120) && se.Kind == ""
 	if !se.Moves {
 		return
 	}

@@ -20,7 +20,7 @@ import (
 // Setup is the configuration that a seed draws before a run.
 type Setup struct {
 	Seed uint64
-	// Kind names a short run (see DrawKind). It is empty for a whole run.
+	// Kind names a focused run (see DrawKind). It is empty for a whole run.
 	Kind    string
 	Members int
 	// GrowTo, if not 0, is how many voters a single initial member grows to, as with kubeadm.
@@ -110,9 +110,13 @@ type Setup struct {
 const DriftMost = 30_000
 
 // Draw draws a setup. Each kind of fault is off in some seeds, as one fault can mask another.
-func Draw(seed uint64, faults []Rate) Setup {
+func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults) }
+
+// draw is Draw for any kind. A focused run gets none of the features that take a long time.
+func draw(seed uint64, kind string, faults []Rate) Setup {
 	s := prng.New(seed, "setup")
-	c := Setup{Seed: seed, Faults: make(Rates), LateStarts: true, OlderBuilds: true, Infancy: true}
+	c := Setup{Seed: seed, Kind: kind, Faults: make(Rates), LateStarts: true, OlderBuilds: true,
+		Infancy: true}
 	c.Members = []int{1, 3, 5}[s.Weighted([]int{4, 12, 4})]
 	for range c.Members {
 		c.Drift = append(c.Drift, s.Between(-DriftMost, DriftMost))
@@ -218,7 +222,7 @@ func (se *Setup) pickScrub() {
 // other runs.
 func (se *Setup) pickLeaderRotation() time.Duration {
 	s := prng.New(se.Seed, "succession")
-	if !s.Permille(120) || se.Members == 1 {
+	if !s.Permille(120) || se.Members == 1 || se.Kind != "" {
 		return 0
 	}
 	se.Trouble, se.LongLeases, se.Holders = s.Duration(140*time.Second, 220*time.Second), true, 2+s.Intn(3)

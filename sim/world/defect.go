@@ -142,7 +142,8 @@ func (h *handle) applyDefects(p []byte, off int64) (int, error) {
 		}
 	}
 	if readable < end {
-		return int(readable - off), fmt.Errorf("read %s at offset %d: %w", h.name, readable, ErrUnreadable)
+		return int(readable - off), &siteError{h.disk.site("read", h.name),
+			fmt.Errorf("read %s at offset %d: %w", h.name, readable, ErrUnreadable)}
 	}
 	return len(p), nil
 }

@@ -33,6 +33,8 @@ type Disk struct {
 	FailErr error
 	// ErrorRate is the permille of a running member's operations that fail with an I/O error.
 	ErrorRate int
+	// FailSite, if not nil, decides whether an operation in a lane's job fails with an I/O error.
+	FailSite func(Site) bool
 	// Spare, if not 0, overrides the result of Room. If it is negative, Room fails.
 	Spare int64
 
@@ -40,6 +42,7 @@ type Disk struct {
 	name string
 	rng  *prng.Source
 
+	handles []*handle  // those that the running process has not closed
 	names   []dirEntry // current entries, sorted
 	durable []dirEntry // entries as of the last SyncDir
 	pending []dirChange
@@ -54,6 +57,7 @@ type Disk struct {
 	syncedAt            int64 // time of the last file sync
 	reads               uint64
 	syncs               uint64        // of files and of the directory
+	failedReads         []string      // see ReadFailed
 	removedDamaged      []string      // files that had defects when removed
 	misdirect           *misdirection // the pending misdirected write, or nil
 }
@@ -71,7 +75,11 @@ type dirChange struct {
 }
 
 // reopen invalidates the files that an earlier process had open.
-func (d *Disk) reopen() { d.epoch = d.host.epoch }
+func (d *Disk) reopen() {
+	d.epoch = d.host.epoch
+	d.handles = nil
+	d.failedReads = nil
+}
 
 func findEntry(entries []dirEntry, name string) (int, bool) {
 	return sort.Find(len(entries), func(i int) int { return strings.Compare(name, entries[i].name) })
@@ -101,14 +109,16 @@ func (d *Disk) Create(name string, size int64) (port.File, error) {
 	if _, exists := findEntry(d.names, name); exists {
 		return nil, fmt.Errorf("create %s: %w", name, port.ErrExist)
 	}
-	injected := d.beginOp("create")
+	injected := d.beginOp("create", name)
+	if d.hasNoEffect(injected) {
+		return nil, injected
+	}
 	if injected != nil {
 		size = 0 // a failed create leaves an empty file
 	}
 	if !d.hasSpace(size) {
-		d.injectedErrors++
 		d.host.w.Counts.DiskFull++
-		return nil, fmt.Errorf("create %s: %w", name, port.ErrNoSpace)
+		return nil, d.fail("create", name, port.ErrNoSpace)
 	}
 	ino := &inode{data: make([]byte, size)}
 	if size > 0 {
@@ -119,7 +129,7 @@ func (d *Disk) Create(name string, size int64) (port.File, error) {
 	if injected != nil {
 		return nil, injected
 	}
-	return &handle{disk: d, epoch: d.host.epoch, name: name, ino: ino}, nil
+	return d.open(name, ino), nil
 }
 
 // Open opens an existing file.
@@ -128,7 +138,10 @@ func (d *Disk) Open(name string) (port.File, error) {
 	if !ok {
 		return nil, fmt.Errorf("open %s: %w", name, port.ErrNotExist)
 	}
-	return &handle{disk: d, epoch: d.host.epoch, name: name, ino: d.names[i].ino}, nil
+	if err := d.failAtSite("open", name); err != nil {
+		return nil, err
+	}
+	return d.open(name, d.names[i].ino), nil
 }
 
 // Rename renames a file.
@@ -140,8 +153,8 @@ func (d *Disk) Rename(from, to string) error {
 	if !ok {
 		return fmt.Errorf("rename %s: %w", from, port.ErrNotExist)
 	}
-	injected := d.beginOp("rename")
-	if from == to || injected == port.ErrNoSpace {
+	injected := d.beginOp("rename", to)
+	if from == to || injected == port.ErrNoSpace || d.hasNoEffect(injected) {
 		return injected
 	}
 	ino := d.names[i].ino
@@ -156,8 +169,8 @@ func (d *Disk) Remove(name string) error {
 	if !ok {
 		return fmt.Errorf("remove %s: %w", name, port.ErrNotExist)
 	}
-	injected := d.beginOp("remove")
-	if injected == port.ErrNoSpace {
+	injected := d.beginOp("remove", name)
+	if injected == port.ErrNoSpace || d.hasNoEffect(injected) {
 		return injected
 	}
 	ino := d.names[i].ino
@@ -171,6 +184,9 @@ func (d *Disk) Remove(name string) error {
 
 // List returns the names of all files, sorted.
 func (d *Disk) List() ([]string, error) {
+	if err := d.failAtSite("list", ""); err != nil {
+		return nil, err
+	}
 	names := make([]string, len(d.names))
 	for i := range d.names {
 		names[i] = d.names[i].name
@@ -180,11 +196,12 @@ func (d *Disk) List() ([]string, error) {
 
 // SyncDir makes all directory changes durable.
 func (d *Disk) SyncDir() error {
-	if err := d.beginOp("syncdir"); err != nil {
-		return err
+	injected := d.beginOp("syncdir", "")
+	if injected != nil && (d.hasNoEffect(injected) || d.Ops == d.FailAt) {
+		return injected
 	}
 	if d.injectSyncFailure(0) {
-		return fmt.Errorf("sync directory: %w", errIO)
+		return d.fail("syncdir", "", errIO)
 	}
 	d.syncs++
 	d.durable = append(d.durable[:0], d.names...)
@@ -193,31 +210,36 @@ func (d *Disk) SyncDir() error {
 		d.logf("syncs the directory %s", d.name)
 	}
 	d.host.w.Note(DiskNames, d.host.id, 0, uint64(len(d.names)))
-	return nil
+	return injected
+}
+
+// hasNoEffect draws whether an operation that fails with a random I/O error leaves no trace.
+func (d *Disk) hasNoEffect(injected error) bool {
+	_, random := injected.(*siteError)
+	return random && d.rng.Permille(500)
 }
 
 // countOp counts an operation, and returns its injected error, if any.
-func (d *Disk) countOp(op string) error {
+func (d *Disk) countOp(op, name string) error {
 	d.Ops++
 	if d.OnOp != nil {
 		d.OnOp(op)
 	}
 	if d.ErrorRate > 0 && d.host.inLaneWork() && d.rng.Permille(d.ErrorRate) {
-		d.injectedErrors++
-		return fmt.Errorf("%s: %w", op, errIO)
+		return d.fail(op, name, errIO)
 	}
 	if d.Ops != d.FailAt {
-		return nil
+		return d.failAtSite(op, name)
 	}
 	return cmp.Or(d.FailErr, port.ErrNoSpace)
 }
 
 // beginOp is countOp for an operation that has no effect if the host crashes in it.
-func (d *Disk) beginOp(op string) error {
+func (d *Disk) beginOp(op, name string) error {
 	if d.host.countDownToCrash(op != "sync") {
 		panic(crashPanic{})
 	}
-	return d.countOp(op)
+	return d.countOp(op, name)
 }
 
 func (d *Disk) recordChange(c dirChange) {
@@ -272,7 +294,8 @@ func (d *Disk) Reads() uint64 { return d.reads }
 // Syncs returns the number of successful file and directory syncs.
 func (d *Disk) Syncs() uint64 { return d.syncs }
 
-// Hurts returns the number of errors injected by Fill, FailSyncs, FailWrites and ErrorRate.
+// Hurts returns the number of errors injected by Fill, FailSyncs, FailWrites, ErrorRate and
+// FailSite.
 func (d *Disk) Hurts() uint64 { return d.injectedErrors }
 
 // Fill limits the capacity, leaving free bytes available.
@@ -305,7 +328,6 @@ func (d *Disk) injectSyncFailure(bytes int) bool {
 		return false
 	}
 	d.failingSyncs--
-	d.injectedErrors++
 	d.host.w.Counts.FailedSyncs++
 	return true
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -72,6 +73,9 @@ func (h *handle) ReadAt(p []byte, off int64) (int, error) {
 	if err := h.checkOpen("read"); err != nil {
 		return 0, err
 	}
+	if err := h.disk.failAtSite("read", h.name); err != nil {
+		return 0, err
+	}
 	h.disk.reads++
 	if h.disk.OnRead != nil {
 		h.disk.OnRead(h.name, off, int64(len(p)))
@@ -114,23 +118,25 @@ func (h *handle) WriteAt(p []byte, off int64) (int, error) {
 		}
 		panic(crashPanic{})
 	}
-	if err := d.countOp("write"); err != nil {
-		h.ino.write(p[:len(p)/2], off)
-		return len(p) / 2, err
+	if err := d.countOp("write", h.name); err != nil {
+		n := len(p) / 2
+		if _, random := err.(*siteError); random {
+			n = len(p) * d.rng.Intn(3) / 2
+		}
+		h.ino.write(p[:n], off)
+		return n, err
 	}
 	if d.failingWrites > 0 {
 		d.failingWrites--
-		d.injectedErrors++
 		n := d.rng.Intn(len(p) + 1)
 		h.ino.write(p[:n], off)
-		return n, fmt.Errorf("write %s: %w", h.name, errIO)
+		return n, d.fail("write", h.name, errIO)
 	}
 	if growth := off + int64(len(p)) - int64(len(h.ino.data)); growth > 0 && !d.hasSpace(growth) {
-		d.injectedErrors++
 		d.host.w.Counts.DiskFull++
 		n := max(0, min(int64(len(p)), d.limit-d.Used()+int64(len(p))-growth))
 		h.ino.write(p[:n], off)
-		return int(n), fmt.Errorf("write %s: %w", h.name, port.ErrNoSpace)
+		return int(n), d.fail("write", h.name, port.ErrNoSpace)
 	}
 	h.write(p, off)
 	d.host.w.Counts.BytesWritten += uint64(len(p))
@@ -156,13 +162,13 @@ func (h *handle) Sync() error {
 		return err
 	}
 	d := h.disk
-	if err := d.beginOp("sync"); err != nil {
+	if err := d.beginOp("sync", h.name); err != nil {
 		h.ino.failSync(d)
 		return err
 	}
 	if d.injectSyncFailure(len(h.ino.undo) * sectorBytes) {
 		h.ino.failSync(d)
-		return fmt.Errorf("sync %s: %w", h.name, errIO)
+		return d.fail("sync", h.name, errIO)
 	}
 	h.ino.markSynced()
 	d.syncedAt = d.host.w.now
@@ -181,6 +187,7 @@ func (h *handle) Close() error {
 		return err
 	}
 	h.closed = true
+	h.disk.handles = slices.DeleteFunc(h.disk.handles, func(open *handle) bool { return open == h })
 	return nil
 }
 

@@ -25,6 +25,7 @@ type Host struct {
 	member        Process
 	clock         *Clock
 	lanes         []*Lane
+	working       *Lane // the lane whose job runs now, or nil
 	disks         []*Disk
 	tree          Tree
 	peers         []port.Peer

@@ -17,6 +17,7 @@ type Lane struct {
 	rng              *prng.Source
 	minWait, maxWait time.Duration
 	jobs             []job
+	done             uint64 // counts the finished jobs
 	jobStarted       bool   // jobs[0] has started, and its callback is pending
 	execFunc         func() // l.exec, bound once
 }
@@ -48,6 +49,9 @@ func (w *World) SteadyDisks(steady bool) { w.steadyDisks = steady }
 func (h *Host) LanesBusy() bool {
 	return slices.ContainsFunc(h.lanes, func(l *Lane) bool { return len(l.jobs) > 0 })
 }
+
+// JobsDone returns how many jobs a lane of the current process has finished.
+func (h *Host) JobsDone(lane int) uint64 { return h.lanes[lane].done }
 
 // Run queues work behind all earlier jobs, and then calls done in a turn.
 func (l *Lane) Run(work, done func()) {
@@ -86,13 +90,16 @@ func (l *Lane) exec() {
 	}
 	before := h.w.Counts.BytesWritten
 	l.jobStarted = true
+	h.working = l
 	if h.onCrash == nil {
 		l.jobs[0].work()
 	} else if onCrash := h.onCrash; !runUntilCrash(l.jobs[0].work) {
+		h.working = nil
 		h.Disarm()
 		onCrash()
 		return
 	}
+	h.working = nil
 	written := int64(h.w.Counts.BytesWritten - before)
 	if cost := mulDiv(written, int64(time.Second), diskBytesPerSecond) * int64(h.slowness) / 100; cost > int64(time.Millisecond) {
 		h.w.schedule(h.w.now+cost, event{kind: LaneDone, host: h, epoch: l.epoch, fn: l.finishJob})
@@ -107,6 +114,7 @@ func (l *Lane) finishJob() {
 	l.jobs[len(l.jobs)-1] = job{}
 	l.jobs = l.jobs[:len(l.jobs)-1]
 	l.jobStarted = false
+	l.done++
 	if len(l.jobs) > 0 {
 		l.scheduleJob()
 	}

@@ -106,6 +106,19 @@ func (t *Table) FailRandomly(h *world.Host, name string, permille int) Handle {
 	})
 }
 
+// FailSites fails the operations of a host's lanes for which fails returns true.
+func (t *Table) FailSites(h *world.Host, name string, fails func(world.Site) bool) Handle {
+	d, target := h.Disk(name), Target{Kind: FailingDisk, Host: h, Part: name + " sites"}
+	return start(t, target, fails, func(all []func(world.Site) bool) {
+		d.FailSite = nil
+		if len(all) > 0 {
+			d.FailSite = func(s world.Site) bool {
+				return slices.ContainsFunc(all, func(f func(world.Site) bool) bool { return f(s) })
+			}
+		}
+	})
+}
+
 // Cut drops all messages in one direction.
 func (t *Table) Cut(from, to *world.Host) Handle {
 	t.world.Net().Block(from, to)

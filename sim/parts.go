@@ -163,6 +163,7 @@ func ReadPlan(from io.Reader) (*plan.Plan, error) { return plan.Read(from, planN
 // runParts runs the enabled parts in order.
 func (r *run) runParts(parts []Part) {
 	for _, p := range parts {
+		r.reached = append(r.reached, p.Name)
 		if r.Failure == nil && r.Clients.Plan.Has(p.Name) {
 			r.Clients.Part = p.Name
 			p.do(r)
@@ -185,8 +186,12 @@ func (r *run) runOnePart(parts []Part) {
 	}
 }
 
-// skipped reports whether a part is a scenario that the run has not played.
+// skipped reports whether a part is a scenario that the run has not played, or is no part of its
+// kind.
 func (r *run) skipped(name string) bool {
+	if r.Setup.Kind != "" {
+		return !slices.Contains(r.reached, name)
+	}
 	return !slices.Contains(r.played, name) &&
 		slices.ContainsFunc(Parts, func(p Part) bool { return p.Name == name && p.weight > 0 })
 }

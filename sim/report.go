@@ -77,7 +77,7 @@ func (t *Totals) Add(r Result) {
 func (t *Totals) Verdicts() (all []string) {
 	for _, f := range verdict.Floors {
 		verdicts, skips := t.Counts.Verdicts[string(f.Check)], t.Counts.Skips[string(f.Check)]
-		text := fmt.Sprintf("%s %d", f.Check, verdicts)
+		text := fmt.Sprintf("%s %d", verdict.Term(string(f.Check)), verdicts)
 		if skips > 0 {
 			text += fmt.Sprintf(" (%d%%; %d skipped)", 100*verdicts/(verdicts+skips), skips)
 		}
@@ -98,8 +98,14 @@ func (t *Totals) Exemptions(reasons bool) (all []string) {
 	return all
 }
 
-// MissedFloors describes the checks that gave too few verdicts. It needs 500 runs or more.
-func (t *Totals) MissedFloors() []string { return verdict.Missed(&t.Counts, t.Runs) }
+// MissedFloors is MissedFloorsOf for whole runs.
+func (t *Totals) MissedFloors() []string { return t.MissedFloorsOf("") }
+
+// MissedFloorsOf describes the checks that gave too few verdicts in runs of one kind, and the
+// exemptions that applied too often. It needs 500 runs or more.
+func (t *Totals) MissedFloorsOf(kind string) []string {
+	return verdict.Missed(kind, &t.Counts, t.Runs-t.Failed)
+}
 
 // FirstDifference compares two traces, ignoring comments. It returns the number of the first
 // differing line, or 0 if they are equal, and both lines. An empty line means that its trace has

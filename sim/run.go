@@ -91,11 +91,15 @@ type run struct {
 	mixed    bool               // Options.Mixed
 	timeline *timeline.Recorder // nil without Options.Timeline
 	played   []string           // the scenarios that have begun
+	reached  []string           // the parts that this kind of run has
 }
 
 // Simulate runs one seed.
 func Simulate(o Options) Result {
 	defer func(prev io.Reader) { rand.Reader = prev }(rand.Reader)
+	if o.Kind == setup.KindWhole {
+		o.Kind = ""
+	}
 	config, err := o.setup()
 	if err != nil {
 		return Result{

@@ -8,10 +8,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/shrink"
 )
 
@@ -20,7 +22,8 @@ var (
 	planFlag  = flag.String("plan", "", "run what the plan in this file tells, and print its line; a relative path begins in ./sim")
 	storyFlag = flag.String("story", "", "with -seed: write all that happens, for a person, to this file; a relative path begins in ./sim")
 
-	kindFlag     = flag.String("kind", "", "with -seed: a short run of this kind: liveness")
+	kindFlag     = flag.String("kind", "", "with -seed: a focused run of this kind: "+
+		strings.Join(setup.Kinds, ", "))
 	timelineFlag = flag.Bool("timeline", false, "with -seed or -plan: print an overview of the run")
 )
 

@@ -36,12 +36,12 @@ func TestFloors_CoverEveryScenario(t *testing.T) {
 func TestFloors_FailABatchThatChecksTooLittle(t *testing.T) {
 	for want, weaken := range map[string]func(*counts.Counts){
 		"":                         func(*counts.Counts) {},
-		"calm: 0 verdicts":         func(n *counts.Counts) { delete(n.Verdicts, "calm") },
+		"steady state: 0 verdicts": func(n *counts.Counts) { delete(n.Verdicts, "calm") },
 		"1000000 skips, below 80%": func(n *counts.Counts) { n.Skips.Add("lease deadlines", 1e6) },
 		"busy":                     func(n *counts.Counts) { n.BusyRuns = 333 },
 		"large":                    func(n *counts.Counts) { n.LargeRuns = 99 },
 		"no workload":              func(n *counts.Counts) { n.IdleFaultMillis = 5 },
-		"undone":                   func(n *counts.Counts) { n.UndoneDamage = 1 },
+		`"late term" applied`:      func(n *counts.Counts) { n.Exemptions.Add("late term", 999) },
 	} {
 		batch := Totals{Runs: 1000}
 		batch.Counts = counts.Counts{BusyRuns: 334, LargeRuns: 100, FaultMillis: 100}

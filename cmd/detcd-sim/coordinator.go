@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +29,7 @@ func runMany(f flags, out io.Writer) error {
 		return err
 	}
 	c := &coordinator{flags: f, executable: self, out: out, next: f.from}
+	c.sum.Focused = map[string]*sim.Totals{}
 	c.progress = startProgress(f)
 	start := time.Now()
 	var wg sync.WaitGroup
@@ -50,25 +53,44 @@ func runMany(f flags, out io.Writer) error {
 	return nil
 }
 
-// missedMarks returns the coverage marks that so many passing seeds should have reached.
+// missedMarks returns the coverage marks that the runs of so many seeds should have reached.
 func (c *coordinator) missedMarks() sim.Marks {
-	if c.flags.seeds < sim.ManySeeds || !c.flags.wholeRuns() || len(c.failed) > 0 {
+	if c.sum.Totals.Runs < sim.ManySeeds || len(c.flags.kinds()) == 1 {
 		return nil
 	}
-	return c.sum.Totals.Marks.Missing(true)
+	missed := c.sum.Totals.Marks.Missing(true)
+	for _, focused := range c.sum.Focused {
+		missed = slices.DeleteFunc(missed, func(m sim.MarkTotal) bool {
+			return slices.ContainsFunc(focused.Marks, func(other sim.MarkTotal) bool {
+				return other.Name == m.Name && other.Seeds > 0
+			})
+		})
+	}
+	return missed
 }
 
-// missedFloors describes the checks that a batch of passing seeds has skipped too often.
-func (c *coordinator) missedFloors() []string {
-	if !c.flags.wholeRuns() || len(c.failed) > 0 {
+// missedFloors describes the checks that the batch has skipped or excused too often. A failed run
+// does not turn them off, or a large batch would hardly ever evaluate them.
+func (c *coordinator) missedFloors() (missed []string) {
+	kinds := c.flags.kinds()
+	if c.flags.mixed {
 		return nil
 	}
-	return c.sum.Totals.MissedFloors()
+	missed = c.sum.Totals.MissedFloorsOf(kinds[len(kinds)-1])
+	for _, kind := range slices.Sorted(maps.Keys(c.sum.Focused)) {
+		missed = append(missed, c.sum.Focused[kind].MissedFloorsOf(kind)...)
+	}
+	return missed
 }
 
 // summary is the result of all seeds, as -json prints it.
 type summary struct {
-	Totals  sim.Totals
+	// Totals covers the whole runs, or those of -kind. Focused has the other runs, by kind, and
+	// FocusedCPU their CPU time. It is not part of CPU.
+	Totals     sim.Totals
+	Focused    map[string]*sim.Totals `json:",omitempty"`
+	FocusedCPU time.Duration          `json:",omitempty"`
+
 	Hung    uint64 // workers that crashed or timed out
 	CPU     time.Duration
 	Seconds float64 // of wall-clock time
@@ -88,7 +110,7 @@ type coordinator struct {
 	mu       sync.Mutex
 	next     uint64
 	stop     bool
-	failed   []uint64 // seeds, including those without a result
+	failed   []sim.Result // including the runs without a result
 	progress *progress
 	sum      summary
 	// These speeds feed the PerCPUSecond fields of sum.
@@ -124,10 +146,12 @@ func (c *coordinator) work() {
 			return
 		}
 		for n > 0 && !c.stopped() {
-			done, err := c.runWorker(from, n)
+			runs, err := c.runWorker(from, n)
+			kinds := c.flags.kinds()
+			done := runs / uint64(len(kinds))
 			from, n = from+done, n-done
 			if err != nil {
-				c.addMissing(from, err)
+				c.addMissing(from, kinds[runs%uint64(len(kinds))], err)
 				from, n = from+1, max(n, 1)-1
 			}
 		}
@@ -140,11 +164,15 @@ func (c *coordinator) stopped() bool {
 	return c.stop
 }
 
-// runWorker runs n seeds in a new process, and returns how many it reported. It kills the process
-// if a seed times out.
+// runWorker runs n seeds in a new process, and returns how many runs it reported. It kills the
+// process if a run times out.
 func (c *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	cmd := exec.Command(c.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+c.flags.outputDir, fmt.Sprintf("-mixed=%v", c.flags.mixed), "-without="+c.flags.without)
 	cmd.Args = append(cmd.Args, "-limit="+c.flags.limit.String(), "-kind="+c.flags.kind)
+	if kinds := uint64(len(c.flags.kinds())); kinds > 1 {
+		cmd.Args = append(cmd.Args, "-kind="+allKinds)
+		n *= kinds
+	}
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
@@ -184,10 +212,21 @@ func (c *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	return done, errors.Join(err, waitErr)
 }
 
-// addReport adds one seed's report to the summary.
+// addReport adds one run's report to the summary.
 func (c *coordinator) addReport(r report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if r.Result.Failure != nil {
+		c.fail(r.Result, r.Line+"\n"+r.Story)
+	}
+	if kind := r.Result.Kind; kind != "" && len(c.flags.kinds()) > 1 {
+		if c.sum.Focused[kind] == nil {
+			c.sum.Focused[kind] = new(sim.Totals)
+		}
+		c.sum.Focused[kind].Add(r.Result)
+		c.sum.FocusedCPU += r.CPU
+		return
+	}
 	c.sum.Totals.Add(r.Result)
 	c.sum.CPU += r.CPU
 	if r.Result.Members == 3 {
@@ -198,28 +237,25 @@ func (c *coordinator) addReport(r report) {
 	} else {
 		c.direct.add(&r)
 	}
-	if r.Result.Failure != nil {
-		c.fail(r.Result.Seed, r.Line+"\n"+r.Story)
-	}
 	c.progress.advance(len(c.failed))
 }
 
-// addMissing counts a seed without a report as failed.
-func (c *coordinator) addMissing(seed uint64, err error) {
+// addMissing counts a run without a report as failed.
+func (c *coordinator) addMissing(seed uint64, kind string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := sim.Result{Seed: seed, Kind: c.flags.kind, Mixed: c.flags.mixed, Without: c.flags.without}
-	c.fail(seed, fmt.Sprintf("seed=%d result=FAILED: its process gave no result: %v\n"+
+	r := sim.Result{Seed: seed, Kind: kind, Mixed: c.flags.mixed, Without: c.flags.without}
+	c.fail(r, fmt.Sprintf("seed=%d result=FAILED: its process gave no result: %v\n"+
 		"replay it with: %s", seed, err, r.Replay()))
 	c.sum.Hung++
 	c.progress.advance(len(c.failed))
 }
 
-// fail prints the report of a failed seed. The caller holds mu.
-func (c *coordinator) fail(seed uint64, report string) {
+// fail prints the report of a failed run. The caller holds mu.
+func (c *coordinator) fail(r sim.Result, report string) {
 	c.progress.clear()
 	fmt.Fprintln(os.Stderr, report)
-	c.failed = append(c.failed, seed)
+	c.failed = append(c.failed, r)
 	c.stop = c.stop || !c.flags.keepGoing
 }
 

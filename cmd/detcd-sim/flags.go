@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/detcd/detcd/cmd/internal/parse"
@@ -19,8 +20,8 @@ checks invariants. On a given commit, a seed reproduces its run exactly.
 Usage:
   detcd-sim -seed=42 -timeline       run one seed, and show what happened
   detcd-sim -seed=42                 print its result; minimize and explain a failure
-  detcd-sim [-from=1] [-seeds=1000]  run many seeds on all CPUs
-  detcd-sim -kind=liveness           run many short liveness runs instead
+  detcd-sim -seed=42 -kind=disk      run a short one that stresses one subsystem
+  detcd-sim [-from=1] [-seeds=1000]  run every kind for many seeds, on all CPUs
   detcd-sim -plan=FILE               run a plan
 
 Commands (add -h for their flags):
@@ -37,8 +38,9 @@ In the result line, fingerprint is a hash of all events, and ops counts client
 requests. A cluster starts with 1, 3 or 5 members; members= also counts every
 member that was added later.
 
-The exit code is 1 if a seed fails, if 500 or more seeds miss a floor of verdicts, or
-if 3,000 or more miss a coverage mark. It is 2 for an unknown flag or argument.
+The exit code is 1 if a seed fails, if 500 or more seeds miss a floor of verdicts or
+exceed a ceiling of exemptions, or if 3,000 or more miss a coverage mark. It is 2 for an
+unknown flag or argument.
 
 Flags:
 `
@@ -114,19 +116,31 @@ func (f *flags) define() *flag.FlagSet {
 	return set
 }
 
-// wholeRuns reports whether the runs are those for which the floors and marks are set.
-func (f *flags) wholeRuns() bool { return !f.mixed && f.kind == "" }
+// The values of -kind that name no focused run.
+const wholeRun, allKinds = setup.KindWhole, "all"
+
+// kinds returns the sim.Options.Kind of each run of a seed, the cheap ones first.
+func (f *flags) kinds() []string {
+	switch {
+	case f.kind == allKinds || f.kind == "" && !f.mixed && !f.batch:
+		return append(slices.Clone(setup.Kinds), "")
+	case f.kind == wholeRun:
+		return []string{""}
+	}
+	return []string{f.kind}
+}
 
 // defineKind defines the flag -kind.
 func defineKind(set *flag.FlagSet, kind *string) {
-	set.Func("kind", "short runs of this `kind`, instead of whole ones: "+setup.KindLiveness,
-		func(value string) (err error) {
-			*kind = value
-			if value != "" {
-				_, err = setup.DrawKind(1, value)
-			}
-			return err
-		})
+	help := "run only this `kind`: " + wholeRun + ", " + strings.Join(setup.Kinds, ", ") +
+		". One seed defaults to " + wholeRun + ", and many to " + allKinds
+	set.Func("kind", help, func(value string) (err error) {
+		*kind = value
+		if !slices.Contains([]string{"", wholeRun, allKinds}, value) {
+			_, err = setup.DrawKind(1, value)
+		}
+		return err
+	})
 }
 
 // parseFlags refuses positional arguments. Package flag ignores them and every flag after them, so

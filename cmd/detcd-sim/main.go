@@ -141,7 +141,7 @@ func fileCreator(dir string) func(string) (string, io.WriteCloser, error) {
 	}
 }
 
-// report is the JSON line that a worker prints for each seed.
+// report is the JSON line that a worker prints for each run.
 type report struct {
 	Result sim.Result
 	Line   string
@@ -149,7 +149,7 @@ type report struct {
 	CPU    time.Duration // including the checks
 }
 
-// runBatch runs seeds sequentially, and prints a report for each.
+// runBatch runs seeds sequentially, and prints a report for each run.
 func runBatch(f flags, out io.Writer) error {
 	defer runtime.KeepAlive(tuneRuntime())
 	if f.profile != "" {
@@ -165,15 +165,17 @@ func runBatch(f flags, out io.Writer) error {
 	}
 	enc := json.NewEncoder(out)
 	for seed := f.from; seed < f.from+f.seeds; seed++ {
-		before := cpuTime()
-		r := sim.Simulate(sim.Options{Seed: seed, Kind: f.kind, Mixed: f.mixed, Without: f.without})
-		rep := report{Result: r, Line: r.Line(), CPU: cpuTime() - before}
-		if r.Failure != nil && !f.noExplain {
-			rep.Story = sim.Explain(r, fileCreator(f.outputDir))
-		}
-		rep.Result.Picture = nil
-		if err := enc.Encode(rep); err != nil {
-			return err
+		for _, kind := range f.kinds() {
+			before := cpuTime()
+			r := sim.Simulate(sim.Options{Seed: seed, Kind: kind, Mixed: f.mixed, Without: f.without})
+			rep := report{Result: r, Line: r.Line(), CPU: cpuTime() - before}
+			if r.Failure != nil && !f.noExplain {
+				rep.Story = sim.Explain(r, fileCreator(f.outputDir))
+			}
+			rep.Result.Picture = nil
+			if err := enc.Encode(rep); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -59,13 +61,22 @@ func (s *summary) text(details bool) string {
 		c.Told, c.Renewed, c.Locked, c.Elected)
 	b.row("load", "%d runs with 50 or more writes/s during faults, %d with over 2,000 keys",
 		c.BusyRuns, c.LargeRuns)
-	b.row("fault time", "%v, %.1f%% of it after the last request; damage undone %d times",
+	b.row("fault time", "%v, %.1f%% of it after the last request",
 		time.Duration(c.FaultMillis/1000)*time.Second,
-		100*float64(c.IdleFaultMillis)/float64(max(1, c.FaultMillis)), c.UndoneDamage)
+		100*float64(c.IdleFaultMillis)/float64(max(1, c.FaultMillis)))
 	b.list("verdicts", t.Verdicts())
 	b.list("exemptions", t.Exemptions(false))
 	b.row("simulated", "%v and %d events in %.1fs (%.0f simulated seconds per CPU second)",
 		time.Duration(t.SimulatedSeconds)*time.Second, t.Events, s.Seconds, s.PerCPUSecond)
+	var focused []string
+	for _, kind := range slices.Sorted(maps.Keys(s.Focused)) {
+		focused = append(focused, fmt.Sprintf("%d %s", s.Focused[kind].Runs, kind))
+	}
+	if len(focused) > 0 {
+		b.row("focused runs", "%s", strings.Join(focused, ", "))
+		b.row("", "they took %.0f%% of the CPU time; the rows above cover the whole runs",
+			100*s.FocusedCPU.Seconds()/max(s.CPU+s.FocusedCPU, 1).Seconds())
+	}
 	return b.String()
 }
 
@@ -93,37 +104,51 @@ const maxFailedListed = 10
 // verdict returns the last lines of the output.
 func (c *coordinator) verdict() string {
 	ran := c.sum.Totals.Runs + c.sum.Hung
-	failures := ""
+	text, subject := "", fmt.Sprintf("all %d seeds passed, but", ran)
+	if len(c.failed) > 0 {
+		subject = fmt.Sprintf("the %d seeds also", ran)
+	}
 	if missed := len(c.missedMarks()); missed > 0 {
-		failures += fmt.Sprintf("\nFAIL: all %d seeds passed, but missed %d of the coverage marks. "+
-			"See \"What the seeds reach\" in sim/DESIGN.md\n", ran, missed)
+		text += fmt.Sprintf("\nFAIL: %s missed %d of the coverage marks. "+
+			"See \"What the seeds reach\" in sim/DESIGN.md\n", subject, missed)
 	}
 	if missed := c.missedFloors(); len(missed) > 0 {
-		failures += fmt.Sprintf("\nFAIL: all %d seeds passed, but checked too little:\n  %s\n", ran,
+		text += fmt.Sprintf("\nFAIL: %s checked too little:\n  %s\n", subject,
 			strings.Join(missed, "\n  "))
 	}
 	switch {
+	case len(c.failed) > 0:
+		return text + c.failures(ran)
 	case ran == 0:
 		return "\nNo seeds were run.\n"
-	case failures != "":
-		return failures
-	case len(c.failed) == 0:
-		return fmt.Sprintf("\nPASS: %d of %d seeds (%d to %d)\n",
-			ran, c.flags.seeds, c.flags.from, c.flags.from+ran-1)
+	case text != "":
+		return text
 	}
-	failed := slices.Sorted(slices.Values(c.failed))
-	first := sim.Result{Seed: failed[0], Kind: c.flags.kind, Mixed: c.flags.mixed,
-		Without: c.flags.without}
-	text := fmt.Sprintf("\nReproduce: %s\n", first.Replay())
+	return fmt.Sprintf("\nPASS: %d of %d seeds (%d to %d)\n",
+		ran, c.flags.seeds, c.flags.from, c.flags.from+ran-1)
+}
+
+// failures lists the failed runs of so many seeds.
+func (c *coordinator) failures(ran uint64) string {
+	slices.SortStableFunc(c.failed, func(a, b sim.Result) int { return cmp.Compare(a.Seed, b.Seed) })
+	text := fmt.Sprintf("\nReproduce: %s\n", c.failed[0].Replay())
 	if ran < c.flags.seeds {
 		text += fmt.Sprintf("Stopped early; -keep-going runs all %d seeds.\n", c.flags.seeds)
 	}
-	list := strings.Trim(fmt.Sprint(failed[:min(len(failed), maxFailedListed)]), "[]")
-	if len(failed) > maxFailedListed {
+	var names []string
+	seeds := map[uint64]bool{}
+	for _, r := range c.failed {
+		seeds[r.Seed] = true
+		names = append(names, strings.TrimSuffix(fmt.Sprint(r.Seed, "/", r.Kind), "/"))
+	}
+	list := strings.Join(names[:min(len(names), maxFailedListed)], " ")
+	if len(names) > maxFailedListed {
 		list += " …"
 	}
 	if c.sum.Hung > 0 {
 		list += fmt.Sprintf(" (%d timed out or crashed)", c.sum.Hung)
 	}
-	return text + fmt.Sprintf("FAIL: %d of %d seeds failed: %s\n", len(failed), ran, list)
+	// A batch that stops at a focused run has not finished that seed.
+	ran = max(ran, uint64(len(seeds)))
+	return text + fmt.Sprintf("FAIL: %d of %d seeds failed: %s\n", len(seeds), ran, list)
 }

@@ -113,6 +113,7 @@ func (s *Seat) Config() node.Config {
 	c := s.Cluster.Setup.Node
 	c.ID = s.Peer.ID
 	c.KnownFormat = s.Reads
+	c.OmitHealthReports = s.Reads != 0
 	if s.Joins != nil {
 		c.Bootstrap = nil
 		c.Joins = s.Joins

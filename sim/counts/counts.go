@@ -93,7 +93,9 @@ type Counts struct {
 	FaultMillis, IdleFaultMillis, FaultWrites uint64
 	// BusyRuns had at least 50 such writes per second. LargeRuns had over 2,000 live keys.
 	BusyRuns, LargeRuns uint64
-	// UndoneDamage counts lost data that a caller has restored manually. Seeds never do that.
+	// SiteErrors counts the I/O errors that were injected by site.
+	SiteErrors uint64
+	// Deprecated: UndoneDamage is always 0, as no seed restores lost data.
 	UndoneDamage uint64
 }
 

@@ -54,6 +54,8 @@ func (na *Narrator) Account() string {
 	w.writeEntries(&b)
 	fmt.Fprintf(&b, "the members at %s:\n", linearizability.Clock(int64(w.end)))
 	na.writeMembers(&b, w.end)
+	na.writeFaults(&b, w.end)
+	na.writeHealthChanges(&b, w.end)
 	na.writeLinks(&b)
 	na.writeStateDiffs(&b)
 	na.writePending(&b)

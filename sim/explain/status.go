@@ -29,6 +29,8 @@ type memberStatus struct {
 	commit, applied  uint64
 	format           int
 	proposals, reads int // pending
+	health           node.HealthCause
+	redirects        bool
 }
 
 // receipt records that a message arrived. from is the sender's index in Seats.
@@ -69,6 +71,8 @@ func (na *Narrator) observeMembers() {
 			current.proposals = st.PendingProposals
 			current.reads = st.PendingReads
 			current.format = int(st.Format)
+			current.health = st.Health.Cause
+			current.redirects = st.Health.Wait != 0
 			logLeaseChanges(s.Process)
 		}
 		current.at = last.at
@@ -140,6 +144,9 @@ func (na *Narrator) statusNotes(status memberStatus, age time.Duration) (notes [
 		notes = append(notes, "paused "+duration)
 	default:
 		notes = append(notes, fmt.Sprintf("incarnation %d %s", status.incarnation, duration))
+	}
+	if status.up && status.health != node.Healthy {
+		notes = append(notes, status.healthText())
 	}
 	if names := na.memberNames(status.blockedFrom); names != "" {
 		notes = append(notes, "cannot receive from "+names)

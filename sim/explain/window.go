@@ -34,6 +34,8 @@ const (
 	// maxLines and maxEntries limit the story lines and log entries in a window, and maxLineLength
 	// their characters.
 	maxLines, maxEntries, maxLineLength = 50, 8, 180
+	// maxOpsShown is the longest history whose unrelated requests a window shows.
+	maxOpsShown = 100
 	// maxRepeats limits the lines that differ only in numbers.
 	maxRepeats = 4
 	// minFoldedLines is the shortest run of omitted lines that gets a marker.
@@ -141,6 +143,8 @@ func (w *window) rank(l *story.Line) int {
 		return rankOmitted
 	case l.Event == w.failureEvent && w.failureEvent != 0, w.subjectPattern.MatchString(l.Text):
 		return 0
+	case l.Kind == story.OfClients && len(w.narrator.History) > maxOpsShown:
+		return rankOmitted // successful requests would crowd out the faults
 	case l.Kind == story.OfMembers || l.Kind == story.OfClients:
 		return 1
 	case w.memberPattern.MatchString(l.Text):

@@ -167,7 +167,6 @@ func DamageFatally(s *cluster.Seat, rng *prng.Source) (undo func(), damaged bool
 	s.FatallyDamaged = true
 	return func() {
 		s.FatallyDamaged = false
-		s.Cluster.Counts.UndoneDamage++
 		restore()
 	}, true
 }

@@ -103,6 +103,7 @@ func injectSiteErrors(in *Injector, f *injection) bool {
 		hit := selected && rng.Permille(permille)
 		failing[site] = selected && !(hit && once)
 		if hit {
+			in.Counts.SiteErrors++
 			in.Story.Say("%s gets an I/O error in its %s", s.Name, describeSite(site))
 		}
 		return hit

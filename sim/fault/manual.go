@@ -31,7 +31,6 @@ func RepairAllDisks(in *Injector) {
 
 // MendDisks removes the matching defects from a member's disks.
 func MendDisks(s *cluster.Seat, match func(world.Defect) bool) {
-	s.Cluster.Counts.UndoneDamage++
 	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s) // the member may have read them already
 	for _, name := range cluster.DiskNames {
 		s.Host.Disk(name).Mend(match)
@@ -52,7 +51,6 @@ func MendValues(c *cluster.Cluster) {
 // PutDisksBack undoes a wipe. The member must be down.
 func PutDisksBack(s *cluster.Seat) {
 	s.Cluster.Story.Say("%s gets its disks back", s.Name)
-	s.Cluster.Counts.UndoneDamage++
 	s.PutBack()
 	s.PutBack = nil
 	s.LacksUpTo = 0

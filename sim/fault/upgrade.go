@@ -13,14 +13,16 @@ import (
 )
 
 // pickOlderFormat draws the newest data format that the older build reads. It often predates
-// authentication, or is the last release's.
+// authentication. One that reads the newest format only lacks health reports.
 func pickOlderFormat(in *Injector) {
 	in.checks.Older = format.Newest - 1
-	switch prng.New(in.Setup.Seed, "how old").Weighted([]int{5, 3, 1}) {
+	switch prng.New(in.Setup.Seed, "how old").Weighted([]int{4, 2, 1, 3}) {
 	case 0:
 		in.checks.Older = format.Users - 1
 	case 1:
 		in.checks.Older = format.Authors
+	case 3:
+		in.checks.Older = format.Newest
 	}
 }
 
@@ -45,8 +47,18 @@ func PickMixed(in *Injector, force bool) {
 // rollback.
 func injectBuildChange(in *Injector, f *injection) bool {
 	s, rollback := f.anyMember("who"), f.boolean("back", 300)
+	graceful := f.boolean("graceful", 500)
 	if older := s.Reads != 0; !isHealthy(s) || older == rollback {
 		return false
+	}
+	if graceful {
+		in.Stop(s, func() {
+			if !in.Healed { // or the final upgrade would miss this member
+				in.ChangeBuild(s, rollback)
+			}
+			s.StartSoon()
+		})
+		return true
 	}
 	in.ChangeBuild(s, rollback)
 	s.StartSoon()

@@ -57,7 +57,7 @@ func (b *build) compile(verb string, args ...string) (string, error) {
 // subject is the code under test: a build, and the position of its switch.
 type subject struct {
 	*build
-	mutant string // the number of the active mutant; "" for none
+	mutant string // the numbers of the active mutants, with commas; "" for none
 }
 
 func (s subject) simulator() (program, error) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// switchVariable is the environment variable that activates a mutant, by its number. It must
+// switchVariable is the environment variable that activates mutants, by a list of numbers. It must
 // not begin with DETCD_: tests remove such variables from the processes that they start.
 const switchVariable = "ACTIVE_MUTANT"
 
@@ -21,9 +21,14 @@ const switchFileName = "0_mutant_switch.go"
 // switchFile is added to each package that has a mutant.
 const switchFile = `package %s
 
-import mutantos "os"
+import (
+	mutantos "os"
+	mutantstrings "strings"
+)
 
-var activeMutant = mutantos.Getenv("` + switchVariable + `")
+func isMutantActive(number string) bool {
+	return mutantstrings.Contains(","+mutantos.Getenv("` + switchVariable + `")+",", ","+number+",")
+}
 `
 
 // variant is the mutated body of a function.
@@ -35,7 +40,7 @@ type variant struct {
 // combine returns one overlay for many mutants, because compiling each one takes far longer than
 // catching it. Each mutated function gets a copy per mutant, and a switch at its entry:
 //
-//	func (l *Log) sync(n int) error {if activeMutant == "78" { return l.sync_mutant78(n) };
+//	func (l *Log) sync(n int) error {if mutant78IsActive { return l.sync_mutant78(n) };
 //
 // The original code keeps its line numbers. included has the names of the mutants in the overlay.
 // The others need their own build, or do not apply.
@@ -68,7 +73,15 @@ func (s *source) combine(mutants []mutant) (files overlay, included map[string]b
 	}
 	for _, d := range decls {
 		name := path.Join(d.file.dir(), switchFileName)
-		files[name] = fmt.Sprintf(switchFile, d.file.syntax.Name.Name)
+		if files[name] == "" {
+			files[name] = fmt.Sprintf(switchFile, d.file.syntax.Name.Name)
+		}
+		for _, v := range variants[d] {
+			line := fmt.Sprintf("var mutant%[1]sIsActive = isMutantActive(%[1]q)\n", v.mutant.number())
+			if !strings.Contains(files[name], line) {
+				files[name] += line
+			}
+		}
 	}
 	return files, included, nil
 }
@@ -137,9 +150,9 @@ func (d *declaration) addVariants(variants []variant) []replacement {
 		replacements = append(replacements, renames...)
 		rest = "[" + strings.Join(types, ", ") + "]" + rest
 	}
-	entry := `if activeMutant == %q { return %s };`
+	entry := `if mutant%sIsActive { return %s };`
 	if d.fn.Type.Results == nil {
-		entry = `if activeMutant == %q { %s; return };`
+		entry = `if mutant%sIsActive { %s; return };`
 	}
 	nameEnd := f.offset(d.fn.Name.End())
 	brace := f.offset(d.fn.Body.Lbrace)

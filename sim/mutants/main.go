@@ -1,9 +1,9 @@
-// Command mutants reintroduces known bugs, one at a time, and checks that each is caught: a seed,
+// Command mutants reintroduces known bugs, and checks that each is caught: a seed,
 // plan or test must fail with the mutant, and pass without it. Run it in the repository's root.
 // "Making a mutant" in HACKING.md describes the files.
 //
 // The working tree is never changed: mutants are compiled through an overlay. Those that only edit
-// function bodies share one build, in which an environment variable selects the mutant.
+// function bodies share one build, in which an environment variable selects the mutants.
 //
 // Results are appended to a file (-results). A run of all mutants resumes from that file after an
 // interruption, and renames it once it is complete. Minimized plans are written to the directory
@@ -20,6 +20,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 )
 
 const mutantsDir = "sim/mutants"
@@ -27,7 +29,12 @@ const mutantsDir = "sim/mutants"
 // options holds the command's flags.
 type options struct {
 	selection
+	dir       string
+	kind      string
 	seeds     uint64
+	together  int
+	cpu       time.Duration
+	sample    time.Duration
 	procs     int
 	results   string
 	scoreFile string
@@ -46,6 +53,12 @@ func main() {
 	flag.BoolVar(&o.untried, "untried", false, "select mutants that have no result in score.txt")
 	flag.StringVar(&o.shard, "shard", "", "run share `K/N` of the selected mutants; K starts at 1")
 	flag.Uint64Var(&o.seeds, "seeds", 400, "`number` of seeds to try for each mutant")
+	flag.StringVar(&o.dir, "dir", mutantsDir, "read the mutants from this `directory`")
+	flag.StringVar(&o.kind, "kind", allKinds, "try only runs of this `kind`, as in detcd-sim")
+	flag.IntVar(&o.together, "together", 12, "`number` of mutants that are active in one run")
+	flag.DurationVar(&o.cpu, "cpu", 0, "stop the search after this CPU `time`; 0 is no limit")
+	flag.DurationVar(&o.sample, "sample", time.Second,
+		"CPU `time` for more runs that measure a caught mutant's kill rate")
 	flag.IntVar(&o.procs, "procs", runtime.NumCPU(), "`number` of parallel simulator processes")
 	flag.StringVar(&o.results, "results", "tmp/mutants.jsonl", "append the results to this `file`")
 	flag.StringVar(&o.scoreFile, "score", "",
@@ -65,7 +78,7 @@ func main() {
 }
 
 func run(o options) error {
-	all, err := readMutants(mutantsDir)
+	all, err := readMutants(o.dir)
 	if err != nil {
 		return err
 	}
@@ -73,7 +86,7 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	sc, err := readScore(filepath.Join(mutantsDir, "score.txt"))
+	sc, err := readScore(filepath.Join(o.dir, "score.txt"))
 	if err != nil {
 		return err
 	}
@@ -96,7 +109,7 @@ func run(o options) error {
 	if o.selection == (selection{}) && !o.anew {
 		pending = slices.DeleteFunc(slices.Clone(selected), done)
 	}
-	errs := []error{runAll(o, src, sc, pending, results)}
+	errs := []error{runAll(o, src, pending, results)}
 	if o.scoreFile != "" {
 		errs = append(errs, updateScore(o.scoreFile, all, results))
 	}
@@ -109,7 +122,7 @@ func run(o options) error {
 
 // runAll runs mutants, and adds their results to the map and the file. An error in one mutant does
 // not stop the others, unless the combined build is at fault.
-func runAll(o options, src *source, sc score, mutants []mutant, results map[string]result) error {
+func runAll(o options, src *source, mutants []mutant, results map[string]result) error {
 	if len(mutants) == 0 {
 		return nil
 	}
@@ -123,36 +136,48 @@ func runAll(o options, src *source, sc score, mutants []mutant, results map[stri
 		return err
 	}
 	defer os.RemoveAll(dir)
-	r, err := newRunner(o, src, sc, mutants, dir)
+	r, err := newRunner(o, src, mutants, dir)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("%d mutants, %d of them in one build\n", len(mutants), len(r.included))
-	var failed []string
-	for _, m := range mutants {
-		res, err := r.run(m)
-		if r.combined.broken {
-			return fmt.Errorf("the tree or a mutant does not compile: %w", err)
-		}
+	var mu sync.Mutex
+	var errs []error
+	report := func(m mutant, res result, err error) {
+		mu.Lock()
+		defer mu.Unlock()
 		if err != nil {
 			fmt.Printf("%-72s ERROR: %v\n", m.name, err)
-			failed = append(failed, m.number())
+			errs = append(errs, fmt.Errorf("%s could not be run", m.number()))
 			delete(results, m.name)
-			continue
+			return
 		}
 		fmt.Printf("%-72s %s\n", m.name, res)
 		res.Name = m.name
 		res.Sum = m.sum
 		res.Commit = strings.TrimSpace(string(commit))
 		results[m.name] = res
-		if err := appendResult(o.results, res); err != nil {
-			return err
+		errs = append(errs, appendResult(o.results, res))
+	}
+	shared := slices.DeleteFunc(slices.Clone(mutants), func(m mutant) bool { return !r.sharesHunt(m) })
+	if len(shared) > 0 {
+		err = r.hunt(shared, r.combined, report)
+	}
+	for _, m := range slices.DeleteFunc(slices.Clone(mutants), r.sharesHunt) {
+		if r.combined.broken {
+			break
 		}
+		var res result
+		res, err = r.run(m)
+		report(m, res, err)
 	}
-	if len(failed) > 0 {
-		return fmt.Errorf("could not be run: %s", strings.Join(failed, ", "))
+	if r.combined.broken {
+		return fmt.Errorf("the tree or a mutant does not compile: %w", err)
 	}
-	return nil
+	if r.baselineFailed.Load() {
+		errs = append(errs, errors.New("a run fails without any mutant: see above"))
+	}
+	return errors.Join(errs...)
 }
 
 // survivors returns an error that lists the mutants that ran and were not caught.

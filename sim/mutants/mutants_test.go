@@ -50,26 +50,26 @@ func TestUpdateScore_KeepsWhatWasNotMeasured(t *testing.T) {
 		mutants = append(mutants, mutant{name: name})
 	}
 	results := map[string]result{
-		"01-a": {Caught: true, By: "leases", Alone: true, Seeds: 3, Size: "3/2/1"},
+		"01-a": {Caught: true, By: "leases", Alone: true, Kind: "disk", Kills: 1, Runs: 3, Size: "3/2/1"},
 		"02-b": {Seeds: 400},
 		"05-e": {Caught: true, By: "the test TestX"},
-		"06-f": {Caught: true, By: "no panic", Seeds: 2},
-		"07-g": {Caught: true, By: "no panic", Seeds: 9},
+		"06-f": {Caught: true, By: "no panic", Kind: "whole", Kills: 2, Runs: 2},
+		"07-g": {Caught: true, By: "locks", Kind: "catch-up", Kills: 1, Runs: 9},
 	}
-	const before = `01 7 - old
-03 5 - locks
+	const before = `01 disk 1/7 - old
+03 whole 1/5 - locks
 04 not tried
-06 2 1/0/0 no panic *
-07 2 1/0/0 no panic *
-09 1 - deleted
+06 whole 1/2 1/0/0 no panic *
+07 whole 1/2 1/0/0 no panic *
+09 disk 1/1 - deleted
 `
-	const want = scoreHeader + `01 3 3/2/1 leases *
-02 400 - NOT CAUGHT
-03 5 - locks
+	const want = scoreHeader + `01 disk 1/3 3/2/1 leases *
+02 - - - NOT CAUGHT
+03 whole 1/5 - locks
 04 not tried
-05 - - TestX
-06 2 1/0/0 no panic *
-07 9 - no panic
+05 - - - TestX
+06 whole 2/2 1/0/0 no panic *
+07 catch-up 1/9 - locks
 `
 	path := filepath.Join(t.TempDir(), "score.txt")
 	if err := os.WriteFile(path, []byte(scoreHeader+before), 0o600); err != nil {

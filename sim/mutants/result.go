@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"text/tabwriter"
+	"time"
 )
 
 // testPrefix begins result.By if a test caught the mutant.
@@ -22,9 +23,13 @@ type result struct {
 	Commit string // of the working tree
 	Caught bool
 	By     string // the violated invariant, or the test
-	// Seeds counts the seeds up to the one that failed, or all if none did. It is 0 for a test or
-	// a plan.
-	Seeds uint64
+	// Seeds counts the seeds that were tried, and CPU is the mutant's share of their cost. Seed is
+	// the one that failed. These and the next fields are zero for a test or a plan.
+	Seeds, Seed uint64
+	CPU         time.Duration
+	// Kind is the kind of run that failed. Kills of so many Runs of that kind did.
+	Kind        string
+	Kills, Runs uint64
 	// Also is the invariant that catches the mutant if By is disabled. Alone means that none does.
 	// Both are set only with -alone.
 	Also  string
@@ -37,6 +42,14 @@ type result struct {
 // covers reports whether r is a result of the current version of m.
 func (r result) covers(m mutant) bool { return r.Sum == m.sum }
 
+// rate returns the kill rate, or "".
+func (r result) rate() string {
+	if r.Runs == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d/%d", r.Kills, r.Runs)
+}
+
 func (r result) String() string {
 	switch {
 	case !r.Caught && r.Seeds == 0:
@@ -46,7 +59,8 @@ func (r result) String() string {
 	case r.Seeds == 0:
 		return "caught by " + r.By
 	}
-	text := fmt.Sprintf("caught after %3d seeds: %s", r.Seeds, r.By)
+	text := fmt.Sprintf("caught after %.1f s by -seed=%d -kind=%s (%s): %s", r.CPU.Seconds(), r.Seed,
+		r.Kind, r.rate(), r.By)
 	if r.Size != "" {
 		text += ", by " + r.Size
 	}
@@ -89,16 +103,12 @@ func readResults(path string) (map[string]result, error) {
 // writeTable summarizes the mutants that have a result.
 func writeTable(out io.Writer, mutants []mutant, results map[string]result) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "mutant\tseeds\tmembers\trequests\tfaults\talso needs\tcaught by")
+	fmt.Fprintln(w, "mutant\tkind\tkills\tmembers\trequests\tfaults\talso needs\tcaught by")
 	var shrunk, small int
 	for _, m := range mutants {
 		r := results[m.name]
 		if !r.covers(m) {
 			continue
-		}
-		seeds := ""
-		if r.Seeds > 0 {
-			seeds = fmt.Sprint(r.Seeds)
 		}
 		by := r.By
 		if !r.Caught {
@@ -108,7 +118,7 @@ func writeTable(out io.Writer, mutants []mutant, results map[string]result) erro
 		var counts [3]string
 		copy(counts[:], strings.Split(size, "/"))
 		fmt.Fprintln(w, strings.Join(
-			[]string{m.name, seeds, counts[0], counts[1], counts[2], needs, by}, "\t"))
+			[]string{m.name, r.Kind, r.rate(), counts[0], counts[1], counts[2], needs, by}, "\t"))
 		if r.Size != "" {
 			shrunk++
 		}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync/atomic"
 )
 
 // runner builds mutants and checks that they are caught.
@@ -13,17 +14,18 @@ type runner struct {
 	options
 	source *source
 	dir    string // temporary
-	score  score
 
 	// combined has the mutants named in included. With its switch off it is the baseline, which
 	// must pass each seed, plan and test that catches a mutant.
 	combined *build
 	included map[string]bool
-	passed   map[string]bool // the baseline's runs so far
+	passed   map[string]bool // the baseline's tests so far
+	// baselineFailed is set if a run has failed without any mutant.
+	baselineFailed atomic.Bool
 }
 
 // newRunner prepares to run the mutants. It keeps its builds in dir.
-func newRunner(o options, src *source, sc score, mutants []mutant, dir string) (*runner, error) {
+func newRunner(o options, src *source, mutants []mutant, dir string) (*runner, error) {
 	if o.separate {
 		mutants = nil
 	}
@@ -39,11 +41,27 @@ func newRunner(o options, src *source, sc score, mutants []mutant, dir string) (
 		options:  o,
 		source:   src,
 		dir:      dir,
-		score:    sc,
 		combined: combined,
 		included: included,
 		passed:   make(map[string]bool),
 	}, nil
+}
+
+// sharesHunt reports whether a mutant can be active beside others.
+func (r *runner) sharesHunt(m mutant) bool {
+	return r.included[m.name] && m.test == nil && m.plan == ""
+}
+
+// hunt searches for failing runs of some mutants of a build.
+func (r *runner) hunt(mutants []mutant, mutated *build, report func(mutant, result, error)) error {
+	baseline, err := subject{build: r.combined}.simulator()
+	if err == nil {
+		_, err = subject{build: mutated}.simulator() // before the workers share the build
+	}
+	if err == nil {
+		(&hunt{runner: r, mutated: mutated, baseline: baseline, report: report}).run(mutants)
+	}
+	return err
 }
 
 // run checks one mutant. A survivor is a result, not an error.
@@ -74,9 +92,17 @@ func (r *runner) run(m mutant) (result, error) {
 	return r.check(m, subject{build: own}, baseline)
 }
 
-func (r *runner) check(m mutant, mutated, baseline subject) (result, error) {
+func (r *runner) check(m mutant, mutated, baseline subject) (res result, err error) {
 	if m.test != nil {
 		return r.runTest(m.test, mutated, baseline)
+	}
+	if m.plan == "" {
+		var reported error
+		err = r.hunt([]mutant{m}, mutated.build, func(_ mutant, found result, err error) {
+			res = found
+			reported = err
+		})
+		return res, errors.Join(err, reported)
 	}
 	baselineSim, err := baseline.simulator()
 	if err != nil {
@@ -86,60 +112,7 @@ func (r *runner) check(m mutant, mutated, baseline subject) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	if m.plan != "" {
-		return runPlan(m.plan, mutatedSim, baselineSim)
-	}
-	return r.runSeeds(m, mutatedSim, baselineSim)
-}
-
-func (r *runner) runSeeds(m mutant, mutated, baseline program) (result, error) {
-	search := seedSearch{program: mutated, procs: r.procs, twice: m.twice}
-	var failed seedFailure
-	var err error
-	// The seed that caught the mutant last time still does, unless the simulation has changed.
-	if n := r.score[m.number()].seeds; n > 1 && n <= r.seeds {
-		failed, err = search.run(m.from+n-1, 1)
-	}
-	if err == nil && failed.promise == "" {
-		failed, err = search.run(m.from, r.seeds)
-	}
-	if err != nil || failed.promise == "" {
-		return result{Seeds: r.seeds}, err
-	}
-	res := result{Caught: true, By: failed.promise, Seeds: failed.seed - m.from + 1}
-	if err := r.checkBaseline(baseline, failed.seed, m.twice); err != nil || m.twice {
-		return res, err
-	}
-	if r.shrink {
-		res.Size, err = r.shrinkFailure(m, failed.seed, mutated, baseline)
-		if err != nil {
-			return res, err
-		}
-	}
-	if r.alone > 0 {
-		search.without = res.By
-		failed, err = search.run(m.from, max(r.alone, res.Seeds))
-		res.Alone = failed.promise == ""
-		res.Also = failed.promise
-	}
-	return res, err
-}
-
-// checkBaseline returns an error if a seed also fails without the mutant.
-func (r *runner) checkBaseline(baseline program, seed uint64, twice bool) error {
-	key := fmt.Sprint(seed, twice)
-	if r.passed[key] {
-		return nil
-	}
-	failed, err := seedSearch{program: baseline, twice: twice}.run(seed, 1)
-	if err != nil {
-		return err
-	}
-	if failed.promise != "" {
-		return fmt.Errorf("seed %d fails without any mutant: %s", seed, failed.promise)
-	}
-	r.passed[key] = true
-	return nil
+	return runPlan(m.plan, mutatedSim, baselineSim)
 }
 
 // violatedPromise matches the simulator's report of a failed plan.

@@ -11,7 +11,8 @@ import (
 
 const scoreHeader = `What catches each mutant, as recorded by "make mutants". The columns are:
 - the mutant's number;
-- the seed that fails, counted from the mutant's first seed;
+- the kind of run that catches it (detcd-sim -kind);
+- the kill rate: how many runs of that kind failed, of how many;
 - the minimized failure, as members/requests/faults+features (?: no plan has it; -: unknown);
 - the violated invariant, or the test. A star means that no other invariant caught the mutant.
 `
@@ -25,10 +26,10 @@ const (
 type score map[string]scoreLine
 
 type scoreLine struct {
-	seeds uint64 // result.Seeds
-	size  string // result.Size
-	by    string // the invariant, the test, or notCaught
-	alone bool
+	kind, rate string // as in result
+	size       string // result.Size
+	by         string // the invariant, the test, or notCaught
+	alone      bool
 }
 
 // readScore reads a score file. A missing file is empty.
@@ -39,27 +40,28 @@ func readScore(path string) (score, error) {
 	}
 	s := make(score)
 	for line := range strings.Lines(string(text)) {
-		fields := strings.SplitN(strings.TrimSpace(line), " ", 4)
-		if _, err := strconv.Atoi(fields[0]); err != nil || len(fields) < 4 {
+		fields := strings.SplitN(strings.TrimSpace(line), " ", 5)
+		if _, err := strconv.Atoi(fields[0]); err != nil || len(fields) < 5 {
 			continue // the header, or notTried
 		}
 		var l scoreLine
-		l.seeds, _ = strconv.ParseUint(fields[1], 10, 64) // "-" is 0
-		l.size = strings.TrimPrefix(fields[2], "-")
-		l.by, l.alone = strings.CutSuffix(fields[3], " *")
+		l.kind = strings.TrimPrefix(fields[1], "-")
+		l.rate = strings.TrimPrefix(fields[2], "-")
+		l.size = strings.TrimPrefix(fields[3], "-")
+		l.by, l.alone = strings.CutSuffix(fields[4], " *")
 		s[fields[0]] = l
 	}
 	return s, nil
 }
 
-// record updates the line of a mutant. If the same seed still violates the same invariant, it
+// record updates the line of a mutant. If it still violates the same invariant, it
 // keeps the columns that a quick run does not measure.
 func (s score) record(number string, r result) {
-	l := scoreLine{r.Seeds, r.Size, strings.TrimPrefix(r.By, testPrefix), r.Alone}
+	l := scoreLine{r.Kind, r.rate(), r.Size, strings.TrimPrefix(r.By, testPrefix), r.Alone}
 	if !r.Caught {
 		l.by = notCaught
 	}
-	if old := s[number]; old.seeds == l.seeds && old.by == l.by {
+	if old := s[number]; old.by == l.by {
 		l.size = cmp.Or(l.size, old.size)
 		l.alone = l.alone || old.alone && r.Also == ""
 	}
@@ -67,11 +69,8 @@ func (s score) record(number string, r result) {
 }
 
 func (l scoreLine) String() string {
-	seeds := "-"
-	if l.seeds > 0 {
-		seeds = fmt.Sprint(l.seeds)
-	}
-	text := seeds + " " + cmp.Or(l.size, "-") + " " + l.by
+	text := strings.Join(
+		[]string{cmp.Or(l.kind, "-"), cmp.Or(l.rate, "-"), cmp.Or(l.size, "-"), l.by}, " ")
 	if l.alone {
 		text += " *"
 	}

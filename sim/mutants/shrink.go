@@ -23,9 +23,9 @@ func isSmall(size string) bool {
 	return err == nil && members <= 3 && requests <= 6 && faults <= 3
 }
 
-// shrinkFailure minimizes the failure of a seed, saves the plan, and returns its size. The size is
+// shrinkFailure minimizes the failure of a run, saves the plan, and returns its size. The size is
 // "?" if no plan fails with the mutant and passes without it.
-func (r *runner) shrinkFailure(m mutant, seed uint64, mutated, baseline program) (string, error) {
+func (r *runner) shrinkFailure(m mutant, run simRun, mutated, baseline program) (string, error) {
 	path := filepath.Join(filepath.Dir(r.results), "shrunk", m.name+".plan")
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return "", err
@@ -33,7 +33,7 @@ func (r *runner) shrinkFailure(m mutant, seed uint64, mutated, baseline program)
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", err
 	}
-	shrink := mutated.command("shrink", fmt.Sprint("-seed=", seed), "-o="+path,
+	shrink := mutated.command("shrink", fmt.Sprint("-seed=", run.seed), "-kind="+run.kind, "-o="+path,
 		fmt.Sprint("-procs=", r.procs), fmt.Sprint("-within=", shrinkTime))
 	if out, err := shrink.CombinedOutput(); err != nil {
 		fmt.Printf("  %s\n", strings.TrimSpace(string(out)))

@@ -11,11 +11,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/internal/effect"
 	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -233,7 +236,7 @@ func (sc *successor) restoreFromBucket(r *Run) {
 }
 
 // mayLoseLog reports whether a leader may have lost the entries between two indexes before it could
-// upload them: after a fault, or because they exceed its retention limit.
+// upload them. That needs a cause at a member that has led since the first of them.
 func mayLoseLog(r *Run, from, to uint64) bool {
 	size := 0
 	for _, a := range r.Checks.Log {
@@ -241,6 +244,27 @@ func mayLoseLog(r *Run, from, to uint64) bool {
 			size += proto.Size(a.Request)
 		}
 	}
-	return r.Counts.Struck["bucket"]+r.Counts.Installed+r.World.Counts.DefectsMet > 0 ||
-		r.Setup.TightDisks || r.World.Counts.DiskFull > 0 || int64(size) > r.Setup.Node.RetainBytes
+	since := time.Duration(r.Checks.First[from-1].Time)
+	faults := r.Effects.ActiveWithin(since, r.World.Now())
+	lacksLog := func(s *cluster.Seat) bool {
+		wasFull := slices.ContainsFunc(faults, func(e effect.Span) bool {
+			return e.Kind == effect.FullDisk && e.Host == s.Host
+		})
+		return *cluster.Local[ledUntil](s) >= ledUntil(since) &&
+			(s.Installed > from || wasFull || r.Setup.TightDisks || s.Host.FailedReads() > 0)
+	}
+	// A late upload may arrive after its neighbours were pruned.
+	lateUpload := r.Counts.Pruned > 0 && r.Counts.Struck["bucket"] > 0
+	return verdict.BackupGap.If(&r.Counts, int64(size) > r.Setup.Node.RetainBytes || lateUpload ||
+		slices.ContainsFunc(r.Seats, lacksLog))
+}
+
+// ledUntil is when a member last ended a turn as leader.
+type ledUntil time.Duration
+
+func recordLeading(p *cluster.Process) bool {
+	if p.Role == node.Leader {
+		*cluster.Local[ledUntil](p.Seat) = ledUntil(p.Seat.Cluster.World.Now())
+	}
+	return false
 }

@@ -57,6 +57,9 @@ func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 	r.Excuses = append(r.Excuses, corruptMemoryExcuse, damagedSurvivorExcuse)
 	r.On.Receiving.Add(corruptReceived)
 	r.On.Elected.Add(func(*cluster.Process) { r.electedAt = r.World.Now() })
+	if s.Backups {
+		r.On.TurnEnded.Add(recordLeading)
+	}
 	r.AddSeats()
 	return r
 }

@@ -19,6 +19,9 @@ const (
 	KindBackup     = "backup"
 )
 
+// KindWhole names a whole run on a command line. Its Setup.Kind is empty.
+const KindWhole = "whole"
+
 // Kinds lists the kinds of focused runs.
 var Kinds = []string{KindLiveness, KindDisk, KindCatchUp, KindMembership, KindClients, KindBackup}
 

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/setup"
 )
 
 // isSmall reports whether a plan can be understood at a glance.
@@ -45,7 +47,19 @@ func Size(p *plan.Plan) string {
 	}
 	requests, faults := countEvents(p)
 	text := fmt.Sprintf("%d members, %d requests, %d faults", c.Members, requests, faults)
-	if others := partsOfKind(p, sim.Asks); len(others) > 0 {
+	var others []string
+	for _, name := range partsOfKind(p, sim.Asks) {
+		if name != "load" {
+			others = append(others, verdict.Term(name))
+		}
+	}
+	if c.Load.Rate > 0 && (p.Has("load") || c.Kind == setup.KindLiveness) {
+		others = append(others, fmt.Sprintf("a load of %d writes per second", c.Load.Rate))
+	}
+	if c.Kind == setup.KindLiveness {
+		others = append(others, "the faults and clients of the liveness check")
+	}
+	if len(others) > 0 {
 		text += ", with " + strings.Join(others, ", ")
 	}
 	return text

@@ -134,6 +134,7 @@ func (h *handle) applyDefects(p []byte, off int64) (int, error) {
 		}
 		if h.disk.host.inLaneWork() {
 			h.disk.host.w.Counts.DefectsMet++
+			h.disk.host.failedReads++
 		}
 		if d.corrupt == nil {
 			readable = min(readable, from)

@@ -54,6 +54,8 @@ type Host struct {
 	crashOnDirOpsOnly bool   // only directory operations count
 	onCrash           func() // called after an injected crash in lane work
 
+	failedReads uint64 // see FailedReads
+
 	rng *prng.Source
 
 	turnRNG      *prng.Source // decides which events share a turn; nil if none do

@@ -69,6 +69,7 @@ func (d *Disk) failAtSite(op, name string) error {
 	}
 	if op == "read" || op == "open" {
 		d.failedReads = append(d.failedReads, name)
+		d.host.failedReads++
 	}
 	return d.fail(op, name, errIO)
 }
@@ -78,6 +79,9 @@ func (d *Disk) failAtSite(op, name string) error {
 func (d *Disk) ReadFailed(prefix string) bool {
 	return slices.ContainsFunc(d.failedReads, func(n string) bool { return strings.HasPrefix(n, prefix) })
 }
+
+// FailedReads counts the reads of the host's lanes that have met a defect or an I/O error.
+func (h *Host) FailedReads() uint64 { return h.failedReads }
 
 // OpenFiles returns the names under which the running process has opened files that it has not
 // closed. deleted has those among them that no longer exist.

@@ -116,6 +116,8 @@ type Config struct {
 	// KnownFormat is the newest format version that this member reads (default: the newest of this
 	// build). Tests use it to simulate older builds.
 	KnownFormat format.Version
+	// OmitHealthReports simulates a build without health reports, whatever formats it reads.
+	OmitHealthReports bool
 	// ChunkBytes is the chunk size of a snapshot transfer (default 256 KiB).
 	ChunkBytes int
 	// CompareInterval is the pause between two checks of the members' state hashes (default 10 s).

@@ -67,7 +67,9 @@ func (m *Monitor) anyPeer(match func(port.MemberID, *peer) bool) bool {
 func (m *Monitor) Forget(id port.MemberID) { delete(m.peers, id) }
 
 // sendsReports is false where tests simulate an older build.
-func (m *Monitor) sendsReports() bool { return m.env.Config().KnownFormat >= format.FileNames }
+func (m *Monitor) sendsReports() bool {
+	return m.env.Config().KnownFormat >= format.FileNames && !m.env.Config().OmitHealthReports
+}
 
 // ReportFor returns the report to add to an outgoing Raft message, or nil. It is valid until the
 // next call.

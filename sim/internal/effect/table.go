@@ -49,6 +49,7 @@ type Table struct {
 	// baseline is the condition of a link without effects.
 	baseline *world.Weather
 	active   []*effect // in the order of their start
+	history  []*effect // also those that have ended
 	// generation grows at each Freeze, which cancels the timers of earlier generations.
 	generation int
 }
@@ -57,6 +58,8 @@ type effect struct {
 	Target
 	table *Table
 	value any
+	// until is 0 while it is active.
+	since, until time.Duration
 	// update recomputes the target's state from its active effects.
 	update func()
 }
@@ -68,7 +71,7 @@ func New(w *world.World, baseline *world.Weather) *Table {
 
 // start adds an effect. set receives the values of all effects on the target, whenever they change.
 func start[T any](t *Table, target Target, value T, set func(values []T)) Handle {
-	e := &effect{Target: target, table: t, value: value}
+	e := &effect{Target: target, table: t, value: value, since: t.world.Now()}
 	e.update = func() {
 		var values []T
 		for _, other := range t.active {
@@ -79,6 +82,7 @@ func start[T any](t *Table, target Target, value T, set func(values []T)) Handle
 		set(values)
 	}
 	t.active = append(t.active, e)
+	t.history = append(t.history, e)
 	e.update()
 	return Handle{e}
 }
@@ -91,6 +95,7 @@ func (h Handle) Release() {
 	for _, e := range h {
 		if i := slices.Index(e.table.active, e); i >= 0 {
 			e.table.active = slices.Delete(e.table.active, i, i+1)
+			e.until = max(e.table.world.Now(), 1)
 			e.update()
 		}
 	}
@@ -140,4 +145,24 @@ func (t *Table) On(h *world.Host) (targets []Target) {
 func (t *Table) Has(h *world.Host, kinds ...Kind) bool {
 	return slices.ContainsFunc(t.On(h),
 		func(e Target) bool { return slices.Contains(kinds, e.Kind) })
+}
+
+// Span is an effect, with its setting and its start.
+type Span struct {
+	Target
+	Value any
+	Since time.Duration
+}
+
+// ActiveAt returns the effects that were active at a time.
+func (t *Table) ActiveAt(at time.Duration) []Span { return t.ActiveWithin(at, at) }
+
+// ActiveWithin returns the effects that were active at any time of an interval.
+func (t *Table) ActiveWithin(from, to time.Duration) (spans []Span) {
+	for _, e := range t.history {
+		if e.since <= to && (e.until == 0 || e.until > from) {
+			spans = append(spans, Span{e.Target, e.value, e.since})
+		}
+	}
+	return spans
 }

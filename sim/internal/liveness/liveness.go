@@ -93,7 +93,7 @@ func Check(clients *client.Clients) {
 
 	deadline := c.World.Now() + client.ServeWithin
 	c.Advance(c.World.Now()+inFlight, nil)
-	c.balancer = newBalancer(c.Clients, c.endpoints)
+	c.startBalancer()
 	c.judge(deadline)
 	if late && c.Failure == nil && len(c.outsiders()) > 0 {
 		c.breakOutsiders(chance)
@@ -116,6 +116,31 @@ func newCore(clients *client.Clients, chance *prng.Source, leaderLast int) *core
 		s.Absent = true // once down, it stays down
 	}
 	return c
+}
+
+// startBalancer starts the client with all endpoints. Only its promised calls count as verdicts.
+func (c *core) startBalancer() {
+	c.balancer = newBalancer(c.Clients, c.endpoints)
+	c.balancer.binding = func(began time.Duration) bool {
+		return c.promisedFrom != 0 && began >= c.promisedFrom && c.faultyMembers() <= 1 && !c.isMixed()
+	}
+}
+
+// countVerdict counts a run once, however often its core has settled.
+func (c *core) countVerdict() {
+	if c.Counts.Verdicts[string(verdict.CoreLiveness)] == 0 {
+		verdict.CoreLiveness.Pass(&c.Counts)
+	}
+	if c.faultyMembers() > 0 && c.Counts.Verdicts[string(verdict.FaultyOutsider)] == 0 {
+		verdict.FaultyOutsider.Pass(&c.Counts)
+	}
+}
+
+// isMixed reports whether a member runs the older build now.
+func (c *core) isMixed() bool {
+	return slices.ContainsFunc(c.Seats, func(s *cluster.Seat) bool {
+		return s.Reads != 0 && s.Process != nil
+	})
 }
 
 // judge runs until the core has settled, and has then met its deadlines.
@@ -228,8 +253,8 @@ func (c *core) settle(deadline time.Duration) bool {
 			c.Failf(promiseAlarm, "%s keeps NOSPACE raised, although %v have space",
 				c.Seats[alarm].Name, c.members)
 		case c.World.Now() > deadline && waiting >= 0:
-			c.Failf(promiseServes, "%v after %v were healed, %v; %s", client.ServeWithin, c.members,
-				c.probes[waiting], c.Positions())
+			c.probes[waiting].fail(promiseServes, "%v after %v were healed, %v; %s",
+				client.ServeWithin, c.members, c.probes[waiting], c.Positions())
 		case c.World.Now() > deadline:
 			c.Failf(promiseLeader, "%v after %v were healed, they have no stable leader: %s",
 				client.ServeWithin, c.members, c.Positions())
@@ -264,7 +289,7 @@ func (c *core) adapt() {
 		}
 	}
 
-	mixed := c.Checks.Older != 0
+	mixed := c.isMixed()
 	for _, s := range c.outsiders() {
 		leads := s.Process.Role == node.Leader && now-c.ledSince > 2*c.Setup.ElectionTimeout()
 		if leads && c.isErratic(s) || verdict.HungCompaction.If(&c.Counts, c.cannotCompact(s)) ||
@@ -290,7 +315,8 @@ func (c *core) checkBalancer(mixed bool) {
 	failed := c.promisedFrom != 0 && c.balancer.failedFrom >= c.promisedFrom
 	if failed && !verdict.SeveralFaulty.If(&c.Counts, c.faultyMembers() > 1) &&
 		!verdict.MixedBuilds.If(&c.Counts, mixed) {
-		c.Failf(promiseRedirect, "%v are healthy, but a client with all endpoints %s (last at %s)",
+		c.balancer.fail(promiseRedirect,
+			"%v are healthy, but a client with all endpoints %s (last at %s)",
 			c.members, c.balancer.problem, c.balancer.seat.Name)
 	}
 }
@@ -310,13 +336,15 @@ func (c *core) faultyMembers() (n int) {
 // mustHandOver reports whether a member has a fault with which it must not stay the leader.
 func (c *core) mustHandOver(s *cluster.Seat) bool {
 	return c.isFaulty(s) && (s.Host.Paused() || c.hasHungWAL(s) || slices.Contains(c.unfit, s) ||
-		c.isErratic(s) || c.Checks.Older != 0)
+		c.isErratic(s) || c.isMixed())
 }
 
 // owes reports whether a member of the core must serve its own clients. It need not if a faulty
 // leader is cut from it or distant, and may stay.
 func (c *core) owes(p *probe) bool {
-	if leader := c.Leader(); leader != nil && c.isFaulty(leader) && c.isLinkFaulty(leader, p.seat) {
+	leader := c.Leader()
+	cut := leader != nil && c.isFaulty(leader) && c.isLinkFaulty(leader, p.seat)
+	if verdict.CutFromLeader.If(&c.Counts, cut) {
 		p.excusedAt = c.World.Now()
 		return false
 	}
@@ -403,14 +431,11 @@ func (c *core) observe() (decided bool) {
 					c.noteChange()
 					return false
 				}
-				c.Failf(promiseServes, "%v are healthy and %s leads, but %v",
+				p.fail(promiseServes, "%v are healthy and %s leads, but %v",
 					c.members, leader.Seat, p)
 			}
 		}
 	}
-	if c.faultyMembers() > 0 {
-		verdict.FaultyOutsider.Pass(&c.Counts)
-	}
-	verdict.CoreLiveness.Pass(&c.Counts)
+	c.countVerdict()
 	return true
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -42,6 +43,10 @@ type probe struct {
 	// began. problem is the last error.
 	failedAt, failedFrom time.Duration
 	problem              string
+	// ops are the requests of the current step, and problemOps those of the last failed one.
+	ops, problemOps []int
+	// binding, if not nil, reports whether a step that began at a time could have failed the run.
+	binding func(began time.Duration) bool
 	// excusedAt is when its member last did not owe it service.
 	excusedAt time.Duration
 }
@@ -90,6 +95,12 @@ func (p *probe) moveTo(s *cluster.Seat) {
 
 func (p *probe) String() string { return "a client of " + p.seat.Name + " " + p.problem }
 
+// fail ends the run, with the probe's last failed requests as the subject of the report.
+func (p *probe) fail(promise, format string, args ...any) {
+	p.Run.Fail(&cluster.Failure{Promise: promise, Story: fmt.Sprintf(format, args...),
+		Subject: linearizability.Subject{Ops: p.problemOps, Clients: []int{p.ID}}})
+}
+
 func (p *probe) stop() {
 	p.stopped = true
 	p.steps++
@@ -123,6 +134,7 @@ func (p *probe) pinnedRound() {
 // step begins a step, and returns the function that ends it. After an error the round ends.
 func (p *probe) step(what string, next func()) (done func(error)) {
 	p.steps++
+	p.ops = p.ops[:0]
 	step, counts, began := p.steps, &p.Run.Counts, p.Run.World.Now()
 	done = func(err error) {
 		if p.steps != step {
@@ -130,11 +142,15 @@ func (p *probe) step(what string, next func()) (done func(error)) {
 		}
 		p.steps++
 		if err == nil {
-			p.check.Pass(counts)
+			if p.binding == nil || p.binding(began) {
+				p.check.Pass(counts)
+			}
 			next()
 			return
 		}
-		p.problem = fmt.Sprintf("cannot %s: %v", what, err)
+		p.problem = fmt.Sprintf("cannot %s (from %s to %s): %v", what,
+			linearizability.Clock(int64(began)), linearizability.Clock(p.Run.Now()), err)
+		p.problemOps = slices.Clone(p.ops)
 		if !p.check.SkipIf(counts, p.mayRefuse(err), verdict.RefusedProbe) {
 			p.failedAt = p.Run.World.Now()
 			p.failedFrom = began
@@ -244,5 +260,6 @@ func (p *probe) request(what string, request proto.Message, next func()) {
 }
 
 func (p *probe) send(request proto.Message, done func(error)) {
+	p.ops = append(p.ops, len(p.Run.History))
 	p.Ask(probeGroup, request, func(op int, ok bool) { done(p.outcome(op, ok)) })
 }

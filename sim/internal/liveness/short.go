@@ -52,7 +52,7 @@ func CheckShort(clients *client.Clients) {
 	clients.AddLoad()
 	clients.Advance(clients.World.Now()+chance.Duration(time.Second, 2*time.Second), nil)
 	c := newCore(clients, chance, 600)
-	c.balancer = newBalancer(c.Clients, c.endpoints)
+	c.startBalancer()
 	defer c.stop()
 
 	faulty := 1
@@ -193,7 +193,8 @@ func (c *core) checkEachServes(promise string) {
 		return waiting < 0
 	}
 	if !c.Advance(began+client.ServeWithin, served) && waiting >= 0 {
-		c.Failf(promise, "after %v, %v; %s", client.ServeWithin, c.probes[waiting], c.Positions())
+		p := c.probes[waiting]
+		p.fail(promise, "after %v, %v; %s", client.ServeWithin, p, c.Positions())
 	}
-	verdict.CoreLiveness.Pass(&c.Counts)
+	c.countVerdict()
 }

@@ -18,7 +18,7 @@ var (
 	OlderBuild = exemption("older build",
 		"a rolled back or absent member cannot read the raised format")
 	DiskError = exemption("disk error",
-		"the member exits with the I/O error that its disk returned")
+		"the member exits with an I/O error of an operation that fault.fatalErrors lists")
 	SpooledSnapshot = exemption("spooled snapshot",
 		"the member restarts, as its old and new state do not fit in memory together")
 	FullAtFirstStart = exemption("full disk at first start",
@@ -55,6 +55,8 @@ var (
 		"a restore by time may be refused, or give any past state")
 	RetentionGap = exemption("retention gap",
 		"history is lost before a received snapshot, to corruption, or on a full disk")
+	BackupGap = exemption("backup gap",
+		"a leader lacked the entries, as it had a snapshot, a bad disk or too long a backlog")
 	ForcedCommit = exemption("forced commit",
 		"a recovery commits the survivor's log without a quorum")
 	MemberRequest = exemption("member's request",
@@ -79,6 +81,8 @@ var (
 		"a member whose snapshot writes hang keeps NOSPACE raised, and is stopped")
 	SeveralFaulty = exemption("several faulty members",
 		"the healthy ones must serve, but a call at a faulty one may fail")
+	CutFromLeader = exemption("cut from the leader",
+		"a faulty leader that may stay does not reach a healthy member, which then serves nothing")
 	WriteInSnapshot = exemption("write in a snapshot",
 		"a member that receives a forwarded write within a snapshot does not learn its result")
 	MixedBuilds = exemption("mixed builds",

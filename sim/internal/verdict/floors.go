@@ -1,9 +1,12 @@
 package verdict
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/detcd/detcd/sim/counts"
+	"github.com/detcd/detcd/sim/setup"
 )
 
 // The checks that count verdicts. A scenario counts under its name in plans.
@@ -12,7 +15,7 @@ const (
 	FaultyOutsider Check = "beside a faulty member"
 	CoreRequest    Check = "core requests"
 	AllEndpoints   Check = "all endpoints"
-	EqualMembers   Check = "equal members" // only in short runs, which have no floors
+	EqualMembers   Check = "equal members"
 	Recovery       Check = "recovery"
 	Replay         Check = "log replay"
 	Porcupine      Check = "porcupine"
@@ -39,7 +42,7 @@ type Floor struct {
 	Percent uint64
 }
 
-// Floors has a row for each check. Each allows for the variance of MinRuns seeds. Never lower one
+// Floors has a row for each check of whole runs. Each allows for the variance of MinRuns seeds. Never lower one
 // to make a batch pass: find out why the check has stopped deciding.
 var Floors = []Floor{
 	{CoreLiveness, 1000, 100},
@@ -61,7 +64,10 @@ var Floors = []Floor{
 	{"calm", 400, 100},
 	{"expiries", 950, 100},
 	{"ships", 200, 95},
+	{"background work", 1000, 100},
+	{"latency", 300, 100},
 	{"remains", 1000, 100},
+	{"idle state", 1000, 100},
 	{"travels", 4, 100},
 	{"without some", 4, 100},
 	{"dies within a change", 60, 90},
@@ -96,26 +102,74 @@ var Floors = []Floor{
 	{"move", 70, 100},
 }
 
-// Missed describes each floor and load target that a batch has missed.
-func Missed(n *counts.Counts, runs uint64) (missed []string) {
+// restFloors hold for every kind of focused run.
+var restFloors = []Floor{
+	{Recovery, 1000, 100},
+	{Replay, 1000, 100},
+	{"background work", 1000, 100},
+	{"latency", 950, 100},
+	{"remains", 1000, 100},
+	{"idle state", 1000, 100},
+}
+
+// focusFloors has the further floors of each kind of focused run.
+var focusFloors = map[string][]Floor{
+	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 10000, 95}, {EqualMembers, 200, 100}},
+	setup.KindDisk:     {{SnapshotClaim, 10000, 100}},
+	setup.KindBackup:   {{PointInTime, 3000, 75}},
+}
+
+// stress is what each kind of focused run must do, and how often per 1,000 runs.
+var stress = map[string]struct {
+	what  string
+	count func(*counts.Counts) uint64
+	least uint64
+}{
+	setup.KindDisk: {"I/O errors", func(n *counts.Counts) uint64 { return n.SiteErrors }, 1000},
+	setup.KindCatchUp: {"installed snapshots",
+		func(n *counts.Counts) uint64 { return n.Installed }, 1000},
+	setup.KindMembership: {"membership changes",
+		func(n *counts.Counts) uint64 { return n.Added + n.Removed }, 1000},
+	setup.KindClients: {"calls over HTTP/2", func(n *counts.Counts) uint64 { return n.Posts }, 100000},
+	setup.KindBackup:  {"uploads", func(n *counts.Counts) uint64 { return n.Shipped }, 5000},
+}
+
+// Missed describes each floor, ceiling and load target that so many passing runs of one kind have
+// missed. The kind of a whole run is "".
+func Missed(kind string, n *counts.Counts, runs uint64) (missed []string) {
 	if runs < MinRuns {
 		return nil
 	}
 	require := func(met bool, format string, args ...any) {
 		if !met {
-			missed = append(missed, fmt.Sprintf(format, args...))
+			missed = append(missed, cmp.Or(kind, "whole")+" runs: "+fmt.Sprintf(format, args...))
 		}
 	}
-	for _, f := range Floors {
+	floors := Floors
+	if kind != "" {
+		floors = slices.Concat(restFloors, focusFloors[kind])
+	}
+	for _, f := range floors {
+		name := Term(string(f.Check))
 		verdicts, skips := n.Verdicts[string(f.Check)], n.Skips[string(f.Check)]
 		require(verdicts*1000 >= f.Verdicts*runs, "%s: %d verdicts in %d runs, below %d per 1,000",
-			f.Check, verdicts, runs, f.Verdicts)
+			name, verdicts, runs, f.Verdicts)
 		require(verdicts*100 >= f.Percent*(verdicts+skips),
-			"%s: %d verdicts and %d skips, below %d%%", f.Check, verdicts, skips, f.Percent)
+			"%s: %d verdicts and %d skips, below %d%%", name, verdicts, skips, f.Percent)
 	}
-	require(3*n.BusyRuns >= runs, "%d of %d runs were busy, below a third", n.BusyRuns, runs)
-	require(10*n.LargeRuns >= runs, "%d of %d runs were large, below a tenth", n.LargeRuns, runs)
-	require(20*n.IdleFaultMillis < n.FaultMillis, "5%% or more of the fault time had no workload")
-	require(n.UndoneDamage == 0, "damage was undone %d times", n.UndoneDamage)
+	for _, e := range Exemptions {
+		used := n.Exemptions[e.Name]
+		require(used*1000 <= e.ceiling(kind)*runs, "%q applied in %d of %d runs, above %d per 1,000",
+			e.Name, used, runs, e.ceiling(kind))
+	}
+	if s, stresses := stress[kind]; stresses {
+		require(s.count(n)*1000 >= s.least*runs, "%d %s in %d runs, below %d per 1,000",
+			s.count(n), s.what, runs, s.least)
+	}
+	if kind == "" {
+		require(3*n.BusyRuns >= runs, "%d of %d runs were busy, below a third", n.BusyRuns, runs)
+		require(10*n.LargeRuns >= runs, "%d of %d runs were large, below a tenth", n.LargeRuns, runs)
+		require(20*n.IdleFaultMillis < n.FaultMillis, "5%% or more of the fault time had no workload")
+	}
 	return missed
 }

@@ -1,0 +1,3 @@
+package verdict
+
+func (e Exemption) ceiling(kind string) uint64 { return 1000 }

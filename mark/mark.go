@@ -12,8 +12,8 @@
 //
 // Recycle marks the release of a reused buffer, which tests and seeds then overwrite.
 //
-// No result, ordering or fingerprint may depend on a mark. In production, a hit only reads a
-// variable that is always false.
+// The product's behaviour may not depend on a mark. In production, a hit only reads a variable that
+// is always false. The simulator times some faults by marks (see Listen).
 //
 // Concurrency: any goroutine may call Hit and Recycle. Begin, End and Expect are for
 // single-goroutine code, such as the simulator. No other goroutine may hit marks meanwhile.
@@ -45,6 +45,7 @@ type Mark struct {
 var (
 	recording bool    // between Begin and End
 	all       []*Mark // in order of declaration
+	listener  func(*Mark)
 )
 
 // New declares a mark that the fixed seeds must hit (see sim/sim_test.go). Use it if at least one
@@ -67,15 +68,25 @@ func declare(m *Mark) *Mark {
 // Hit records that the situation has occurred.
 func (m *Mark) Hit() {
 	if recording {
-		m.hit = true
+		m.record()
 	}
 }
+
+func (m *Mark) record() {
+	m.hit = true
+	if listener != nil {
+		listener(m)
+	}
+}
+
+// Listen calls f at each recorded hit, until End.
+func Listen(f func(*Mark)) { listener = f }
 
 // HitIf calls Hit if cond is true. The condition is also evaluated in production, so it must be
 // cheap.
 func (m *Mark) HitIf(cond bool) {
 	if recording && cond {
-		m.hit = true
+		m.record()
 	}
 }
 
@@ -124,6 +135,7 @@ func Begin() {
 // End stops recording and returns the names of the marks hit since Begin.
 func End() (names []string) {
 	recording = false
+	listener = nil
 	for _, m := range all {
 		if m.hit {
 			names = append(names, m.Name)

@@ -75,6 +75,8 @@ type Books struct {
 	// Segments are the WAL's files, oldest first. SnapshotBytes is the size of the latest snapshot.
 	Segments      []wal.Span
 	SnapshotBytes int64
+	// ReplayBytes is the size of the entries that a restart would apply.
+	ReplayBytes int64
 	// ValueFiles are the value files, and LiveBytes how much of each the state references.
 	ValueFiles []values.File
 	LiveBytes  []int64
@@ -82,12 +84,13 @@ type Books struct {
 	ValuesInFiles int64
 }
 
-// Books returns the records that the simulator compares with the disks. Call it while all lanes are
-// idle.
+// Books returns the records that the simulator compares with the disks. Call it while no lane runs
+// a job. The files match only while none has one queued.
 func (m *Member) Books() Books {
 	b := Books{
 		Segments:      m.log.Segments(),
 		SnapshotBytes: m.log.Snapshot().Bytes,
+		ReplayBytes:   m.storage.ReplayBytes(),
 		ValueFiles:    m.storage.ValueFiles().List(),
 		ValuesInFiles: m.machine.ValuesInFiles(),
 	}

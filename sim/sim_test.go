@@ -22,7 +22,7 @@ var (
 	planFlag  = flag.String("plan", "", "run what the plan in this file tells, and print its line; a relative path begins in ./sim")
 	storyFlag = flag.String("story", "", "with -seed: write all that happens, for a person, to this file; a relative path begins in ./sim")
 
-	kindFlag     = flag.String("kind", "", "with -seed: a focused run of this kind: "+
+	kindFlag = flag.String("kind", "", "with -seed: a focused run of this kind: "+
 		strings.Join(setup.Kinds, ", "))
 	timelineFlag = flag.Bool("timeline", false, "with -seed or -plan: print an overview of the run")
 )

@@ -52,7 +52,7 @@ func addAdministrator(a *Actors) {
 		}
 		return "the administrator is still changing users"
 	})
-	a.World.After(admin.Chance.Duration(0, 5*time.Second), world.Client, func() { admin.runSteps(admin.setupSteps(true), admin.scheduleNext) })
+	a.Pause(admin.Chance.Duration(0, 5*time.Second), func() { admin.runSteps(admin.setupSteps(true), admin.scheduleNext) })
 }
 
 // errTextOlderBuilds is the error while some members cannot store users.
@@ -77,6 +77,7 @@ func (a *administrator) setupSteps(enableAuth bool) []proto.Message {
 	}
 	for _, g := range client.Guests {
 		steps = append(steps, &pb.AuthUserAddRequest{Name: g, Password: a.drawPassword()}, &pb.AuthRoleAddRequest{Name: roleOf(g)}, a.drawGrant(roleOf(g)),
+			a.drawGrant(roleOf(g)), // checks of several permissions differ where these overlap
 			&pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
 	}
 	if enableAuth {
@@ -166,7 +167,7 @@ func (a *administrator) scheduleNext() {
 	if a.Chance.Permille(200) {
 		maxDelay = 6 * time.Second
 	}
-	r.World.After(a.Chance.Duration(0, maxDelay), world.Client, func() {
+	r.Pause(a.Chance.Duration(0, maxDelay), func() {
 		switch {
 		case r.Healed:
 			a.settle()

@@ -14,7 +14,6 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -46,7 +45,7 @@ func (c *backupClient) scheduleNext() {
 	if c.followsPlan {
 		return
 	}
-	c.Run.World.After(c.Chance.Duration(200*time.Millisecond, 8*time.Second), world.Client, func() {
+	c.Run.Pause(c.Chance.Duration(200*time.Millisecond, 8*time.Second), func() {
 		if !c.Run.Settling() {
 			c.Move()
 			c.takeBackup()

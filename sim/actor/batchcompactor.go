@@ -7,7 +7,6 @@ import (
 
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // batchCompactor ("guessers" in plans) is a group of clients whose requests reach one member in one
@@ -38,7 +37,7 @@ func addBatchCompactor(a *Actors) {
 }
 
 func (b *batchCompactor) scheduleNext() {
-	b.actors.World.After(b.rng.Duration(100*time.Millisecond, 8*time.Second), world.Client, func() {
+	b.actors.Pause(b.rng.Duration(100*time.Millisecond, 8*time.Second), func() {
 		if r := b.actors; r.Healed || r.Quiet || r.HistoryFull() {
 			return
 		}

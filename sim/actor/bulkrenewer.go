@@ -35,7 +35,7 @@ func addBulkRenewer(a *Actors) {
 	renewer := &bulkRenewer{Session: a.AddSession("crowd "+strconv.Itoa(i), client.SessionIDs+700+i)}
 	renewer.target = 10 + renewer.Chance.Intn(10)
 	a.bulkRenewers++
-	a.World.After(renewer.Chance.Duration(0, 5*time.Second), world.Client, renewer.grantLeases)
+	a.Pause(renewer.Chance.Duration(0, 5*time.Second), renewer.grantLeases)
 }
 
 // grantLeases grants leases one by one, up to the target.

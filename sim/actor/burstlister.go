@@ -10,7 +10,6 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/workload"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // burstListerIDs is the first client id of the burst listers.
@@ -42,7 +41,7 @@ func addBurstListers(a *Actors) {
 }
 
 func (l *burstLister) scheduleNext() {
-	l.Run.World.After(l.Chance.Duration(0, 20*time.Second), world.Client, func() {
+	l.Run.Pause(l.Chance.Duration(0, 20*time.Second), func() {
 		if !l.Run.Healed {
 			l.burst()
 			l.scheduleNext()

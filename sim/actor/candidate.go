@@ -44,7 +44,7 @@ type candidate struct {
 func (c *candidate) shouldStop() bool { return c.Run.Ended() || c.Run.HistoryFull() }
 
 func (c *candidate) start() {
-	c.Run.World.After(c.Chance.Duration(0, 3*time.Second), world.Client, func() {
+	c.Run.Pause(c.Chance.Duration(0, 3*time.Second), func() {
 		if c.shouldStop() {
 			return
 		}
@@ -126,7 +126,7 @@ func (c *candidate) endSession(key *v3electionpb.LeaderKey, rec *locks.Record) {
 
 // pollLeader calls Election.Leader at random intervals.
 func pollLeader(a *Actors, c *client.Connection) {
-	a.World.After(c.Chance.Duration(0, 4*time.Second), world.Client, func() {
+	a.Pause(c.Chance.Duration(0, 4*time.Second), func() {
 		if a.Ended() {
 			return
 		}

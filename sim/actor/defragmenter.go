@@ -7,7 +7,6 @@ import (
 
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/world"
 )
 
 const defragmenterID = client.ObserverIDs + 600
@@ -31,7 +30,7 @@ func newDefragmenter(a *Actors) *defragmenter {
 }
 
 func (d *defragmenter) scheduleNext() {
-	d.Run.World.After(d.Chance.Duration(500*time.Millisecond, 8*time.Second), world.Client, func() {
+	d.Run.Pause(d.Chance.Duration(500*time.Millisecond, 8*time.Second), func() {
 		if d.Run.Ended() {
 			return
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/world"
 )
 
 const downgraderID = client.ObserverIDs + 500
@@ -40,7 +39,7 @@ func newDowngrader(a *Actors) *downgrader {
 }
 
 func (d *downgrader) scheduleNext() {
-	d.Run.World.After(d.Chance.Duration(200*time.Millisecond, 4*time.Second), world.Client, func() {
+	d.Run.Pause(d.Chance.Duration(200*time.Millisecond, 4*time.Second), func() {
 		if d.Run.Settling() && !d.enabled && !d.uncertain {
 			if !d.Run.Healed {
 				d.scheduleNext()

@@ -8,7 +8,6 @@ import (
 
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // hotKeyPair ("rivals" in plans) is two clients of one hot key. The writer puts it continuously.
@@ -38,7 +37,7 @@ func addHotKeyPair(a *Actors) {
 
 func (p *hotKeyPair) scheduleNext() {
 	r := p.reader.Run
-	r.World.After(p.reader.Chance.Duration(time.Second, 15*time.Second), world.Client, func() {
+	r.Pause(p.reader.Chance.Duration(time.Second, 15*time.Second), func() {
 		switch {
 		case r.Ended():
 		case r.HistoryFull() || r.Quiet:

@@ -10,7 +10,6 @@ import (
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/workload"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // leaseCoOwner is one of several users with different permissions that attach keys to the same
@@ -50,7 +49,7 @@ func addLeaseCoOwners(a *Actors) {
 }
 
 func (o *leaseCoOwner) start() {
-	o.Run.World.After(o.Calls.Chance.Duration(0, 3*time.Second), world.Client, func() {
+	o.Run.Pause(o.Calls.Chance.Duration(0, 3*time.Second), func() {
 		if !o.Run.Ended() && !o.Run.HistoryFull() {
 			o.act()
 		}

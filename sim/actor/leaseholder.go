@@ -37,7 +37,7 @@ type leaseHolder struct {
 }
 
 func (h *leaseHolder) start() {
-	h.Run.World.After(h.Chance.Duration(0, 4*time.Second), world.Client, func() {
+	h.Run.Pause(h.Chance.Duration(0, 4*time.Second), func() {
 		if h.Run.Ended() || h.Run.HistoryFull() {
 			return
 		}
@@ -75,7 +75,7 @@ func (h *leaseHolder) attachKeys(remaining int) {
 			h.Ask(leaseGroup, put, func(int, bool) { h.attachKeys(remaining - 1) })
 		case h.Gone || h.Run.Ended() || h.Chance.Permille(600):
 			// Keep the lease for a while, and then let it expire.
-			h.Run.World.After(h.Chance.Duration(0, 20*time.Second), world.Client, func() {
+			h.Run.Pause(h.Chance.Duration(0, 20*time.Second), func() {
 				h.Abandon()
 				h.start()
 			})

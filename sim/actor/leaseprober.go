@@ -9,7 +9,6 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/workload"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // leaseProber ("strangers" in plans) lists, queries and renews arbitrary leases, several at a time.
@@ -37,7 +36,7 @@ func addLeaseProber(a *Actors, i int) {
 }
 
 func (p *leaseProber) start() {
-	p.Run.World.After(p.Calls.Chance.Duration(0, 3*time.Second), world.Client, func() {
+	p.Run.Pause(p.Calls.Chance.Duration(0, 3*time.Second), func() {
 		if p.Run.Ended() || p.Run.HistoryFull() {
 			return
 		}

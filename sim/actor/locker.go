@@ -33,7 +33,7 @@ type locker struct {
 }
 
 func (l *locker) start() {
-	l.Run.World.After(l.Chance.Duration(0, 3*time.Second), world.Client, func() {
+	l.Run.Pause(l.Chance.Duration(0, 3*time.Second), func() {
 		if l.shouldStop() {
 			return
 		}

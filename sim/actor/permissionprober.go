@@ -10,7 +10,6 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/workload"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // permissionProber ("snoop" in plans) accesses possibly forbidden keys indirectly: in transactions,
@@ -35,7 +34,7 @@ func addPermissionProber(a *Actors) {
 }
 
 func (p *permissionProber) scheduleNext() {
-	p.Run.World.After(p.Chance.Duration(0, 1500*time.Millisecond), world.Client, func() {
+	p.Run.Pause(p.Chance.Duration(0, 500*time.Millisecond), func() {
 		switch r := p.Run; {
 		case r.Ended() || r.Quiet:
 		case r.HistoryFull():
@@ -65,8 +64,11 @@ func (p *permissionProber) nextRequest() proto.Message {
 	p.valueCount++
 	put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "snoop %d", p.valueCount)}
 	rangeReq := &pb.RangeRequest{Key: key}
-	if c.Permille(500) {
+	switch c.Intn(3) {
+	case 0:
 		rangeReq.RangeEnd = []byte{0}
+	case 1: // a permission may end within it
+		rangeReq.RangeEnd = fmt.Appendf(nil, "%s/%02d", probedGroup, 2+c.Intn(6))
 	}
 	wrap := func(ops ...*pb.RequestOp) *pb.TxnRequest {
 		if c.Permille(200) {
@@ -83,7 +85,7 @@ func (p *permissionProber) nextRequest() proto.Message {
 	if known := p.Run.LeaseIDs(); len(known) > 0 {
 		lease = known[len(known)-1-c.Intn(min(len(known), 4))]
 	}
-	switch c.Weighted([]int{4, 2, 3, 2, 3, 2, 1, 1}) {
+	switch c.Weighted([]int{4, 2, 3, 2, 3, 2, 4, 1}) {
 	case 0:
 		put.PrevKv = true
 		return wrap(putOp())
@@ -99,7 +101,11 @@ func (p *permissionProber) nextRequest() proto.Message {
 	case 5:
 		return workload.Streamed{RangeRequest: rangeReq}
 	case 6:
-		return &pb.DeleteRangeRequest{Key: key, PrevKv: true}
+		del := &pb.DeleteRangeRequest{Key: key, RangeEnd: rangeReq.RangeEnd, PrevKv: true}
+		if c.Permille(500) {
+			return del
+		}
+		return wrap(&pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: del}})
 	}
 	return &pb.CompactionRequest{Revision: max(1, p.Run.Compacted)}
 }

@@ -48,7 +48,7 @@ func addSharedLeaseClient(a *Actors, i int, name []byte) {
 }
 
 func (s *sharedLeaseClient) start() {
-	s.Run.World.After(s.Chance.Duration(0, 3*time.Second), world.Client, func() {
+	s.Run.Pause(s.Chance.Duration(0, 3*time.Second), func() {
 		if s.Run.Ended() || s.Run.HistoryFull() {
 			return
 		}

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/world"
 )
 
 // tombstoneCompactor ("reapers" in plans) deletes a key, compacts to the deletion's revision, and
@@ -23,7 +22,7 @@ func addTombstoneCompactor(a *Actors) {
 }
 
 func (c *tombstoneCompactor) scheduleNext() {
-	c.Run.World.After(c.Chance.Duration(time.Second, 20*time.Second), world.Client, func() {
+	c.Run.Pause(c.Chance.Duration(time.Second, 20*time.Second), func() {
 		if r := c.Run; r.Healed || r.Quiet || r.HistoryFull() {
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -69,6 +70,25 @@ func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
 	for _, down := range c.downAtElection {
 		if down.term == term && !down.seat.Removed && !down.seat.Host.Up() && down.seat.Host.Epoch() == down.epoch {
 			c.Failf("the format version is raised when all members are there", "the leader of term %d has upgraded the format, although %s has been down since before that term", term, down.seat.Name)
+		}
+	}
+}
+
+// checkAnnouncement checks the moment at which a leader decides on a format upgrade: no member's
+// last handshake may speak against it.
+func (ps *processState) checkAnnouncement(f port.Formats) {
+	raises := f.Needs > max(ps.announced, ps.checks.format)
+	ps.announced = f.Needs
+	if !raises || ps.Role != node.Leader || ps.Member == nil {
+		return
+	}
+	v := ps.Member.AcquireView()
+	defer v.Release()
+	for _, m := range v.Members() {
+		if h, known := ps.Handshakes[port.MemberID(m.ID)]; known && h.Reads.Known().Newest < f.Needs {
+			ps.checks.Failf("the format version is raised when all members are there",
+				"%s raises the format version to %d, although %x has said that it reads only up to %d",
+				ps.Seat.Name, f.Needs, m.ID, h.Reads.Known().Newest)
 		}
 	}
 }

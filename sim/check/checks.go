@@ -178,6 +178,7 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 			c.checkServingFormat(e.Index)
 		}
 		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
+		c.checkAlarmCleared(b.Proposer, req)
 		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 &&
 			a.GetAction() != pb.AlarmRequest_GET {
 			c.corruptAlarm = a.GetAction() == pb.AlarmRequest_ACTIVATE

@@ -21,6 +21,7 @@ const largeStore = 2000
 type claims struct {
 	checkedAt time.Duration
 	snapshot  uint64
+	applied   uint64
 	wasFull   bool
 }
 
@@ -38,6 +39,7 @@ func (ps *processState) checkClaims() {
 	}
 
 	status := ps.Member.Status()
+	ps.checkReplayBytes(&status)
 	faulty := s.Refusals() > s.RefusalsAtStart || s.MayBeDamaged || s.ValuesDamaged || s.FoundDamage
 	ps.claims.wasFull = ps.claims.wasFull || s.Host.Disk("snap").Bounded()
 	switch {
@@ -55,6 +57,26 @@ func (ps *processState) checkClaims() {
 			ps.failAt(status.SnapshotIndex, invariantClaims,
 				"reports a snapshot of entry %d, which is not durable", status.SnapshotIndex)
 		}
+	}
+}
+
+// checkReplayBytes compares the count that makes a snapshot due with the entries since the last.
+func (ps *processState) checkReplayBytes(status *node.Status) {
+	sizes := ps.checks.sendQueue.sizes
+	if status.Applied == ps.claims.applied || status.Applied > uint64(len(sizes)) ||
+		status.Installing || ps.Seat.WrongFrom > 0 {
+		return
+	}
+	ps.claims.applied = status.Applied
+	// The newest entries are enough, and bound the cost.
+	from := max(status.SnapshotIndex, status.Applied-min(status.Applied, 200))
+	var bytes int64
+	for _, size := range sizes[min(from, status.Applied):status.Applied] {
+		bytes += int64(size)
+	}
+	if counted := ps.Member.Books().ReplayBytes; counted < bytes {
+		ps.checks.Failf(invariantClaims, "%s counts %d bytes since its snapshot, and has applied %d",
+			ps.Seat.Name, counted, bytes)
 	}
 }
 

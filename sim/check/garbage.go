@@ -134,7 +134,7 @@ func (ps *processState) detectCollectorDelays() {
 	case ioErrors != max(g.ioErrors, s.RefusalsAtStart):
 		g.ioErrors = ioErrors
 		ps.deferGarbageCheck(noSpaceTicks)
-		if s.Host.Disk("snap").ReadFailed(ValuePrefix) {
+		if s.Host.Disk("snap").ReadFailed("") {
 			ps.deferGarbageCheck(stuckTicks)
 		}
 	case g.checkedAt < slowBefore, len(g.pendingSince) > 0 && g.pendingSince[0] < slowBefore,

@@ -58,6 +58,7 @@ type processState struct {
 	stepWrites int
 	wal        walProgress
 	claims     claims
+	announced  format.Version // the version that it last said it needs
 }
 
 func (c *Checks) stateOf(p *cluster.Process) *processState {
@@ -121,6 +122,7 @@ func (c *Checks) addTurnChecks() {
 		return false
 	})
 	c.On.Peers.Add(func(p *cluster.Process, peers []port.Peer) { c.checkRemovedPeers(p.Seat.Name, peers) })
+	c.On.Announcing.Add(func(p *cluster.Process, f port.Formats) { c.stateOf(p).checkAnnouncement(f) })
 	c.On.TurnEnding.Add(func(p *cluster.Process) { c.stateOf(p).beforeTurnEnd() })
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool {
 		ps := c.stateOf(p)

@@ -34,6 +34,7 @@ import (
 	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -176,6 +177,15 @@ func Holds(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks(
 
 // API returns the client API server of a process.
 func API(p *cluster.Process) *frontend.Server { return stateOf(p).runtime.api }
+
+// Pause calls act after a client's pause between two activities. It is shorter during the few
+// seconds of a focused run's faults.
+func (cl *Clients) Pause(d time.Duration, act func()) {
+	if cl.Setup.Kind != "" && !cl.Healed {
+		d /= time.Duration(min(max(cl.Setup.FaultSpeedup, 1), 4))
+	}
+	cl.World.After(d, world.Client, act)
+}
 
 // AddMix adds the Setup.Clients clients, which send random requests drawn from Setup.Mix.
 func (cl *Clients) AddMix() {

@@ -68,12 +68,15 @@ const steadyWindow = 1 << 16
 const steadyByteTime = time.Microsecond
 
 // WidenWindows enlarges the clients' flow control windows for the steady state.
-func (cl *Clients) WidenWindows() {
+func (cl *Clients) WidenWindows() { cl.SetWindows(steadyWindow) }
+
+// SetWindows sets the window of all streams, by a SETTINGS frame on each connection.
+func (cl *Clients) SetWindows(bytes int) {
 	if cl.transport == nil {
 		return
 	}
 	for _, conn := range cl.transport.conns {
-		conn.client.SetWindow(steadyWindow)
+		conn.client.SetWindow(bytes)
 		conn.flushClient()
 	}
 }

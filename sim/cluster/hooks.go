@@ -35,6 +35,8 @@ type Hooks struct {
 	Sent    hook[func(Message)]
 	// Peers reports each call of SetPeers.
 	Peers hook[func(*Process, []port.Peer)]
+	// Announcing reports each call of SetFormats.
+	Announcing hook[func(*Process, port.Formats)]
 	// Greeted reports a peer's handshake.
 	Greeted hook[func(*Process, port.MemberID)]
 	// Receiving returns the payload to deliver, which it may replace.

@@ -40,3 +40,9 @@ func (n *network) SetPeers(peers []port.Peer) {
 	notify2(n.process.Seat.Cluster.On.Peers, n.process, peers)
 	n.Door.SetPeers(peers)
 }
+
+// SetFormats implements port.Network.
+func (n *network) SetFormats(f port.Formats) {
+	notify2(n.process.Seat.Cluster.On.Announcing, n.process, f)
+	n.Door.SetFormats(f)
+}

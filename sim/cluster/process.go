@@ -23,6 +23,9 @@ type Process struct {
 	// Published is the incarnation whose client URLs the member has published, or 0.
 	Published int
 
+	// Handshakes has the last one from each peer.
+	Handshakes map[port.MemberID]port.Formats
+
 	start      *boot.Start // nil if an offline tool applies the log
 	repairDone bool        // also set if there was no repair
 }
@@ -50,6 +53,10 @@ func (p processAdapter) Greeted(from port.MemberID, f port.Formats) {
 	c := p.Seat.Cluster
 	c.Story.SayOf(story.OfTrifles, "%s greets %s: it reads format versions up to %d",
 		c.NameOf(from), p.Seat.Name, f.Reads.Known().Newest)
+	if p.Handshakes == nil {
+		p.Handshakes = map[port.MemberID]port.Formats{}
+	}
+	p.Handshakes[from] = f
 	notify2(c.On.Greeted, p.Process, from)
 	p.Member.Greeted(from, f)
 }

@@ -1,11 +1,7 @@
 package fault
 
 import (
-	"slices"
-	"time"
-
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/cluster"
 )
 
 // newBrokenCatchUps makes a follower fall behind, and then injects a second fault while it catches
@@ -20,7 +16,7 @@ func newBrokenCatchUps(in *Injector) actions {
 	})
 	return actions{inject: func(f *injection) bool {
 		s, absence, down := f.anyMember("who"), f.duration(), f.boolean("down", 300)
-		second, atLeader := f.intn("second", 7), f.boolean("leader", 300)
+		second, atLeader := f.intn("second", strikes), f.boolean("leader", 300)
 		after, d := f.timeBetween("after", 0, 30*ms), f.timeBetween("then", 10*ms, in.Setup.FaultTime(30*sec))
 		if !isHealthy(s) || len(in.Effects.On(s.Host)) > 0 {
 			return false
@@ -31,41 +27,8 @@ func newBrokenCatchUps(in *Injector) actions {
 			in.isolate(s, absence)
 		}
 		armed[s.Peer.ID] = func() {
-			in.Effects.After(after, func() {
-				victim := s
-				if atLeader {
-					victim = in.Leader()
-				}
-				if victim != nil && victim.Process != nil && !victim.Host.Paused() {
-					in.breakCatchUp(victim, second, d)
-				}
-			})
+			in.Effects.After(after, func() { in.strike(s, atLeader, second, d, " during a catch-up") })
 		}
 		return true
 	}}
-}
-
-func (in *Injector) breakCatchUp(s *cluster.Seat, how int, d time.Duration) {
-	const during = " during a catch-up"
-	switch how {
-	case 1:
-		in.isolate(s, d)
-	case 2:
-		crash(s, true, during)
-	case 3:
-		in.Story.Highlight("%s is paused for %v"+during, s.Name, d)
-		in.Effects.Pause(s.Host).For(d)
-	case 4:
-		in.Story.Highlight("%s's snapshot and catch-up I/O hangs for %v"+during, s.Name, d)
-		for _, lane := range []string{"SnapshotLane", "HistoryLane"} {
-			in.Effects.StallLane(s.Host, slices.Index(cluster.Lanes, lane)).For(d)
-		}
-	case 5:
-		in.Story.Highlight("%s's disk is full for %v"+during, s.Name, d)
-		in.Effects.FillDisk(s.Host, "snap", 0).For(d)
-	case 6:
-		if !s.Stopping {
-			in.Stop(s, s.StartSoon)
-		}
-	}
 }

@@ -2,7 +2,6 @@ package fault
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -96,7 +95,7 @@ func checkSendsEvidence(in *Injector, m cluster.Message) {
 	election := check.RaftOf(m.Payload, raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgVote,
 		raftpb.MsgVoteResp)
 	// Without a handshake the sender cannot know that the receiver reads such a message.
-	if preceded || election == nil || !slices.Contains(*cluster.Local[handshakes](m.From), m.To) {
+	if preceded || election == nil || m.From.Handshakes[m.To] == (port.Formats{}) {
 		return
 	}
 	for _, s := range in.Seats {

@@ -109,6 +109,7 @@ var kinds = []kind{
 	{name: "failing sites", lasts: span{sec, 40 * sec}, new: stateless(injectSiteErrors)},
 	{name: "broken catch-up", minMembers: 3, lasts: span{200 * ms, 30 * sec},
 		new: newBrokenCatchUps},
+	{name: "ambush", new: newAmbushes},
 }
 
 // Rates returns the frequency of each kind, for setup.Draw.

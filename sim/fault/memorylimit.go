@@ -75,6 +75,9 @@ func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
 
 func (m *memoryLimits) inject(f *injection) bool {
 	s, d := f.runningMember("who"), f.duration()
+	if f.boolean("long", 300) { // so that the alarm must be kept, although the quota has space
+		d = 6 * m.Setup.ElectionTimeout()
+	}
 	if s == nil || m.limited != nil {
 		return false
 	}

@@ -158,6 +158,9 @@ func injectGrayFailure(in *Injector, f *injection) bool {
 	return true
 }
 
+// BucketEffect names the effect of a fault of the backup bucket.
+const BucketEffect = "unreliable bucket"
+
 // injectBucketFault makes the backup bucket unavailable, full or slow, or loses its responses and
 // delays its requests.
 func injectBucketFault(in *Injector, f *injection) bool {
@@ -175,7 +178,7 @@ func injectBucketFault(in *Injector, f *injection) bool {
 	in.Story.Highlight("the backup bucket is unreliable for %v", d)
 	in.Story.Say("bucket faults: %+v", t)
 	in.Bucket.Trouble = t
-	in.Effects.Global("bucket", func(on bool) {
+	in.Effects.Global(BucketEffect, func(on bool) {
 		if !on {
 			in.Bucket.Trouble = world.BucketTrouble{}
 		}

@@ -2,13 +2,12 @@ package fault
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -29,7 +28,11 @@ func pickOlderFormat(in *Injector) {
 // PickMixed starts some clusters with two builds, of which the older reads fewer format versions.
 func PickMixed(in *Injector, force bool) {
 	rng := prng.New(in.Setup.Seed, "mixed")
-	if mixed := rng.Permille(250) && in.Setup.OlderBuilds; !mixed && !force ||
+	permille := 250
+	if in.Setup.Kind == setup.KindMembership {
+		permille = 500
+	}
+	if mixed := rng.Permille(permille) && in.Setup.OlderBuilds; !mixed && !force ||
 		max(len(in.Seats), in.Setup.GrowTo) < 2 || format.Newest == format.Oldest {
 		return
 	}
@@ -109,22 +112,15 @@ type downgradedFlag bool
 
 func downgraded(s *cluster.Seat) *downgradedFlag { return cluster.Local[downgradedFlag](s) }
 
-// handshakes lists the peers that have sent a process their supported formats.
-type handshakes []port.MemberID
-
 // trackMissedOlderBuilds marks older members that a new cluster's initial members or leader have
 // not heard from. The format is upgraded without them, as if they were rolled back.
 func trackMissedOlderBuilds(in *Injector) {
-	in.On.Greeted.Add(func(p *cluster.Process, from port.MemberID) {
-		peers := cluster.Local[handshakes](p)
-		*peers = append(*peers, from)
-	})
 	in.On.Elected.Add(func(p *cluster.Process) {
 		if in.checks.Serving() || p.Seat.Reads != 0 {
 			return
 		}
 		for _, s := range in.Seats {
-			if s.Reads != 0 && !slices.Contains(*cluster.Local[handshakes](p), s.Peer.ID) {
+			if _, heard := p.Handshakes[s.Peer.ID]; s.Reads != 0 && !heard {
 				*downgraded(s) = true
 			}
 		}

@@ -26,6 +26,7 @@ func BackgroundWork(r *Run) {
 		return
 	}
 	c, config := r.Clients.Add(), &r.Setup.Node
+	c.At = shuffled(r.Voters(), c.Chance)[0]
 	first, hashRequests := r.Checks.Next, 0
 	r.On.Sent.Add(func(m cluster.Message) {
 		if node.MessageKind(m.Payload) == "hash" {

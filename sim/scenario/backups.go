@@ -253,9 +253,12 @@ func mayLoseLog(r *Run, from, to uint64) bool {
 		return *cluster.Local[ledUntil](s) >= ledUntil(since) &&
 			(s.Installed > from || wasFull || r.Setup.TightDisks || s.Host.FailedReads() > 0)
 	}
-	// A late upload may arrive after its neighbours were pruned.
-	lateUpload := r.Counts.Pruned > 0 && r.Counts.Struck["bucket"] > 0
-	return verdict.BackupGap.If(&r.Counts, int64(size) > r.Setup.Node.RetainBytes || lateUpload ||
+	// An upload whose response is lost, or that arrives after its neighbours were pruned, leaves an
+	// object that the leader does not continue.
+	badBucket := slices.ContainsFunc(faults, func(e effect.Span) bool {
+		return e.Part == fault.BucketEffect && e.Since <= time.Duration(r.Checks.First[to-1].Time)
+	})
+	return verdict.BackupGap.If(&r.Counts, int64(size) > r.Setup.Node.RetainBytes || badBucket ||
 		slices.ContainsFunc(r.Seats, lacksLog))
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -18,6 +19,7 @@ func EmptiesBucket(r *Run) {
 	}
 	r.Story.Highlight("the backup bucket is emptied, and rejects uploads")
 	r.Counts.Struck.Add("bucket", 1)
+	defer r.Effects.Global(fault.BucketEffect, func(bool) {}).Release()
 	saved := new(world.Bucket)
 	saved.Take(r.Bucket)
 	r.Bucket.Take(r.World.NewBucket())

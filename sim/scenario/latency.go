@@ -100,6 +100,12 @@ func (t *stopwatch) timeRequests() {
 	t.timeCall("a transaction", writeSyncs, &pb.TxnRequest{Success: []*pb.RequestOp{
 		{Request: &pb.RequestOp_RequestPut{RequestPut: put()}}, get}})
 	t.timeCall("a streamed range", 0, workload.Streamed{RangeRequest: &pb.RangeRequest{Key: key}})
+	if t.Setup.Posts.Lines > 0 {
+		t.Clients.SetWindows(0)
+		c.Send(&pb.RangeRequest{Key: key}, "a")
+		t.sleep(requestHops * hopDelay)
+		t.within("a response after its window has opened", 0, func() bool { return c.Op < 0 })
+	}
 	t.timeStream("a lease renewal", &pb.LeaseKeepAliveRequest{ID: backgroundLease})
 	t.timeStream("a lease's TTL", &pb.LeaseTimeToLiveRequest{ID: backgroundLease})
 	// A tiny output buffer makes each chunk take many round trips.
@@ -137,10 +143,25 @@ func (t *stopwatch) timeStream(what string, request proto.Message) {
 // within fails the run unless done holds after one request's hops, and some fsyncs.
 func (t *stopwatch) within(what string, syncs int, done func() bool) {
 	t.Clients.WidenWindows()
-	began, bound := t.World.Now(), requestHops*hopDelay+time.Duration(syncs)*t.Setup.DiskMost
-	if t.await(what, done) && t.World.Now()-began > bound {
-		t.Fail(&cluster.Failure{Promise: promiseLatency, Story: fmt.Sprintf(
-			"%s at %s took %v from %v on, and needs at most %v", what, t.client.At.Name,
-			t.World.Now()-began, began, bound)})
+	began, next := t.World.Now(), t.Checks.Next
+	writing := t.isWriting()
+	if !t.await(what, done) {
+		return
 	}
+	if writing || t.isWriting() || t.Checks.Next != next {
+		syncs = writeSyncs // even a read may wait for a background entry, such as a lease's expiry
+	}
+	bound := requestHops*hopDelay + time.Duration(syncs)*t.Setup.DiskMost
+	if took := t.World.Now() - began; took > bound {
+		t.Failf(promiseLatency, "%s at %s took %v from %v on, and needs at most %v", what,
+			t.client.At.Name, took, began, bound)
+	}
+}
+
+// isWriting reports whether a member has entries that it has not fsynced.
+func (t *stopwatch) isWriting() bool {
+	return slices.ContainsFunc(t.Present(), func(s *cluster.Seat) bool {
+		tail := s.Process.Member.Tail()
+		return tail.Durable < tail.Last
+	})
 }

@@ -8,14 +8,15 @@
 package scenario
 
 import (
+	"errors"
 	"fmt"
-
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
@@ -122,14 +123,17 @@ func (r *Run) request(c *client.Client, m proto.Message, group string) *lineariz
 	return &r.Clients.History[op]
 }
 
-// persist is request for a client that may have to log in first. It reports whether it succeeded.
+// persist is request for a client that may have to log in first, or finds its member still
+// redirecting. It reports whether the request has succeeded.
 func (r *Run) persist(c *client.Client, m proto.Message, group string) bool {
-	for {
+	for deadline := r.World.Now() + client.ServeWithin; ; r.sleep(r.Setup.Ticks(1)) {
 		op := r.request(c, m, group)
-		if r.Failure != nil || !client.OfIdentity(op.Err) {
+		if r.Failure != nil || !client.OfIdentity(op.Err) && !errors.Is(op.Err, node.ErrElsewhere) {
 			return op.Outcome == linearizability.Answered
 		}
-		r.sleep(r.Setup.Ticks(1))
+		if r.World.Now() > deadline {
+			r.Failf("liveness", "%s has refused a request for %v: %v", c.At, client.ServeWithin, op.Err)
+		}
 	}
 }
 

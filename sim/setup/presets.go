@@ -3,6 +3,7 @@ package setup
 import (
 	"time"
 
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/prng"
 )
 
@@ -47,6 +48,7 @@ var presets = map[string]preset{
 		tune: func(s *Setup, rng *prng.Source) {
 			s.Turnover = s.Trouble / time.Duration(4+rng.Intn(12))
 			s.Node.HealthyAfter /= 4
+			s.Node.PromoteLearners = rng.Permille(600)
 			s.Load = LoadSetup{}
 			s.OpsMost /= 2
 			s.Think *= 2
@@ -80,13 +82,24 @@ var presets = map[string]preset{
 	},
 }
 
+// features are those of which each run has one, however rare in whole runs.
+var features = []func(*Setup) bool{
+	func(s *Setup) bool { return s.Users },
+	func(s *Setup) bool { return s.Mix.Alarms },
+	func(s *Setup) bool { return s.Lockers+s.Candidates > 0 },
+	func(s *Setup) bool { return s.Node.History != node.History{} },
+	func(s *Setup) bool { return true },
+	func(s *Setup) bool { return true },
+}
+
 // focusedRequests is how many requests the random clients of a focused run send, and its load too.
 const focusedRequests = 120
 
 func (p preset) draw(seed uint64, kind string) Setup {
 	rng := prng.New(seed, kind)
 	s := draw(rng.Uint64(), kind, nil)
-	for !p.suits(&s) || s.Members > 3 && rng.Permille(500) { // five members cost twice as much
+	meets := features[rng.Intn(len(features))]
+	for !p.suits(&s) || !meets(&s) || s.Members > 3 && rng.Permille(500) { // five members cost twice as much
 		s = draw(rng.Uint64(), kind, nil)
 	}
 	s.shorten(rng)
@@ -144,6 +157,9 @@ func (p preset) drawFaults(s *Setup, rng *prng.Source) {
 	}
 	for range 1 + rng.Intn(3) {
 		s.Faults[p.others[rng.Intn(len(p.others))]] = s.Trouble / time.Duration(2+rng.Intn(3))
+	}
+	if rng.Permille(500) {
+		s.Faults["ambush"] = s.Trouble / 4
 	}
 	if s.Ways {
 		delete(s.Faults, "stray") // see pickDialing

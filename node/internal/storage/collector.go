@@ -333,7 +333,7 @@ func (c *collector) readFileList(old core.SavedSnapshot) {
 	c.run(func() { files, err = snapshot.Files(disk, old.Index, old.Term, known) }, func() {
 		if err != nil {
 			c.env.Log(port.Warn, "failed to read an old snapshot; value files that it may "+
-				"reference are kept until it is removed: check the disk",
+				"reference are kept until a retry succeeds: check the disk",
 				"snapshot-index", old.Index, "error", err)
 		}
 		c.history.setFiles(old.Index, files, err == nil)

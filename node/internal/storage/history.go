@@ -61,6 +61,9 @@ type retainedSnapshot struct {
 	// unread reports that the snapshot is from an earlier run, and has not been read. Until it is,
 	// files lists all value files that existed at startup.
 	unread bool
+	// rereadAt is when to read it again after a failure, or 0. rereadPause doubles each time.
+	rereadAt    port.Instant
+	rereadPause time.Duration
 }
 
 // references reports whether the snapshot may reference a value file.
@@ -220,24 +223,34 @@ func (h *history) mayReference(index uint64, files []uint32) {
 	}
 }
 
-// firstUnread returns the oldest snapshot whose value files are not yet known, or nil.
+// firstUnread returns the oldest snapshot whose value files should be determined now, or nil.
 func (h *history) firstUnread() *retainedSnapshot {
-	i := slices.IndexFunc(h.snapshots, func(s retainedSnapshot) bool { return s.unread })
-	if i >= 0 {
-		return &h.snapshots[i]
+	for i, s := range h.snapshots {
+		if s.unread || s.rereadAt != 0 && s.rereadAt <= h.env.Now() {
+			return &h.snapshots[i]
+		}
 	}
 	return nil
 }
 
 // setFiles records the value files that a snapshot references. If it could not be read, ok is false
-// and all files that it may reference stay.
+// and all files that it may reference stay until a retry succeeds.
 func (h *history) setFiles(index uint64, files []uint32, ok bool) {
-	if s := h.firstUnread(); s != nil && s.Index == index {
-		s.unread = false
-		if ok {
-			s.files = files
-		}
+	i := slices.IndexFunc(h.snapshots, func(s retainedSnapshot) bool {
+		return s.Index == index && (s.unread || s.rereadAt != 0)
+	})
+	if i < 0 {
+		return
 	}
+	s := &h.snapshots[i]
+	s.unread = false
+	s.rereadAt = 0
+	if ok {
+		s.files = files
+		return
+	}
+	s.rereadPause = min(max(2*s.rereadPause, minBackoff), 24*time.Hour)
+	s.rereadAt = h.env.Now().Add(s.rereadPause)
 }
 
 // references reports whether any retained snapshot references a value file.

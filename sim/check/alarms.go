@@ -1,0 +1,35 @@
+package check
+
+import (
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/internal/effect"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// checkAlarmCleared checks that a member clears another one's NOSPACE alarm only with a cause: one
+// of the two has recently had a fault that hides signs of life, or a restart.
+func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
+	a := r.GetAlarm()
+	if a.GetAction() != pb.AlarmRequest_DEACTIVATE || a.GetAlarm() != pb.AlarmType_NOSPACE ||
+		r.GetHeader().GetAuthRevision() != statemachine.Certified || r.GetHeader().GetUsername() != "" ||
+		a.GetMemberID() == proposer {
+		return
+	}
+	i := slices.IndexFunc(c.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == a.GetMemberID() })
+	if i < 0 || c.Seats[i].Removed || c.Seats[i].Process == nil || c.Setup.Ways {
+		return
+	}
+	window := 3 * c.Setup.ElectionTimeout()
+	faults := c.Effects.ActiveWithin(c.World.Now()-window, c.World.Now())
+	disturbed := slices.ContainsFunc(faults, func(e effect.Span) bool { return e.Host != nil }) ||
+		slices.ContainsFunc(c.Present(), func(s *cluster.Seat) bool { return s.Host.Calm() < window })
+	if !disturbed && time.Duration(c.Now()-c.steps.electedAt[c.Last]) > window {
+		c.Failf("an alarm stays while its member needs it",
+			"%x has cleared the NOSPACE alarm of %s, which runs and is connected", proposer, c.Seats[i].Name)
+	}
+}

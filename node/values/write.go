@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -105,6 +106,10 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 	for i, p := range pieces {
 		var err error
 		if srcFrame, err = f.readFrame(p, srcFrame); err != nil {
+			if !errors.Is(err, wal.ErrCorrupt) && !errors.Is(err, ErrClosed) {
+				// A file that does not open is like one that cannot be read. No write has failed.
+				err = corrupt(p.File, p.Offset, err.Error())
+			}
 			return nil, cmp.Or(f.flush(), err)
 		}
 		frame, err := f.beginFrame()

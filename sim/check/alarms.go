@@ -25,8 +25,12 @@ func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 		return
 	}
 	window := 3 * c.Setup.ElectionTimeout()
-	faults := c.Effects.ActiveWithin(c.World.Now()-window, c.World.Now())
-	disturbed := slices.ContainsFunc(faults, func(e effect.Span) bool { return e.Host != nil }) ||
+	within := func(d time.Duration, match func(effect.Span) bool) bool {
+		return slices.ContainsFunc(c.Effects.ActiveWithin(c.World.Now()-d, c.World.Now()), match)
+	}
+	const inFlight = 5 * time.Second // a delayed message outlasts its fault
+	disturbed := within(window, func(e effect.Span) bool { return e.Host != nil }) ||
+		within(window+inFlight, func(e effect.Span) bool { return e.Peer != nil }) ||
 		slices.ContainsFunc(c.Present(), func(s *cluster.Seat) bool { return s.Host.Calm() < window })
 	if !disturbed && time.Duration(c.Now()-c.steps.electedAt[c.Last]) > window {
 		c.Failf("an alarm stays while its member needs it",

@@ -5,6 +5,8 @@ SEEDS     ?= 1000
 # Seeds whose fingerprints must agree on every platform. 3 has membership changes, 17 users, 32 a
 # single member, and 41 a restore of an earlier state.
 WASM_SEEDS ?= 3 17 32 41
+# Focused runs whose fingerprints must agree too, as SEED/KIND.
+WASM_FOCUSED ?= 2/liveness 2/disk 2/catch-up 2/membership 2/clients 2/backup
 # Empty leaves out js, which needs Node.
 WASM_JS   ?= 1
 JS_EXEC   := $(shell $(GO) env GOROOT)/lib/wasm/go_js_wasm_exec
@@ -38,13 +40,13 @@ $(BIN)/wasm: FORCE
 	$(if $(WASM_JS),GOOS=js GOARCH=wasm $(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm)
 
 sim-wasm: $(BIN)/wasm ## run one seed natively, in wasip1 under wazero, and in js under node (SEED=42)
-	@$(MAKE) --no-print-directory sim-wasm-compare WASM_SEEDS="$(SEED)"
+	@$(MAKE) --no-print-directory sim-wasm-compare WASM_SEEDS="$(SEED)" WASM_FOCUSED=
 
 sim-wasm-test: $(BIN)/wasm ## check that native, wasip1 and js runs have the same fingerprints
 	@$(MAKE) --no-print-directory sim-wasm-compare
 
 sim-wasm-compare:
-	@for s in $(WASM_SEEDS); do \
+	@for s in $(WASM_SEEDS) $(WASM_FOCUSED); do s=$$(echo $$s | sed 's|/| -kind=|'); \
 	  n=$$($(BIN)/wasm/detcd-sim -seed=$$s) || { echo "$$n"; exit 1; }; \
 	  $(if $(WASM_JS),$(JS_EXEC) $(BIN)/wasm/detcd-sim.js.wasm -seed=$$s >$(BIN)/wasm/js.out & js=$$!;) \
 	  w=$$($(BIN)/wasm/wasmrun $(BIN)/wasm/detcd-sim.wasi.wasm -seed=$$s) || { echo "$$w"; wait; exit 1; }; \

@@ -65,6 +65,8 @@ func TestCommandLine(t *testing.T) {
 		{"debug 42", 2, "^$", `unexpected argument "42"`},
 		{"-seeds=1 -timeline", 1, "^$", "add -seed=N"},
 		{"-seed=32", 0, "^" + line, "^$"},
+		{"-seed=32 -kind=disk", 0, `^seed=32 .* result=ok kind=disk\n$`, "^$"},
+		{"-kind=dusk", 2, "^$", "use one of liveness, disk"},
 		{"-seed=32 -timeline", 0, `^setup .*\nPASS [^\n]*\n` + line, "^$"},
 		{"-plan=bad.plan -timeline", 1, `5.0s +-- INVARIANT.*\nFAIL .*result=FAILED\S+\n$`, "^$"},
 		// sim/mutants reads these two lines.
@@ -73,11 +75,11 @@ func TestCommandLine(t *testing.T) {
 			`^0/2 seeds.*\n1/2 seeds.*\n2/2 seeds, 0 failed\n$`},
 		{"-from=32 -seeds=1 -marks", 0, `^marks +\d+ of \d+ reached.*\nPASS[^\n]*\n$`, "1/1"},
 		{"-seed=42 -limit=1ns", 1, "^$", `loop at event \d+.*debug -at=\d+ -seed=42\n.*sim.Simulate`},
-		{"-from=4 -seeds=2 -limit=1ns", 1,
+		{"-from=4 -seeds=2 -limit=1ns -kind=whole", 1,
 			`-seed=4\nStopped early.*\nFAIL: 1 of 1 seeds failed: 4 \(1 timed out or crashed\)\n$`,
 			`\nseed=4 result=FAILED`}, // make canary needs the seed at the start of a line
 		{"-from=4 -seeds=2 -limit=1ns -keep-going", 1,
-			`FAIL: 2 of 2 seeds failed: 4 5 `, "2 failed"},
+			`FAIL: 2 of 2 seeds failed: 4/liveness 5/liveness `, "2 failed"},
 	} {
 		stdout, stderr, code := execute(t, dir, c.args)
 		if code != c.code || !regexp.MustCompile("(?s)"+c.stdout).MatchString(stdout) ||
@@ -108,6 +110,16 @@ func TestVerdict_FailsIfManySeedsMissAFloorOrAMark(t *testing.T) {
 		got := m.verdict()
 		if !strings.HasPrefix(got, "\n"+want) || seeds >= 500 && !strings.Contains(got, "too little") {
 			t.Errorf("%d seeds: %s", seeds, got)
+		}
+	}
+
+	m := &coordinator{flags: flags{from: 1, seeds: 600}, failed: []sim.Result{{Seed: 7, Kind: "disk"}}}
+	m.sum.Totals.Runs = 600
+	m.sum.Focused = map[string]*sim.Totals{"disk": {Runs: 600, Failed: 1}}
+	got := m.verdict()
+	for _, want := range []string{"whole runs: log replay", "disk runs: 0 I/O errors", "failed: 7/disk"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("after a failed run, the verdict lacks %q: %s", want, got)
 		}
 	}
 }

@@ -64,7 +64,9 @@ func (s *summary) text(details bool) string {
 	b.row("fault time", "%v, %.1f%% of it after the last request",
 		time.Duration(c.FaultMillis/1000)*time.Second,
 		100*float64(c.IdleFaultMillis)/float64(max(1, c.FaultMillis)))
-	b.list("verdicts", t.Verdicts())
+	b.list("verdicts", slices.DeleteFunc(t.Verdicts(), func(text string) bool {
+		return !details && strings.HasSuffix(text, " 0") // in a large batch, its floor names it
+	}))
 	b.list("exemptions", t.Exemptions(false))
 	b.row("simulated", "%v and %d events in %.1fs (%.0f simulated seconds per CPU second)",
 		time.Duration(t.SimulatedSeconds)*time.Second, t.Events, s.Seconds, s.PerCPUSecond)

@@ -9,24 +9,19 @@ import (
 	"github.com/detcd/detcd/sim/prng"
 )
 
-// newAmbushes hits a member just after it has reached a coverage mark, above all a rare one. The
-// work that begins there then fails halfway: a promotion, a compaction, an upload or a repair.
+// newAmbushes hits a member just after it has reached a coverage mark that the run has hardly
+// reached before. The work that begins there then fails halfway: a promotion, an upload, a repair.
 func newAmbushes(in *Injector) actions {
 	var rng *prng.Source
-	var tried map[*mark.Mark]bool // since the injection; never iterated
+	hits := map[*mark.Mark]int{} // never iterated
 	mark.Listen(func(m *mark.Mark) {
+		hits[m]++
 		host := in.World.Acting()
-		if rng == nil || in.Healed || tried[m] || host == nil || host.Index() >= len(in.Seats) {
+		if rng == nil || in.Healed || hits[m] > 3 || host == nil || host.Index() >= len(in.Seats) ||
+			!rng.Permille(150/hits[m]) {
 			return
 		}
-		tried[m] = true
-		s, permille := in.Seats[host.Index()], 15
-		if m.Rare {
-			permille = 250
-		}
-		if !rng.Permille(permille) {
-			return
-		}
+		s := in.Seats[host.Index()]
 		after := rng.Duration(0, in.Setup.Fair.DelayMost) * time.Duration(rng.Intn(3))
 		atLeader, how := rng.Permille(200), max(1, rng.Intn(strikes+2)-2)
 		d := rng.Duration(in.Setup.ElectionTimeout()/10, in.Setup.ElectionTimeout()) << rng.Intn(4)
@@ -36,7 +31,6 @@ func newAmbushes(in *Injector) actions {
 	})
 	return actions{inject: func(f *injection) bool {
 		rng = f.forkRNG("ambush")
-		tried = map[*mark.Mark]bool{}
 		return true
 	}}
 }

@@ -106,10 +106,12 @@ var kinds = []kind{
 		lasts: span{500 * ms, 8 * sec}, new: stateless(injectSlowWAL)},
 	{name: "io errors", seeds: 300, every: span{5 * sec, 25 * sec}, lasts: span{2 * sec, 20 * sec},
 		new: stateless(injectIOErrors)},
-	{name: "failing sites", lasts: span{sec, 40 * sec}, new: stateless(injectSiteErrors)},
-	{name: "broken catch-up", minMembers: 3, lasts: span{200 * ms, 30 * sec},
+	// Only focused runs have the rest.
+	{name: "failing sites", always: true, lasts: span{sec, 40 * sec},
+		new: stateless(injectSiteErrors)},
+	{name: "broken catch-up", always: true, minMembers: 3, lasts: span{200 * ms, 30 * sec},
 		new: newBrokenCatchUps},
-	{name: "ambush", new: newAmbushes},
+	{name: "ambush", always: true, new: newAmbushes},
 }
 
 // Rates returns the frequency of each kind, for setup.Draw.

@@ -94,6 +94,10 @@ func TestCombine_SwitchActivatesOneMutant(t *testing.T) {
 			t.Errorf("%q: got %q, %v; want %q", c.edits, out, err, want)
 		}
 	}
+	out, err := subject{b, "0,2"}.program(path, root).command().CombinedOutput()
+	if err != nil || strings.TrimSpace(string(out)) != "-3 X" {
+		t.Errorf("two mutants at once: got %q, %v", out, err)
+	}
 }
 
 // Mutants that compile one by one could still conflict, for example in their imports.

@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
+	simcounts "github.com/detcd/detcd/sim/counts"
 	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -135,16 +136,18 @@ func (p *probe) pinnedRound() {
 func (p *probe) step(what string, next func()) (done func(error)) {
 	p.steps++
 	p.ops = p.ops[:0]
-	step, counts, began := p.steps, &p.Run.Counts, p.Run.World.Now()
+	step, began := p.steps, p.Run.World.Now()
 	done = func(err error) {
 		if p.steps != step {
 			return
 		}
 		p.steps++
+		counts := &p.Run.Counts
+		if p.binding != nil && !p.binding(began) {
+			counts = new(simcounts.Counts) // it is neither a verdict nor a skip
+		}
 		if err == nil {
-			if p.binding == nil || p.binding(began) {
-				p.check.Pass(counts)
-			}
+			p.check.Pass(counts)
 			next()
 			return
 		}

@@ -38,6 +38,6 @@ quick-sim:
 	$(GO) run ./cmd/detcd-sim -seeds=12 -procs=1
 
 quick-wasm:
-	@$(MAKE) --no-print-directory sim-wasm-test WASM_SEEDS=32 WASM_JS=
+	@$(MAKE) --no-print-directory sim-wasm-test WASM_SEEDS=32 WASM_FOCUSED= WASM_JS=
 
 .PHONY: quick-compile quick-check quick-unit quick-real quick-sim quick-wasm

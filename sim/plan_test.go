@@ -35,9 +35,15 @@ func TestPlan_SaysTheWholeSetup(t *testing.T) {
 // messages. A few things have no name in a plan yet, such as which client comes to a learner. So a
 // seed may differ now and then, but never most of them.
 func TestPlan_GivesTheRunOfItsSeed(t *testing.T) {
+	for _, kind := range append([]string{setup.KindWhole}, setup.Kinds...) {
+		t.Run(kind, func(t *testing.T) { replayFromPlans(t, kind) })
+	}
+}
+
+func replayFromPlans(t *testing.T, kind string) {
 	seeds, same := []uint64{1, 4, 6, 7, 10, 11}, 0
 	for _, seed := range seeds {
-		was := Simulate(Options{Seed: seed, Noted: true})
+		was := Simulate(Options{Seed: seed, Kind: kind, Noted: true})
 		text := was.Noted.String()
 		p, err := ReadPlan(strings.NewReader(text))
 		if err != nil {

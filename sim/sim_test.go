@@ -152,35 +152,11 @@ var seeds = []uint64{1, 3, 4, 5, 7, 9, 10, 13, 16, 19, 21, 22, 23, 25, 26, 27, 2
 	6, 12, 63, 73, // members reach each other by addresses
 }
 
-func TestShortLiveness(t *testing.T) { runFocused(t, setup.KindLiveness, 150) }
-
-func TestFocusedRuns(t *testing.T) {
-	for _, kind := range setup.Kinds[1:] {
-		t.Run(kind, func(t *testing.T) { runFocused(t, kind, 30) })
-	}
-}
-
-func runFocused(t *testing.T, kind string, seeds uint64) {
-	for seed := range seeds {
-		r := sim.Simulate(sim.Options{Seed: seed + 1, Kind: kind})
+func TestShortLiveness(t *testing.T) {
+	for seed := range uint64(150) {
+		r := sim.Simulate(sim.Options{Seed: seed + 1, Kind: setup.KindLiveness})
 		if r.Failure != nil {
 			t.Fatal(sim.Explain(r, inDir(t.ArtifactDir())))
-		}
-	}
-}
-
-// Shrinking starts from the plan that a run notes.
-func TestFocusedRuns_ReplayFromTheirPlans(t *testing.T) {
-	for _, kind := range setup.Kinds {
-		for seed := range uint64(4) {
-			r := sim.Simulate(sim.Options{Seed: seed + 1, Kind: kind, Noted: true})
-			p, err := sim.ReadPlan(strings.NewReader(r.Noted.String()))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if again := sim.Simulate(sim.Options{Plan: p}); again.Fingerprint != r.Fingerprint {
-				t.Errorf("the run is\n%s\nand its plan gives\n%s", r.Line(), again.Line())
-			}
 		}
 	}
 }
@@ -197,6 +173,11 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 	}
 	for _, seed := range seeds {
 		run(t, sim.Options{Seed: seed})
+	}
+	for _, kind := range setup.Kinds[1:] { // TestShortLiveness has the first
+		for seed := range uint64(30) {
+			run(t, sim.Options{Seed: seed + 1, Kind: kind})
+		}
 	}
 	files, err := filepath.Glob("testdata/plans/*.plan")
 	if err != nil || len(files) == 0 {

@@ -79,7 +79,8 @@ func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
 func (ps *processState) checkAnnouncement(f port.Formats) {
 	raises := f.Needs > max(ps.announced, ps.checks.format)
 	ps.announced = f.Needs
-	if !raises || ps.Role != node.Leader || ps.Member == nil {
+	// The removal of an absent member needs this format, whatever that member reads.
+	if !raises || f.Needs <= format.Envelopes || ps.Role != node.Leader || ps.Member == nil {
 		return
 	}
 	v := ps.Member.AcquireView()

@@ -109,7 +109,7 @@ var kinds = []kind{
 	// Only focused runs have the rest.
 	{name: "failing sites", always: true, lasts: span{sec, 40 * sec},
 		new: stateless(injectSiteErrors)},
-	{name: "broken catch-up", always: true, minMembers: 3, lasts: span{200 * ms, 30 * sec},
+	{name: "broken transfer", always: true, minMembers: 3, lasts: span{200 * ms, 30 * sec},
 		new: newBrokenCatchUps},
 	{name: "ambush", always: true, new: newAmbushes},
 }

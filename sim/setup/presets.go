@@ -22,7 +22,7 @@ var presets = map[string]preset{
 	KindDisk: {
 		suits:  func(s *Setup) bool { return s.Members <= 3 },
 		always: []string{"failing sites"},
-		others: []string{"broken catch-up", "broken catch-up", "crash", "blackout", "bad disk",
+		others: []string{"broken transfer", "broken transfer", "crash", "blackout", "bad disk",
 			"failed sync", "crammed", "hang", "slow WAL", "rot", "unreadable", "misdirect",
 			"io errors", "memory limit", "restart"},
 		tune: func(s *Setup, rng *prng.Source) {
@@ -34,7 +34,7 @@ var presets = map[string]preset{
 	},
 	KindCatchUp: {
 		suits:  func(s *Setup) bool { return s.Members >= 3 },
-		always: []string{"broken catch-up"},
+		always: []string{"broken transfer"},
 		others: []string{"memory limit", "memory limit", "crash", "partition", "pause", "storm",
 			"limp", "slow disk", "hang", "crammed", "depose", "noise", "echo", "usurper",
 			"lost acknowledgement", "second vote", "lost vote", "upheaval"},
@@ -44,7 +44,7 @@ var presets = map[string]preset{
 		suits: func(s *Setup) bool { return s.Turnover > 0 },
 		others: []string{"death within a change", "death within a change", "crash", "restart",
 			"partition", "wipe", "damage", "old copy", "hurry", "recovery flags", "depose",
-			"second failure", "stray", "pause", "blackout", "broken catch-up"},
+			"second failure", "stray", "pause", "blackout", "broken transfer"},
 		tune: func(s *Setup, rng *prng.Source) {
 			s.Turnover = s.Trouble / time.Duration(4+rng.Intn(12))
 			s.Node.HealthyAfter /= 4
@@ -69,7 +69,7 @@ var presets = map[string]preset{
 	KindBackup: {
 		suits:  func(s *Setup) bool { return s.Backups },
 		always: []string{"bucket"},
-		others: []string{"depose", "depose", "crash", "restart", "broken catch-up", "partition",
+		others: []string{"depose", "depose", "crash", "restart", "broken transfer", "partition",
 			"failing sites", "hang", "wrong clock", "rot", "slow WAL"},
 		tune: func(s *Setup, rng *prng.Source) {
 			s.useSmallFiles(rng, 500)

@@ -107,6 +107,23 @@ func TestHandover_OutlastsTheBacklogOfASlowLeader(t *testing.T) {
 	}
 }
 
+// An election would fail writes for seconds, and leave this member's own clients behind for longer.
+func TestHandover_AFarLeaderThatStillServesStays(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	for step := range time.Duration(5) {
+		c.delay(1, (step+1)*240*time.Millisecond)
+		c.run(200 * time.Millisecond)
+	}
+	for range 300 {
+		l.propose(put("k", 0))
+		c.run(50 * time.Millisecond)
+		if l.member.env.Leader() == 0 {
+			t.Fatal("the leader has stepped down")
+		}
+	}
+}
+
 // The links take one entry per round trip, so no transfer can finish.
 func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
 	mark.Named("a leader steps down for a quorum without it").Expect(t)

@@ -14,8 +14,8 @@ import (
 //
 //   - The leader transfers to a follower that has a lesser handicap, or is twice as near to a
 //     quorum.
-//   - It steps down if that transfer fails or it cannot store writes, and a survey shows a quorum
-//     without it that can. Otherwise it stays: it still serves reads and renewals.
+//   - It steps down if it cannot store writes in time, no transfer has worked, and a survey shows a
+//     quorum without it that can. Otherwise it stays: it still serves.
 //
 // Load must trigger neither, as it would follow the role. So the leader discounts the delay that
 // its own messages may cause.
@@ -41,6 +41,9 @@ type Handover struct {
 	// either last grew, or the whole log was committed.
 	commit, progress uint64
 	progressAt       port.Instant
+	// awaited is an uncommitted entry, which was the last at awaitedAt.
+	awaited   uint64
+	awaitedAt port.Instant
 }
 
 // Replication is the leader's state outside Raft.
@@ -117,6 +120,7 @@ func (h *Handover) BeginTerm(uint64) {
 	h.transferred = false
 	h.queueing = 0
 	h.progress = 0
+	h.awaited = 0
 	h.progressAt = h.env.Now()
 	h.fastAt = h.env.Now()
 }
@@ -144,13 +148,17 @@ func (h *Handover) Tick(now port.Instant) {
 	to := h.successor(func(id port.MemberID) bool { return h.improves(id, own) != "" })
 	markNoneBetter.HitIf(to == 0 && own != avoids)
 	recent := now.Sub(h.transfers.at) < retryTimeouts*timeout
-	failed := h.transferred && recent && to != 0 && h.improves(to, own) != reasonAvoids
+	var reason string
+	if to != 0 {
+		reason = h.improves(to, own)
+	}
+	failed := h.transferred && to != 0 && (recent || reason == reasonSlow) && !h.stillServes(reason)
 	stuck = stuck || lacksSpace && h.anyReports(otherQuorumHasSpace)
 	switch {
 	case (failed || stuck && h.stepDowns.due(now)) && h.anyReports(otherQuorum):
 		h.stepDown(now, failed)
 	case to != 0 && (h.transfers.due(now) || own == failing && !recent):
-		h.transfer(now, to, h.improves(to, own))
+		h.transfer(now, to, reason)
 	}
 }
 
@@ -166,6 +174,10 @@ func (h *Handover) measure(now port.Instant) {
 	}
 
 	commit := h.env.Raft().BasicStatus().GetCommit()
+	if commit >= h.awaited {
+		h.awaited = h.log.LastIndex()
+		h.awaitedAt = now
+	}
 	var progress uint64
 	for _, id := range h.env.ConfState().GetVoters() {
 		follower := port.MemberID(id)
@@ -226,6 +238,13 @@ func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
 		return reasonAvoids
 	}
 	return ""
+}
+
+// stillServes reports whether the reason for a transfer is not worth an election, which stops all
+// writes and leaves this member far behind. A slow leader serves while its writes commit in time.
+func (h *Handover) stillServes(reason string) bool {
+	return reason == reasonAvoids ||
+		reason == reasonSlow && max(h.rtt, h.env.Now().Sub(h.awaitedAt)) <= h.monitor.maxLag()
 }
 
 func (h *Handover) transfer(now port.Instant, to port.MemberID, reason string) {

@@ -265,8 +265,9 @@ func (m *Monitor) judge(now port.Instant) {
 	}
 	was := m.verdict.Cause
 	m.verdict = v
+	behind := func(c Cause) bool { return c == NoQuorum || c == Lagging } // they alternate by the tick
 	switch {
-	case v.Cause == was || m.summaryAt == 0 || m.env.Stopping():
+	case v.Cause == was || behind(v.Cause) && behind(was) || m.summaryAt == 0 || m.env.Stopping():
 	case v.Cause == Healthy:
 		m.env.Log(port.Info, "this member is healthy again")
 	default:

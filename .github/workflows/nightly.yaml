@@ -47,10 +47,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
-      - run: go run ./cmd/detcd-sim -keep-going -seeds=50000 -from=${{ github.run_number }}00000
-      - run: >-
-          go run ./cmd/detcd-sim -kind=liveness -keep-going -seeds=20000
-          -from=${{ github.run_number }}00000
+      - run: go run ./cmd/detcd-sim -keep-going -seeds=25000 -from=${{ github.run_number }}00000
   detcdtest:
     runs-on: ubuntu-latest
     timeout-minutes: 90

@@ -269,3 +269,34 @@ func FuzzRead_AnyPayload(f *testing.F) {
 		}
 	})
 }
+
+// unremovable is a disk whose removals fail without effect, while failing is set.
+type unremovable struct {
+	*world.Disk
+	failing bool
+}
+
+func (d *unremovable) Remove(name string) error {
+	if d.failing {
+		return errors.New("input/output error")
+	}
+	return d.Disk.Remove(name)
+}
+
+func TestWrite_AnAbandonedFileStaysListedUntilItIsRemoved(t *testing.T) {
+	d := &unremovable{Disk: world.NewDisk(), failing: true}
+	f := open(t, d, 3000)
+	d.FailWrites(1)
+	if _, _, err := f.Write([]Value{{KeyValue: text(100, 1)}}, false); err == nil {
+		t.Fatal("the write has succeeded")
+	}
+	files := f.List()
+	if len(files) != 1 {
+		t.Fatalf("the files are %v", files)
+	}
+	d.failing = false
+	must(t, f.Remove(files[0].Number))
+	if names, _ := d.List(); len(names) > 0 {
+		t.Errorf("%v remain", names)
+	}
+}

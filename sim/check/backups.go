@@ -88,6 +88,10 @@ func (c *Checks) handleBucketChange(name string, storedBytes int64, removed bool
 	}
 	catalog := c.catalog(o.History)
 	if !removed {
+		if o.Kind == archive.Base && !c.WrongClocks && o.UnixMs <= c.UnixMs[o.Index] {
+			c.Failf("each moment that is offered restores",
+				"%s has a write of its own millisecond, which a restore to that time must exclude", name)
+		}
 		o.Stored = storedBytes
 		catalog.Add(o)
 		c.Counts.Shipped++

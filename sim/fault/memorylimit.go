@@ -64,7 +64,9 @@ func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
 	}}
 	ports.BothFit = func(int64) error {
 		refusals := cluster.Local[snapshotRefusals](p)
-		if (m.rejectSnapshot || *refusals == 1) && !m.Healed {
+		// The faults of a focused run end before the retry, which must lack memory too.
+		retry := *refusals == 1 && (!m.Healed || m.Setup.Kind != "")
+		if m.rejectSnapshot && !m.Healed || retry {
 			m.rejectSnapshot = false
 			*refusals++
 			return errors.New("the limit is too low")

@@ -35,10 +35,20 @@ var presets = map[string]preset{
 	KindCatchUp: {
 		suits:  func(s *Setup) bool { return s.Members >= 3 },
 		always: []string{"broken transfer"},
-		others: []string{"memory limit", "memory limit", "crash", "partition", "pause", "storm",
+		others: []string{"crash", "partition", "pause", "storm",
 			"limp", "slow disk", "hang", "crammed", "depose", "noise", "echo", "usurper",
 			"lost acknowledgement", "second vote", "lost vote", "upheaval"},
-		tune: func(s *Setup, rng *prng.Source) { s.useSmallFiles(rng, 500) },
+		tune: func(s *Setup, rng *prng.Source) {
+			s.useSmallFiles(rng, 500)
+			// Otherwise the WAL is kept for as long as it is smaller than the state.
+			s.TightDisks = s.Node.RetainLog.For == 0 && rng.Permille(800)
+			if !s.Mix.Alarms {
+				s.Load.ValueBytes = 800 << rng.Intn(3)
+			}
+			if rng.Permille(300) {
+				s.Faults["memory limit"] = s.Trouble / 4 // a snapshot is then spooled
+			}
+		},
 	},
 	KindMembership: {
 		suits: func(s *Setup) bool { return s.Turnover > 0 },

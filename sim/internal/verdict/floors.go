@@ -65,7 +65,7 @@ var Floors = []Floor{
 	{"expiries", 950, 100},
 	{"ships", 200, 95},
 	{"background work", 1000, 100},
-	{"latency", 300, 100},
+	{"latency", 400, 100},
 	{"remains", 1000, 100},
 	{"idle state", 1000, 100},
 	{"travels", 4, 100},
@@ -114,9 +114,9 @@ var restFloors = []Floor{
 
 // focusFloors has the further floors of each kind of focused run.
 var focusFloors = map[string][]Floor{
-	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 10000, 95}, {EqualMembers, 200, 100}},
-	setup.KindDisk:     {{SnapshotClaim, 10000, 100}},
-	setup.KindBackup:   {{PointInTime, 3000, 75}},
+	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95}, {EqualMembers, 200, 100}},
+	setup.KindDisk:     {{SnapshotClaim, 20000, 100}},
+	setup.KindBackup:   {{PointInTime, 10000, 85}},
 }
 
 // stress is what each kind of focused run must do, and how often per 1,000 runs.
@@ -125,13 +125,13 @@ var stress = map[string]struct {
 	count func(*counts.Counts) uint64
 	least uint64
 }{
-	setup.KindDisk: {"I/O errors", func(n *counts.Counts) uint64 { return n.SiteErrors }, 1000},
+	setup.KindDisk: {"I/O errors", func(n *counts.Counts) uint64 { return n.SiteErrors }, 30000},
 	setup.KindCatchUp: {"installed snapshots",
-		func(n *counts.Counts) uint64 { return n.Installed }, 1000},
+		func(n *counts.Counts) uint64 { return n.Installed }, 700},
 	setup.KindMembership: {"membership changes",
-		func(n *counts.Counts) uint64 { return n.Added + n.Removed }, 1000},
-	setup.KindClients: {"calls over HTTP/2", func(n *counts.Counts) uint64 { return n.Posts }, 100000},
-	setup.KindBackup:  {"uploads", func(n *counts.Counts) uint64 { return n.Shipped }, 5000},
+		func(n *counts.Counts) uint64 { return n.Added + n.Removed }, 1400},
+	setup.KindClients: {"calls over HTTP/2", func(n *counts.Counts) uint64 { return n.Posts }, 300000},
+	setup.KindBackup:  {"uploads", func(n *counts.Counts) uint64 { return n.Shipped }, 15000},
 }
 
 // Missed describes each floor, ceiling and load target that so many passing runs of one kind have

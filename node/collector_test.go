@@ -208,7 +208,11 @@ func TestCollector_CountsTheFilesOfThePast(t *testing.T) {
 }
 
 // After a restart, old snapshots keep their own files and no others, until they go for their age.
-func TestCollector_KnowsWhatOldSnapshotsName(t *testing.T) {
+func TestCollector_KnowsWhatOldSnapshotsName(t *testing.T) { oldSnapshotsKeepTheirFiles(t, false) }
+
+func TestCollector_RetriesAnUnreadableOldSnapshot(t *testing.T) { oldSnapshotsKeepTheirFiles(t, true) }
+
+func oldSnapshotsKeepTheirFiles(t *testing.T, failOnce bool) {
 	c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.RetainLog = Retained{For: time.Minute} })
 	s := c.leader().raised()
 	s.churn(4)
@@ -221,6 +225,11 @@ func TestCollector_KnowsWhatOldSnapshotsName(t *testing.T) {
 	s.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("passing")}})
 	s.apply(compact(s.member.machine.Revision(), false))
 	s.reopened()
+	if oldest := s.names("snap-")[0]; failOnce {
+		s.disk.Corrupt(oldest, 100, 1)
+		c.until("a read fails", func() bool { return s.timesLogged("failed to read an old snapshot") > 0 })
+		s.disk.Corrupt(oldest, 100, 1)
+	}
 	c.run(10 * time.Second)
 	if now := s.names("values-"); len(now) > len(named)+2 || len(s.names("snap-")) < 4 {
 		t.Errorf("there are %q; snapshots name no more than %q", s.names(""), named)

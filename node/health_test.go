@@ -107,6 +107,24 @@ func TestHandover_OutlastsTheBacklogOfASlowLeader(t *testing.T) {
 	}
 }
 
+func TestHandover_AMemberThatHasSteppedDownIsNoSuccessor(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) {
+		c.Limits.AppendBytes = 1
+		c.Limits.AppendsUnderWay = 1
+	})
+	l := c.elect(1).raised()
+	c.delay(1, 400*time.Millisecond)
+	for i := 0; l.leads() && i < 200; i++ {
+		l.propose(put("k", 0))
+		c.run(100 * time.Millisecond)
+	}
+	c.delay(1, 2*hop)
+	c.run(5 * time.Second)
+	if to := c.leader().member.handover.Successor(); to == l.id || to == 0 {
+		t.Errorf("the successor is %v", to)
+	}
+}
+
 // An election would fail writes for seconds, and leave this member's own clients behind for longer.
 func TestHandover_AFarLeaderThatStillServesStays(t *testing.T) {
 	c := newCluster(t, 3, nil)

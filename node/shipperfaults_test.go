@@ -246,3 +246,21 @@ func TestShipper_TellsNoProblemThatIsOver(t *testing.T) {
 		}
 	})
 }
+
+// stoppedClock is a calendar that always shows one time.
+type stoppedClock time.Time
+
+func (c stoppedClock) Date() time.Time { return time.Time(c) }
+
+// A restore to a time excludes the writes of that millisecond, so it must not start from a full
+// backup that has them.
+func TestShipper_AFullBackupIsDatedAfterItsLastWrite(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	c.run(time.Second)
+	written := l.Date()
+	l.member.ports.Calendar = stoppedClock(written)
+	l.uploadsFullBackups(1)
+	if base := c.survey().Base; base.UnixMs != written.UnixMilli()+1 {
+		t.Errorf("a write at %v is in a full backup of %v", written, base.Time())
+	}
+}

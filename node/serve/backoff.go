@@ -43,11 +43,13 @@ func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	if carrier.redirects == nil {
 		carrier.redirects = new(redirectTable)
 	}
-	last := &carrier.redirects[need.Digest%uint32(len(carrier.redirects))]
-	// A retry keeps its deadline, and a new call with an equal request has another.
-	elapsed, shift := now.Sub(last.at), deadline.Sub(last.deadline)
+	// A retry keeps its deadline. That of a new call with an equal request advances with the time.
+	// Calls with distant deadlines get their own slots, or each would make the other's retries new.
+	slot := need.Digest + uint32(time.Duration(deadline)/carrier.ElectionTimeout)
+	last := &carrier.redirects[slot%uint32(len(carrier.redirects))]
+	elapsed := now.Sub(last.at)
 	first := last.at == 0 || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
-		shift > elapsed/2 || shift < -carrier.ElectionTimeout
+		deadline.Sub(last.deadline) > elapsed/2
 	if first || deadline != 0 {
 		last.at = now
 	}

@@ -69,3 +69,19 @@ func TestBackoff_ALongDeadlineDelaysNoLaterCall(t *testing.T) {
 		host.now = host.now.Add(timeout)
 	}
 }
+
+// Otherwise both would use up clientv3's attempts long before their deadlines.
+func TestBackoff_DelaysTheRetriesOfTwoEqualCalls(t *testing.T) {
+	host := &clockHost{now: 1}
+	carrier := New(Config{Host: host, ElectionTimeout: time.Second})
+	deadlines := []port.Instant{host.now.Add(10 * time.Second), host.now.Add(12 * time.Second)}
+	for attempt := range 5 {
+		for _, deadline := range deadlines {
+			c := &Call{carrier: carrier, link: timedLink{host: host, deadline: deadline}}
+			if delay, _ := c.backoff(call.Need{Digest: 1}); (delay > 0) != (attempt > 0) {
+				t.Errorf("attempt %d is delayed by %v", attempt, delay)
+			}
+			host.now = host.now.Add(25 * time.Millisecond)
+		}
+	}
+}

@@ -409,7 +409,8 @@ func (r *ValueRepair) sweep() {
 		if !r.busy() {
 			r.maybeRetry(d, min(d.failures*RetryTicks, maxRetryTicks))
 		}
-		if d.failures > d.rereads && !r.rereading {
+		// A bad sector can take seconds to fail, so its rereads become rarer.
+		if d.failures > 2*d.rereads && !r.rereading {
 			d.rereads = d.failures
 			retried = append(retried, d)
 		}

@@ -98,7 +98,7 @@ func TestHandover_OutlastsTheBacklogOfASlowLeader(t *testing.T) {
 	})
 	l := c.elect(1).raised()
 	c.delay(1, 300*time.Millisecond)
-	for range 50 {
+	for range 80 { // until a write takes over 3 s
 		l.propose(put("k", 0))
 		c.run(200 * time.Millisecond)
 	}

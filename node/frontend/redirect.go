@@ -56,7 +56,7 @@ type Disconnecter interface {
 const goAwayInterval = 10 * time.Millisecond
 
 // moveClient closes the connection of a redirected call. Otherwise a client behind a load balancer
-// would return for ever, and one without retries would never try another endpoint.
+// would return for ever, and one without retries would never leave a full member.
 func (s *Server) moveClient(l *Link) {
 	h := s.Member.Status().Health
 	stream, isGRPC := l.stream.(*Stream)

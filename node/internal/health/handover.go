@@ -29,7 +29,7 @@ type Handover struct {
 
 	// transfers and stepDowns outlast a term, so that members cannot pass leadership back and forth.
 	transfers, stepDowns backoff
-	// transferred is set if this term's last attempt was a transfer.
+	// transferred is set if a transfer was attempted for the current need.
 	transferred bool
 
 	// queueing is how long the entries sent so far would occupy the slowest supported link.
@@ -37,6 +37,8 @@ type Handover struct {
 	// rtt is the round trip to a quorum. fastAt is when it was last short, apart from queueing.
 	rtt    time.Duration
 	fastAt port.Instant
+	// nearAt is when it was last within a healthy member's lag. TCP's bursts make it vary widely.
+	nearAt port.Instant
 	// progress is the most that followers have received of the log up to commit. progressAt is when
 	// either last grew, or the whole log was committed.
 	commit, progress uint64
@@ -141,6 +143,7 @@ func (h *Handover) Tick(now port.Instant) {
 	needsSurvey := own > avoids || stuck || lacksSpace || h.fastAt != now ||
 		own == avoids && h.successor(h.isPreferred) != 0
 	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(h.isOlderVoter), now)
+	h.transferred = h.transferred && needsSurvey
 	if !needsSurvey || h.env.Raft().BasicStatus().LeadTransferee != 0 {
 		return
 	}
@@ -171,6 +174,10 @@ func (h *Handover) measure(now port.Instant) {
 	h.rtt = m.quorumRTT(now, m.termAt)
 	if h.rtt-h.queueing <= slowRTT || h.log.Sending() {
 		h.fastAt = now
+	}
+
+	if h.rtt <= m.maxLag() {
+		h.nearAt = now
 	}
 
 	commit := h.env.Raft().BasicStatus().GetCommit()
@@ -243,8 +250,9 @@ func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
 // stillServes reports whether the reason for a transfer is not worth an election, which stops all
 // writes and leaves this member far behind. A slow leader serves while its writes commit in time.
 func (h *Handover) stillServes(reason string) bool {
+	now, limit := h.env.Now(), 2*h.monitor.maxLag()
 	return reason == reasonAvoids ||
-		reason == reasonSlow && max(h.rtt, h.env.Now().Sub(h.awaitedAt)) <= h.monitor.maxLag()
+		reason == reasonSlow && now.Sub(h.nearAt) <= limit && now.Sub(h.awaitedAt) <= limit
 }
 
 func (h *Handover) transfer(now port.Instant, to port.MemberID, reason string) {

@@ -210,7 +210,9 @@ func TestCollector_CountsTheFilesOfThePast(t *testing.T) {
 // After a restart, old snapshots keep their own files and no others, until they go for their age.
 func TestCollector_KnowsWhatOldSnapshotsName(t *testing.T) { oldSnapshotsKeepTheirFiles(t, false) }
 
-func TestCollector_RetriesAnUnreadableOldSnapshot(t *testing.T) { oldSnapshotsKeepTheirFiles(t, true) }
+func TestCollector_RetriesAnUnreadableOldSnapshot(t *testing.T) {
+	oldSnapshotsKeepTheirFiles(t, true)
+}
 
 func oldSnapshotsKeepTheirFiles(t *testing.T, failOnce bool) {
 	c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.RetainLog = Retained{For: time.Minute} })
@@ -227,7 +229,7 @@ func oldSnapshotsKeepTheirFiles(t *testing.T, failOnce bool) {
 	s.reopened()
 	if oldest := s.names("snap-")[0]; failOnce {
 		s.disk.Corrupt(oldest, 100, 1)
-		c.until("a read fails", func() bool { return s.timesLogged("failed to read an old snapshot") > 0 })
+		c.until("a read fails", func() bool { return s.timesLogged("failed to read an old") > 0 })
 		s.disk.Corrupt(oldest, 100, 1)
 	}
 	c.run(10 * time.Second)

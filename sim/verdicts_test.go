@@ -25,7 +25,8 @@ func TestExcuses_AreExemptions(t *testing.T) {
 }
 
 func TestFloors_CoverEveryScenario(t *testing.T) {
-	for _, p := range slices.Concat(steadyChecks, restChecks, scenarios, dataChecks, disasters, migrations) {
+	all := slices.Concat(steadyChecks, restChecks, scenarios, dataChecks, disasters, migrations)
+	for _, p := range all {
 		covers := func(f verdict.Floor) bool { return string(f.Check) == p.Name && f.Verdicts > 0 }
 		if !slices.ContainsFunc(verdict.Floors, covers) {
 			t.Errorf("the scenario %q has no floor", p.Name)

@@ -117,7 +117,8 @@ func TestVerdict_FailsIfManySeedsMissAFloorOrAMark(t *testing.T) {
 	m.sum.Totals.Runs = 600
 	m.sum.Focused = map[string]*sim.Totals{"disk": {Runs: 600, Failed: 1}}
 	got := m.verdict()
-	for _, want := range []string{"whole runs: log replay", "disk runs: 0 I/O errors", "failed: 7/disk"} {
+	wants := []string{"whole runs: log replay", "disk runs: 0 I/O errors", "failed: 7/disk"}
+	for _, want := range wants {
 		if !strings.Contains(got, want) {
 			t.Errorf("after a failed run, the verdict lacks %q: %s", want, got)
 		}

@@ -108,8 +108,8 @@ func TestStalledFsync_AClientBehindABalancerMoves(t *testing.T) {
 	writeAndRead(t, "clientv3 behind a balancer", client)
 }
 
-// A client without retries waits out a short stall, as in etcd. A stuck member refuses its calls, but
-// keeps its connection for what it can still serve.
+// A client without retries waits out a short stall, as in etcd. A stuck member refuses its calls,
+// but keeps its connection for what it can still serve.
 func TestStalledFsync_AClientWithoutRetriesWaitsAndThenMoves(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)

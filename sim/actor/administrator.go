@@ -52,7 +52,9 @@ func addAdministrator(a *Actors) {
 		}
 		return "the administrator is still changing users"
 	})
-	a.Pause(admin.Chance.Duration(0, 5*time.Second), func() { admin.runSteps(admin.setupSteps(true), admin.scheduleNext) })
+	a.Pause(admin.Chance.Duration(0, 5*time.Second), func() {
+		admin.runSteps(admin.setupSteps(true), admin.scheduleNext)
+	})
 }
 
 // errTextOlderBuilds is the error while some members cannot store users.

@@ -20,7 +20,9 @@ func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 		a.GetMemberID() == proposer {
 		return
 	}
-	i := slices.IndexFunc(c.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == a.GetMemberID() })
+	i := slices.IndexFunc(c.Seats, func(s *cluster.Seat) bool {
+		return uint64(s.Peer.ID) == a.GetMemberID()
+	})
 	if i < 0 || c.Seats[i].Removed || c.Seats[i].Process == nil || c.Setup.Ways {
 		return
 	}

@@ -27,7 +27,9 @@ func WrongBooks(p *cluster.Process) string {
 	}
 	disk, _ := s.Host.Disk("snap").Peek()
 	index := p.Member.Status().SnapshotIndex
-	isLatest := func(f snapshot.Info) bool { return f.Index == index && f.Bytes == books.SnapshotBytes }
+	isLatest := func(f snapshot.Info) bool {
+		return f.Index == index && f.Bytes == books.SnapshotBytes
+	}
 	if all := listSnapshots(disk); index > 0 && !slices.ContainsFunc(all, isLatest) {
 		return fmt.Sprintf("counts %d bytes for snapshot %d, and has %v", books.SnapshotBytes, index, all)
 	}
@@ -102,7 +104,9 @@ func LeftoverFiles(p *cluster.Process) string {
 	}
 	disk, _ := s.Host.Disk("snap").Peek()
 	names, _ := disk.List() // never fails
-	snapshots := slices.DeleteFunc(names, func(n string) bool { return !strings.HasPrefix(n, "snap-") })
+	snapshots := slices.DeleteFunc(names, func(n string) bool {
+		return !strings.HasPrefix(n, "snap-")
+	})
 	if len(snapshots) > 1 {
 		return fmt.Sprintf("keeps the snapshots %v", snapshots)
 	}

@@ -143,7 +143,8 @@ func (w *window) rank(l *story.Line) int {
 		return rankOmitted
 	case l.Event == w.failureEvent && w.failureEvent != 0, w.subjectPattern.MatchString(l.Text):
 		return 0
-	case (l.Kind == story.OfClients || l.Kind == story.OfDisk) && len(w.narrator.History) > maxOpsShown:
+	case (l.Kind == story.OfClients || l.Kind == story.OfDisk) &&
+		len(w.narrator.History) > maxOpsShown:
 		return rankOmitted // successful requests would crowd out the faults
 	case l.Kind == story.OfMembers || l.Kind == story.OfClients:
 		return 1

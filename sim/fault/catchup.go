@@ -17,7 +17,8 @@ func newBrokenCatchUps(in *Injector) actions {
 	return actions{inject: func(f *injection) bool {
 		s, absence, down := f.anyMember("who"), f.duration(), f.boolean("down", 300)
 		second, atLeader := f.intn("second", strikes), f.boolean("leader", 300)
-		after, d := f.timeBetween("after", 0, 30*ms), f.timeBetween("then", 10*ms, in.Setup.FaultTime(30*sec))
+		after := f.timeBetween("after", 0, 30*ms)
+		d := f.timeBetween("then", 10*ms, in.Setup.FaultTime(30*sec))
 		if !isHealthy(s) || len(in.Effects.On(s.Host)) > 0 {
 			return false
 		}

@@ -134,7 +134,9 @@ func (h *hunt) try(group []*quarry, seed uint64) {
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.pending = slices.DeleteFunc(h.pending, func(q *quarry) bool { return slices.Contains(finished, q) })
+	h.pending = slices.DeleteFunc(h.pending, func(q *quarry) bool {
+		return slices.Contains(finished, q)
+	})
 	for _, q := range group {
 		q.busy = false
 		if !explained {

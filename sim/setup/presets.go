@@ -109,7 +109,8 @@ func (p preset) draw(seed uint64, kind string) Setup {
 	rng := prng.New(seed, kind)
 	s := draw(rng.Uint64(), kind, nil)
 	meets := features[rng.Intn(len(features))]
-	for !p.suits(&s) || !meets(&s) || s.Members > 3 && rng.Permille(500) { // five members cost twice as much
+	// Five members cost twice as much.
+	for !p.suits(&s) || !meets(&s) || s.Members > 3 && rng.Permille(500) {
 		s = draw(rng.Uint64(), kind, nil)
 	}
 	s.shorten(rng)

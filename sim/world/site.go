@@ -30,7 +30,7 @@ type siteError struct {
 
 func (e *siteError) Unwrap() error { return e.error }
 
-// Is answers SiteOf. errors.As would not pass a wrapper that hides its cause from all but errors.Is.
+// Is answers SiteOf. Some wrappers hide their cause from errors.As, but not from errors.Is.
 func (e *siteError) Is(target error) bool {
 	query, ok := target.(*siteError)
 	if ok {
@@ -77,7 +77,9 @@ func (d *Disk) failAtSite(op, name string) error {
 // ReadFailed reports whether FailSite has kept the running process from reading a file whose name
 // has the prefix.
 func (d *Disk) ReadFailed(prefix string) bool {
-	return slices.ContainsFunc(d.failedReads, func(n string) bool { return strings.HasPrefix(n, prefix) })
+	return slices.ContainsFunc(d.failedReads, func(n string) bool {
+		return strings.HasPrefix(n, prefix)
+	})
 }
 
 // FailedReads counts the reads of the host's lanes that have met a defect or an I/O error.

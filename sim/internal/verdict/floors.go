@@ -42,8 +42,8 @@ type Floor struct {
 	Percent uint64
 }
 
-// Floors has a row for each check of whole runs. Each allows for the variance of MinRuns seeds. Never lower one
-// to make a batch pass: find out why the check has stopped deciding.
+// Floors has a row for each check of whole runs. Each allows for the variance of MinRuns seeds.
+// Never lower one to make a batch pass: find out why the check has stopped deciding.
 var Floors = []Floor{
 	{CoreLiveness, 1000, 100},
 	{FaultyOutsider, 600, 100},
@@ -114,9 +114,10 @@ var restFloors = []Floor{
 
 // focusFloors has the further floors of each kind of focused run.
 var focusFloors = map[string][]Floor{
-	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95}, {EqualMembers, 200, 100}},
-	setup.KindDisk:     {{SnapshotClaim, 20000, 100}},
-	setup.KindBackup:   {{PointInTime, 10000, 85}},
+	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95},
+		{EqualMembers, 200, 100}},
+	setup.KindDisk:   {{SnapshotClaim, 20000, 100}},
+	setup.KindBackup: {{PointInTime, 10000, 85}},
 }
 
 // stress is what each kind of focused run must do, and how often per 1,000 runs.

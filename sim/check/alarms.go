@@ -11,8 +11,13 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
+// stuckTimeouts is how many election timeouts a member lags before it may lose its alarm. A leader
+// waits for 20 by its own clock, which may run fast.
+const stuckTimeouts = 15
+
 // checkAlarmCleared checks that a member clears another one's NOSPACE alarm only with a cause: one
-// of the two has recently had a fault that hides signs of life, or a restart.
+// of the two has recently had a fault that hides signs of life, or a restart, or the alarm's owner
+// has long been stuck behind the leader, so that it may never apply a compaction.
 func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 	a := r.GetAlarm()
 	if a.GetAction() != pb.AlarmRequest_DEACTIVATE || a.GetAlarm() != pb.AlarmType_NOSPACE ||
@@ -24,6 +29,10 @@ func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 		return uint64(s.Peer.ID) == a.GetMemberID()
 	})
 	if i < 0 || c.Seats[i].Removed || c.Seats[i].Process == nil || c.Setup.Ways {
+		return
+	}
+	ledAt, behind := c.Led[c.Reached(c.Seats[i].Process)+1]
+	if behind && time.Duration(c.Now()-ledAt) > stuckTimeouts*c.Setup.ElectionTimeout() {
 		return
 	}
 	window := 3 * c.Setup.ElectionTimeout()

@@ -186,7 +186,9 @@ func (c *checker) list(t *testing.T, packages []string, flags ...string) (all []
 	t.Helper()
 	const fields = "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,TestImports,Deps"
 	packages = slices.Compact(slices.Sorted(slices.Values(packages)))
-	cmd := exec.Command("go", slices.Concat([]string{"list", fields}, flags, packages)...)
+	// With a profile, go list renames the packages that a command imports.
+	list := []string{"list", "-pgo=off", fields}
+	cmd := exec.Command("go", slices.Concat(list, flags, packages)...)
 	cmd.Dir = c.root
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()

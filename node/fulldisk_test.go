@@ -212,3 +212,28 @@ func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
 		t.Fatalf("it still leads, with %+v", l.health())
 	}
 }
+
+// A member that catches up writes much more between two measurements than its margin.
+func TestFullDisk_ACatchUpStopsBeforeTheDiskOverflows(t *testing.T) {
+	for _, free := range []int64{3400 << 10, 30 << 20} {
+		c := newMeasuredCluster(t, func(c *Config) { c.Limits.AppendBytes = 64 << 10 })
+		l, f := c.seat(1), c.seat(2)
+		f.member.ports.Space.Apart = true
+		f.member.ports.Space.Lane = f.host.Lane(50*time.Millisecond, 50*time.Millisecond)
+		f.cut = true
+		var last Applied
+		for i := range 600 {
+			last = l.apply(putValue("a", incompressible(i, 10_000)))
+		}
+		f.leaveFree(free)
+		c.run(2 * time.Second)
+		f.cut = false
+		c.run(20 * time.Second)
+		missed := int64(last.Index - f.member.log.LastIndex())
+		fits := free > 6<<20
+		if (600-missed)*10_000 > free || fits != (missed == 0) ||
+			fits != (f.health().Cause == Healthy) {
+			t.Errorf("with %d bytes free, it missed %d entries, and has %+v", free, missed, f.health())
+		}
+	}
+}

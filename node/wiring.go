@@ -164,8 +164,11 @@ func (m *Member) wireRequests(env *core.Env) {
 func (m *Member) wirePeers(env *core.Env) {
 	ports := &m.layers.peer
 	m.inbox = peer.NewInbox(env, ports, &m.raft, m.log, peer.Hooks{
-		Paused:       m.paused,
-		Backpressure: func() bool { return m.storage.Backpressure() || m.health.RefusesEntries() },
+		Paused: m.paused,
+		Backpressure: func(msg *raftpb.Message) bool {
+			return m.storage.Backpressure() || m.health.RefusesEntries() ||
+				!m.spaceMonitor.Admit(msg)
+		},
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
 			return m.storage.Transfers().Obsolete(from, msg) || m.departures.TakeResponse(from, msg)
 		},

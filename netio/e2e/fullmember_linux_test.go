@@ -13,7 +13,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -235,6 +234,9 @@ func compactionRecovers(t *testing.T, size int) {
 	value := make([]byte, 512<<10)
 	// Its own snapshots can free WAL segments. Go on until it has missed more than would fit.
 	for i, missed := 0, int64(0); missed*int64(len(value)) < lowDisk; i++ {
+		if !m.process.Runs() {
+			t.Fatalf("%s exited", m.name)
+		}
 		if i*len(value) > 2*size {
 			t.Fatal("the disk cannot hold what was written, but is not full")
 		}
@@ -242,7 +244,6 @@ func compactionRecovers(t *testing.T, size int) {
 		eventually(t, "a put succeeds", func() error { // the leader may change
 			return errorOf(client.Put(t.Context(), "k", string(value)))
 		})
-		time.Sleep(10 * time.Millisecond)
 		if s, err := m.status(); err == nil {
 			missed = int64(i) - s.Header.Revision
 		}

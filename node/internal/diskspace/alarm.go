@@ -57,18 +57,22 @@ func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bo
 	return Shortage{}, false
 }
 
-// oldWAL returns the size of the segments that can be deleted.
+// oldWAL estimates the size of the segments that can be deleted.
 func (d Disks) oldWAL(s Sizes) int64 { return max(0, d.Log-s.Replay-2*d.Segment) }
 
-// Exhausted reports whether a member has too little space to go on. It uses only s.Replay and
-// s.FullSegment. was is the result of the previous check.
-func (d Disks) Exhausted(s Sizes, was bool) bool {
-	available := d.DataFree + d.Older + d.oldWAL(s)
+// Exhausted reports whether a member has too little space to go on. was is the result of the
+// previous check. obsoleteWAL is the exact size of the segments that a restart does not need.
+// oldWAL would not do: its error can be a whole segment, once the newer ones have shrunk.
+func (d Disks) Exhausted(obsoleteWAL, fullSegment int64, was bool) bool {
+	available := d.DataFree + d.Older + obsoleteWAL
 	if d.Apart {
-		available = min(d.DataFree+d.Older, d.LogFree+d.oldWAL(s))
+		available = min(d.DataFree+d.Older, d.LogFree+obsoleteWAL)
 	}
-	return Lacks(s.FullSegment/2, available, was)
+	return Lacks(fullSegment/2, available, was)
 }
+
+// Intake returns how many bytes of entries a follower may take until its next measurement.
+func (d Disks) Intake(obsoleteWAL int64) int64 { return (d.LogFree + obsoleteWAL) / 4 }
 
 // GainsByOwnSnapshot reports whether a snapshot would let an Exhausted member delete WAL on the disk
 // that it lacks. A new segment may have just taken the space that its predecessor will free.

@@ -47,8 +47,8 @@ type Inbox struct {
 type Hooks struct {
 	// Paused reports that Raft must not be stepped for now.
 	Paused func() bool
-	// Backpressure reports that the member can take no more entries for now.
-	Backpressure func() bool
+	// Backpressure reports that the member cannot take a message's entries now.
+	Backpressure func(*raftpb.Message) bool
 	// Obsolete reports that a snapshot transfer or a removal has made a follower's response
 	// obsolete.
 	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
@@ -116,7 +116,7 @@ func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 			return fmt.Errorf("%v with a context of %d bytes", msg.GetType(), n)
 		}
 	case raftpb.MsgApp:
-		if len(msg.GetEntries()) > 0 && in.hooks.Backpressure() {
+		if len(msg.GetEntries()) > 0 && in.hooks.Backpressure(msg) {
 			markBackpressure.Hit()
 			return nil // the leader resends the entries
 		}

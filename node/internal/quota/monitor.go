@@ -7,6 +7,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
@@ -88,6 +89,9 @@ type SpaceMonitor struct {
 	// snapshot the measurement is not used.
 	snapshotIndex uint64
 	replayBytes   int64        // Hooks.ReplayBytes when the last measurement began
+	obsoleteWAL   int64        // the size of the segments that could be deleted, at that measurement
+	intake        int64        // the bytes of the entries that this measurement may not include
+	nextIntake    int64        // the same for the measurement in flight
 	measured      bool         // disks is set
 	measuring     bool         // a measurement is in flight
 	measureAt     port.Instant // the time of the next measurement
@@ -136,6 +140,31 @@ func (m *SpaceMonitor) GainsBySnapshot(stored int64) bool {
 	return diskspace.Disks(m.disks).GainsBySnapshot(own, stored, m.env.Config().SegmentBytes)
 }
 
+var markIntakeUsed = mark.Rare("a follower takes no more entries until it has measured its disk")
+
+// Admit reports whether a follower may take a message's entries now, and charges them to its free
+// space. Only a catch-up has to wait: new entries come at the clients' pace, and a commit may need
+// them. A member that the cluster cannot do without takes all.
+func (m *SpaceMonitor) Admit(msg *raftpb.Message) bool {
+	if !m.measured {
+		return true
+	}
+	limit := diskspace.Disks(m.disks).Intake(m.obsoleteWAL)
+	entries := msg.GetEntries()
+	admit := m.intake <= limit || msg.GetCommit() <= msg.GetIndex() ||
+		!m.hooks.QuorumGoesOn()
+	markIntakeUsed.HitIf(!admit)
+	for i := 0; admit && i < len(entries); i++ {
+		m.intake += raftlog.EntryBytes(entries[i])
+		m.nextIntake += raftlog.EntryBytes(entries[i])
+	}
+	if m.intake > limit/2 { // measure before the limit delays anything
+		m.checkAt = 0
+		m.measureAt = 0
+	}
+	return admit
+}
+
 // NeedsAlarm reports that the whole cluster must stop storing data for this member's sake.
 func (m *SpaceMonitor) NeedsAlarm() bool {
 	has, known := m.hooks.QuorumHasSpace()
@@ -181,11 +210,21 @@ func (m *SpaceMonitor) measure() {
 	snapshots := m.ports.SnapshotDisk
 	index := m.log.Snapshot().Index
 	var disks space.Disks
+	var obsolete int64
 	m.measuring = true
 	m.replayBytes = m.hooks.ReplayBytes()
-	m.ports.Space.Lane.Run(func() { disks = measureDisks(log, snapshots) }, func() {
+	m.nextIntake = 0
+	for e := range log.Unsynced {
+		m.nextIntake += raftlog.EntryBytes(e)
+	}
+	m.ports.Space.Lane.Run(func() {
+		disks = measureDisks(log, snapshots)
+		obsolete = log.BytesUpTo(index)
+	}, func() {
 		disks.Apart = m.ports.Space.Apart
 		m.disks = disks
+		m.obsoleteWAL = obsolete
+		m.intake = m.nextIntake
 		m.snapshotIndex = index
 		m.measureAt = m.env.Now().Add(measureInterval)
 		m.measured = true
@@ -229,9 +268,9 @@ func (m *SpaceMonitor) check() {
 	wasLow := m.reason != ""
 	disk := m.disks.Shortage(&use, wasLow)
 	wasOut := m.outOfSpace
-	sizes := diskspace.Sizes{Replay: use.Log, FullSegment: m.env.Config().SegmentBytes}
+	segment := m.env.Config().SegmentBytes
 	// Without the space for a snapshot, the WAL must not outgrow the memory for a restart either.
-	m.outOfSpace = diskspace.Disks(m.disks).Exhausted(sizes, wasOut) ||
+	m.outOfSpace = diskspace.Disks(m.disks).Exhausted(m.obsoleteWAL, segment, wasOut) ||
 		disk != "" && use.Log > m.ReplayTarget()
 	if m.outOfSpace && !wasOut && diskspace.Disks(m.disks).GainsByOwnSnapshot() {
 		m.hooks.TakeSnapshot()

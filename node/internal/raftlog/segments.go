@@ -12,6 +12,15 @@ import (
 // Segments describes the WAL's files, oldest first.
 func (l *Log) Segments() []wal.Span { return l.wal.Spans() }
 
+// BytesUpTo returns the size of the segments that have no entry after index. Any goroutine may call
+// it.
+func (l *Log) BytesUpTo(index uint64) (bytes int64) {
+	for spans := l.wal.Spans(); len(spans) > 1 && spans[1].Before <= index; spans = spans[1:] {
+		bytes += spans[0].Bytes
+	}
+	return bytes
+}
+
 // SegmentBytes returns the size of a new segment, which shrinks on a nearly full disk.
 func (l *Log) SegmentBytes() int64 { return l.wal.SegmentBytes() }
 

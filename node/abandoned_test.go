@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
@@ -202,5 +203,69 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 	c.until("the wanted put is answered", wanted.come)
 	if wanted.err != nil || puts > 600 {
 		t.Errorf("answered after %d other puts, with error %v", puts, wanted.err)
+	}
+}
+
+// mixAges makes a follower with a window of one batch send an old and a young request together. It
+// returns that message, undelivered, once the old request has timed out.
+func mixAges(f *seat, kind string, send func(age int)) (held []byte) {
+	c, timeout := f.c, f.member.env.Config().RequestTimeout
+	c.lose = func(_, _ port.MemberID, p []byte) bool {
+		if MessageKind(p) == kind {
+			held = slices.Clone(p)
+		}
+		return MessageKind(p) == kind
+	}
+	send(0) // fills the window until it times out
+	c.run(time.Second / 2)
+	send(1)
+	c.run(timeout - time.Second)
+	send(2)
+	c.run(time.Second + 2*tick)
+	c.lose = nil
+	return held
+}
+
+func TestExpired_OnlyTheOldWriteOfABatchFails(t *testing.T) {
+	for _, arrives := range []bool{true, false} {
+		c := newCluster(t, 3, func(c *Config) { c.Limits.BatchesUnderWay = 1 })
+		c.elect(1).raised()
+		c.run(time.Second)
+		f := c.seat(2)
+		var puts [3]*outcome[Applied]
+		held := mixAges(f, "forward", func(i int) { puts[i] = f.propose(put(fmt.Sprint(i), 0)) })
+		old, young := puts[1], puts[2]
+		if old.err == nil || CertainlyNotApplied(old.err) || young.come() {
+			t.Fatalf("the old put has %v, and the young one %+v", old.err, young)
+		}
+		wantRevision := int64(2)
+		if arrives {
+			c.deliver(2, 1, held)
+			wantRevision++
+		} else {
+			c.elect(3) // the old put must not be sent again
+		}
+		c.until("the young put is answered", young.come)
+		response, _ := young.value.Response.(*pb.PutResponse)
+		if got := response.GetHeader().GetRevision(); got != wantRevision || old.times != 1 {
+			t.Errorf("arrives %v: got revision %d and error %v, want revision %d",
+				arrives, got, young.err, wantRevision)
+		}
+	}
+}
+
+func TestExpired_OnlyTheOldRenewalOfABatchFails(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.Limits.LeaseMessages = 1 })
+	l := c.elect(1).raised()
+	for i := range int64(3) {
+		l.apply(grant(1+i, 100+i))
+	}
+	var renewals [3]*outcome[int64]
+	f := c.seat(2)
+	mixAges(f, "lease", func(i int) { renewals[i] = f.renew(1 + int64(i)) })
+	old, young := renewals[1], renewals[2]
+	c.until("the young renewal is answered", young.come)
+	if old.err == nil || young.err != nil || young.value != 102 {
+		t.Errorf("the old renewal has %v, and the young one %+v", old.err, young)
 	}
 }

@@ -62,14 +62,15 @@ func New(env *core.Env, ports *Ports, p core.Proposer, hooks Hooks) (*Client, *L
 type Client struct {
 	env    *core.Env
 	ports  *Ports
-	window *window.Window[operation, TTL, struct{}]
+	window *window.Window[operation, TTL, []operation]
 	// leader handles the requests while this member is the leader.
 	leader *Leader
 	// pacedUntil is the earliest time for another request while half of the window is in flight.
 	pacedUntil port.Instant
 }
 
-type batch = window.Batch[operation, TTL, struct{}]
+// batch has the operations of its first send as its State. The leader responds to those.
+type batch = window.Batch[operation, TTL, []operation]
 
 func newClient(env *core.Env, ports *Ports, leader *Leader) *Client {
 	c := &Client{env: env, ports: ports, leader: leader}
@@ -148,15 +149,19 @@ func (c *Client) Send(b *batch) bool {
 	if c.env.Leader() == 0 {
 		return false
 	}
+	if b.State == nil {
+		b.Seal()
+		b.State = make([]operation, len(b.Requests()))
+		for i := range b.Requests() {
+			b.State[i] = b.Requests()[i].Payload
+		}
+	}
 	r := request{
 		Term:        c.env.Term(),
 		incarnation: c.env.Incarnation(),
 		Sequence:    b.Number(),
 		floor:       c.window.Oldest(),
-		ops:         make([]operation, len(b.Requests())),
-	}
-	for i := range b.Requests() {
-		r.ops[i] = b.Requests()[i].Payload
+		ops:         b.State,
 	}
 	if c.env.IsLeader() {
 		c.leader.handleRequest(c.env.ID(), r)
@@ -196,14 +201,14 @@ func (c *Client) enqueue(op operation, done func(TTL, error)) {
 // complete delivers the results of one request to its callers.
 func (c *Client) complete(sequence uint64, results []TTL) {
 	b := c.window.Find(sequence)
-	if b == nil || len(results) != len(b.Requests()) {
+	if b == nil || len(results) != len(b.State) {
 		markResponseLate.Hit()
 		return
 	}
 	requests := c.window.Finish(b)
 	c.env.Later(func() {
 		for i := range requests {
-			requests[i].Done(results[i], nil)
+			requests[i].Done(results[requests[i].Position()], nil)
 		}
 	})
 }

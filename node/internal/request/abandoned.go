@@ -10,7 +10,8 @@ import (
 // A request is abandoned when its caller has disconnected or its deadline has passed. The caller
 // does not know the outcome, and may write the same key again through another member. An abandoned
 // request is therefore never sent again: it could overwrite the newer write seconds later. etcd
-// drops such a request, too.
+// drops such a request, too. The same holds for a request that has timed out here. It has left its
+// batch, but not the batch's encoding.
 //
 // A batch has many callers. Until the batch is sent, abandoned requests are simply removed from it.
 // Afterwards it must keep its content and its sequence number for as long as a copy can be applied.
@@ -35,7 +36,7 @@ func (p *proposal) abandoned() bool { return p.patience != nil && p.patience.End
 func (p *Proposals) dropAbandoned(b *proposalBatch) bool {
 	abandoned := func(r pendingProposal) bool { return r.Payload.abandoned() }
 	switch {
-	case !slices.ContainsFunc(b.Requests(), abandoned):
+	case !b.Shrunk() && !slices.ContainsFunc(b.Requests(), abandoned):
 		return true
 	case b.State.sent:
 		markParked.Hit()

@@ -221,12 +221,14 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 			Term:     term,
 		}
 	}
-	for i := range b.Requests() {
+	for n := range b.Requests() {
+		r := &b.Requests()[n]
+		i := r.Position()
 		if results[i].Unread != nil {
-			p.respondAfterRead(b.Requests()[i], results[i].Unread, applied(i))
+			p.respondAfterRead(*r, results[i].Unread, applied(i))
 		}
-		if needsLocalSync(&b.Requests()[i], &results[i]) {
-			p.respondAfterSync(b.Requests()[i], applied(i))
+		if needsLocalSync(r, &results[i]) {
+			p.respondAfterSync(*r, applied(i))
 		}
 	}
 	requests := p.window.Finish(b)
@@ -234,14 +236,16 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 		p.env.RequestTurn() // the window now has capacity for the queued requests
 	}
 	p.env.Later(func() {
-		for i := range requests {
-			done := requests[i].Done
+		for n := range requests {
+			r := &requests[n]
+			i := r.Position()
+			done := r.Done
 			a := applied(i)
 			err := results[i].Err
-			if results[i].Unread != nil || needsLocalSync(&requests[i], &results[i]) {
+			if results[i].Unread != nil || needsLocalSync(r, &results[i]) {
 				continue // responds later
 			}
-			if c := requests[i].Payload.request.GetCompaction(); c.GetPhysical() && err == nil {
+			if c := r.Payload.request.GetCompaction(); c.GetPhysical() && err == nil {
 				p.hooks.AwaitCompaction(c.GetRevision(), func() { done(a, err) })
 				continue
 			}
@@ -402,6 +406,7 @@ func (p *Proposals) encodeBatch(b *proposalBatch) {
 		}
 		e = p.newEnvelope(o, b, requests)
 	}
+	b.Seal()
 	b.State = batchState{envelope: e, encoded: e.Encode(p.env.Machine().Format()), term: first.term}
 }
 

@@ -82,16 +82,15 @@ func NewReads(
 	}
 	retry := time.Duration(env.Config().Limits.ReadRetryTicks) * env.Config().TickInterval
 	r.window = window.New(window.Options{
-		MaxInFlight:        env.Config().Limits.ReadRounds,
-		MixClasses:         true,
-		MaxRequests:        env.Config().MaxPendingRequests,
-		Timeout:            env.Config().RequestTimeout,
-		ExpireIndividually: true,
-		Retry:              retry,
-		Backoff:            true,
-		MaxRetry:           max(retry, env.ElectionTimeout()),
-		RetryUnsent:        retry,
-		NumberedFrom:       env.Config().Limits.NumberedFrom,
+		MaxInFlight:  env.Config().Limits.ReadRounds,
+		MixClasses:   true,
+		MaxRequests:  env.Config().MaxPendingRequests,
+		Timeout:      env.Config().RequestTimeout,
+		Retry:        retry,
+		Backoff:      true,
+		MaxRetry:     max(retry, env.ElectionTimeout()),
+		RetryUnsent:  retry,
+		NumberedFrom: env.Config().Limits.NumberedFrom,
 	}, r, env.Later)
 	return r
 }

@@ -30,8 +30,12 @@ type Request[Q, A any] struct {
 	// Done receives the response or an error. It must be called exactly once.
 	Done func(A, error)
 
-	client *clientQueue[Q, A] // of the client that the request is charged to
+	client   *clientQueue[Q, A] // of the client that the request is charged to
+	position int                // see Position
 }
+
+// Position returns the request's index in its batch when that was sealed.
+func (r *Request[Q, A]) Position() int { return r.position }
 
 // Client returns the client that the request is charged to.
 func (r *Request[Q, A]) Client() string { return r.client.name }
@@ -46,6 +50,7 @@ type Batch[Q, A, S any] struct {
 	class    class // of the first request
 	bytes    int   // of the requests that the batch began with
 	cost     int   // of the same requests; see Request.cost
+	sealed   int   // the number of requests at the last Seal
 	// State belongs to the owner of the window.
 	State S
 
@@ -61,6 +66,18 @@ func (b *Batch[Q, A, S]) Number() uint64 { return b.number }
 
 // Requests returns the batch's requests, in the order in which they were dequeued.
 func (b *Batch[Q, A, S]) Requests() []Request[Q, A] { return b.requests }
+
+// Seal records the position of each request. An owner that matches results by position calls it
+// when it encodes the batch, because a request that times out later leaves the batch.
+func (b *Batch[Q, A, S]) Seal() {
+	b.sealed = len(b.requests)
+	for i := range b.requests {
+		b.requests[i].position = i
+	}
+}
+
+// Shrunk reports whether a request has left the batch since it was sealed.
+func (b *Batch[Q, A, S]) Shrunk() bool { return len(b.requests) < b.sealed }
 
 // Class returns the priority class of the first request.
 func (b *Batch[Q, A, S]) Class() class { return b.class }

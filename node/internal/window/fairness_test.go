@@ -120,24 +120,19 @@ func TestWindow_RejectsOnlyTheFloodingClient(t *testing.T) {
 
 // Classes and round-robin can put an old request behind a new one in the same batch.
 func TestWindow_TimeoutIgnoresTheOrderInABatch(t *testing.T) {
-	for _, individually := range []bool{false, true} {
-		o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second, Retry: time.Hour,
-			ExpireIndividually: individually})
-		o.add(0)
-		o.endTurn()
-		o.addRanked(core.Rank{Client: "old"}, 1, 0)
-		o.advance(9 * time.Second)
-		o.addRanked(core.Rank{Client: "new", First: true}, 2, 0)
-		o.answer(o.Find(1))
-		o.endTurn()
-		o.wantSent(t, "1:[0]", "2:[2 1]")
+	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second, Retry: time.Hour})
+	o.add(0)
+	o.endTurn()
+	o.addRanked(core.Rank{Client: "old"}, 1, 0)
+	o.advance(9 * time.Second)
+	o.addRanked(core.Rank{Client: "new", First: true}, 2, 0)
+	o.answer(o.Find(1))
+	o.endTurn()
+	o.wantSent(t, "1:[0]", "2:[2 1]")
 
-		o.advance(time.Second)
-		o.wantResults(t, 1, "too late")
-		if individually {
-			o.wantResults(t, 2)
-			o.advance(9 * time.Second)
-		}
-		o.wantResults(t, 2, "too late")
-	}
+	o.advance(time.Second)
+	o.wantResults(t, 1, "too late")
+	o.wantResults(t, 2)
+	o.advance(9 * time.Second)
+	o.wantResults(t, 2, "too late")
 }

@@ -37,11 +37,8 @@ type Options struct {
 	MixClasses bool
 	// MaxRequests and MaxBytes limit the unanswered requests. Zero means no limit. See Admits.
 	MaxRequests, MaxBytes int
-	// Timeout is how long a request waits for its response.
+	// Timeout is how long a request waits for its response. It then leaves its batch; see Seal.
 	Timeout time.Duration
-	// ExpireIndividually makes each request time out on its own. Otherwise a whole batch times out
-	// with its oldest request.
-	ExpireIndividually bool
 	// Retry is the time after which a batch without a response is resent.
 	Retry time.Duration
 	// Backoff doubles that time after each retry.

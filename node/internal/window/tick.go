@@ -77,10 +77,6 @@ func (w *Window[Q, A, S]) expire(now port.Instant, b *Batch[Q, A, S]) {
 	}
 	markParkedExpired.HitIf(b.parked)
 	err := w.sender.TimeoutError(oldest.Start, b)
-	if !w.options.ExpireIndividually {
-		w.Fail(b, err)
-		return
-	}
 	w.FailSome(b, func(r Request[Q, A]) bool { return w.Expired(now, r) }, err)
 	markPartlyExpired.HitIf(!b.finished)
 }

@@ -260,30 +260,8 @@ func TestWindow_UnsentBatchHasNoNumber(t *testing.T) {
 	}
 }
 
-func TestWindow_BatchExpiresWithFirstRequest(t *testing.T) {
-	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second})
-	o.add(1)
-	o.now = o.now.Add(5 * time.Second)
-	o.add(2)
-	o.endTurn()
-	o.add(3)
-	o.now = o.now.Add(time.Second)
-	o.add(4)
-	o.noRecipient = true
-	o.advance(4 * time.Second)
-	o.wantResults(t, 1, "too late")
-	o.wantResults(t, 2, "too late")
-	o.wantResults(t, 3)
-	o.advance(5 * time.Second)
-	o.wantResults(t, 3, "too late")
-	o.wantResults(t, 4, "too late")
-	if o.failures != 4 || o.count != 0 || o.bytes != 0 {
-		t.Errorf("%d failed, %d are left with %d bytes", o.failures, o.count, o.bytes)
-	}
-}
-
 func TestWindow_ExpireIndividually(t *testing.T) {
-	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second, ExpireIndividually: true})
+	o := newOwner(Options{MaxInFlight: 1, Timeout: 10 * time.Second})
 	o.add(1)
 	o.now = o.now.Add(5 * time.Second)
 	o.add(2)
@@ -419,13 +397,12 @@ func TestWindow_Property(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		chance := func(percent int) bool { return r.IntN(100) < percent }
 		options := Options{
-			MaxInFlight:        1 + r.IntN(6),
-			Timeout:            10 * time.Second,
-			ExpireIndividually: chance(50),
-			Retry:              time.Second,
-			Backoff:            chance(50),
-			RetryUnsent:        time.Duration(r.IntN(2)) * time.Second,
-			Renumber:           chance(50),
+			MaxInFlight: 1 + r.IntN(6),
+			Timeout:     10 * time.Second,
+			Retry:       time.Second,
+			Backoff:     chance(50),
+			RetryUnsent: time.Duration(r.IntN(2)) * time.Second,
+			Renumber:    chance(50),
 		}
 		if !options.Renumber {
 			options.MaxSpan = uint64(2 + r.IntN(8))

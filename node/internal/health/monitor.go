@@ -255,11 +255,11 @@ func (m *Monitor) judge(now port.Instant) {
 	v := Verdict{Lag: now.Sub(m.currentAt)}
 	v.Cause = m.cause(now, v.Lag)
 	v.Wait = m.expectedWait(now, v)
-	if v.Wait != Forever || !m.hearsLeader(now) {
+	patience := m.env.Config().RequestTimeout / 2
+	if v.Wait != Forever || now.Sub(m.summaryAt) > patience {
 		m.hopeless = 0
 	}
-	timeout := m.env.Config().RequestTimeout
-	v.Stuck = m.hopeless > timeout/2 && m.delay(v.Lag) > timeout/4*3
+	v.Stuck = m.hopeless > patience && m.delay(v.Lag) > patience
 	if now.Sub(m.samples[1].at) >= m.env.ElectionTimeout() {
 		m.samples = [2]sample{m.samples[1], {v.Lag, now}}
 	}

@@ -49,7 +49,7 @@ type Verdict struct {
 	// if the member is healthy, or knows that no quorum would do better.
 	Wait time.Duration
 	// Stuck reports that Wait has been Forever for half a request timeout, while the leader saw a
-	// better quorum, and that a call would wait for most of one. Then even a client without retries
+	// better quorum, and that a call would wait at least as long. Then even a client without retries
 	// is better off with an error.
 	Stuck bool
 }

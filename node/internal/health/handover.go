@@ -14,7 +14,7 @@ import (
 //
 //   - The leader transfers to a follower that has a lesser handicap, or is twice as near to a
 //     quorum.
-//   - It steps down if it cannot store writes in time, no transfer has worked, and a survey shows a
+//   - It steps down if it cannot store writes in time, no transfer can work, and a survey shows a
 //     quorum without it that can. Otherwise it stays: it still serves.
 //
 // Load must trigger neither, as it would follow the role. So the leader discounts the delay that
@@ -155,12 +155,17 @@ func (h *Handover) Tick(now port.Instant) {
 	if to != 0 {
 		reason = h.improves(to, own)
 	}
-	failed := h.transferred && to != 0 && (recent || reason == reasonSlow) && !h.stillServes(reason)
+	due := to != 0 && (h.transfers.due(now) || own == failing && !recent)
+	// Raft blocks writes until the target has the whole log, and gives up after an election timeout.
+	futile := due && reason == reasonSlow && h.rtt >= timeout &&
+		h.env.MatchIndex(to) < h.log.LastIndex()
+	serves := own <= avoids && h.stillServes(reason)
+	failed := !serves && (futile || h.transferred && to != 0 && (recent || reason == reasonSlow))
 	stuck = stuck || lacksSpace && h.anyReports(otherQuorumHasSpace)
 	switch {
 	case (failed || stuck && h.stepDowns.due(now)) && h.anyReports(otherQuorum):
 		h.stepDown(now, failed)
-	case to != 0 && (h.transfers.due(now) || own == failing && !recent):
+	case due && !(futile && serves):
 		h.transfer(now, to, reason)
 	}
 }
@@ -276,6 +281,9 @@ func (h *Handover) stepDown(now port.Instant, transferFailed bool) {
 	if !transferFailed {
 		reason = "nothing commits, or only with a disk that is low on space"
 		h.stepDowns.record(now, h.env.ElectionTimeout())
+	} else if !h.transferred {
+		reason = "this member is too slow to transfer leadership"
+		h.transfers.record(now, h.env.ElectionTimeout())
 	}
 	h.env.Log(port.Warn, "stepping down for a quorum of the other members; check this member's "+
 		"disk and network", "reason", reason)

@@ -237,3 +237,42 @@ func TestFullDisk_ACatchUpStopsBeforeTheDiskOverflows(t *testing.T) {
 		}
 	}
 }
+
+func TestFullDisk_AFarLeaderLeaves(t *testing.T) {
+	c := newMeasuredCluster(t)
+	l := c.seat(1)
+	load := func(n int) {
+		for range n {
+			c.seat(2).propose(put("k", 0))
+			c.run(50 * time.Millisecond)
+		}
+	}
+	for step := range time.Duration(5) {
+		c.delay(1, (step+1)*240*time.Millisecond)
+		load(4)
+	}
+	load(300)
+	if !l.leads() || l.timesLogged("transferring leadership") > 0 {
+		t.Fatal("a far leader that serves has tried to leave")
+	}
+	l.leaveFree(noSpace)
+	load(100)
+	if l.leads() {
+		t.Errorf("it still leads, with %+v", l.health())
+	}
+}
+
+func TestFullDisk_ACatchUpOutlivesAHungMeasurement(t *testing.T) {
+	c := newMeasuredCluster(t)
+	l, f := c.seat(1), c.seat(2)
+	f.leaveFree(20 << 20)
+	c.run(2 * time.Second)
+	f.member.ports.Space.Lane = f.host.Lane(time.Hour, time.Hour)
+	for i := range 600 {
+		l.apply(putValue("a", incompressible(i, 10_000)))
+	}
+	f.cut = true
+	last := l.apply(put("k", 0))
+	f.cut = false
+	c.until("it catches up", func() bool { return f.member.log.LastIndex() >= last.Index })
+}

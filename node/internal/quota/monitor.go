@@ -94,6 +94,7 @@ type SpaceMonitor struct {
 	nextIntake    int64        // the same for the measurement in flight
 	measured      bool         // disks is set
 	measuring     bool         // a measurement is in flight
+	measuringAt   port.Instant // when that one began
 	measureAt     port.Instant // the time of the next measurement
 	checkAt       port.Instant // the time of the next check
 }
@@ -144,14 +145,15 @@ var markIntakeUsed = mark.Rare("a follower takes no more entries until it has me
 
 // Admit reports whether a follower may take a message's entries now, and charges them to its free
 // space. Only a catch-up has to wait: new entries come at the clients' pace, and a commit may need
-// them. A member that the cluster cannot do without takes all.
+// them. A member takes all if the cluster cannot do without it, or its measurement hangs.
 func (m *SpaceMonitor) Admit(msg *raftpb.Message) bool {
 	if !m.measured {
 		return true
 	}
 	limit := diskspace.Disks(m.disks).Intake(m.obsoleteWAL)
 	entries := msg.GetEntries()
-	admit := m.intake <= limit || msg.GetCommit() <= msg.GetIndex() ||
+	hangs := m.measuring && m.env.Now().Sub(m.measuringAt) > measureInterval
+	admit := m.intake <= limit || msg.GetCommit() <= msg.GetIndex() || hangs ||
 		!m.hooks.QuorumGoesOn()
 	markIntakeUsed.HitIf(!admit)
 	for i := 0; admit && i < len(entries); i++ {
@@ -212,6 +214,7 @@ func (m *SpaceMonitor) measure() {
 	var disks space.Disks
 	var obsolete int64
 	m.measuring = true
+	m.measuringAt = m.env.Now()
 	m.replayBytes = m.hooks.ReplayBytes()
 	m.nextIntake = 0
 	for e := range log.Unsynced {

@@ -17,8 +17,11 @@ func (c *Call) TimeLeft() time.Duration {
 }
 
 // redirectTable holds, by digest, the latest calls that an unhealthy member has redirected. A
-// collision only makes a first attempt count as a retry.
-type redirectTable [4096]struct{ at, deadline port.Instant }
+// collision only makes a retry count as a first attempt.
+type redirectTable [4096]struct {
+	key          uint32
+	at, deadline port.Instant
+}
 
 // maxEndpoints is how many unhealthy members may delay a call before it comes back.
 const maxEndpoints = 7
@@ -45,15 +48,16 @@ func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	}
 	// A retry keeps its deadline. That of a new call with an equal request advances with the time.
 	// Calls with distant deadlines get their own slots, or each would make the other's retries new.
-	slot := need.Digest + uint32(time.Duration(deadline)/carrier.ElectionTimeout)
-	last := &carrier.redirects[slot%uint32(len(carrier.redirects))]
+	key := need.Digest + uint32(time.Duration(deadline)/carrier.ElectionTimeout)
+	last := &carrier.redirects[key%uint32(len(carrier.redirects))]
 	elapsed := now.Sub(last.at)
-	first := last.at == 0 || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
+	first := last.at == 0 || last.key != key || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
 		deadline.Sub(last.deadline) > elapsed/2
 	if first || deadline != 0 {
 		last.at = now
 	}
 	if first {
+		last.key = key
 		last.deadline = deadline
 		return 0, node.ErrElsewhere
 	}

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -83,5 +84,23 @@ func TestBackoff_DelaysTheRetriesOfTwoEqualCalls(t *testing.T) {
 			}
 			host.now = host.now.Add(25 * time.Millisecond)
 		}
+	}
+}
+
+// Every call is distinct and makes one attempt, as when its client has a healthy endpoint.
+func TestBackoff_CollisionsDelayNoFirstAttempt(t *testing.T) {
+	host := &clockHost{now: 1}
+	carrier := New(Config{Host: host, ElectionTimeout: time.Second})
+	random := rand.New(rand.NewPCG(1, 1))
+	for i := range 30_000 {
+		link := timedLink{host: host}
+		if timeout := []time.Duration{0, 5 * time.Second, time.Minute}[i%3]; timeout > 0 {
+			link.deadline = host.now.Add(timeout)
+		}
+		c := &Call{carrier: carrier, link: link}
+		if delay, _ := c.backoff(call.Need{Digest: random.Uint32()}); delay > 0 {
+			t.Fatalf("call %d is delayed by %v", i, delay)
+		}
+		host.now = host.now.Add(time.Millisecond)
 	}
 }

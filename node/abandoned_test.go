@@ -268,4 +268,7 @@ func TestExpired_OnlyTheOldRenewalOfABatchFails(t *testing.T) {
 	if old.err == nil || young.err != nil || young.value != 102 {
 		t.Errorf("the old renewal has %v, and the young one %+v", old.err, young)
 	}
+	if left := l.timeToLive(2).Remaining; left > 95 {
+		t.Errorf("the renewal that timed out was sent again: %d s are left", left)
+	}
 }

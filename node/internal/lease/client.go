@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -62,15 +63,15 @@ func New(env *core.Env, ports *Ports, p core.Proposer, hooks Hooks) (*Client, *L
 type Client struct {
 	env    *core.Env
 	ports  *Ports
-	window *window.Window[operation, TTL, []operation]
+	window *window.Window[operation, TTL, int]
 	// leader handles the requests while this member is the leader.
 	leader *Leader
 	// pacedUntil is the earliest time for another request while half of the window is in flight.
 	pacedUntil port.Instant
 }
 
-// batch has the operations of its first send as its State. The leader responds to those.
-type batch = window.Batch[operation, TTL, []operation]
+// batch has the number of operations in its first send as its State.
+type batch = window.Batch[operation, TTL, int]
 
 func newClient(env *core.Env, ports *Ports, leader *Leader) *Client {
 	c := &Client{env: env, ports: ports, leader: leader}
@@ -149,19 +150,21 @@ func (c *Client) Send(b *batch) bool {
 	if c.env.Leader() == 0 {
 		return false
 	}
-	if b.State == nil {
+	if b.State == 0 {
 		b.Seal()
-		b.State = make([]operation, len(b.Requests()))
-		for i := range b.Requests() {
-			b.State[i] = b.Requests()[i].Payload
-		}
+		b.State = len(b.Requests())
+	}
+	// The leader responds by position, so a harmless query replaces an operation that has timed out.
+	ops := slices.Repeat([]operation{{typ: opTimeToLive}}, b.State)
+	for i := range b.Requests() {
+		ops[b.Requests()[i].Position()] = b.Requests()[i].Payload
 	}
 	r := request{
 		Term:        c.env.Term(),
 		incarnation: c.env.Incarnation(),
 		Sequence:    b.Number(),
 		floor:       c.window.Oldest(),
-		ops:         b.State,
+		ops:         ops,
 	}
 	if c.env.IsLeader() {
 		c.leader.handleRequest(c.env.ID(), r)
@@ -201,7 +204,7 @@ func (c *Client) enqueue(op operation, done func(TTL, error)) {
 // complete delivers the results of one request to its callers.
 func (c *Client) complete(sequence uint64, results []TTL) {
 	b := c.window.Find(sequence)
-	if b == nil || len(results) != len(b.State) {
+	if b == nil || len(results) != b.State {
 		markResponseLate.Hit()
 		return
 	}

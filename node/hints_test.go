@@ -162,6 +162,30 @@ func TestDepartures_OutliveARestart(t *testing.T) {
 	})
 }
 
+// A snapshot of this format omits the departures, so the restarted leader forgets one.
+func TestDepartures_EndIfTheLeaderHasForgottenThem(t *testing.T) {
+	c := newCluster(t, 4, func(c *Config) { c.KnownFormat = format.Departures - 1 })
+	l := c.elect(1)
+	c.run(3 * time.Second)
+	c.seat(4).kill()
+	removal := l.changed(statemachine.Remove, 4).Index
+	c.lose = func(_, _ port.MemberID, p []byte) bool { return appendsBeyond(p, removal) }
+	l.turn(l.member.storage.RenewSnapshot)
+	c.run(10 * hop)
+	l.reopened()
+	c.lose = nil
+	c.elect(1)
+	c.run(5 * time.Second)
+	pending := func() bool { return len(c.seat(2).member.machine.Departing()) > 0 }
+	if !pending() {
+		t.Fatal("the leader has not forgotten the departure")
+	}
+	c.run(30 * time.Second)
+	if pending() {
+		t.Error("a follower still waits for the farewell")
+	}
+}
+
 // campaign ends the election timeout of a member, and the leader lease of members 3 and 4.
 func (c *cluster) campaign(s *seat) {
 	for _, o := range []*seat{c.seat(3), c.seat(4), s} {

@@ -46,6 +46,8 @@ type Departures struct {
 	log   *raftlog.Log
 	// propose is core.Proposer.ProposeInTerm.
 	propose func(request *pb.InternalRaftRequest, done func(core.Applied, error))
+	// forward is core.Proposer.Propose.
+	forward func(rank core.Rank, request *pb.InternalRaftRequest, done func(core.Applied, error))
 	// dismiss is called when a member is dismissed. The transport must then be updated.
 	dismiss func(port.MemberID)
 
@@ -94,7 +96,9 @@ func (dep *departure) term(index uint64) uint64 {
 func NewDepartures(
 	env *core.Env, ports *Ports, log *raftlog.Log, p core.Proposer, dismiss func(port.MemberID),
 ) *Departures {
-	return &Departures{env: env, ports: ports, log: log, propose: p.ProposeInTerm, dismiss: dismiss}
+	return &Departures{
+		env: env, ports: ports, log: log, propose: p.ProposeInTerm, forward: p.Propose, dismiss: dismiss,
+	}
 }
 
 // Sync starts to track the departing members of the replicated state that are not tracked yet.
@@ -205,17 +209,29 @@ func (d *Departures) farewellPending(dep *departure) bool {
 var markFarewellFailed = mark.Rare(
 	"a leader's farewell entry for a removed member fails, or its outcome is unknown")
 
-// maybeProposeFarewell makes the leader propose a pending farewell, once per term unless it fails.
+// forgottenTimeouts is for how many election timeouts a follower leaves a farewell to its leader.
+// Before format.Departures, a leader that has loaded a snapshot does not know that one is pending.
+const forgottenTimeouts = 30
+
+// maybeProposeFarewell proposes a pending farewell, once per term unless it fails.
 func (d *Departures) maybeProposeFarewell(dep *departure) {
-	if !d.farewellPending(dep) || dep.proposedTerm == d.env.Term() ||
-		!d.env.IsLeaderIn(d.env.Term()) || !d.env.AppliedOwnTerm() {
+	leads := d.env.IsLeaderIn(d.env.Term())
+	if !d.farewellPending(dep) || dep.proposedTerm == d.env.Term() || !d.env.AppliedOwnTerm() ||
+		!leads && dep.ticks < forgottenTimeouts*d.env.Config().ElectionTicks {
 		return
 	}
 	dep.proposedTerm = d.env.Term()
-	d.propose(statemachine.Farewell(uint64(dep.peer.ID)), func(_ core.Applied, err error) {
+	farewell := statemachine.Farewell(uint64(dep.peer.ID))
+	done := func(_ core.Applied, err error) {
 		if err != nil {
 			markFarewellFailed.Hit()
 			dep.proposedTerm = 0
 		}
-	})
+	}
+	if leads {
+		d.propose(farewell, done)
+		return
+	}
+	statemachine.Itself.Sign(farewell)
+	d.forward(core.InternalRank, farewell, done)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/effect"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -32,7 +33,8 @@ func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 		return
 	}
 	ledAt, behind := c.Led[c.Reached(c.Seats[i].Process)+1]
-	if behind && time.Duration(c.Now()-ledAt) > stuckTimeouts*c.Setup.ElectionTimeout() {
+	stuck := behind && time.Duration(c.Now()-ledAt) > stuckTimeouts*c.Setup.ElectionTimeout()
+	if verdict.StuckAlarm.If(&c.Counts, stuck) {
 		return
 	}
 	window := 3 * c.Setup.ElectionTimeout()

@@ -30,7 +30,8 @@ const (
 // Latency sends each kind of request to each member of an idle cluster. A lost wake-up is hidden
 // by the next tick, heartbeat or retry, so only a bound far below those shows it.
 func Latency(r *Run) {
-	if !r.begin(r.Setup.DiskMost <= 5*time.Millisecond) {
+	// With a tiny SwampedBytes, one unwritten value makes a follower drop entries until a heartbeat.
+	if !r.begin(r.Setup.DiskMost <= 5*time.Millisecond && r.Setup.Node.Limits.SwampedBytes == 0) {
 		return
 	}
 	defer liveness.Steady(r.Cluster)()
@@ -116,12 +117,6 @@ func (t *stopwatch) timeRequests() {
 
 // timeCall reports whether a request of the history has succeeded.
 func (t *stopwatch) timeCall(what string, syncs int, request proto.Message) (succeeded bool) {
-	// With the runs' tiny limits, one unwritten value makes a follower refuse entries.
-	t.await("the end of backpressure", func() bool {
-		return !slices.ContainsFunc(t.Present(), func(s *cluster.Seat) bool {
-			return s.Process.Member.Status().Backpressure
-		})
-	})
 	t.client.Done = func(ok bool) { succeeded = ok }
 	t.client.Send(request, "a")
 	t.within(what, syncs, func() bool { return t.client.Op < 0 })

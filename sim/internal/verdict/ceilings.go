@@ -31,6 +31,7 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	BeyondPorcupine:    {1000, 1000},
 	SuccessorCluster:   {510, 20},
 	LateAttach:         {160, 60},
+	StuckAlarm:         {20, 20},
 	ExpiredToken:       {70, 20},
 	ErraticMember:      {110, 80},
 	SlowConnection:     {20, 20},

@@ -67,6 +67,8 @@ var (
 		"sequels and migrations have their own checks, without porcupine")
 	LateAttach = exemption("late attach",
 		"a compaction may end an idle watch that began amid too many events")
+	StuckAlarm = exemption("stuck member's alarm",
+		"the leader clears the NOSPACE alarm of a member that has long taken no entry")
 	ExpiredToken = exemption("expired token",
 		"a token that may have expired may be refused")
 )

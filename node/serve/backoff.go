@@ -16,12 +16,12 @@ func (c *Call) TimeLeft() time.Duration {
 	return 0
 }
 
-// redirectTable holds, by digest, the latest calls that an unhealthy member has redirected. A
-// collision only makes a retry count as a first attempt.
-type redirectTable [4096]struct {
-	key          uint32
-	at, deadline port.Instant
-}
+// redirect is a call that an unhealthy member has redirected.
+type redirect struct{ at, deadline port.Instant }
+
+// maxRedirects bounds the calls that are remembered. Forgetting one only makes its next attempt
+// count as a first one.
+const maxRedirects = 1 << 16
 
 // maxEndpoints is how many unhealthy members may delay a call before it comes back.
 const maxEndpoints = 7
@@ -43,23 +43,22 @@ func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	}
 	carrier.Host.Lock()
 	defer carrier.Host.Unlock()
-	if carrier.redirects == nil {
-		carrier.redirects = new(redirectTable)
+	if carrier.redirects == nil || len(carrier.redirects) >= maxRedirects {
+		carrier.redirects = map[uint32]redirect{}
 	}
 	// A retry keeps its deadline. That of a new call with an equal request advances with the time.
-	// Calls with distant deadlines get their own slots, or each would make the other's retries new.
+	// Calls with distant deadlines get their own keys, or each would make the other's retries new.
 	key := need.Digest + uint32(time.Duration(deadline)/carrier.ElectionTimeout)
-	last := &carrier.redirects[key%uint32(len(carrier.redirects))]
+	last := carrier.redirects[key]
 	elapsed := now.Sub(last.at)
-	first := last.at == 0 || last.key != key || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
+	first := last.at == 0 || elapsed > (maxEndpoints+1)*carrier.ElectionTimeout ||
 		deadline.Sub(last.deadline) > elapsed/2
-	if first || deadline != 0 {
-		last.at = now
-	}
 	if first {
-		last.key = key
-		last.deadline = deadline
+		carrier.redirects[key] = redirect{now, deadline}
 		return 0, node.ErrElsewhere
+	}
+	if deadline != 0 {
+		carrier.redirects[key] = redirect{now, last.deadline}
 	}
 	if need.InTime {
 		return 0, nil

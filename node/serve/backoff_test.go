@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -87,20 +86,20 @@ func TestBackoff_DelaysTheRetriesOfTwoEqualCalls(t *testing.T) {
 	}
 }
 
-// Every call is distinct and makes one attempt, as when its client has a healthy endpoint.
-func TestBackoff_CollisionsDelayNoFirstAttempt(t *testing.T) {
+func TestBackoff_TellsThousandsOfCallsApart(t *testing.T) {
 	host := &clockHost{now: 1}
 	carrier := New(Config{Host: host, ElectionTimeout: time.Second})
-	random := rand.New(rand.NewPCG(1, 1))
-	for i := range 30_000 {
-		link := timedLink{host: host}
-		if timeout := []time.Duration{0, 5 * time.Second, time.Minute}[i%3]; timeout > 0 {
-			link.deadline = host.now.Add(timeout)
+	timeouts := []time.Duration{5 * time.Second, time.Minute}
+	start := host.now
+	for attempt := range 2 {
+		for i := range 20_000 {
+			link := timedLink{host: host, deadline: start.Add(timeouts[i%2])}
+			c := &Call{carrier: carrier, link: link}
+			delay, _ := c.backoff(call.Need{Digest: uint32(i) << 10})
+			if (delay > 0) != (attempt > 0) {
+				t.Fatalf("attempt %d of call %d is delayed by %v", attempt, i, delay)
+			}
 		}
-		c := &Call{carrier: carrier, link: link}
-		if delay, _ := c.backoff(call.Need{Digest: random.Uint32()}); delay > 0 {
-			t.Fatalf("call %d is delayed by %v", i, delay)
-		}
-		host.now = host.now.Add(time.Millisecond)
+		host.now = host.now.Add(25 * time.Millisecond)
 	}
 }

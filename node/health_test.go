@@ -142,6 +142,23 @@ func TestHandover_AFarLeaderThatStillServesStays(t *testing.T) {
 	}
 }
 
+// Between two writes the follower's log is complete, so a transfer can finish.
+func TestHandover_AFarLeaderUnderLightLoadTransfers(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	for step := range time.Duration(5) {
+		c.delay(1, (step+1)*240*time.Millisecond)
+		c.run(200 * time.Millisecond)
+	}
+	for range 30 {
+		c.seat(2).propose(put("k", 0))
+		c.run(530 * time.Millisecond)
+	}
+	if l.leads() || l.timesLogged("stepping down") > 0 {
+		t.Errorf("it leads: %v; its warnings are %q", l.leads(), l.lines[port.Warn])
+	}
+}
+
 // The links take one entry per round trip, so no transfer can finish.
 func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
 	mark.Named("a leader steps down for a quorum without it").Expect(t)

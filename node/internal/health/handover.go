@@ -46,6 +46,9 @@ type Handover struct {
 	// awaited is an uncommitted entry, which was the last at awaitedAt.
 	awaited   uint64
 	awaitedAt port.Instant
+	// lastAt is when the log was first seen to end at last.
+	last   uint64
+	lastAt port.Instant
 }
 
 // Replication is the leader's state outside Raft.
@@ -157,9 +160,9 @@ func (h *Handover) Tick(now port.Instant) {
 	}
 	due := to != 0 && (h.transfers.due(now) || own == failing && !recent)
 	// Raft blocks writes until the target has the whole log, and gives up after an election timeout.
-	futile := due && reason == reasonSlow && h.rtt >= timeout &&
+	futile := due && reason == reasonSlow && h.rtt-now.Sub(h.lastAt) >= timeout &&
 		h.env.MatchIndex(to) < h.log.LastIndex()
-	serves := own <= avoids && h.stillServes(reason)
+	serves := own < failing && h.stillServes(reason)
 	failed := !serves && (futile || h.transferred && to != 0 && (recent || reason == reasonSlow))
 	stuck = stuck || lacksSpace && h.anyReports(otherQuorumHasSpace)
 	switch {
@@ -189,6 +192,10 @@ func (h *Handover) measure(now port.Instant) {
 	if commit >= h.awaited {
 		h.awaited = h.log.LastIndex()
 		h.awaitedAt = now
+	}
+	if last := h.log.LastIndex(); last != h.last {
+		h.last = last
+		h.lastAt = now
 	}
 	var progress uint64
 	for _, id := range h.env.ConfState().GetVoters() {

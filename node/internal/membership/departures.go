@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // departureTicks is the minimum time for which a removed member stays connected. If it is dismissed
@@ -58,6 +59,7 @@ type Departures struct {
 type departure struct {
 	peer         port.Peer
 	ticks        int
+	forgettable  bool   // it began in a format whose snapshots omit it
 	proposedTerm uint64 // the term in which this member proposed the farewell, or 0
 	// index is a committed index that covers the removal. The member is assumed to have the
 	// entries up to match.
@@ -109,6 +111,7 @@ func (d *Departures) Sync() {
 			last, _ := d.log.Storage().LastIndex() // later entries may be applied, but no removal
 			index := min(applied, last)
 			dep := &departure{peer: port.Peer{ID: id, URLs: m.PeerURLs}, index: index, match: index}
+			dep.forgettable = d.env.Machine().Format() < format.Departures
 			d.list = append(d.list, dep)
 			d.keepTail(dep)
 			d.replicate(dep)
@@ -216,8 +219,10 @@ const forgottenTimeouts = 30
 // maybeProposeFarewell proposes a pending farewell, once per term unless it fails.
 func (d *Departures) maybeProposeFarewell(dep *departure) {
 	leads := d.env.IsLeaderIn(d.env.Term())
+	forgotten := dep.forgettable && d.env.Leader() != 0 &&
+		dep.ticks > forgottenTimeouts*d.env.Config().ElectionTicks
 	if !d.farewellPending(dep) || dep.proposedTerm == d.env.Term() || !d.env.AppliedOwnTerm() ||
-		!leads && dep.ticks < forgottenTimeouts*d.env.Config().ElectionTicks {
+		!leads && !forgotten {
 		return
 	}
 	dep.proposedTerm = d.env.Term()

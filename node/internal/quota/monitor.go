@@ -152,7 +152,7 @@ func (m *SpaceMonitor) Admit(msg *raftpb.Message) bool {
 	}
 	limit := diskspace.Disks(m.disks).Intake(m.obsoleteWAL)
 	entries := msg.GetEntries()
-	hangs := m.measuring && m.env.Now().Sub(m.measuringAt) > measureInterval
+	hangs := m.measuring && m.env.Now().Sub(m.measuringAt) > hungAfter
 	admit := m.intake <= limit || msg.GetCommit() <= msg.GetIndex() || hangs ||
 		!m.hooks.QuorumGoesOn()
 	markIntakeUsed.HitIf(!admit)
@@ -184,6 +184,8 @@ const (
 	checkInterval = 100 * time.Millisecond
 	// measureInterval is the interval at which the disks are measured.
 	measureInterval = time.Second
+	// hungAfter is how long a catch-up waits for a measurement.
+	hungAfter = 30 * time.Second
 )
 
 // AfterApply measures the disks or checks the state against the last measurement, if either is due.

@@ -64,15 +64,20 @@ func (d Disks) oldWAL(s Sizes) int64 { return max(0, d.Log-s.Replay-2*d.Segment)
 // previous check. obsoleteWAL is the exact size of the segments that a restart does not need.
 // oldWAL would not do: its error can be a whole segment, once the newer ones have shrunk.
 func (d Disks) Exhausted(obsoleteWAL, fullSegment int64, was bool) bool {
-	available := d.DataFree + d.Older + obsoleteWAL
-	if d.Apart {
-		available = min(d.DataFree+d.Older, d.LogFree+obsoleteWAL)
-	}
-	return Lacks(fullSegment/2, available, was)
+	return Lacks(fullSegment/2, d.available(d.Older, obsoleteWAL), was)
 }
 
-// Intake returns how many bytes of entries a follower may take until its next measurement.
-func (d Disks) Intake(obsoleteWAL int64) int64 { return (d.LogFree + obsoleteWAL) / 4 }
+// Intake returns how many bytes of entries a follower may take until its next measurement. Old
+// snapshots do not count, as the WAL cannot delete them.
+func (d Disks) Intake(obsoleteWAL int64) int64 { return d.available(0, obsoleteWAL) / 4 }
+
+// available returns the space of the fuller disk after some snapshots and segments are deleted.
+func (d Disks) available(snapshots, segments int64) int64 {
+	if d.Apart {
+		return min(d.DataFree+snapshots, d.LogFree+segments)
+	}
+	return d.DataFree + snapshots + segments
+}
 
 // GainsByOwnSnapshot reports whether a snapshot would let an Exhausted member delete WAL on the disk
 // that it lacks. A new segment may have just taken the space that its predecessor will free.

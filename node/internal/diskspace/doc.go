@@ -75,7 +75,7 @@
 //
 //   - It goes on until less than 1/2 of a segment is free or reclaimable. That covers the writes
 //     between two checks, and a small snapshot from the leader (Disks.Exhausted).
-//   - Between two measurements, a catch-up takes at most 1/4 of the WAL's space, or it would fill
+//   - Between two measurements, a catch-up takes at most 1/4 of the free space, or it would fill
 //     the disk unnoticed. Each entry may be written twice: also to a value file (Disks.Intake).
 //
 // # One disk or two

@@ -28,6 +28,8 @@ type claims struct {
 // checkClaims checks a member's status, once per tick.
 func (ps *processState) checkClaims() {
 	c, s := ps.checks, ps.Seat
+	// A disk may be full for less than a tick.
+	ps.claims.wasFull = ps.claims.wasFull || s.Host.Disk("snap").Bounded()
 	if ps.Failed || c.World.Now() < ps.claims.checkedAt+c.Setup.Ticks(1) {
 		return
 	}
@@ -41,7 +43,6 @@ func (ps *processState) checkClaims() {
 	status := ps.Member.Status()
 	ps.checkReplayBytes(&status)
 	faulty := s.Refusals() > s.RefusalsAtStart || s.MayBeDamaged || s.ValuesDamaged || s.FoundDamage
-	ps.claims.wasFull = ps.claims.wasFull || s.Host.Disk("snap").Bounded()
 	switch {
 	case status.SnapshotsFailed > 0 && !faulty && !ps.claims.wasFull && !Defective(s):
 		c.Failf(invariantClaims, "%s reports a failed snapshot, but no I/O has failed", s.Name)

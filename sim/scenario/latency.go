@@ -147,6 +147,10 @@ func (t *stopwatch) within(what string, syncs int, done func() bool) {
 		syncs = writeSyncs // even a read may wait for a background entry, such as a lease's expiry
 	}
 	bound := requestHops*hopDelay + time.Duration(syncs)*t.Setup.DiskMost
+	if others := int64(t.Checks.Next-next) - 1; others > 0 {
+		// With a window of one batch, each of them takes its own turn.
+		bound += time.Duration(others) * (2*hopDelay + t.Setup.DiskMost)
+	}
 	if took := t.World.Now() - began; took > bound {
 		t.Failf(promiseLatency, "%s at %s took %v from %v on, and needs at most %v", what,
 			t.client.At.Name, took, began, bound)

@@ -123,6 +123,7 @@ var (
 // BeginTerm implements core.Task.
 func (h *Handover) BeginTerm(uint64) {
 	h.transferred = false
+	h.monitor.leaving = false
 	h.queueing = 0
 	h.progress = 0
 	h.awaited = 0
@@ -147,6 +148,8 @@ func (h *Handover) Tick(now port.Instant) {
 		own == avoids && h.successor(h.isPreferred) != 0
 	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(h.isOlderVoter), now)
 	h.transferred = h.transferred && needsSurvey
+	h.monitor.leaving = h.fastAt != now && h.nearAt != now && h.transfers.due(now) &&
+		h.anyReports(otherQuorum)
 	if !needsSurvey || h.env.Raft().BasicStatus().LeadTransferee != 0 {
 		return
 	}

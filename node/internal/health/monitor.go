@@ -61,6 +61,8 @@ type Monitor struct {
 
 	// avoidUntil keeps the next leader from transferring back to a member that has stepped down.
 	avoidUntil port.Instant
+	// leaving is set while this leader expects to step down, which would strand its own calls.
+	leaving bool
 	// hopeless is for how long calls were expected to time out beside a better quorum. It counts
 	// ticks, so that a member that resumes after a pause gets time to catch up.
 	hopeless time.Duration
@@ -304,6 +306,9 @@ func (m *Monitor) hearsLeader(now port.Instant) bool {
 func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 	if v.Cause == Healthy {
 		return 0
+	}
+	if m.leaving && m.env.IsLeader() {
+		return Forever
 	}
 	// After an election, the reports still show the lag that it has caused at every member.
 	informed := (v.Cause != NoQuorum || m.hearsLeader(now)) && now.Sub(m.termAt) > m.maxLag()

@@ -32,9 +32,16 @@ func withProgress(b retryingBucket, c *archive.Catalog) (_ *offline.Shipped, sto
 	prefetcher := fetch.NewPrefetcher(b, c)
 	p := &progressBucket{Bucket: prefetcher, out: b.stderr}
 	return &offline.Shipped{Bucket: p, Catalog: c, Progress: p.startObject,
-		Passed: func(bad *offline.ObjectError) {
-			fmt.Fprintf(p.out, "BAD: %v. Trying other objects with the same entries.\n", bad)
-		}}, prefetcher.Stop
+		Passed: func(bad *offline.ObjectError) { reportSkipped(p.out, bad) }}, prefetcher.Stop
+}
+
+// reportSkipped names an object that a restore does without.
+func reportSkipped(out io.Writer, bad *offline.ObjectError) {
+	verdict := "BAD"
+	if bad.Unreadable() {
+		verdict = "UNREADABLE"
+	}
+	fmt.Fprintf(out, "%s: %v. Trying other objects with the same entries.\n", verdict, bad)
 }
 
 // syncWriter serializes the output of the replay and of parallel downloads.

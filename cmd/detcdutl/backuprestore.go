@@ -113,9 +113,31 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 		if listErr != nil || len(full.Bases) <= len(series.Bases) {
 			return errors.Join(err, listErr)
 		}
-		fmt.Fprintln(b.stderr, "An object is corrupt or missing. Retrying with older full backups.")
-		return r.restore(b, full, target, p)
+		return r.restoreFromOlder(b, full, target, p, err)
 	})
+}
+
+// restoreFromOlder repeats a failed restore with all full backups of its series. It skips the
+// objects that were unreadable, as each has already cost the whole --retry-timeout.
+func (r *bucketRestore) restoreFromOlder(b retryingBucket, series *archive.Catalog,
+	target offline.Moment, p *printer, failure error) error {
+	var skipped []*offline.ObjectError
+	if unreachable, ok := errors.AsType[*offline.UnreachableError](failure); ok {
+		for _, bad := range unreachable.Bad {
+			if bad.Unreadable() {
+				reportSkipped(b.stderr, bad)
+				series = series.Without(bad.Object)
+				skipped = append(skipped, bad)
+			}
+		}
+	}
+	fmt.Fprintln(b.stderr, "An object is unusable. Retrying with older full backups.")
+	err := r.restore(b, series, target, p)
+	if unreachable, ok := errors.AsType[*offline.UnreachableError](err); ok && len(skipped) > 0 {
+		unreachable.Bad = append(skipped, unreachable.Bad...)
+		return unreachable
+	}
+	return err
 }
 
 // fromOldestBackup makes archive.ListFrom start with the oldest full backup.

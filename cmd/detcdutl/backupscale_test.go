@@ -9,6 +9,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -175,6 +176,45 @@ func TestBackup_FallsBackToAnOlderFullBackup(t *testing.T) {
 	made := vacant(t)
 	mentions(t, says(t, "restore --from", urlOf(dir), "--data-dir", made), "BAD: a/base/")
 	hasK(t, made, 9, "9")
+}
+
+// MinIO answers 503 for an object that has rotted on its disk, and Garage breaks off the body.
+func TestBackup_WorksAroundAnUnreadableObject(t *testing.T) {
+	url, proxy := behindProxy(t, trickle{"a", 9, 5, time.Second})
+	fail := func(fault buckettest.Fault, parts ...string) {
+		proxy.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
+			if slices.ContainsFunc(parts, func(p string) bool { return strings.Contains(r.URL.Path, p) }) {
+				return fault
+			}
+			return buckettest.None
+		})
+	}
+	const restore = "restore --retry-timeout 1ms --from"
+	const newestBase, lateSegment = "/base/00000000000000000006-", "/log/00000000000000000009-"
+	for _, fault := range []buckettest.Fault{buckettest.SlowDown, buckettest.Deny} {
+		fail(fault, newestBase)
+		made := vacant(t)
+		mentions(t, says(t, restore, url, "--data-dir", made), "UNREADABLE: a"+newestBase)
+		hasK(t, made, 9, "9")
+	}
+	if why := refuses(t, "backup verify", url); strings.Contains(why, "BAD") {
+		t.Errorf("an unreadable object is called bad: %s", why)
+	}
+
+	fail(buckettest.Deny, newestBase, lateSegment)
+	mentions(t, refuses(t, restore, url, "--data-dir", vacant(t)), newestBase, "may be intact",
+		"use --to-entry 8")
+	made := vacant(t)
+	says(t, restore, url, "--to-entry", "8", "--data-dir", made)
+	hasK(t, made, 7, "7")
+}
+
+func TestBackup_VerifySaysThatItComparedNothing(t *testing.T) {
+	url := urlOf(t.TempDir())
+	trickle{"a", 3, 0, time.Second}.upload(t, url)
+	hours := int(time.Since(time.Unix(4, 0)).Hours())
+	mentions(t, says(t, "backup verify", url), fmt.Sprint("newest restore point is ", hours/100),
+		"not compared with any cluster")
 }
 
 func TestBackup_VerifyWarnsOfAnOverdueFullBackup(t *testing.T) {

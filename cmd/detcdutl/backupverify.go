@@ -47,7 +47,8 @@ Output formats: simple, json.`,
 					warnIfOverdue(b.stderr, series)
 					results = append(results, newVerifyResult(series, replayed, err))
 				}
-				return printVerifyResults(p, b, results)
+				newest := newestPoint(catalogs[len(catalogs)-1])
+				return printVerifyResults(p, b, results, newest.Time())
 			})
 		},
 	}
@@ -120,7 +121,8 @@ func (v *verifyResult) problems() (lines []string) {
 }
 
 // printVerifyResults prints the restorable intervals, and returns the problems as an error.
-func printVerifyResults(p *printer, b retryingBucket, results []verifyResult) error {
+func printVerifyResults(p *printer, b retryingBucket, results []verifyResult,
+	newest time.Time) error {
 	var text strings.Builder
 	var problems []string
 	for _, v := range results {
@@ -132,6 +134,8 @@ func printVerifyResults(p *printer, b retryingBucket, results []verifyResult) er
 		problems = append(problems, repairAdvice)
 	}
 	if len(problems) == 0 {
+		fmt.Fprintf(&text, "The newest restore point is %v old. It was not compared with any cluster.\n",
+			max(time.Since(newest), 0).Round(time.Second))
 		text.WriteString("All objects are in order.\n")
 	}
 	err := p.print(show.Told(text.String(),

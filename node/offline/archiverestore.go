@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -27,7 +28,7 @@ type Shipped struct {
 	Passed func(*ObjectError)
 }
 
-// ObjectError reports an object that is damaged, or was deleted after it was listed.
+// ObjectError reports an object that is damaged, was deleted after it was listed, or is Unreadable.
 type ObjectError struct {
 	Object archive.Object
 	Err    error
@@ -37,6 +38,9 @@ func (e *ObjectError) Error() string { return e.Object.Name() + ": " + e.Err.Err
 
 // Unwrap returns the underlying error.
 func (e *ObjectError) Unwrap() error { return e.Err }
+
+// Unreadable reports that the bucket lists the object, but fails to deliver it. It may be intact.
+func (e *ObjectError) Unreadable() bool { return errors.As(e.Err, new(*fetchError)) }
 
 // UnreachableError reports a recovery target that the backups do not cover.
 type UnreachableError struct {
@@ -51,8 +55,18 @@ type UnreachableError struct {
 
 func (e *UnreachableError) Error() string {
 	text := fmt.Sprintf("the backups do not cover %v", e.Wanted)
+	unreadable := 0
 	for _, bad := range e.Bad {
-		text += ": " + bad.Error()
+		if bad.Unreadable() {
+			unreadable++
+		}
+		if !bad.Unreadable() || unreadable == 1 { // the others usually have the same cause
+			text += ": " + bad.Error()
+		}
+	}
+	if unreadable > 0 {
+		text = "the readable" + strings.TrimPrefix(text, "the") + fmt.Sprintf(". Unreadable "+
+			"objects (%d) may be intact: keep them, and retry once they can be read", unreadable)
 	}
 	if e.Missing > 0 && len(e.Bad) == 0 {
 		text += fmt.Sprintf(": no object has entries %d to %d", e.Before.Index+1, e.Missing)
@@ -68,7 +82,7 @@ func (e *UnreachableError) Error() string {
 		len(e.Bad) == 0 {
 		text += ". That is the last upload: if the cluster was idle afterwards, no write is missing"
 	}
-	if e.Before.Index == 0 && e.After.Index == 0 {
+	if e.Before.Index == 0 && e.After.Index == 0 && unreadable == 0 {
 		text += ". There is no full backup to start from"
 	}
 	return text
@@ -89,8 +103,9 @@ func compareToTarget(target Moment, p archive.Point) int {
 // point reached. The zero Moment means the last uploaded entry. A time selects all entries before
 // the first one proposed at or after that time.
 //
-// It starts from the last full backup before the target. If an object is bad, it tries others with
-// the same entries. It never falls back to an earlier target, but returns an UnreachableError.
+// It starts from the last full backup before the target. If an object is bad or unreadable, it tries
+// others with the same entries. It never falls back to an earlier target, but returns an
+// UnreachableError.
 func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statemachine.Machine,
 	archive.Point, error) {
 	if target == (Moment{}) {
@@ -120,6 +135,9 @@ func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statema
 				err = &ObjectError{base, errors.New("this object, or the log after it, yields a " +
 					"state that differs from the leader's")}
 			}
+		}
+		if failed, ok := errors.AsType[*fetchError](err); ok && s.isListed(failed.object) {
+			err = &ObjectError{failed.object, failed}
 		}
 		var objectErr *ObjectError
 		if err == nil {
@@ -183,27 +201,6 @@ func findFullBackup(c *archive.Catalog, target Moment) (base archive.Object, unr
 		}
 	}
 	return base, unreachable
-}
-
-// read passes an object's content to consume. It returns an ObjectError only if the object itself
-// is bad, not for bucket or disk errors.
-func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
-	if s.Progress != nil {
-		s.Progress(o)
-	}
-	in, err := s.Bucket.Get(o.Name())
-	missing := errors.Is(err, port.ErrNotExist)
-	if err == nil {
-		err = consume(in)
-		_ = in.Close() // read-only
-	}
-	switch {
-	case err == nil, errors.Is(err, errTargetReached):
-		return err
-	case missing, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
-		return &ObjectError{Object: o, Err: err}
-	}
-	return fmt.Errorf("%s: %w", o.Name(), err)
 }
 
 // backupReplay is a state rebuilt from a full backup and the log segments after it.

@@ -159,6 +159,49 @@ func TestHandover_AFarLeaderUnderLightLoadTransfers(t *testing.T) {
 	}
 }
 
+// A leader that does not step down must not refuse the calls that it can serve.
+func TestHandover_AFarLeaderThatStaysDoesNotRedirect(t *testing.T) {
+	const ms = time.Millisecond
+	for name, test := range map[string]struct {
+		rtts         []time.Duration // each for a second, in turn
+		followerDisk time.Duration
+	}{
+		"no follower can lead":  {[]time.Duration{1600 * ms}, 900 * ms},
+		"the round trip varies": {[]time.Duration{1300 * ms, 1700 * ms, 1700 * ms}, 0},
+	} {
+		c := newCluster(t, 3, nil)
+		l := c.elect(1).raised()
+		c.seat(2).stall(test.followerDisk)
+		c.seat(3).stall(test.followerDisk)
+		redirects := 0
+		for i := range 1200 {
+			c.delay(1, min(time.Duration(i)*100*ms, test.rtts[i/10%len(test.rtts)]))
+			l.propose(put("k", 0))
+			c.run(100 * ms)
+			if l.health().Redirects(time.Minute) {
+				redirects++
+			}
+		}
+		if !l.leads() || redirects > 100 {
+			t.Errorf("%s: it leads: %v, and redirected in %d of 1200 ticks", name, l.leads(), redirects)
+		}
+	}
+}
+
+func TestHandover_AFarLeaderWithHungCatchUpReadsLeaves(t *testing.T) {
+	c := newCluster(t, 3, keepOnDisk)
+	l, f := c.elect(1).raised(), c.seat(3)
+	lagBehind(l, f, time.Hour, l)
+	for i := time.Duration(0); l.leads(); i++ {
+		if i == 1200 {
+			t.Fatalf("it still leads; the follower has %+v", f.health())
+		}
+		c.delay(1, min((i+1)*60, 1200)*time.Millisecond)
+		c.seat(2).propose(put("k", 0))
+		c.run(50 * time.Millisecond)
+	}
+}
+
 // The links take one entry per round trip, so no transfer can finish.
 func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
 	mark.Named("a leader steps down for a quorum without it").Expect(t)

@@ -29,6 +29,8 @@ type Handover struct {
 
 	// transfers and stepDowns outlast a term, so that members cannot pass leadership back and forth.
 	transfers, stepDowns backoff
+	// falseStarts spaces the redirects of a leader whose round trip keeps recovering in time.
+	falseStarts backoff
 	// transferred is set if a transfer was attempted for the current need.
 	transferred bool
 
@@ -148,8 +150,7 @@ func (h *Handover) Tick(now port.Instant) {
 		own == avoids && h.successor(h.isPreferred) != 0
 	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(h.isOlderVoter), now)
 	h.transferred = h.transferred && needsSurvey
-	h.monitor.leaving = h.fastAt != now && h.nearAt != now && h.transfers.due(now) &&
-		h.anyReports(otherQuorum)
+	h.updateLeaving(now, own)
 	if !needsSurvey || h.env.Raft().BasicStatus().LeadTransferee != 0 {
 		return
 	}
@@ -165,7 +166,7 @@ func (h *Handover) Tick(now port.Instant) {
 	// Raft blocks writes until the target has the whole log, and gives up after an election timeout.
 	futile := due && reason == reasonSlow && h.rtt-now.Sub(h.lastAt) >= timeout &&
 		h.env.MatchIndex(to) < h.log.LastIndex()
-	serves := own < failing && h.stillServes(reason)
+	serves := own < failing && !h.blocksCatchUp() && h.stillServes(reason)
 	failed := !serves && (futile || h.transferred && to != 0 && (recent || reason == reasonSlow))
 	stuck = stuck || lacksSpace && h.anyReports(otherQuorumHasSpace)
 	switch {
@@ -174,6 +175,17 @@ func (h *Handover) Tick(now port.Instant) {
 	case due && !(futile && serves):
 		h.transfer(now, to, reason)
 	}
+}
+
+// updateLeaving makes a far leader redirect its clients during the survey that will depose it.
+func (h *Handover) updateLeaving(now port.Instant, own handicap) {
+	m := h.monitor
+	if m.leaving && h.nearAt == now {
+		h.falseStarts.record(now, h.env.ElectionTimeout())
+	}
+	far := h.fastAt != now && h.nearAt != now && m.verdict.Cause != WALStalled
+	m.leaving = far && h.transfers.due(now) && h.falseStarts.due(now) && h.anyReports(otherQuorum) &&
+		h.successor(func(id port.MemberID) bool { return h.isNearer(id, own) }) != 0
 }
 
 // measure updates queueing, rtt and progress.
@@ -215,13 +227,18 @@ func (h *Handover) measure(now port.Instant) {
 // ownHandicap ignores hung catch-up reads until a follower needs them.
 func (h *Handover) ownHandicap() handicap {
 	f := h.monitor.ownFlags()
-	lags := func(id port.MemberID, p *peer) bool {
-		return p.report.cause == Lagging && h.env.MatchIndex(id) < h.commit
-	}
-	if f.has(catchUpStalled) && !h.monitor.anyPeer(lags) {
+	if !h.blocksCatchUp() {
 		f &^= catchUpStalled
 	}
 	return handicapOf(h.monitor.verdict.Cause, f)
+}
+
+// blocksCatchUp reports that a follower waits for this member's hung reads.
+func (h *Handover) blocksCatchUp() bool {
+	lags := func(id port.MemberID, p *peer) bool {
+		return p.report.cause == Lagging && h.env.MatchIndex(id) < h.commit
+	}
+	return h.monitor.ownFlags().has(catchUpStalled) && h.monitor.anyPeer(lags)
 }
 
 // The reasons for a transfer, as they are logged.
@@ -249,9 +266,8 @@ func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
 	// The followers of a slow leader may be unhealthy because of it.
 	slow := h.env.Now().Sub(h.fastAt) >= surveyTimeouts*timeout
 	switch {
-	case !p.hasReport || p.heardAt < m.termAt || own != failing && !h.hasFastDisk(p):
-	case slow && theirs <= max(own, avoids) && r.flags.has(surveyed) &&
-		2*r.quorumRTT < h.rtt-h.queueing:
+	case !h.isCandidate(p, own):
+	case slow && r.flags.has(surveyed) && h.isNearer(id, own):
 		return reasonSlow
 	case r.cause != Healthy || theirs >= own:
 	case own > avoids:
@@ -260,6 +276,18 @@ func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
 		return reasonAvoids
 	}
 	return ""
+}
+
+// isCandidate reports whether a follower is known well enough, and has the disk, to lead.
+func (h *Handover) isCandidate(p *peer, own handicap) bool {
+	return p.hasReport && p.heardAt >= h.monitor.termAt && (own == failing || h.hasFastDisk(p))
+}
+
+// isNearer reports whether a follower could replace this slow member, by its survey so far.
+func (h *Handover) isNearer(id port.MemberID, own handicap) bool {
+	p := h.monitor.peer(id)
+	return h.isCandidate(p, own) && handicapOf(p.report.cause, p.report.flags) <= max(own, avoids) &&
+		2*p.report.quorumRTT < h.rtt-h.queueing
 }
 
 // stillServes reports whether the reason for a transfer is not worth an election, which stops all

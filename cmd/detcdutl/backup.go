@@ -54,6 +54,8 @@ func (s *bucketSource) addReadFlags(f *pflag.FlagSet) {
 type retryingBucket struct {
 	port.Bucket
 	fmt.Stringer
+	// raw does not retry.
+	raw port.Bucket
 	// stderr is safe for concurrent use.
 	stderr io.Writer
 }
@@ -71,7 +73,7 @@ func (s *bucketSource) withCatalogs(url string, fromIndex uint64, stderr io.Writ
 	defer cancel()
 	stderrWriter := &syncWriter{out: stderr}
 	defer stderrWriter.mute()
-	b := retryingBucket{Stringer: raw, stderr: stderrWriter, Bucket: &fetch.Retrier{
+	b := retryingBucket{Stringer: raw, raw: raw, stderr: stderrWriter, Bucket: &fetch.Retrier{
 		Bucket: raw, Context: ctx, Timeout: s.retryTimeout, OnRetry: stderrWriter.reportRetry}}
 	catalogs, err := s.catalogs(b, fromIndex)
 	if err != nil {

@@ -137,7 +137,8 @@ func TestBackup_Encrypted(t *testing.T) {
 		verified := refuses(t, "backup verify", append(flags, urlOf(bucket))...)
 		for _, why := range []string{verified, unrestored(t, bucket, flags...)} {
 			// Who lacks the key must not be told that the backups are lost.
-			if mentions(t, why, "/base/", "--identity"); strings.Contains(why, "damaged") {
+			if mentions(t, why, "/base/", "--identity"); strings.Contains(why, "damaged") ||
+				strings.Contains(why, "do not cover") {
 				t.Errorf("with %v: %s", flags, why)
 			}
 		}

@@ -31,7 +31,7 @@ type progressBucket struct {
 func withProgress(b retryingBucket, c *archive.Catalog) (_ *offline.Shipped, stop func()) {
 	prefetcher := fetch.NewPrefetcher(b, c)
 	p := &progressBucket{Bucket: prefetcher, out: b.stderr}
-	return &offline.Shipped{Bucket: p, Catalog: c, Progress: p.startObject,
+	return &offline.Shipped{Bucket: p, Direct: b.raw, Catalog: c, Progress: p.startObject,
 		Passed: func(bad *offline.ObjectError) { reportSkipped(p.out, bad) }}, prefetcher.Stop
 }
 

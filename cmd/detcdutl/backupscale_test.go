@@ -209,6 +209,23 @@ func TestBackup_WorksAroundAnUnreadableObject(t *testing.T) {
 	hasK(t, made, 7, "7")
 }
 
+func TestBackup_AnOutageIsNoUnreadableObject(t *testing.T) {
+	url, proxy := behindProxy(t, trickle{"a", 9, 0, time.Second})
+	var down atomic.Bool
+	proxy.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
+		lastSegment := strings.Contains(r.URL.Path, "/log/00000000000000000010-")
+		if lastSegment || down.Load() && r.URL.Query().Has("prefix") {
+			down.Store(true)
+			return buckettest.Deny
+		}
+		return buckettest.None
+	})
+	if why := refuses(t, "restore --from", url, "--data-dir", vacant(t)); strings.Contains(why,
+		"use --to-entry") {
+		t.Errorf("the bucket is down, and the advice is to drop writes: %s", why)
+	}
+}
+
 func TestBackup_VerifySaysThatItComparedNothing(t *testing.T) {
 	url := urlOf(t.TempDir())
 	trickle{"a", 3, 0, time.Second}.upload(t, url)

@@ -10,10 +10,12 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
+
+	"github.com/detcd/detcd/node/port"
 )
 
 // ErrNoKey is returned for an encrypted object that none of Options.IdentityFiles decrypts.
-var ErrNoKey = permanent(errors.New("the object is encrypted"))
+var ErrNoKey = permanent(port.ErrNoKey)
 
 // keyring holds the age keys.
 type keyring struct {

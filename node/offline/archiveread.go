@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -53,7 +54,7 @@ func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 		return err
 	case missing, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
 		return &ObjectError{Object: o, Err: err}
-	case body.err != nil:
+	case body.err != nil && !errors.Is(err, port.ErrNoKey):
 		err = &fetchError{o, err}
 	}
 	return fmt.Errorf("%s: %w", o.Name(), err)
@@ -61,7 +62,7 @@ func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 
 // isListed tells one unreadable object from a bucket that is down, where no other would help.
 func (s *Shipped) isListed(o archive.Object) (listed bool) {
-	err := s.Bucket.List(o.Name(), "", func(string, int64) bool {
+	err := cmp.Or(s.Direct, s.Bucket).List(o.Name(), "", func(string, int64) bool {
 		listed = true
 		return false
 	})

@@ -22,6 +22,8 @@ import (
 type Shipped struct {
 	Bucket  port.Bucket
 	Catalog *archive.Catalog
+	// Direct, unless nil, is Bucket without retries. It shows whether the bucket is up right now.
+	Direct port.Bucket
 	// Progress, unless nil, is called before each object is read.
 	Progress func(archive.Object)
 	// Passed, unless nil, is called for each bad object that is skipped in favor of others.

@@ -31,3 +31,6 @@ type Bucket interface {
 
 // ErrGarbled means that a fetched object differs from the stored one.
 var ErrGarbled = errors.New("the object is damaged")
+
+// ErrNoKey means that no given key decrypts an object.
+var ErrNoKey = errors.New("the object is encrypted")

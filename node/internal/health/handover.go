@@ -195,7 +195,7 @@ func (h *Handover) measure(now port.Instant) {
 	// It is measured in ticks, so less than two would be noise.
 	slowRTT := max(timeout/5, 2*tick)
 	h.rtt = m.quorumRTT(now, m.termAt)
-	if h.rtt-h.queueing <= slowRTT || h.log.Sending() {
+	if h.baseRTT() <= slowRTT || h.log.Sending() {
 		h.fastAt = now
 	}
 
@@ -222,6 +222,12 @@ func (h *Handover) measure(now port.Instant) {
 		h.progress = progress
 		h.progressAt = now
 	}
+}
+
+// baseRTT is the part of rtt that this member's own traffic does not explain. A link that queues
+// heartbeats for most of an election timeout is unfit at any load.
+func (h *Handover) baseRTT() time.Duration {
+	return h.rtt - min(h.queueing, h.env.ElectionTimeout()*4/5)
 }
 
 // ownHandicap ignores hung catch-up reads until a follower needs them.
@@ -287,7 +293,7 @@ func (h *Handover) isCandidate(p *peer, own handicap) bool {
 func (h *Handover) isNearer(id port.MemberID, own handicap) bool {
 	p := h.monitor.peer(id)
 	return h.isCandidate(p, own) && handicapOf(p.report.cause, p.report.flags) <= max(own, avoids) &&
-		2*p.report.quorumRTT < h.rtt-h.queueing
+		2*p.report.quorumRTT < h.baseRTT()
 }
 
 // stillServes reports whether the reason for a transfer is not worth an election, which stops all

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
@@ -199,6 +202,30 @@ func TestHandover_AFarLeaderWithHungCatchUpReadsLeaves(t *testing.T) {
 		c.delay(1, min((i+1)*60, 1200)*time.Millisecond)
 		c.seat(2).propose(put("k", 0))
 		c.run(50 * time.Millisecond)
+	}
+}
+
+// The entries that a leader has sent on a slow link keep arriving after it has stepped down.
+func TestHandover_OldEntriesDoNotDelayTheElection(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	c.run(time.Second)
+	var late [4][]byte
+	c.lose = func(from, to port.MemberID, p []byte) bool {
+		if from == 1 && isRaft(p, raftpb.MsgApp) {
+			late[to] = slices.Clone(p)
+		}
+		return to == 1
+	}
+	l.propose(put("k", 0))
+	c.until("it steps down", func() bool { return !l.leads() })
+	for range 50 {
+		c.deliver(1, 2, late[2])
+		c.deliver(1, 3, late[3])
+		c.run(tick / 10)
+	}
+	if !c.seat(2).leads() && !c.seat(3).leads() {
+		t.Error("there is no new leader within half an election timeout")
 	}
 }
 

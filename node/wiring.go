@@ -170,7 +170,8 @@ func (m *Member) wirePeers(env *core.Env) {
 				!m.spaceMonitor.Admit(msg)
 		},
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
-			return m.storage.Transfers().Obsolete(from, msg) || m.departures.TakeResponse(from, msg)
+			return m.storage.Transfers().Obsolete(from, msg) || m.departures.TakeResponse(from, msg) ||
+				m.failover.Obsolete(msg)
 		},
 		Heartbeat: func(from port.MemberID, msg *raftpb.Message, report []byte) error {
 			return m.health.Observe(from, msg, report)
@@ -258,6 +259,7 @@ func (m *Member) wireServices(env *core.Env) {
 
 func (m *Member) wireHealth(env *core.Env) {
 	hooks := health.Hooks{
+		Resigned:  m.failover.Resigned,
 		WALWait:   m.log.WriteWait,
 		ReadTicks: func() int { return m.storage.ValueFiles().ReadTicks() },
 		Proposing: func() bool { return m.proposals.Pending() > 0 },

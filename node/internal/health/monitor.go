@@ -10,6 +10,8 @@ import (
 
 // Hooks are the calls that Monitor makes to other layers.
 type Hooks struct {
+	// Resigned takes the news that the leader of a term has stepped down.
+	Resigned func(leader port.MemberID, term uint64)
 	// WALWait returns how long the WAL write in flight has taken so far.
 	WALWait func() time.Duration
 	// ReadTicks returns for how many calls a read of a value file has been in flight. It is called
@@ -45,6 +47,8 @@ type Monitor struct {
 	// termAt is when the leader of term became known.
 	termAt port.Instant
 	term   uint64
+	// led is set while this member leads.
+	led bool
 	// contactAt is when the last round trip to a quorum began: directly, or through the leader.
 	contactAt port.Instant
 	// The member has applied all that was committed at currentAt. targets will advance that.
@@ -134,6 +138,10 @@ func (m *Monitor) QuorumGoesOn() bool { return m.summary.flags.has(quorumGoesOn)
 // BeginTerm implements core.Task. An election shows that there is a quorum, so its members get time
 // for their first round trips. One that had lost contact may only hear the leader, and gets none.
 func (m *Monitor) BeginTerm(term uint64) {
+	if m.led && !m.env.IsLeader() && term == m.term {
+		m.announceResignation()
+	}
+	m.led = m.env.IsLeader()
 	if m.env.Leader() == 0 || term == m.term {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
@@ -27,7 +28,7 @@ var (
 //
 // When the network reports the exit, a follower forgets its leader, because a follower with a
 // leader rejects all vote requests. The followers then campaign one after another until there is a
-// leader.
+// leader. They do the same if their leader tells them that it has stepped down.
 //
 // A silent leader gets a whole election timeout. Then the followers campaign in the same order,
 // instead of waiting for Raft's random timeout, which takes up to twice as long.
@@ -53,6 +54,8 @@ type Failover struct {
 	// silentTicks counts the ticks since heardAt, when the last message from the leader arrived.
 	silentTicks int
 	heardAt     port.Instant
+	// resigned is the last term whose leader is known to have stepped down, or 0.
+	resigned    uint64
 	handleReady func()
 }
 
@@ -76,11 +79,38 @@ func (f *Failover) PeerExited(peer port.MemberID) {
 	f.ignoreUntil = now.Add(f.env.ElectionTimeout())
 	f.env.Log(port.Info, "the leader's process exited; an election will start soon",
 		"leader", peer, "term", s.GetTerm())
+	f.replace(peer)
+}
+
+var markResigned = mark.New("a follower learns that its leader has stepped down")
+
+// Resigned handles a leader's notice that it has stepped down in a term.
+func (f *Failover) Resigned(leader port.MemberID, term uint64) {
+	if term != f.env.Term() {
+		return
+	}
+	f.resigned = term
+	if f.env.Role() == core.Follower && f.env.Leader() == leader {
+		markResigned.Hit()
+		f.env.Log(port.Info, "the leader has stepped down; an election will start soon",
+			"leader", leader, "term", term)
+		f.replace(leader)
+	}
+}
+
+// Obsolete reports whether a message would make this member follow a leader that has resigned.
+func (f *Failover) Obsolete(msg *raftpb.Message) bool {
+	return f.resigned != 0 && msg.GetTerm() == f.resigned &&
+		(msg.GetType() == raftpb.MsgApp || msg.GetType() == raftpb.MsgHeartbeat)
+}
+
+// replace forgets the leader, and schedules a campaign.
+func (f *Failover) replace(leader port.MemberID) {
 	if err := f.raft.ForgetLeader(); err != nil {
 		f.env.Log(port.Warn, "raft refused to forget the leader", "error", err)
 		return
 	}
-	f.scheduleCampaign(peer, s.GetTerm(), 0)
+	f.scheduleCampaign(leader, f.env.Term(), 0)
 }
 
 // HeardFrom records that a Raft message has arrived from a peer.

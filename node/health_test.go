@@ -229,6 +229,54 @@ func TestHandover_OldEntriesDoNotDelayTheElection(t *testing.T) {
 	}
 }
 
+// Whoever leads fills its own uplink. Only a second leader can show that the first was not at fault.
+func TestHandover_ADelayThatFollowsTheRoleMovesItOnce(t *testing.T) {
+	const step = 100 * time.Millisecond
+	c := newCluster(t, 3, nil)
+	term := c.elect(1).raised().member.Status().Term
+	var queues [4]time.Duration
+	for range 900 {
+		for _, s := range c.seats {
+			queue := max(queues[s.id]-step, 0)
+			if s.leads() {
+				queue = min(queues[s.id]+step/2, 16*step)
+				s.propose(putValue("k", strings.Repeat("v", 20<<10)))
+			}
+			queues[s.id] = queue
+			uplink := world.Weather{DelayLeast: hop + queue, DelayMost: hop + queue}
+			for _, to := range c.seats {
+				c.world.Net().SetLinkWeather(s.host, to.host, uplink)
+			}
+		}
+		c.run(step)
+	}
+	if elections := c.leader().member.Status().Term - term; elections > 1 {
+		t.Errorf("%d elections", elections)
+	}
+}
+
+// The step-down of a removed leader must not make its follower drop that commit index.
+func TestHandover_ARemovedLeadersLastMessageCounts(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	l := c.elect(1).raised()
+	c.run(time.Second)
+	removal := l.member.log.LastIndex() + 1
+	var late []byte
+	c.lose = func(from, _ port.MemberID, p []byte) bool {
+		if from == 1 && isRaft(p, raftpb.MsgApp) && raftIn(p).GetCommit() >= removal {
+			late = slices.Clone(p)
+			return true
+		}
+		return isRaft(p, raftpb.MsgTimeoutNow)
+	}
+	l.change(statemachine.Remove, 1)
+	c.until("it is removed", l.member.removal.Retired)
+	c.deliver(1, 2, late)
+	c.run(10 * time.Millisecond)
+	l.kill()
+	c.until("the other member leads", c.seat(2).leads)
+}
+
 // The links take one entry per round trip, so no transfer can finish.
 func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
 	mark.Named("a leader steps down for a quorum without it").Expect(t)

@@ -195,6 +195,9 @@ func (h *Handover) measure(now port.Instant) {
 	// It is measured in ticks, so less than two would be noise.
 	slowRTT := max(timeout/5, 2*tick)
 	h.rtt = m.quorumRTT(now, m.termAt)
+	if now < m.loadUntil && h.rtt > timeout {
+		m.loadUntil = now.Add(calmTimeouts * timeout)
+	}
 	if h.baseRTT() <= slowRTT || h.log.Sending() {
 		h.fastAt = now
 	}
@@ -224,9 +227,12 @@ func (h *Handover) measure(now port.Instant) {
 	}
 }
 
-// baseRTT is the part of rtt that this member's own traffic does not explain. A link that queues
-// heartbeats for most of an election timeout is unfit at any load.
+// baseRTT is the part of rtt that this member's own traffic does not explain. Queueing for most of
+// an election timeout is blamed on the link, unless the previous leader was in trouble too.
 func (h *Handover) baseRTT() time.Duration {
+	if h.env.Now() < h.monitor.loadUntil {
+		return h.rtt - h.queueing
+	}
 	return h.rtt - min(h.queueing, h.env.ElectionTimeout()*4/5)
 }
 

@@ -65,6 +65,9 @@ type Monitor struct {
 
 	// avoidUntil keeps the next leader from transferring back to a member that has stepped down.
 	avoidUntil port.Instant
+	// loadUntil is until when this member, as leader, puts any delay down to its own traffic. Its
+	// predecessor was in trouble too, so the delay may follow the role.
+	loadUntil port.Instant
 	// leaving is set while this leader expects to step down, which would strand its own calls.
 	leaving bool
 	// hopeless is for how long calls were expected to time out beside a better quorum. It counts
@@ -138,7 +141,8 @@ func (m *Monitor) QuorumGoesOn() bool { return m.summary.flags.has(quorumGoesOn)
 // BeginTerm implements core.Task. An election shows that there is a quorum, so its members get time
 // for their first round trips. One that had lost contact may only hear the leader, and gets none.
 func (m *Monitor) BeginTerm(term uint64) {
-	if m.led && !m.env.IsLeader() && term == m.term {
+	// The followers of a removed leader need its last commit index.
+	if m.led && !m.env.IsLeader() && term == m.term && !m.env.Machine().Removed(uint64(m.env.ID())) {
 		m.announceResignation()
 	}
 	m.led = m.env.IsLeader()
@@ -221,6 +225,9 @@ func (m *Monitor) followLeader(r *report) {
 	m.summary.flags &= quorumHealthy | quorumHasSpace | quorumGoesOn
 	m.summaryAt = now
 	m.survey.set(r.flags.has(surveying), now)
+	if m.survey.active {
+		m.loadUntil = now.Add(calmTimeouts * m.env.ElectionTimeout())
+	}
 }
 
 func (m *Monitor) addTarget(commit uint64) {

@@ -79,22 +79,23 @@ func (f *Failover) PeerExited(peer port.MemberID) {
 	f.ignoreUntil = now.Add(f.env.ElectionTimeout())
 	f.env.Log(port.Info, "the leader's process exited; an election will start soon",
 		"leader", peer, "term", s.GetTerm())
-	f.replace(peer)
+	f.replace(peer, s.GetTerm())
 }
 
 var markResigned = mark.New("a follower learns that its leader has stepped down")
 
 // Resigned handles a leader's notice that it has stepped down in a term.
 func (f *Failover) Resigned(leader port.MemberID, term uint64) {
-	if term != f.env.Term() {
+	s := f.raft.BasicStatus() // env lacks the messages of this turn
+	if term != s.GetTerm() {
 		return
 	}
 	f.resigned = term
-	if f.env.Role() == core.Follower && f.env.Leader() == leader {
+	if s.RaftState == raft.StateFollower && s.Lead == uint64(leader) {
 		markResigned.Hit()
 		f.env.Log(port.Info, "the leader has stepped down; an election will start soon",
 			"leader", leader, "term", term)
-		f.replace(leader)
+		f.replace(leader, term)
 	}
 }
 
@@ -105,12 +106,12 @@ func (f *Failover) Obsolete(msg *raftpb.Message) bool {
 }
 
 // replace forgets the leader, and schedules a campaign.
-func (f *Failover) replace(leader port.MemberID) {
+func (f *Failover) replace(leader port.MemberID, term uint64) {
 	if err := f.raft.ForgetLeader(); err != nil {
 		f.env.Log(port.Warn, "raft refused to forget the leader", "error", err)
 		return
 	}
-	f.scheduleCampaign(leader, f.env.Term(), 0)
+	f.scheduleCampaign(leader, term, 0)
 }
 
 // HeardFrom records that a Raft message has arrived from a peer.

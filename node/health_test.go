@@ -277,6 +277,24 @@ func TestHandover_ARemovedLeadersLastMessageCounts(t *testing.T) {
 	c.until("the other member leads", c.seat(2).leads)
 }
 
+func TestHandover_AFarLeaderRedirectsBeforeItStepsDown(t *testing.T) {
+	const rtt = 1600 * time.Millisecond
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	var servedAt time.Duration
+	for i := time.Duration(0); i < 400 && l.leads(); i++ {
+		if !l.health().Redirects(time.Minute) {
+			servedAt = c.now()
+		}
+		c.delay(1, min(i*50*time.Millisecond, rtt))
+		l.propose(put("k", 0))
+		c.run(50 * time.Millisecond)
+	}
+	if notice := c.now() - servedAt; l.leads() || notice < rtt {
+		t.Errorf("it leads: %v, and has redirected for %v", l.leads(), notice)
+	}
+}
+
 // The links take one entry per round trip, so no transfer can finish.
 func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
 	mark.Named("a leader steps down for a quorum without it").Expect(t)

@@ -259,10 +259,10 @@ func (m *Member) wireServices(env *core.Env) {
 
 func (m *Member) wireHealth(env *core.Env) {
 	hooks := health.Hooks{
-		Resigned:  m.failover.Resigned,
-		WALWait:   m.log.WriteWait,
-		ReadTicks: func() int { return m.storage.ValueFiles().ReadTicks() },
-		Proposing: func() bool { return m.proposals.Pending() > 0 },
+		SteppedDown: m.failover.SteppedDown,
+		WALWait:     m.log.WriteWait,
+		ReadTicks:   func() int { return m.storage.ValueFiles().ReadTicks() },
+		Proposing:   func() bool { return m.proposals.Pending() > 0 },
 	}
 	m.health = health.NewMonitor(env, m.network, &m.catchUpLane, m.spaceMonitor, hooks)
 	m.electionTimer = health.NewElectionTimer(env, hooks)

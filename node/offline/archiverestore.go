@@ -105,8 +105,8 @@ func compareToTarget(target Moment, p archive.Point) int {
 // point reached. The zero Moment means the last uploaded entry. A time selects all entries before
 // the first one proposed at or after that time.
 //
-// It starts from the last full backup before the target. If an object is bad or unreadable, it tries
-// others with the same entries. It never falls back to an earlier target, but returns an
+// It starts from the last full backup before the target. If an object is bad or unreadable, it
+// tries others with the same entries. It never falls back to an earlier target, but returns an
 // UnreachableError.
 func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statemachine.Machine,
 	archive.Point, error) {

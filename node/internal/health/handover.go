@@ -17,8 +17,8 @@ import (
 //   - It steps down if it cannot store writes in time, no transfer can work, and a survey shows a
 //     quorum without it that can. Otherwise it stays: it still serves.
 //
-// Load must trigger neither, as it would follow the role. So the leader discounts the delay that
-// its own messages may cause.
+// Load should trigger neither, as it would follow the role. So the leader discounts the delay that
+// its own messages may cause, within the limit of baseRTT.
 type Handover struct {
 	core.NopTask
 	env     *core.Env

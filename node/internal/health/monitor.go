@@ -10,8 +10,8 @@ import (
 
 // Hooks are the calls that Monitor makes to other layers.
 type Hooks struct {
-	// Resigned takes the news that the leader of a term has stepped down.
-	Resigned func(leader port.MemberID, term uint64)
+	// SteppedDown takes the news that the leader of a term has stepped down.
+	SteppedDown func(leader port.MemberID, term uint64)
 	// WALWait returns how long the WAL write in flight has taken so far.
 	WALWait func() time.Duration
 	// ReadTicks returns for how many calls a read of a value file has been in flight. It is called
@@ -143,7 +143,7 @@ func (m *Monitor) QuorumGoesOn() bool { return m.summary.flags.has(quorumGoesOn)
 func (m *Monitor) BeginTerm(term uint64) {
 	// The followers of a removed leader need its last commit index.
 	if m.led && !m.env.IsLeader() && term == m.term && !m.env.Machine().Removed(uint64(m.env.ID())) {
-		m.announceResignation()
+		m.announceStepDown()
 	}
 	m.led = m.env.IsLeader()
 	if m.env.Leader() == 0 || term == m.term {

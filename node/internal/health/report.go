@@ -61,8 +61,8 @@ const (
 	wantsSnapshot
 	// otherQuorumHasSpace is otherQuorum among the members that are not lowOnDisk.
 	otherQuorumHasSpace
-	// resigned marks the ping of a leader that has stepped down. report.commit has its term.
-	resigned
+	// steppedDown marks the ping of a leader that has stepped down. report.commit has its term.
+	steppedDown
 )
 
 func (f flags) has(flag flags) bool { return f&flag != 0 }

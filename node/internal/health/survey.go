@@ -49,12 +49,12 @@ func (m *Monitor) sendPing(to port.MemberID, r report) {
 	m.network.Send(to, port.Urgent, r.appendTo([]byte{wire.KindPing}))
 }
 
-// announceResignation lets the followers elect a leader at once. On a slow link, the entries that
+// announceStepDown lets the followers elect a leader at once. On a slow link, the entries that
 // this member has sent would keep them following for many seconds. A ping overtakes those.
-func (m *Monitor) announceResignation() {
+func (m *Monitor) announceStepDown() {
 	for id, p := range m.members {
 		if p.hasReport {
-			m.sendPing(id, report{flags: resigned, commit: m.term})
+			m.sendPing(id, report{flags: steppedDown, commit: m.term})
 		}
 	}
 }
@@ -64,8 +64,8 @@ func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
 	r, err := decodeReport(payload[1:], false)
 	switch {
 	case err != nil:
-	case r.flags.has(resigned):
-		m.hooks.Resigned(from, r.commit)
+	case r.flags.has(steppedDown):
+		m.hooks.SteppedDown(from, r.commit)
 	case r.flags.has(pong):
 		p := m.peer(from)
 		p.noteEcho(r.echo, m.env.Now())

@@ -54,8 +54,8 @@ type Failover struct {
 	// silentTicks counts the ticks since heardAt, when the last message from the leader arrived.
 	silentTicks int
 	heardAt     port.Instant
-	// resigned is the last term whose leader is known to have stepped down, or 0.
-	resigned    uint64
+	// steppedDown is the last term whose leader is known to have stepped down, or 0.
+	steppedDown uint64
 	handleReady func()
 }
 
@@ -82,26 +82,26 @@ func (f *Failover) PeerExited(peer port.MemberID) {
 	f.replace(peer, s.GetTerm())
 }
 
-var markResigned = mark.New("a follower learns that its leader has stepped down")
+var markSteppedDown = mark.New("a follower learns that its leader has stepped down")
 
-// Resigned handles a leader's notice that it has stepped down in a term.
-func (f *Failover) Resigned(leader port.MemberID, term uint64) {
+// SteppedDown handles a leader's notice that it has stepped down in a term.
+func (f *Failover) SteppedDown(leader port.MemberID, term uint64) {
 	s := f.raft.BasicStatus() // env lacks the messages of this turn
 	if term != s.GetTerm() {
 		return
 	}
-	f.resigned = term
+	f.steppedDown = term
 	if s.RaftState == raft.StateFollower && s.Lead == uint64(leader) {
-		markResigned.Hit()
+		markSteppedDown.Hit()
 		f.env.Log(port.Info, "the leader has stepped down; an election will start soon",
 			"leader", leader, "term", term)
 		f.replace(leader, term)
 	}
 }
 
-// Obsolete reports whether a message would make this member follow a leader that has resigned.
+// Obsolete reports whether a message is from a leader that has since stepped down.
 func (f *Failover) Obsolete(msg *raftpb.Message) bool {
-	return f.resigned != 0 && msg.GetTerm() == f.resigned &&
+	return f.steppedDown != 0 && msg.GetTerm() == f.steppedDown &&
 		(msg.GetType() == raftpb.MsgApp || msg.GetType() == raftpb.MsgHeartbeat)
 }
 

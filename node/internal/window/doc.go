@@ -3,8 +3,9 @@
 //
 // A request is queued until the Window has capacity. Queued requests are then packed into a
 // numbered Batch, which is sent, and resent while no response arrives. A batch ends when its owner
-// finishes or fails it, when it times out, or when the window stops. Urgent requests go first, then
-// term-scoped ones, then normal ones. Within a class, clients are served round-robin.
+// finishes or fails it, when its last request times out, or when the window stops. Urgent requests
+// go first, then term-scoped ones, then normal ones. Within a class, clients are served
+// round-robin.
 //
 // Invariants:
 //   - Each request is answered exactly once: by the window with an error, or by the owner after

@@ -38,6 +38,8 @@ type cluster struct {
 // seat is a member's place, over its lives. It is the member's observer, too, and stands
 // between it and its host.
 type seat struct {
+	recipients uint64 // see BackupPorts
+
 	Ignore
 	c    *cluster
 	id   port.MemberID
@@ -168,8 +170,9 @@ func (s *seat) tryOpen() error {
 		ports.WALDisk = smallDisk{ports.WALDisk, s.walFree}
 	}
 	if b := s.c.bucket; b != nil {
-		ports.Backup = &BackupPorts{Bucket: b,
-			LogLane: b.Lane(s.host, "log"), BaseLane: b.Lane(s.host, "bases"),
+		ports.Backup = &BackupPorts{Bucket: b, ListLane: b.Lane(s.host, "listings"),
+			Recipients: s.recipients,
+			LogLane:    b.Lane(s.host, "log"), BaseLane: b.Lane(s.host, "bases"),
 			NewHistory: func() string { return fmt.Sprint("at", int64(s.c.now())) }}
 	}
 	m, err := Open(config, ports)

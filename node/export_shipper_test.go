@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/detcd/detcd/node/port"
@@ -42,3 +43,28 @@ func (b baseless) Put(name string, write func(io.Writer) error) (int64, error) {
 
 // OwesBase makes a base due.
 func (s *seat) OwesBase() { s.member.shipper.RequestFullBackup() }
+
+var NewShippingClusterAt = newShippingClusterAt
+
+// Upgrade restarts the member with the newest build.
+func (s *seat) Upgrade() {
+	s.kill()
+	s.known = 0
+	s.open()
+}
+
+// Clone starts a copy of a single member in another world, with a copy of the bucket. Its uploads
+// reach the original's bucket too.
+func (s *seat) Clone() *seat {
+	other, clone := newShippingClusterAt(s.c.t.(*testing.T), 1, s.known)
+	clone.kill()
+	other.bucket.Take(s.c.bucket)
+	other.bucket.Changed = func(name string, _ int64, _ bool) {
+		in, _ := other.bucket.Get(name)
+		content, _ := io.ReadAll(in)
+		s.c.bucket.Set(name, content)
+	}
+	clone.disk = s.disk.Clone()
+	clone.open()
+	return other.leader()
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 func lastHistory(t *testing.T, c *node.Cluster) *offline.Shipped {
@@ -74,8 +75,8 @@ func TestShipped_OutlastsALeaderWhoseStateDiffered(t *testing.T) {
 	}
 }
 
-// TestShipper_ABaseFollowsEntriesThatNobodyHasNoted, with a restart before that base is there.
-func TestShipped_TheBaseAfterAnotherLogOutlastsARestart(t *testing.T) {
+// By its second term an old copy is beyond the bucket, so only a restore tells the two logs apart.
+func TestShipped_AForkThatNoLeaderNotices(t *testing.T) {
 	c, l := node.NewShippingCluster(t, 1)
 	c.Run(time.Minute)
 	old := l.Disk().Clone()
@@ -89,13 +90,71 @@ func TestShipped_TheBaseAfterAnotherLogOutlastsARestart(t *testing.T) {
 	l.Kill()
 	c.SetAway(false)
 	l.Open()
-	l.EndsNoBase()
-	c.Run(3 * time.Second)
-	l.Kill()
-	l.Open()
-	c.Leader().Overwrites(1)
-	c.Run(10 * time.Minute)
-	restoresAs(t, c, offline.Moment{}, l.View().Revision())
+	c.Leader().Ships()
+	wantBranches(t, lastHistory(t, c), l.View().Revision(), 4)
+}
+
+// wantBranches checks that a restore reports a fork, and that each branch has its revision.
+func wantBranches(t *testing.T, from *offline.Shipped, revisions ...int64) {
+	t.Helper()
+	_, _, err := from.StateAt(offline.Moment{}, statemachine.Outside{})
+	fork, ok := errors.AsType[*offline.ForkError](err)
+	if !ok || len(fork.Branches) != len(revisions) {
+		t.Fatalf("got %v, want %d branches", err, len(revisions))
+	}
+	if _, err := from.Verify(offline.Means{}); !errors.As(err, new(*offline.ForkError)) {
+		t.Errorf("verification gives %v, want the fork", err)
+	}
+	for index, want := range map[uint64]bool{fork.After.Index: true, fork.After.Index + 1: false} {
+		_, _, err = from.StateAt(offline.Moment{Index: index}, statemachine.Outside{})
+		if (err == nil) != want {
+			t.Errorf("the fork is after %v, and entry %d gives %v", fork.After, index, err)
+		}
+	}
+	for i, b := range fork.Branches {
+		from.Branch = b.Name
+		_, point, err := from.StateAt(offline.Moment{}, statemachine.Outside{})
+		if err != nil || point.Revision != revisions[i] {
+			t.Errorf("%+v gives %v, error %v; want revision %d", b, point, err, revisions[i])
+		}
+		if found, err := from.Verify(offline.Means{}); err != nil || len(found.Bad) > 0 {
+			t.Errorf("%+v does not verify: %v %v", b, found.Bad, err)
+		}
+	}
+}
+
+func TestShipped_ACloneForksTheSeriesAndTheOriginalLeavesIt(t *testing.T) {
+	for _, version := range []format.Version{format.FileNames, format.Newest} {
+		c, l := node.NewShippingClusterAt(t, 1, version)
+		c.Run(65 * time.Second)
+		clone := l.Clone()
+		clone.Overwrites(1)
+		clone.Ships()
+		l.Overwrites(10)
+		l.Ships()
+		wantBranches(t, lastHistory(t, c), 11, 2)
+		c.Run(70 * time.Second)
+		restoresAs(t, c, offline.Moment{}, 11)
+	}
+}
+
+func TestShipped_ASeriesSpansTheFormatUpgrade(t *testing.T) {
+	c, l := node.NewShippingClusterAt(t, 1, format.FileNames)
+	for _, linked := range []bool{false, true} {
+		c.Leader().Overwrites(5)
+		c.Run(time.Minute)
+		if head := lastHistory(t, c).Catalog.Head(); (head.ID != 0) != linked {
+			t.Errorf("format %d has written %s", l.View().Format(), head.Name())
+		}
+		l.Upgrade()
+	}
+	for revision := range int64(11) {
+		restoresAs(t, c, offline.Moment{Revision: revision + 1}, revision+1)
+	}
+	found, err := lastHistory(t, c).Verify(offline.Means{})
+	if err != nil || len(found.Bad) > 0 || len(found.Spans) != 1 || len(found.Spans[0].Bases) != 2 {
+		t.Errorf("got %+v, error %v; want one interval with two full backups", found, err)
+	}
 }
 
 // The clock is right at the moment that is asked for, and for minutes around it.

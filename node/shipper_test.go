@@ -12,10 +12,16 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // newShippingCluster has small segments and snapshots, and a base in its bucket.
 func newShippingCluster(t *testing.T, members int) (*cluster, *seat) {
+	t.Helper()
+	return newShippingClusterAt(t, members, format.Newest)
+}
+
+func newShippingClusterAt(t *testing.T, members int, version format.Version) (*cluster, *seat) {
 	t.Helper()
 	c := newSeats(t, members, func(c *Config) {
 		c.SegmentBytes, c.SnapshotBytes, c.RetainBytes, c.CatchUpEntries = 8<<10, 4<<10, 32<<10, 1
@@ -23,6 +29,7 @@ func newShippingCluster(t *testing.T, members int) (*cluster, *seat) {
 	})
 	c.bucket = c.world.NewBucket()
 	for _, s := range c.seats {
+		s.known = version
 		s.open()
 	}
 	l := c.leader()

@@ -38,32 +38,6 @@ func (s *seat) uploadsFullBackups(n int) {
 	}
 }
 
-// The clone continues the series between two surveys of the idle original, which then writes more.
-func TestShipper_DoesNotContinueASeriesAfterAClone(t *testing.T) {
-	c, l := newShippingCluster(t, 1)
-	l.member.env.Config().Limits.SurveyInterval = time.Hour
-	c.run(time.Minute)
-	series := l.member.machine.Shipping().History
-
-	other, clone := newShippingCluster(t, 1)
-	clone.kill()
-	other.bucket.Take(c.bucket)
-	clone.disk = l.disk.Clone()
-	clone.open()
-	other.leader().overwrites(1)
-	clone.ships()
-	c.bucket.Take(other.bucket)
-
-	c.bucket.Changed = func(name string, _ int64, _ bool) {
-		if strings.HasPrefix(name, series+"/") {
-			t.Errorf("%s follows the clone's entries", name)
-		}
-	}
-	l.overwrites(10)
-	l.ships()
-	c.wantSpans(1, 1)
-}
-
 // The one entry that the copy lacks is at the place where the copy's term begins.
 func TestShipper_ACopyThatLacksOneEntryBeginsANewHistory(t *testing.T) {
 	c, l := newShippingCluster(t, 1)
@@ -79,36 +53,13 @@ func TestShipper_ACopyThatLacksOneEntryBeginsANewHistory(t *testing.T) {
 	c.wantSpans(1, 1)
 }
 
-// By its second term the copy is beyond the bucket, and nothing tells the two logs apart.
-func TestShipper_ABaseFollowsEntriesThatNobodyHasNoted(t *testing.T) {
-	c, l := newShippingCluster(t, 1)
-	c.run(time.Minute)
-	old := l.disk.Clone()
-	l.overwrites(3)
-	l.ships()
-	others := c.survey().Tip
-	l.kill()
-	c.bucket.Trouble.Away = true
-	l.disk = old
-	l.open()
-	c.leader().overwrites(9)
-	l.kill()
-	c.bucket.Trouble.Away = false
-	l.open()
-	c.leader().ships()
-	c.run(time.Second)
-	if base := c.survey().Base; base.Index <= others.Index {
-		t.Errorf("a restore begins with %v, and applies another log up to %v", base, others)
-	}
-}
-
 // Somebody has started a copy of an idle cluster, and written to it.
 func TestShipper_EntriesOfOthersDoNotCountAsShipped(t *testing.T) {
 	c, l := newShippingCluster(t, 1)
 	c.run(time.Minute)
 	found := c.survey()
 	other := archive.Object{History: found.Base.History, Kind: archive.Log,
-		First: found.Tip.Index + 1, Point: found.Tip}
+		First: found.Tip.Index + 1, Point: found.Tip, Prev: l.member.machine.Shipping().Uploads.LastID, ID: 1}
 	other.Index += 100
 	c.bucket.Set(other.Name(), []byte("x"))
 	c.run(time.Minute)
@@ -117,9 +68,13 @@ func TestShipper_EntriesOfOthersDoNotCountAsShipped(t *testing.T) {
 	c.wantSpans(1, 1)
 }
 
-type unlisted struct{ port.Bucket }
+type unlisted struct {
+	port.Bucket
+	t *testing.T
+}
 
-func (unlisted) List(string, string, func(string, int64) bool) error {
+func (u unlisted) List(prefix, _ string, _ func(string, int64) bool) error {
+	u.t.Errorf("%s is listed outside the list lane", prefix)
 	return errors.New("no answer")
 }
 
@@ -130,13 +85,24 @@ func (s *seat) slowsDown() {
 }
 
 func TestShipper_AListThatHangsKeepsNothingFromBeingShipped(t *testing.T) {
-	c, l := newShippingCluster(t, 1)
-	l.member.ports.Backup.Bucket = unlisted{c.bucket}
-	l.slowsDown()
+	c, l := newShippingCluster(t, 3)
+	for _, s := range c.seats {
+		s.member.ports.Backup.Bucket = unlisted{c.bucket, t}
+		s.member.ports.Backup.ListLane = s.host.LaneApart("hung", time.Hour, time.Hour)
+	}
 	c.run(time.Minute)
+	c.elect(l.id%3 + 1)
+	l = c.leader()
 	l.overwrites(3)
-	l.ships()
+	c.run(6 * time.Second)
 	c.wantSpans(1)
+	l.uploadsFullBackups(1)
+	l.overwrites(3)
+	owed := l.member.machine.Shipping()
+	c.stopCleanly(c.seats...)
+	if found, _ := archive.TakeSurvey(c.bucket, owed.History); found.Tip.Index < owed.Written {
+		t.Errorf("the final upload ends at %v, want entry %d", found.Tip, owed.Written)
+	}
 }
 
 // A bucket that is full, and slow to say so, gets room only by pruning.

@@ -312,7 +312,7 @@ func (s *script) cluster(c command) {
 	setup.Chance, setup.Limits.StrictReconfig = 0, false
 	setup.TightDisks, setup.Node.PromoteLearners = c.has("tight"), c.has("promote")
 	var set []string
-	older := format.Newest - 1
+	older := format.Admission - 1
 	for _, a := range c.options {
 		switch path, is := setupFields[a.Key]; {
 		case is:

@@ -29,6 +29,8 @@ type (
 	Scratch = entry.Scratch
 	// ShipNote is the leader's report on continuous backup.
 	ShipNote = entry.ShipNote
+	// Uploads is the part of a ShipNote that records the uploaded objects.
+	Uploads = entry.Uploads
 	// Lease is a granted lease.
 	Lease = entry.Lease
 )

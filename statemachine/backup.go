@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/entry"
 )
 
 // Shipping is the progress of continuous backup. It is replicated, so that each member can retain
@@ -20,6 +22,8 @@ type Shipping struct {
 	// SinceUnixMs is the time since which entries await upload. It is 0 if no entry is waiting, or
 	// none of them has a timestamp.
 	SinceUnixMs int64
+	// Uploads records the objects that restore Shipped.
+	Uploads Uploads
 }
 
 // Behind reports whether entries await upload.
@@ -48,6 +52,7 @@ func (m *Machine) applyShipNote(n *ShipNote, unixMs int64) {
 			s.SinceUnixMs = max(s.SinceUnixMs, unixMs)
 		}
 		s.Shipped = n.Shipped
+		s.Uploads = n.Uploads
 		if !s.Behind() {
 			s.SinceUnixMs = 0
 		}
@@ -64,12 +69,13 @@ func (m *Machine) recordWritten(unixMs int64) {
 	}
 }
 
-func (s *Shipping) append(b []byte) []byte {
+func (s *Shipping) append(b []byte, in format.Version) []byte {
 	b = binary.AppendUvarint(codec.AppendString(b, s.History), s.Shipped)
-	return binary.AppendVarint(binary.AppendUvarint(b, s.Written), s.SinceUnixMs)
+	b = binary.AppendVarint(binary.AppendUvarint(b, s.Written), s.SinceUnixMs)
+	return entry.AppendUploads(b, &s.Uploads, in)
 }
 
-func decodeShipping(d *codec.Decoder) Shipping {
+func decodeShipping(d *codec.Decoder, in format.Version) Shipping {
 	return Shipping{History: d.Text(), Shipped: d.Uvarint(), Written: d.Uvarint(),
-		SinceUnixMs: d.Varint()}
+		SinceUnixMs: d.Varint(), Uploads: entry.DecodeUploads(d, in)}
 }

@@ -82,7 +82,7 @@ func (h *head) appendShipping(b []byte) []byte {
 	if h.format.Parts().State < format.Backups {
 		return b
 	}
-	return h.shipping.append(b)
+	return h.shipping.append(b, h.format)
 }
 
 // appendAuth appends the fields that exist from format.Users on.
@@ -111,7 +111,7 @@ func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 		h.departing = decodeDeparting(d)
 	}
 	if version.Parts().State >= format.Backups {
-		h.shipping = decodeShipping(d)
+		h.shipping = decodeShipping(d, version)
 	}
 	if version.Parts().State >= format.Shadows {
 		h.following = decodeFollowing(d)
@@ -125,7 +125,7 @@ func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 // stateHash mixes the sum of the items' hashes with the header's fields. Format version 1 does not
 // hash the version itself.
 func (h stateHeader) stateHash(content uint64) uint64 {
-	b := binary.LittleEndian.AppendUint64(append(make([]byte, 0, 256), 'T'), content)
+	b := binary.LittleEndian.AppendUint64(append(make([]byte, 0, 512), 'T'), content)
 	b = binary.AppendVarint(binary.AppendVarint(b, h.rev), h.compacted)
 	b = codec.AppendString(b, h.clusterVersion)
 	b = codec.AppendString(codec.AppendBool(b, h.downgrade.Enabled), h.downgrade.Target)

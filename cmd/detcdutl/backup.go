@@ -30,6 +30,7 @@ func backupCommand(p *printer) *cobra.Command {
 type bucketSource struct {
 	options      bucket.Options
 	series       string // empty for all
+	branch       string
 	retryTimeout time.Duration
 }
 
@@ -46,6 +47,8 @@ func (s *bucketSource) addListFlags(f *pflag.FlagSet) {
 // addReadFlags adds the flags for listing and reading objects.
 func (s *bucketSource) addReadFlags(f *pflag.FlagSet) {
 	s.addListFlags(f)
+	f.StringVar(&s.branch, "branch", "",
+		"the `id` of one branch, if a cloned cluster has also written to the series")
 	f.StringArrayVar(&s.options.IdentityFiles, "identity", nil,
 		"a `file` with the private age or SSH key for encrypted backups (-: stdin); repeatable")
 }
@@ -56,6 +59,8 @@ type retryingBucket struct {
 	fmt.Stringer
 	// raw does not retry.
 	raw port.Bucket
+	// branch is the value of --branch.
+	branch string
 	// stderr is safe for concurrent use.
 	stderr io.Writer
 }
@@ -75,6 +80,10 @@ func (s *bucketSource) withCatalogs(url string, fromIndex uint64, stderr io.Writ
 	defer stderrWriter.mute()
 	b := retryingBucket{Stringer: raw, raw: raw, stderr: stderrWriter, Bucket: &fetch.Retrier{
 		Bucket: raw, Context: ctx, Timeout: s.retryTimeout, OnRetry: stderrWriter.reportRetry}}
+	b.branch = s.branch
+	if s.branch != "" {
+		fromIndex = 0 // the newest full backup may be on another branch
+	}
 	catalogs, err := s.catalogs(b, fromIndex)
 	if err != nil {
 		return err
@@ -128,8 +137,17 @@ func formatChoices(catalogs []*archive.Catalog) string {
 	var b strings.Builder
 	for _, c := range catalogs {
 		fmt.Fprintf(&b, "\n  --series %s  %s, up to %v", c.History, formatBytes(c.Stored()), newestPoint(c))
+		b.WriteString(writtenBy(c.Head().Writer))
 	}
 	return b.String()
+}
+
+// writtenBy continues the description of a series with its last writer, if that is known.
+func writtenBy(host string) string {
+	if host == "" {
+		return ""
+	}
+	return ", last written by " + host
 }
 
 // newestPoint returns the last point of any object in a backup series. A snapshot for etcdutl is

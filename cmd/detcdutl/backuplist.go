@@ -27,7 +27,7 @@ URL is the members' --backup-to. A cluster starts a new backup series when it is
 restored or force-started. The most recent series is listed last. Any point within a span can be
 restored, and none within a gap. A base is a full backup.
 
-Only object names are read, so this needs no key and detects no corruption.
+Only object names are read, so this needs no key and detects no corruption or fork.
 Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -61,6 +61,8 @@ type seriesListing struct {
 	// Beyond describes the objects after the last restorable interval.
 	Beyond    *unrestorableTail `json:"beyond,omitempty"`
 	EtcdFiles []listedFile      `json:"etcdFiles"`
+	// Writer is the host that uploaded the newest object, if that is recorded.
+	Writer string `json:"writer,omitempty"`
 }
 
 // point is an archive.Point in JSON output.
@@ -104,7 +106,8 @@ type listedFile struct {
 func listingOf(c *archive.Catalog, spans []archive.Span) seriesListing {
 	objects := slices.Concat(c.Bases, c.Logs, c.Etcds)
 	l := seriesListing{History: c.History, Objects: len(objects), Bytes: c.Stored(),
-		Spans: []listedSpan{}, Gaps: []interval{}, EtcdFiles: []listedFile{}}
+		Spans: []listedSpan{}, Gaps: []interval{}, EtcdFiles: []listedFile{},
+		Writer: c.Head().Writer}
 	var end archive.Point
 	for i, s := range spans {
 		if i > 0 {
@@ -142,6 +145,9 @@ func (l *seriesListing) write(w io.Writer) {
 		}
 		fmt.Fprintf(w, "  span     from %v\n           to   %v, with %s\n", s.From, s.To,
 			pluralize(s.Bases, "full backup"))
+	}
+	if l.Writer != "" {
+		fmt.Fprintf(w, "  writer   %s\n", l.Writer)
 	}
 	if b := l.Beyond; b != nil {
 		fmt.Fprintf(w, "  BEYOND   %s that cannot be restored, up to %v\n           missing: %s\n",

@@ -32,6 +32,7 @@ func withProgress(b retryingBucket, c *archive.Catalog) (_ *offline.Shipped, sto
 	prefetcher := fetch.NewPrefetcher(b, c)
 	p := &progressBucket{Bucket: prefetcher, out: b.stderr}
 	return &offline.Shipped{Bucket: p, Direct: b.raw, Catalog: c, Progress: p.startObject,
+		Branch: b.branch,
 		Passed: func(bad *offline.ObjectError) { reportSkipped(p.out, bad) }}, prefetcher.Stop
 }
 

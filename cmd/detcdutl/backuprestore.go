@@ -98,10 +98,10 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 				b, len(catalogs), formatChoices(catalogs))
 		}
 		series := catalogs[0]
-		if target == (offline.Moment{}) {
+		if target == (offline.Moment{}) && r.branch == "" {
 			target.Index = newestPoint(series).Index
 		}
-		if target.Time.IsZero() {
+		if target.Index != 0 || target.Revision != 0 {
 			fmt.Fprintf(b.stderr, "To restore other members in parallel, use: %s\n",
 				r.sameStateFlags(series, target.Revision, target.Index))
 		}
@@ -180,6 +180,9 @@ func (r *bucketRestore) sameStateFlags(c *archive.Catalog, revision int64, index
 	}
 	if bump := r.restoration.RevisionBump; bump > 0 {
 		flags += fmt.Sprintf(" --bump-revision %d --mark-compacted", bump)
+	}
+	if r.branch != "" {
+		flags = "--branch " + r.branch + " " + flags
 	}
 	return "--series " + c.History + " " + flags
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -73,8 +75,8 @@ func warnIfOverdue(stderr io.Writer, c *archive.Catalog) {
 	}
 }
 
-// repairAdvice works because a new leader lists the bucket, and uploads the data that the latest
-// state lacks: the entries if it still has them, or else a full backup.
+// repairAdvice works because a new leader compares the bucket with the cluster's uploads, and takes
+// a full backup if they differ.
 const repairAdvice = "If the cluster is running, move any corrupt objects out of the bucket, then " +
 	"restart the leader. It makes the latest state restorable again. " +
 	"See docs/backup-restore.md#verify-backups"
@@ -96,8 +98,14 @@ type badObject struct {
 }
 
 func newVerifyResult(c *archive.Catalog, replayed offline.Replayed, readErr error) verifyResult {
-	v := verifyResult{seriesListing: listingOf(c, replayed.Spans), Hashes: replayed.Hashes, Bad: []badObject{}}
+	v := verifyResult{seriesListing: listingOf(cmp.Or(replayed.Catalog, c), replayed.Spans),
+		Hashes: replayed.Hashes, Bad: []badObject{}}
 	for _, bad := range replayed.Bad {
+		if bad.Unreadable() {
+			readErr = errors.Join(readErr, fmt.Errorf("%w. It is unreadable now, and may be intact. "+
+				"If the storage server has lost it, treat it as corrupt", bad))
+			continue
+		}
 		v.Bad = append(v.Bad, badObject{bad.Object.Name(), bad.Err.Error()})
 	}
 	if readErr != nil {
@@ -111,7 +119,7 @@ func (v *verifyResult) problems() (lines []string) {
 	for _, bad := range v.Bad {
 		lines = append(lines, "BAD: "+bad.Name+": "+bad.Reason)
 	}
-	if v.Beyond != nil && len(v.Bad) == 0 {
+	if v.Beyond != nil && len(v.Bad) == 0 && v.Unread == "" {
 		lines = append(lines, "MISSING: "+v.Beyond.Missing)
 	}
 	if v.Unread != "" {

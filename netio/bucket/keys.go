@@ -2,10 +2,13 @@ package bucket
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -20,7 +23,24 @@ var ErrNoKey = permanent(port.ErrNoKey)
 // keyring holds the age keys.
 type keyring struct {
 	recipients []age.Recipient
+	texts      []string // of recipients
 	identities []age.Identity
+}
+
+// publicKey is a recipient, and its text without a comment.
+type publicKey struct {
+	age.Recipient
+	text string
+}
+
+// Recipients returns a digest of the set of public keys, or 0 if objects are not encrypted.
+func (b *Bucket) Recipients() uint64 {
+	if len(b.keys.texts) == 0 {
+		return 0
+	}
+	texts := slices.Compact(slices.Sorted(slices.Values(b.keys.texts)))
+	sum := sha256.Sum256([]byte(strings.Join(texts, "\n")))
+	return max(1, binary.BigEndian.Uint64(sum[:]))
 }
 
 const secretKeyPrefix = "AGE-SECRET-KEY-"
@@ -32,7 +52,10 @@ func readKeys(o Options) (k keyring, err error) {
 		if err != nil {
 			return k, fmt.Errorf("recipient %d %w", i+1, err)
 		}
-		k.recipients = append(k.recipients, parsed...)
+		for _, key := range parsed {
+			k.recipients = append(k.recipients, key.Recipient)
+			k.texts = append(k.texts, key.text)
+		}
 	}
 	if len(k.recipients) > 0 {
 		if _, err := age.Encrypt(io.Discard, k.recipients...); err != nil {
@@ -55,7 +78,7 @@ func isPrivateKey(text string) bool {
 }
 
 // readRecipients parses text as public keys, or as the path of a key file.
-func readRecipients(text string) ([]age.Recipient, error) {
+func readRecipients(text string) ([]publicKey, error) {
 	recipients := parseRecipients(text)
 	if recipients == nil && !isPrivateKey(text) {
 		content, _ := os.ReadFile(text) // its error would repeat a mistyped secret
@@ -74,14 +97,14 @@ func readRecipients(text string) ([]age.Recipient, error) {
 }
 
 // parseRecipients parses one key per line. It returns nil if there is none, or if any is invalid.
-func parseRecipients(text string) (recipients []age.Recipient) {
+func parseRecipients(text string) (recipients []publicKey) {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
 		if native, err := age.ParseRecipients(strings.NewReader(line)); err == nil {
-			recipients = append(recipients, native...)
+			recipients = append(recipients, publicKey{native[0], line})
 			continue
 		}
 		ssh, err := agessh.ParseRecipient(line)
@@ -89,7 +112,7 @@ func parseRecipients(text string) (recipients []age.Recipient) {
 		if err != nil || !strings.HasPrefix(line, "ssh-") {
 			return nil
 		}
-		recipients = append(recipients, ssh)
+		recipients = append(recipients, publicKey{ssh, strings.Fields(line)[1]})
 	}
 	return recipients
 }

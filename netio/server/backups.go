@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"go.uber.org/zap"
@@ -91,11 +92,15 @@ func (s *Server) backupPorts() *node.BackupPorts {
 	if s.bucket == nil {
 		return nil
 	}
+	host, _ := os.Hostname() // only informational
 	return &node.BackupPorts{
 		Bucket: s.bucket, NewHistory: newSeriesID,
-		LogLane:  s.driver.SpareLane(),
-		BaseLane: s.driver.SpareLane(),
-		Stopped:  func() { _ = s.bucket.Close() },
+		LogLane:    s.driver.SpareLane(),
+		BaseLane:   s.driver.SpareLane(),
+		ListLane:   s.driver.SpareLane(),
+		Host:       host,
+		Recipients: s.bucket.Recipients(),
+		Stopped:    func() { _ = s.bucket.Close() },
 	}
 }
 

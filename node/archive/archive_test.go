@@ -16,12 +16,16 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// object reads "b5", "e5" or "l3-5". Entry n has revision n, and is of second n.
+// object reads "b5", "e5" or "l3-5". Entry n has revision n, and is of second n. A suffix
+// such as ":1>2" gives Prev and ID.
 func object(short string) archive.Object {
 	kinds := map[byte]archive.Kind{'b': archive.Base, 'l': archive.Log, 'e': archive.Etcd}
 	o := archive.Object{History: "h", Kind: kinds[short[0]]}
 	if n, _ := fmt.Sscanf(short[1:], "%d-%d", &o.First, &o.Index); n == 1 {
 		o.First, o.Index = 0, o.First
+	}
+	if _, link, ok := strings.Cut(short, ":"); ok {
+		_, _ = fmt.Sscanf(link, "%d>%d", &o.Prev, &o.ID)
 	}
 	o.Revision, o.UnixMs = int64(o.Index), int64(o.Index)*1000
 	return o
@@ -56,6 +60,40 @@ func TestNames_Stay(t *testing.T) {
 				t.Errorf("%s is taken for a backup", other)
 			}
 		}
+	}
+}
+
+func TestNames_Format2(t *testing.T) {
+	for host, want := range map[string]string{"": "", "Etcd-p1.db": "etcd-p1_db", "a/b:c": "a_b_c"} {
+		o := object("l3-5:10>11")
+		o.Writer = archive.WriterName(host)
+		want = "h/log/00000000000000000005-r5-19700101T000005.000Z-f3-pa-ib-w" + want
+		if read, ok := archive.Parse(want); o.Name() != want || !ok || read != o {
+			t.Errorf("got %s, and %s is read as %#v", o.Name(), want, read)
+		}
+	}
+}
+
+func TestCatalog_TrunkFollowsLinks(t *testing.T) {
+	for trunk, others := range map[string]string{
+		"b5:0>1 l6-9:1>3":                "l6-7:1>2 b7:0>2", // an upload without a note
+		"b5:0>1 l6-7:1>3 l8-9:3>4":       "l6-7:1>2",
+		"b5:0>1 l8-9:3>4":                "l6-7:1>2", // a clone's object fills no gap
+		"b5 l6-6 l6-7 l8-10:0>1 b10:0>1": "l8-9",     // a format upgrade
+	} {
+		got, _ := archive.ListFrom(bucketOf(trunk+" "+others), "h", 9)
+		want, _ := archive.ListFrom(bucketOf(trunk), "h", 0)
+		got = got.Trunk()
+		if !slices.Equal(got.Bases, want.Bases) || !slices.Equal(got.Logs, want.Logs) {
+			t.Errorf("got %v, want %s", got, trunk)
+		}
+	}
+}
+
+func TestPrune_KeepsAFullBackupThatTheLogContinues(t *testing.T) {
+	b := bucketOf("b5:0>1 l6-7:1>2 b7:0>2 l8-8:2>3 l6-99:1>4")
+	if n, err := archive.Prune(b, "h", time.Unix(99, 0), time.Minute, 99); n > 0 || err != nil {
+		t.Errorf("%v is left, %v", names(b), err)
 	}
 }
 
@@ -139,6 +177,7 @@ func TestRetention_Guards(t *testing.T) {
 	}{
 		"a correct clock":       {steps, 51, "b20"},
 		"a jump costs one step": {steps, 1e9, "b30"},
+		"rare writes":           {archive.Retention{Period: 10 * time.Second, MaxStep: time.Second}, 50, "b30"},
 		"a minimum":             {archive.Retention{MinBackups: 3}, 99, "b30"},
 		"below the minimum":     {archive.Retention{MinBackups: 9}, 99, "b10"},
 	} {

@@ -90,13 +90,13 @@ func totalBytes(objects []Object) (bytes int64) {
 func (c *Catalog) Without(o Object) *Catalog {
 	rest := *c
 	objects := rest.objectsOf(o.Kind)
-	same := func(p Object) bool { return p.Point == o.Point && p.First == o.First }
+	same := func(p Object) bool { return p.Point == o.Point && p.First == o.First && p.ID == o.ID }
 	*objects = slices.DeleteFunc(slices.Clone(*objects), same)
 	return &rest
 }
 
 // Chain returns the log segments that continue from an entry without a gap. Consecutive segments
-// may overlap.
+// may overlap. It ignores links, so call it on a Trunk or Branch.
 func (c *Catalog) Chain(after uint64) (chain []Object) {
 	from := sort.Search(len(c.Logs), func(i int) bool { return c.Logs[i].Index > after })
 	for _, o := range c.Logs[from:] {
@@ -128,8 +128,9 @@ type Span struct {
 // SkewMostMs is the maximum tolerated clock skew between members, in milliseconds.
 const SkewMostMs = 60_000
 
-// Spans returns the restorable intervals, oldest first.
+// Spans returns the restorable intervals of the Trunk, oldest first.
 func (c *Catalog) Spans() (spans []Span) {
+	c = c.Trunk()
 	for _, base := range c.Bases {
 		if n := len(spans); n > 0 && base.Index <= spans[n-1].To.Index {
 			spans[n-1].Bases = append(spans[n-1].Bases, base)
@@ -173,7 +174,7 @@ func (c *Catalog) Crossings(measure func(Point) int64, value, slack int64) (afte
 	return after, regressed
 }
 
-// Survey is the summary that a leader needs to continue a backup series.
+// Survey is the summary of a backup series for a leader that has no record of its objects.
 type Survey struct {
 	// Base and Etcd are the newest objects of their kinds, or zero.
 	Base, Etcd Object
@@ -188,16 +189,16 @@ type Survey struct {
 // are the majority.
 func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
 	c := Catalog{History: history}
-	c.Bases, err = listObjects(b, history, Base, 0, matchAll)
+	c.Bases, err = ListObjects(b, history, Base, 0, matchAll)
 	if err != nil {
 		return s, err
 	}
-	c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll)
+	c.Etcds, err = ListObjects(b, history, Etcd, 0, matchAll)
 	if err != nil {
 		return s, err
 	}
 	s.Base, s.Etcd = last(c.Bases), last(c.Etcds)
-	c.Logs, err = listObjects(b, history, Log, s.Base.Index+1, matchAll)
+	c.Logs, err = ListObjects(b, history, Log, s.Base.Index+1, matchAll)
 	if err != nil {
 		return s, err
 	}
@@ -211,16 +212,6 @@ func TakeSurvey(b port.Bucket, history string) (s Survey, err error) {
 	return s, nil
 }
 
-// HasLogAfter reports whether a log segment of a backup series ends after an entry. It costs one
-// request.
-func HasLogAfter(b port.Bucket, history string, index uint64) (found bool, err error) {
-	err = forEachObject(b, history, Log, index+1, func(Object) bool {
-		found = true
-		return false
-	})
-	return found, err
-}
-
 func matchAll(Object) bool { return true }
 
 func last(objects []Object) (o Object) {
@@ -230,9 +221,9 @@ func last(objects []Object) (o Object) {
 	return o
 }
 
-// listObjects returns the objects of a kind that end at entry from or later, until accept returns
+// ListObjects returns the objects of a kind that end at entry from or later, until accept returns
 // false.
-func listObjects(b port.Bucket, history string, kind Kind, from uint64,
+func ListObjects(b port.Bucket, history string, kind Kind, from uint64,
 	accept func(Object) bool) (found []Object, err error) {
 	err = forEachObject(b, history, kind, from, func(o Object) bool {
 		if !accept(o) {

@@ -24,33 +24,36 @@ func Histories(b port.Bucket) (names []string, err error) {
 	}
 }
 
-// ListFrom returns the catalog of one backup series, starting with the last full backup at or
-// before an entry, or else with the oldest one. Entry 0 lists everything.
+// ListFrom returns the catalog of one backup series, starting with the last full backup of its
+// Trunk at or before an entry, or else with the oldest one. Entry 0 lists everything.
 //
 // Skipping the older log also skips the delete markers that pruning leaves in a versioned bucket.
 func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err error) {
 	c = &Catalog{History: history}
-	c.Bases, err = listObjects(b, history, Base, 0, matchAll)
+	c.Bases, err = ListObjects(b, history, Base, 0, matchAll)
 	if err != nil {
 		return nil, err
 	}
-	c.Etcds, err = listObjects(b, history, Etcd, 0, matchAll)
+	c.Etcds, err = ListObjects(b, history, Etcd, 0, matchAll)
 	if err != nil {
 		return nil, err
 	}
-	for len(c.Bases) > 1 && c.Bases[1].Index <= entry {
-		c.Bases = c.Bases[1:]
+	slices.SortStableFunc(c.Etcds, compareByEnd)
+	slices.SortStableFunc(c.Bases, compareByEnd)
+	bases := c.Bases
+	for first := max(0, len(upTo(bases, entry))-1); ; first-- {
+		c.Bases = bases[first:]
+		from := uint64(0)
+		if entry > 0 && len(c.Bases) > 0 {
+			from = c.Bases[0].Index + 1
+		}
+		c.Logs, err = ListObjects(b, history, Log, from, matchAll)
+		if err != nil {
+			return nil, err
+		}
+		slices.SortStableFunc(c.Logs, compareByEnd)
+		if first == 0 || slices.Contains(c.Trunk().Bases, c.Bases[0]) {
+			return c, nil
+		}
 	}
-	from := uint64(0)
-	if entry > 0 && len(c.Bases) > 0 {
-		from = c.Bases[0].Index + 1
-	}
-	c.Logs, err = listObjects(b, history, Log, from, matchAll)
-	if err != nil {
-		return nil, err
-	}
-	for _, objects := range [][]Object{c.Bases, c.Logs, c.Etcds} {
-		slices.SortStableFunc(objects, compareByEnd)
-	}
-	return c, nil
 }

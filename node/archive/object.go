@@ -6,6 +6,9 @@
 //	HISTORY/log/INDEX-rREVISION-TIME-fFIRST   log segment: entries FIRST to INDEX; see log.go
 //	HISTORY/etcd/INDEX-rREVISION-TIME.db      etcd snapshot file, for etcdutl
 //
+// In bucket format 2, the names of full backups and log segments continue with -pPREV-iID-wWRITER.
+// These link each object to its predecessor: see links.go. One series can have both formats.
+//
 // A name contains the Point at which its object ends. So a listing shows the restorable intervals
 // without an encryption key, and there is no index to maintain. Objects are immutable. Two leaders
 // may upload overlapping segments, as committed entries are identical everywhere.
@@ -59,6 +62,13 @@ type Object struct {
 	Point
 	// Stored is its size in the bucket, in bytes.
 	Stored int64
+	// ID identifies the state at Point and the uploads that lead to it. A full backup shares it with
+	// the segment that ends there. It is 0 in bucket format 1, and for an etcd snapshot file.
+	ID uint64
+	// Prev is the ID that a Log continues.
+	Prev uint64
+	// Writer is the WriterName of the machine that uploaded an object with an ID.
+	Writer string
 }
 
 const timeLayout = "20060102T150405.000Z"
@@ -71,7 +81,10 @@ func (o Object) Name() string {
 	case Log:
 		name += fmt.Sprintf("-f%d", o.First)
 	case Etcd:
-		name += ".db"
+		return name + ".db"
+	}
+	if o.ID != 0 {
+		name += fmt.Sprintf("-p%x-i%x-w%s", o.Prev, o.ID, o.Writer)
 	}
 	return name
 }
@@ -91,11 +104,15 @@ func Parse(name string) (o Object, ok bool) {
 	}
 	o.History = path[0]
 	o.Kind = Kind(path[1])
-	parts := strings.Split(strings.TrimSuffix(path[2], ".db"), "-")
+	point, link, linked := strings.Cut(path[2], "-p")
+	parts := strings.Split(strings.TrimSuffix(point, ".db"), "-")
 	if len(parts) < 3 || o.Kind != Base && o.Kind != Log && o.Kind != Etcd {
 		return o, false
 	}
 	// Parse errors are caught by the final comparison with Name.
+	if linked {
+		_, _ = fmt.Sscanf(link, "%x-i%x-w%s", &o.Prev, &o.ID, &o.Writer)
+	}
 	o.Index, _ = strconv.ParseUint(parts[0], 10, 64)
 	o.Revision, _ = strconv.ParseInt(strings.TrimPrefix(parts[1], "r"), 10, 64)
 	timestamp, _ := time.Parse(timeLayout, parts[2])

@@ -12,13 +12,20 @@ import (
 type Retention struct {
 	// Period is how far back every point stays restorable.
 	Period time.Duration
-	// MaxStep is the most that the time between two full backups, or since the last one, adds to
-	// the age of older objects. A longer step may be a jump of the clock. Zero means no limit.
+	// MaxStep is the most that the longest time between two full backups, or since the last one,
+	// adds to the age of older objects, as it may be a jump of the clock. Zero means no limit.
 	MaxStep time.Duration
 	// MinBackups is the number of full backups, and of etcd snapshot files, that are kept whatever
 	// their age. The newest may be corrupt, and a member has no key to read it.
 	MinBackups int
+	// Uploaded, unless zero, is a full backup with the size recorded at its upload. Only older
+	// objects are pruned, and only while the bucket lists it with that size.
+	Uploaded Object
 }
+
+// pruneLookahead is how many segments are listed after the oldest full backup to keep. If that is
+// on a side branch, the trunk's segment follows those of the branch, which are few.
+const pruneLookahead = 100
 
 // Prune removes the objects of a backup series that precede the last full backup older than
 // r.Period. It removes at most limit objects, and returns their number.
@@ -31,36 +38,52 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 	// far in the future is removed only if an expired one follows it.
 	isRecent := func(o Object) bool { return now.Sub(o.Time()).Abs() <= r.Period }
 	listExpired := func(kind Kind) ([]Object, error) {
-		objects, err := listObjects(b, history, kind, 0, matchAll)
+		objects, err := ListObjects(b, history, kind, 0, matchAll)
+		if kind == Base && r.Uploaded.Index > 0 {
+			if !slices.Contains(objects, r.Uploaded) {
+				return nil, err
+			}
+			objects = upTo(objects, r.Uploaded.Index)
+		}
 		objects = objects[:min(r.countAged(objects, now), r.countSuperseded(objects))]
 		if i := slices.IndexFunc(objects, isRecent); i >= 0 {
 			objects = objects[:i]
 		}
 		return objects, err
 	}
-	trimFuture := func(objects []Object) []Object {
-		for len(objects) > 0 && last(objects).Time().After(now) {
-			objects = objects[:len(objects)-1]
+	// The last expired object is kept, as the start of the retention window. So it must be usable.
+	bypassed := map[uint64]bool{} // the entries of full backups on side branches
+	trimUnusable := func(objects []Object) []Object {
+		for i, o := range slices.Backward(objects) {
+			if !o.Time().After(now) && o.Stored > 0 && !bypassed[o.Index] {
+				return objects[:i+1]
+			}
 		}
-		return objects
+		return nil
 	}
 	bases, err := listExpired(Base)
 	if err == nil && len(bases) > 1 {
 		// A recent segment also ends the range: later full backups only appear old.
-		end := last(bases).Index
+		end, beyond := last(bases).Index, 0
 		err = forEachObject(b, history, Log, bases[0].Index+1, func(o Object) bool {
 			if isRecent(o) {
 				end = min(end, o.Index-1)
 			}
-			return o.Index <= end
+			for _, base := range upTo(bases, o.Index-1)[len(upTo(bases, o.First-1)):] {
+				bypassed[base.Index] = bypassed[base.Index] || o.ID != 0
+			}
+			if o.Index > end {
+				beyond++
+			}
+			return beyond < pruneLookahead
 		})
-		bases = slices.DeleteFunc(bases, func(o Object) bool { return o.Index > end })
+		bases = upTo(bases, end)
 	}
-	if bases = trimFuture(bases); err != nil || len(bases) == 0 {
+	if bases = trimUnusable(bases); err != nil || len(bases) == 0 {
 		return 0, err
 	}
 	oldestKept, seen := last(bases), 0
-	logs, err := listObjects(b, history, Log, 0, func(o Object) bool {
+	logs, err := ListObjects(b, history, Log, 0, func(o Object) bool {
 		seen++
 		return o.Index <= oldestKept.Index && seen <= limit
 	})
@@ -68,7 +91,7 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 		return 0, err
 	}
 	etcds, err := listExpired(Etcd)
-	if etcds = trimFuture(etcds); err != nil {
+	if etcds = trimUnusable(etcds); err != nil {
 		return 0, err
 	}
 	// Remove full backups first, so that none is left without its log.
@@ -84,19 +107,22 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 	return removed, nil
 }
 
-// countAged returns how many of the first objects are older than r.Period, with each step limited
-// to r.MaxStep. Steps back count too, so that leaders with different clocks cancel each other out.
+// countAged returns how many of the first objects are older than r.Period, with the longest step
+// limited to r.MaxStep. Leaders with different clocks cause long steps in both directions, so it is
+// also enough that the steps add up to r.Period with each of them limited.
 func (r Retention) countAged(objects []Object, now time.Time) int {
 	count := len(objects)
 	if r.MaxStep == 0 {
 		return count
 	}
-	var age time.Duration
+	var limited, excess time.Duration
 	next := now
 	for i, o := range slices.Backward(objects) {
-		age += max(-r.MaxStep, min(next.Sub(o.Time()), r.MaxStep))
+		step := next.Sub(o.Time())
+		limited += max(-r.MaxStep, min(step, r.MaxStep))
+		excess = max(excess, max(step, 0)-r.MaxStep)
 		next = o.Time()
-		if age < r.Period {
+		if limited < r.Period && now.Add(-excess).Sub(o.Time()) < r.Period {
 			count = i
 		}
 	}

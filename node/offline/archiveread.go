@@ -13,10 +13,7 @@ import (
 
 // fetchError is a bucket's failure to deliver an object. Some servers report their own bit rot this
 // way, and all do so for an archived object.
-type fetchError struct {
-	object archive.Object
-	err    error
-}
+type fetchError struct{ err error }
 
 func (e *fetchError) Error() string { return e.err.Error() }
 
@@ -37,7 +34,7 @@ func (r *errorRecorder) Read(p []byte) (int, error) {
 }
 
 // read passes an object's content to consume. It returns an ObjectError only if the object itself
-// is bad. Any other error of the bucket, as opposed to the local disk, wraps a fetchError.
+// is bad or unreadable, and not for a failure of the whole bucket or the local disk.
 func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 	if s.Progress != nil {
 		s.Progress(o)
@@ -54,8 +51,8 @@ func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 		return err
 	case missing, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
 		return &ObjectError{Object: o, Err: err}
-	case body.err != nil && !errors.Is(err, port.ErrNoKey):
-		err = &fetchError{o, err}
+	case body.err != nil && !errors.Is(err, port.ErrNoKey) && s.isListed(o):
+		return &ObjectError{Object: o, Err: &fetchError{err}}
 	}
 	return fmt.Errorf("%s: %w", o.Name(), err)
 }

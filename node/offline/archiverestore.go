@@ -28,6 +28,8 @@ type Shipped struct {
 	Progress func(archive.Object)
 	// Passed, unless nil, is called for each bad object that is skipped in favor of others.
 	Passed func(*ObjectError)
+	// Branch selects a branch of a series that has forked: see ForkError.
+	Branch string
 }
 
 // ObjectError reports an object that is damaged, was deleted after it was listed, or is Unreadable.
@@ -107,8 +109,25 @@ func compareToTarget(target Moment, p archive.Point) int {
 //
 // It starts from the last full backup before the target. If an object is bad or unreadable, it
 // tries others with the same entries. It never falls back to an earlier target, but returns an
-// UnreachableError.
+// UnreachableError. For a target after a fork it needs Branch, or returns a ForkError.
 func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statemachine.Machine,
+	archive.Point, error) {
+	selected, err := s.selectBranch(target)
+	if err != nil {
+		return nil, archive.Point{}, err
+	}
+	return s.with(selected).restore(target, outside)
+}
+
+// with returns a copy of s that uses only some of the objects.
+func (s *Shipped) with(c *archive.Catalog) *Shipped {
+	narrowed := *s
+	narrowed.Catalog = c
+	return &narrowed
+}
+
+// restore is StateAt for a catalog without a known fork.
+func (s *Shipped) restore(target Moment, outside statemachine.Outside) (*statemachine.Machine,
 	archive.Point, error) {
 	if target == (Moment{}) {
 		target.Index = s.Catalog.End().Index
@@ -128,7 +147,7 @@ func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statema
 		}
 		r, err := s.load(base, outside)
 		if err == nil {
-			err = r.replay(catalog.Chain(base.Index), target)
+			err = r.replay(catalog.Trunk().Chain(base.Index), target)
 		}
 		if err == nil && r.mismatch != nil {
 			err = r.mismatch
@@ -137,9 +156,6 @@ func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statema
 				err = &ObjectError{base, errors.New("this object, or the log after it, yields a " +
 					"state that differs from the leader's")}
 			}
-		}
-		if failed, ok := errors.AsType[*fetchError](err); ok && s.isListed(failed.object) {
-			err = &ObjectError{failed.object, failed}
 		}
 		var objectErr *ObjectError
 		if err == nil {

@@ -21,16 +21,23 @@ import (
 type Replayed struct {
 	// Hashes counts the replayed state hashes that matched the leader's.
 	Hashes int
-	// Bad are the objects that are damaged or missing, or yield the wrong state.
+	// Bad are the objects that are damaged, missing or unreadable, or yield the wrong state.
 	Bad []*ObjectError
 	// Spans are the intervals that can be restored without them.
 	Spans []archive.Span
+	// Catalog has the objects of the selected branch. It is nil if none could be selected.
+	Catalog *archive.Catalog
 }
 
 // Verify reads every object. It replays the log from each full backup to the next, and compares
 // state hashes after each segment and at that backup. An error means that the verification is
-// incomplete.
+// incomplete. It skips full backups that are not on the trunk, or on the selected Branch.
 func (s *Shipped) Verify(means Means) (Replayed, error) {
+	selected, err := s.selectBranch(Moment{})
+	if err != nil {
+		return Replayed{Spans: s.Catalog.Spans()}, err
+	}
+	s = s.with(selected.Trunk())
 	v := verifier{Shipped: s, valid: s.Catalog, visited: map[archive.Object]bool{},
 		matched: map[archive.Object]bool{}}
 	re, err := newReplayer(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
@@ -45,7 +52,7 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 			err = v.replayFrom(re, good)
 		}
 	}
-	for _, o := range slices.Concat(s.Catalog.Logs, s.Catalog.Etcds) {
+	for _, o := range slices.Concat(selected.Logs, selected.Etcds) {
 		if err == nil && !v.visited[o] {
 			err = v.recordIfBad(s.read(o, func(in io.Reader) error { return verifyChecksums(in, o) }))
 		}
@@ -54,6 +61,7 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 		err = v.ignorePruned()
 	}
 	v.Spans = v.valid.Spans()
+	v.Replayed.Catalog = selected
 	return v.Replayed, err
 }
 

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// Bucket is an object store for backups. Its methods block, so they run on a lane, and two lanes
+// Bucket is an object store for backups. Its methods block, so they run on a lane, and lanes
 // may call concurrently. Each call returns in bounded time, with an error if the bucket is
 // unreachable or too slow.
 //

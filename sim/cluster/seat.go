@@ -151,6 +151,7 @@ func (p *Process) ports() node.Ports {
 	if b := c.Bucket; b != nil {
 		ports.Backup = &node.BackupPorts{Bucket: b,
 			LogLane: b.Lane(s.Host, "shipping"), BaseLane: b.Lane(s.Host, "bases"),
+			ListLane: b.Lane(s.Host, "listings"), Host: s.Name,
 			NewHistory: func() string { return fmt.Sprintf("%016x", s.idRNG.Uint64()) }}
 	}
 	if incarnation := s.Starts; c.Setup.Publishing {

@@ -12,16 +12,16 @@ import (
 )
 
 // pickOlderFormat draws the newest data format that the older build reads. It often predates
-// authentication. One that reads the newest format only lacks health reports.
+// authentication. All lack health reports.
 func pickOlderFormat(in *Injector) {
-	in.checks.Older = format.Newest - 1
+	in.checks.Older = format.Admission - 1
 	switch prng.New(in.Setup.Seed, "how old").Weighted([]int{4, 2, 1, 3}) {
 	case 0:
 		in.checks.Older = format.Users - 1
 	case 1:
 		in.checks.Older = format.Authors
 	case 3:
-		in.checks.Older = format.Newest
+		in.checks.Older = format.Admission
 	}
 }
 

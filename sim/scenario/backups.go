@@ -191,7 +191,7 @@ func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 			datedIndex--
 		}
 		reason = cmp.Or(entryTooLate(r, datedIndex, at.Time),
-			entryTooEarly(r, index, lastUploadedAt(from.Catalog, at.Time), at.Time))
+			entryTooEarly(r, index, lastUploadedAt(from.Catalog.Trunk(), at.Time), at.Time))
 	}
 	if reason != "" {
 		r.Failf(invariantRestorable, "%v gives a state of entry %d, but %s", at, index, reason)

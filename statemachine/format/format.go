@@ -59,6 +59,9 @@ const (
 	// FileNames renames the data files that end in ".log", which log cleanup jobs would delete. It
 	// also adds a promotion's preflight, deadline and attestations to a shadow's state.
 	FileNames
+	// BackupLinks adds a record of the uploaded objects to backup notes and the state. From it on,
+	// each object in a bucket names its predecessor (bucket format 2).
+	BackupLinks
 )
 
 // Admission records each member's disk in the state. A new voter counts only once it has caught up,
@@ -96,6 +99,8 @@ var table = [...]Parts{
 	Backups:    {Envelope: Backups, State: Backups},
 	Shadows:    {Envelope: Backups, State: Shadows},
 	FileNames:  {Envelope: Backups, State: FileNames},
+
+	BackupLinks: {Envelope: BackupLinks, State: BackupLinks},
 }
 
 // Parts returns v's encodings. It panics if v is unknown.
@@ -115,7 +120,7 @@ const (
 	Snapshot = 1 // node/snapshot: the file around the stream
 	Timeline = 1 // node/timeline: the times at which entries were applied
 	Values   = 1 // node/values: value files
-	Archive  = 1 // node/archive: log segments in a bucket
+	Archive  = 1 // node/archive: the content of log segments in a bucket
 
 	// Wire and WireOldest are the newest and oldest peer protocol (frames and message kinds) of
 	// this build. Two members use the newest common one. Version 2 added handshake payloads, by

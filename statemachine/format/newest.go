@@ -2,4 +2,4 @@
 
 package format
 
-const newest = FileNames
+const newest = BackupLinks

@@ -2,4 +2,4 @@
 
 package format
 
-const newest = FileNames - 1
+const newest = BackupLinks - 1

@@ -1,9 +1,9 @@
 // Package shipper implements continuous backup: the leader uploads committed entries and periodic
 // full backups to a bucket, and prunes old ones. node/archive/DESIGN.md describes the design.
 //
-// The leader learns where the backups end from a survey, which lists the bucket. It records its
-// progress in the Raft log with notes. Followers use the notes to retain the entries that are not
-// uploaded, and to report their age. A full backup is called a base, as in package archive.
+// The leader records its uploads in the Raft log with notes, and the next leader resumes from them.
+// Followers use the notes to retain the entries that are not uploaded, and to report their age. An
+// audit compares the bucket with that record. A full backup is called a base, as in package archive.
 //
 // # Invariants
 //
@@ -17,6 +17,6 @@
 //
 // # Concurrency
 //
-// All methods of [Shipper] run on the event loop. The bucket is accessed only on the two lanes of
+// All methods of [Shipper] run on the event loop. The bucket is accessed only on the lanes of
 // [BackupPorts]. The event loop and a lane share the view of a full backup under an atomic flag.
 package shipper

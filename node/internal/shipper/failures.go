@@ -1,13 +1,10 @@
 package shipper
 
 import (
-	"errors"
-	"fmt"
 	"iter"
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 )
@@ -92,17 +89,4 @@ func (f *taskFailures) fillStatus(b *BackupStatus) {
 		}
 	}
 	b.Problem = strings.Join(problems, "; ")
-}
-
-// checkIntact returns an error if the bucket no longer restores an entry that it once did.
-func checkIntact(found archive.Survey, uploaded uint64) error {
-	const advice = "were deleted from the bucket, and earlier restore points may be lost: " +
-		"check its lifecycle rules"
-	switch {
-	case found.Tip.Index >= uploaded:
-		return nil
-	case found.Base.Index == 0:
-		return errors.New("all full backups " + advice)
-	}
-	return fmt.Errorf("objects after entry %d %s", found.Tip.Index, advice)
 }

@@ -14,7 +14,7 @@ import (
 // FlushTimeout bounds the final upload of a member that stops.
 const FlushTimeout = 3 * time.Second
 
-// maxFlushJobs allows a survey, an upload, and either a retry or the full backup after a gap.
+// maxFlushJobs allows an upload, a retry, and the full backup after a gap.
 const maxFlushJobs = 3
 
 // leadership is a member's record of a term that it has led.
@@ -23,8 +23,6 @@ type leadership struct {
 	// endUnixMs is when the member stepped down, or 0. It dates a later upload: with the current
 	// time, old entries would look to a restore like a clock that was set back.
 	endUnixMs int64
-	// maxUploaded is the last value of run.maxUploaded, or 0 if there was no run.
-	maxUploaded uint64
 }
 
 // trackLeadership records the start or the end of this member's leadership.
@@ -32,9 +30,6 @@ func (s *Shipper) trackLeadership(term uint64) {
 	last := len(s.leaderships) - 1
 	if last >= 0 && s.leaderships[last].endUnixMs == 0 {
 		s.leaderships[last].endUnixMs = s.ports.unixMs()
-		if s.run != nil {
-			s.leaderships[last].maxUploaded = s.run.maxUploaded
-		}
 	}
 	_, applied := s.env.Machine().Applied()
 	s.leaderships = slices.DeleteFunc(s.leaderships,
@@ -99,22 +94,18 @@ func (s *Shipper) AfterApply(uint64) {
 	}
 	state := s.env.Machine().Shipping()
 	if s.run == nil || s.run.history != state.History {
-		s.startRun(state.History, s.env.Now())
-		s.run.maxUploaded = max(s.run.maxUploaded, f.maxUploaded)
+		s.startRun(state, s.env.Now())
 	}
 	r := s.run
 	needsNoLog := r.sent.Index == 0 || r.sent.Index >= state.Written
 	switch {
 	case r.forked:
 		s.failFlush("the bucket has entries of another leader or a cloned cluster")
-	case r.Tip.Index >= state.Written:
+	case r.tip.Index >= state.Written:
 		s.endFlush()
-	case s.busy || r.surveyed && needsNoLog && s.bases.busy:
+	case s.busy || needsNoLog && s.bases.busy:
 	case f.jobs == maxFlushJobs:
 		s.failFlush(cmp.Or(s.Status().Problem, "can't read the WAL"))
-	case !r.surveyed:
-		f.jobs++
-		s.survey(r)
 	default:
 		f.jobs++
 		s.ship(r, s.env.Now())
@@ -124,8 +115,8 @@ func (s *Shipper) AfterApply(uint64) {
 func (s *Shipper) failFlush(reason string) {
 	markFlushFailed.Hit()
 	fields := []any{"revision", s.env.Machine().Revision(), "error", reason}
-	if s.run != nil && s.run.surveyed {
-		fields = append(fields, "backed-up-revision", s.run.Tip.Revision)
+	if s.run != nil && s.run.tip.Revision > 0 {
+		fields = append(fields, "backed-up-revision", s.run.tip.Revision)
 	}
 	s.env.Log(port.Warn, "stopping before the last writes are backed up; keep the data "+
 		"directories until the next leader has uploaded them", fields...)

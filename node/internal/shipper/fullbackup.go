@@ -1,9 +1,6 @@
 package shipper
 
 import (
-	"cmp"
-	"time"
-
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/internal/core"
@@ -11,19 +8,12 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-const (
-	// retryDelayFactor is the minimum delay after a failed upload, as a multiple of the upload's
-	// duration. It bounds the CPU time that is wasted if the bucket rejects uploads at their end.
-	retryDelayFactor = 2
-	// pruneBatchSize is the number of objects to delete before a full backup may use the lane.
-	pruneBatchSize = 200
-	// minFullBackups is archive.Retention.MinBackups. A corrupt leader can upload two before the
-	// hash check stops it.
-	minFullBackups = 3
-)
+// retryDelayFactor is the minimum delay after a failed upload, as a multiple of the upload's
+// duration. It bounds the CPU time that is wasted if the bucket rejects uploads at their end.
+const retryDelayFactor = 2
 
 // baseUploader does the work of BackupPorts.BaseLane: it uploads full backups and etcd snapshot
-// files, checks that the latest full backup exists, and prunes.
+// files.
 type baseUploader struct {
 	env        *core.Env
 	ports      *Ports
@@ -36,23 +26,36 @@ type baseUploader struct {
 }
 
 // due returns the kind of object to upload for the state at a point, if one is due. written is the
-// last entry that is worth a backup, so an idle cluster uploads nothing.
-func (u *baseUploader) due(r *run, point archive.Point, written uint64) (archive.Kind, bool) {
+// last entry that is worth a backup, so an idle cluster uploads nothing. linked selects bucket
+// format 2.
+func (u *baseUploader) due(r *run, point archive.Point, written uint64,
+	linked bool) (archive.Kind, bool) {
 	limits := &u.env.Config().Limits
-	outdated := func(o archive.Object) bool {
+	outdated := func(o stateUpload) bool {
 		age := point.Time().Sub(o.Time()).Abs() // a clock may have been far ahead
 		return o.Index == 0 || o.Index < written && age >= limits.BaseInterval
 	}
-	grown := r.Base.Index < written && r.LogStored >= max(r.Base.Stored, limits.BaseAfterBytes)
+	logBytes := r.sent.logBytes - r.base.at.logBytes
+	grown := r.base.Index < written && logBytes >= max(r.base.Stored, limits.BaseAfterBytes)
 	now := u.env.Now()
 	switch {
 	case u.busy:
-	case now >= r.baseAt && (r.needsBase() || grown || outdated(r.Base)):
+	case r.needsBase() || linked && u.obsolete(r):
+		return archive.Base, now >= r.baseAt
+	case r.baseUnknown():
+	case now >= r.baseAt && (grown || outdated(r.base)):
 		return archive.Base, true
-	case now >= r.etcdAt && r.sent.Index > 0 && outdated(r.Etcd):
+	case now >= r.etcdAt && outdated(r.etcd):
 		return archive.Etcd, true
 	}
 	return "", false
+}
+
+// obsolete reports whether the newest full backup is unrecorded, or is for other recipients. A
+// leader without any may be misconfigured, so that alone does not upload the state unencrypted.
+func (u *baseUploader) obsolete(r *run) bool {
+	recipients := u.ports.Backup.Recipients
+	return r.base.ID == 0 || recipients != 0 && recipients != r.recipients
 }
 
 // pin pins a view and reserves the lane. The caller must then call upload or release.
@@ -96,157 +99,67 @@ func (u *baseUploader) maybeAbort() {
 	}
 }
 
-// upload uploads the pinned state.
+// upload uploads the pinned state, which is that at r.sent.
 func (u *baseUploader) upload(r *run) {
 	content := u.pinned
 	bucket := u.ports.Backup.Bucket
 	start := u.env.Now()
-	o := content.object
-	logBefore := r.LogStored
-	afterGap := r.sent.Index == 0
-	r.maxUploaded = max(r.maxUploaded, o.Index)
-	if afterGap {
-		// Log uploads resume from this point, while the full backup is in flight.
-		r.sent = o.Point
-		r.readFailures = 0
-	}
+	o := stateUpload{u.ports.object(r.history, content.object.Kind, r.sent), r.sent}
+	o.Point = content.object.Point
+	r.recordAttempt(o.Object)
+	r.unconfirmed = stateUpload{}
 	var err error
 	u.ports.Backup.BaseLane.Run(func() {
 		o.Stored, err = bucket.Put(o.Name(), content.write)
 	}, func() {
 		u.release()
-		if o.Kind == archive.Etcd {
+		r.unconfirmed = o
+		switch {
+		case err == nil:
+			u.confirm(r, o)
+		case o.Kind == archive.Etcd:
 			r.report(u.env, taskEtcd, err)
-			if err != nil {
-				r.etcdAt = u.retryAt(r, taskEtcd, start)
-				return
-			}
-			r.Etcd = o
-			return
-		}
-		r.report(u.env, taskBase, err)
-		if err != nil {
-			if afterGap {
-				r.sent = archive.Point{}
-			}
+			r.etcdAt = u.retryAt(r, taskEtcd, start)
+		default:
+			r.report(u.env, taskBase, err)
 			r.baseAt = u.retryAt(r, taskBase, start)
-			return
-		}
-		u.env.Log(port.Info, "uploaded a full backup", "object", o.Name(), "bytes", o.Stored)
-		r.Base = o
-		r.LogStored -= logBefore
-		if afterGap {
-			// The entries uploaded since then extend this backup, unless there is another gap.
-			r.Tip = cmp.Or(r.sent, o.Point)
-			r.report(u.env, taskLog, nil) // the entries that failed are not retried
 		}
 	})
+}
+
+// confirm records that r.unconfirmed is in the bucket, as o.
+func (u *baseUploader) confirm(r *run, o stateUpload) {
+	r.unconfirmed = stateUpload{}
+	if o.Kind == archive.Etcd {
+		r.report(u.env, taskEtcd, nil)
+		r.etcd = o
+		return
+	}
+	r.report(u.env, taskBase, nil)
+	u.env.Log(port.Info, "uploaded a full backup", "object", o.Name(), "bytes", o.Stored)
+	if r.needsBase() {
+		r.report(u.env, taskLog, nil) // entries that failed before a gap are not retried
+	}
+	if o.ID != 0 && u.obsolete(r) {
+		r.etcd = stateUpload{}
+	}
+	r.base = o
+	r.recent = o.at
+	r.recipients = u.ports.Backup.Recipients
+	// The segments uploaded meanwhile extend this backup, up to the next gap.
+	for _, p := range []position{o.at, r.tip, r.sent} {
+		if p.Index >= o.Index && p.gapEnd == o.at.gapEnd {
+			r.tip = p
+		}
+	}
 }
 
 // retryAt returns when to retry a failed upload of a state.
 func (u *baseUploader) retryAt(r *run, t task, start port.Instant) port.Instant {
 	limit := u.env.Config().Limits.SurveyInterval
 	if t == taskBase && r.needsBase() {
-		limit = min(limit, u.probeInterval())
+		limit = min(limit, probeInterval(u.env))
 	}
 	delay := r.backoff(t, u.env.Config().Limits.ShipInterval, limit)
 	return u.env.Now().Add(max(delay, retryDelayFactor*u.env.Now().Sub(start)))
-}
-
-// probeInterval returns the time between two probes, which is a minute by default.
-func (u *baseUploader) probeInterval() time.Duration {
-	return 12 * u.env.Config().Limits.ShipInterval
-}
-
-// probe requests a survey unless the latest full backup is still listed. Uploads to an emptied
-// bucket succeed but restore nothing, and a survey costs too many requests to run this often.
-func (u *baseUploader) probe(r *run) {
-	if u.busy {
-		return
-	}
-	bucket := u.ports.Backup.Bucket
-	name := r.Base.Name()
-	listed := false
-	inGap := r.sent.Index == 0 // no survey runs until the next full backup succeeds
-	uploaded := r.Tip.Index
-	var missing error
-	u.busy = true
-	u.ports.Backup.BaseLane.Run(func() {
-		// If the error persists, the survey reports it.
-		_ = bucket.List(name, "", func(string, int64) bool {
-			listed = true
-			return false
-		})
-		if !listed && inGap {
-			found, err := archive.TakeSurvey(bucket, r.history)
-			if err == nil {
-				missing = checkIntact(found, uploaded)
-			}
-		}
-	}, func() {
-		u.busy = false
-		if missing != nil {
-			r.report(u.env, TaskIntact, missing)
-			r.missingUntil = u.env.Now().Add(u.env.Config().Limits.SurveyInterval)
-		}
-		r.probeAt = u.env.Now().Add(u.probeInterval())
-		if !listed {
-			r.surveyAt = u.env.Now()
-		}
-	})
-}
-
-var markPruned = mark.Rare("old backups are pruned")
-
-// prune deletes the backups that are older than Config.BackupKeep.
-func (u *baseUploader) prune(r *run) {
-	if u.busy || u.env.Config().BackupKeep == 0 {
-		return
-	}
-	bucket := &removalRecorder{Bucket: u.ports.Backup.Bucket}
-	history := r.history
-	now := time.UnixMilli(u.ports.unixMs())
-	retention := archive.Retention{
-		Period:     u.env.Config().BackupKeep,
-		MaxStep:    u.env.Config().Limits.BaseInterval,
-		MinBackups: minFullBackups,
-	}
-	var removed int
-	var err error
-	u.busy = true
-	u.ports.Backup.BaseLane.Run(func() {
-		removed, err = retention.Prune(bucket, history, now, pruneBatchSize)
-	}, func() {
-		markPruned.HitIf(removed > 0)
-		if removed > 0 {
-			u.env.Log(port.Info, "pruned backups older than --backup-keep",
-				"retention", retention.Period.String(), "objects", removed,
-				"first", bucket.first, "last", bucket.last)
-		}
-		delay := u.env.Config().Limits.SurveyInterval
-		r.report(u.env, taskPrune, err)
-		if err != nil {
-			delay = r.backoff(taskPrune, u.env.Config().Limits.ShipInterval, delay)
-		} else if removed == pruneBatchSize {
-			delay = u.env.Config().Limits.ShipInterval
-		}
-		u.busy = false
-		r.pruneAt = u.env.Now().Add(delay)
-	})
-}
-
-// removalRecorder records the first and the last object removed, for the server log.
-type removalRecorder struct {
-	port.Bucket
-	first, last string
-}
-
-// Remove implements port.Bucket.
-func (r *removalRecorder) Remove(name string) error {
-	err := r.Bucket.Remove(name)
-	if err == nil {
-		r.first = cmp.Or(r.first, name)
-		r.last = name
-	}
-	return err
 }

@@ -2,32 +2,56 @@ package shipper
 
 import (
 	"github.com/detcd/detcd/node/archive"
-	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/statemachine"
 )
 
-// run is a leader's state for one history in one term.
+// position is the end of an upload, or zero.
+type position struct {
+	archive.Point
+	// id is the archive.Object.ID.
+	id uint64
+	// logBytes is a running total of the stored sizes of log segments. Only differences matter.
+	logBytes int64
+	// gapEnd is the entry after which the log up to here is unbroken, or 0 if this run has no gap.
+	gapEnd uint64
+}
+
+// stateUpload is a full backup or an etcd snapshot file, and its position in the uploaded log.
+type stateUpload struct {
+	archive.Object
+	at position
+}
+
+// run is a leader's state for one backup series in one term. It starts from the replicated record,
+// and follows the leader's own uploads.
 type run struct {
-	// Survey is the last listing of the bucket, updated by the uploads since then. Its Tip is the
-	// last point that can be restored.
-	archive.Survey
 	taskFailures
 
-	history  string
-	surveyed bool
-	// sent is the point after which the next log object starts. It is ahead of Tip while the full
-	// backup after a gap is in flight. Its Index is 0 if there is no uploaded log to continue.
-	sent archive.Point
-	// maxUploaded is the last entry that this leader or an earlier one may have uploaded.
-	maxUploaded uint64
-	// forked is set if the bucket has entries that were never in this member's log.
+	history string
+	// sent is the position after which the next log segment starts. It is zero at a gap.
+	sent position
+	// tip is the last restorable position. If it differs from sent, a full backup is needed.
+	tip position
+	// base and etcd are the newest objects of their kinds, or zero.
+	base, etcd stateUpload
+	// recipients is statemachine.Uploads.Recipients.
+	recipients uint64
+	// unconfirmed is the last upload of a state, if it has failed. It may still have arrived.
+	unconfirmed stateUpload
+
+	// attempts are all uploads that this leader has started and that end at ownFrom or later. No
+	// earlier leader had those entries, so any other such object is foreign.
+	attempts []archive.Object
+	ownFrom  uint64
+	// forked is set if the bucket has a foreign object.
 	forked bool
-	// advancedAt is when this leader's last log upload succeeded, or 0.
-	advancedAt port.Instant
-	// unnotedTip is the Tip of the first survey, if no note covered it. Usually a leader crashed
-	// before its note. But the entries may be from another log, so a full backup must follow them.
-	unnotedTip uint64
+	// recent is where a probe starts to compare the log.
+	recent position
+	// probed is set once the bucket has been listed.
+	probed bool
+
 	// readFailures counts the consecutive failures to read the WAL.
 	readFailures int
 	// reader is used only on the lane.
@@ -45,25 +69,57 @@ type run struct {
 	missingUntil port.Instant
 }
 
-// needsBase reports whether new writes count as backed up only after another full backup.
-func (r *run) needsBase() bool {
-	return r.sent.Index == 0 || r.Base.Index <= r.unnotedTip
+// resume continues from the replicated record, for a leader with the given recipients.
+func (r *run) resume(state statemachine.Shipping, recipients uint64) {
+	u := state.Uploads
+	point := archive.Point{Index: state.Shipped, Revision: u.Revision}
+	r.tip = position{Point: point, id: u.LastID, logBytes: u.LogBytes}
+	r.sent = r.tip
+	r.recent = r.tip
+	r.base.Object, _ = archive.Parse(u.Base) // zero if the name is empty
+	r.base.Stored = u.BaseBytes
+	r.base.at = position{Point: r.base.Point, id: r.base.ID}
+	r.etcd.Object, _ = archive.Parse(u.Etcd)
+	r.etcd.Stored = u.EtcdBytes
+	if recipients == 0 || recipients == u.Recipients {
+		r.recipients = u.Recipients
+	}
 }
 
-// adoptSurvey continues from the result of a survey. The survey may show an upload whose response
-// was lost. That upload is not retried, so its failure is cleared here.
-func (r *run) adoptSurvey(env *core.Env, found archive.Survey) {
-	advanced := [...]bool{
-		taskLog:  found.Tip.Index > r.Tip.Index,
-		taskBase: found.Base.Index > r.Base.Index,
-		taskEtcd: found.Etcd.Index > r.Etcd.Index,
+// note returns the record from which the next leader resumes.
+func (r *run) note() statemachine.ShipNote {
+	n := statemachine.ShipNote{History: r.history, Shipped: r.tip.Index}
+	if r.tip.id == 0 {
+		return n
 	}
-	for t, arrived := range advanced {
-		if arrived {
-			r.report(env, task(t), nil)
-		}
+	n.Uploads = statemachine.Uploads{LastID: r.tip.id, Revision: r.tip.Revision,
+		Recipients: r.recipients}
+	if r.base.ID != 0 {
+		n.Uploads.Base = r.base.Name()
+		n.Uploads.BaseBytes = r.base.Stored
+		n.Uploads.LogBytes = r.tip.logBytes - r.base.at.logBytes
 	}
-	r.Survey = found
-	r.sent = found.Tip
-	r.surveyed = true
+	if r.etcd.Index > 0 {
+		n.Uploads.Etcd = r.etcd.Name()
+		n.Uploads.EtcdBytes = r.etcd.Stored
+	}
+	return n
+}
+
+// needsBase reports whether new writes count as backed up only after another full backup.
+func (r *run) needsBase() bool { return r.tip.Index == 0 || r.tip != r.sent }
+
+// baseUnknown reports that only a listing shows the newest full backup, as in bucket format 1.
+func (r *run) baseUnknown() bool { return r.tip.Index > 0 && r.base.Index == 0 }
+
+// maxAttempts bounds run.attempts. It covers more than the segments that a probe lists.
+const maxAttempts = 2 * recentSegments
+
+// recordAttempt must be called before each upload.
+func (r *run) recordAttempt(o archive.Object) {
+	if len(r.attempts) == maxAttempts {
+		r.ownFrom = max(r.ownFrom, r.attempts[0].Index+1)
+		r.attempts = r.attempts[1:]
+	}
+	r.attempts = append(r.attempts, o)
 }

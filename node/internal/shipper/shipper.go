@@ -21,19 +21,25 @@ import (
 // damaged.
 const maxReadFailures = 3
 
-// BackupPorts are the ports that a member needs for continuous backup. All but Stopped are
-// required, and so is Ports.Calendar.
+// BackupPorts are the ports that a member needs for continuous backup. Those before Stopped
+// are required, and so is Ports.Calendar.
 type BackupPorts struct {
 	Bucket port.Bucket
 	// LogLane uploads the log.
 	LogLane port.Lane
-	// BaseLane uploads full backups and prunes, which may take long.
+	// BaseLane uploads full backups, which may take long.
 	BaseLane port.Lane
 	// NewHistory returns a unique name for a history, made of random letters and digits.
 	NewHistory func() string
 	// Stopped is called when a stopping member no longer waits for the bucket, so that the calls in
 	// flight can be cancelled.
 	Stopped func()
+	// ListLane lists and prunes, so that no upload waits for that. The default is BaseLane.
+	ListLane port.Lane
+	// Host names this machine in object names, which tells a clone's uploads from the original's.
+	Host string
+	// Recipients is a digest of the public keys for which Bucket encrypts, or 0 without encryption.
+	Recipients uint64
 }
 
 // BackupStatus is the status of continuous backup at one member.
@@ -58,6 +64,18 @@ type Ports struct {
 }
 
 func (p *Ports) unixMs() int64 { return p.Calendar.Date().UnixMilli() }
+
+func (p *Ports) listLane() port.Lane { return cmp.Or(p.Backup.ListLane, p.Backup.BaseLane) }
+
+// object returns the object that ends at a position.
+func (p *Ports) object(history string, kind archive.Kind, end position) archive.Object {
+	o := archive.Object{History: history, Kind: kind, Point: end.Point}
+	if end.id != 0 && kind != archive.Etcd {
+		o.ID = end.id
+		o.Writer = archive.WriterName(p.Backup.Host)
+	}
+	return o
+}
 
 // Hooks are the queries that continuous backup makes of other layers.
 type Hooks struct {
@@ -86,6 +104,8 @@ type Shipper struct {
 	// busy is set while the log lane has a job, possibly of an earlier run. Nothing is queued
 	// behind that job, so a bucket that hangs costs no memory.
 	busy bool
+	// listing is the same for the list lane.
+	listing bool
 	// proposing is set while the proposal of a note is in flight.
 	proposing bool
 	// leaderships has the terms that this process has led, except those that later entries have
@@ -120,7 +140,7 @@ func New(
 // RequestFullBackup makes a full backup due at a leader that is uploading.
 func (s *Shipper) RequestFullBackup() {
 	if s.run != nil {
-		s.run.Base = archive.Object{}
+		s.run.tip = position{}
 	}
 }
 
@@ -134,7 +154,7 @@ func (s *Shipper) NeedsAfter() uint64 {
 	switch {
 	case s.ports.Backup == nil:
 		return 0
-	case s.run != nil && s.run.surveyed:
+	case s.run != nil:
 		return s.run.sent.Index
 	}
 	return s.env.Machine().Shipping().Shipped
@@ -215,22 +235,25 @@ func (s *Shipper) Tick(now port.Instant) {
 		return
 	}
 	if s.run == nil || s.run.history != state.History {
-		s.startRun(state.History, now)
+		s.startRun(state, now)
 	}
 	s.advance(s.run, now)
 }
 
-func (s *Shipper) startRun(history string, now port.Instant) {
+func (s *Shipper) startRun(state statemachine.Shipping, now port.Instant) {
 	s.run = &run{
-		history:     history,
-		reader:      s.log.NewEntryReader(),
-		maxUploaded: s.log.LastTermStart() - 1,
-		shipAt:      now,
-		surveyAt:    now,
-		baseAt:      now,
-		etcdAt:      now,
-		pruneAt:     now,
+		history: state.History,
+		reader:  s.log.NewEntryReader(),
+		ownFrom: s.log.LastTermStart(),
+		// The first probe gets a head start, so that a clone usually leaves before it uploads.
+		shipAt:   now.Add(s.env.Config().Limits.ShipInterval / 5),
+		probeAt:  now,
+		surveyAt: now,
+		baseAt:   now,
+		etcdAt:   now,
+		pruneAt:  now,
 	}
+	s.run.resume(state, s.ports.Backup.Recipients)
 }
 
 // advance proposes a note and starts the jobs that are due.
@@ -239,29 +262,19 @@ func (s *Shipper) advance(r *run, now port.Instant) {
 		s.proposeNote(statemachine.ShipNote{History: r.history, Ends: true}, s.ports.unixMs())
 		return
 	}
-	// A note would make the next leader trust entries that still need a full backup after them.
-	basePending := r.Base.Index > 0 && r.Base.Index <= r.unnotedTip
-	if r.surveyed && !basePending && r.Tip.Index != s.env.Machine().Shipping().Shipped {
-		unixMs := r.Tip.UnixMs
-		if r.Tip.Index == 0 {
-			unixMs = s.ports.unixMs()
-		}
-		s.proposeNote(statemachine.ShipNote{History: r.history, Shipped: r.Tip.Index}, unixMs)
+	state := s.env.Machine().Shipping()
+	if n := r.note(); n.Shipped != state.Shipped || n.Uploads != state.Uploads {
+		s.proposeNote(n, cmp.Or(r.tip.UnixMs, s.ports.unixMs()))
 	}
-	switch {
-	case s.busy:
-	case now >= r.surveyAt && (!r.surveyed || !s.bases.busy && r.sent.Index > 0):
-		// No survey runs between a gap and its full backup: it would rewind to before the gap.
-		s.survey(r)
-	case r.surveyed && now >= r.shipAt:
+	if !s.busy && now >= r.shipAt {
 		s.ship(r, now)
 	}
-	if r.surveyed && r.Tip.Index > 0 && now >= r.pruneAt {
-		s.bases.prune(r)
-	}
-	if r.surveyed && r.Base.Index > 0 && now >= r.probeAt &&
-		(now < r.surveyAt || r.sent.Index == 0) {
-		s.bases.probe(r)
+	switch {
+	case s.listing:
+	case now >= r.probeAt:
+		s.startAudit(r, now)
+	case now >= r.pruneAt && r.probed && r.base.Index > 0 && s.env.Config().BackupKeep > 0:
+		s.prune(r)
 	}
 }
 
@@ -274,71 +287,10 @@ func (s *Shipper) proposeNote(n statemachine.ShipNote, unixMs int64) {
 }
 
 var (
-	markForked = mark.Staged("a leader finds entries in the bucket that were never in its log")
-	markGap    = mark.Rare(
+	markGap = mark.Rare(
 		"entries leave the WAL before they are uploaded, so a full backup follows")
 	markReplayedWAL = mark.Rare("entries that Raft no longer has are uploaded by a WAL replay")
 )
-
-// survey lists the bucket to find where the backups end. It runs at the start of a term, and then
-// periodically, as objects may have been deleted.
-func (s *Shipper) survey(r *run) {
-	bucket := s.ports.Backup.Bucket
-	history := r.history
-	var found archive.Survey
-	var err error
-	s.busy = true
-	s.ports.Backup.LogLane.Run(func() { found, err = archive.TakeSurvey(bucket, history) }, func() {
-		s.busy = false
-		// The delay starts now, so that a listing that fails slowly does not starve log uploads.
-		r.surveyAt = s.env.Now().Add(s.env.Config().Limits.ShipInterval)
-		if s.run != r {
-			return
-		}
-		r.report(s.env, taskSurvey, err)
-		if err != nil {
-			return
-		}
-		if s.flush != nil && !s.env.IsLeader() &&
-			found.Tip.Index >= s.env.Machine().Shipping().Written {
-			s.endFlush() // a successor may have uploaded more, which is not a fork
-			return
-		}
-		if found.Highest > r.maxUploaded {
-			s.leaveSeries(r)
-			return
-		}
-		if !r.surveyed && found.Tip.Index > s.env.Machine().Shipping().Shipped {
-			r.unnotedTip = found.Tip.Index
-		}
-		// Later uploads make the latest state restorable again, but not earlier ones. So missing
-		// objects are reported for a survey interval, which is long enough for an alert, even if
-		// the next survey runs early.
-		uploaded := r.Tip.Index
-		if !r.surveyed {
-			uploaded = s.env.Machine().Shipping().Shipped
-		}
-		if missing := checkIntact(found, uploaded); missing != nil {
-			r.report(s.env, TaskIntact, missing)
-			r.baseAt = s.env.Now()
-			r.missingUntil = s.env.Now().Add(s.env.Config().Limits.SurveyInterval)
-		} else if s.env.Now() >= r.missingUntil {
-			r.report(s.env, TaskIntact, nil)
-		}
-		r.adoptSurvey(s.env, found)
-		r.probeAt = s.env.Now().Add(s.bases.probeInterval())
-		r.surveyAt = s.env.Now().Add(s.env.Config().Limits.SurveyInterval)
-	})
-}
-
-// leaveSeries ends the uploads to a backup series that has another writer. Either there is a newer
-// leader, and this one can commit no more notes, or a cluster was started from copies of the disks.
-func (s *Shipper) leaveSeries(r *run) {
-	markForked.Hit()
-	r.forked = true
-	s.env.Log(port.Warn, "the bucket has entries that are not in this leader's Raft log; "+
-		"if it is still the leader, backups continue in a new series", "history", r.history)
-}
 
 // ship uploads the entries up to the published view, and then the view itself if that is due. After
 // a gap it starts with the full backup.
@@ -350,33 +302,44 @@ func (s *Shipper) ship(r *run, now port.Instant) {
 	defer view.Release()
 	index, _ := view.Applied()
 	point := archive.Point{Index: index, Revision: view.Revision(), UnixMs: s.ports.unixMs()}
-	kind, due := s.bases.due(r, point, view.Shipping().Written)
+	linked := view.Format() >= format.BackupLinks
+	kind, due := s.bases.due(r, point, view.Shipping().Written, linked)
 	if s.flush != nil {
-		// A stop waits for a full backup only if there is no log to continue.
+		// A stop waits for a full backup only if the log alone restores nothing.
 		kind = archive.Base
-		due = r.sent.Index == 0 && !s.bases.busy
+		due = r.needsBase() && !s.bases.busy
 		point.UnixMs = cmp.Or(s.flush.endUnixMs, point.UnixMs)
 	}
-	switch {
-	case r.sent.Index == 0 || r.sent.Index >= index:
-		if due {
-			s.bases.pin(kind, view, point)
-			s.bases.upload(r)
-		}
-	case due || r.sent.Index < view.Shipping().Written:
-		if due {
-			s.bases.pin(kind, view, point)
-		}
-		r.shipAt = now.Add(s.env.Config().Limits.ShipInterval)
-		s.uploadLog(r, point, view.StateHash(), due)
+	if due {
+		s.bases.pin(kind, view, point)
+	} else if r.sent.Index == 0 || r.sent.Index >= view.Shipping().Written {
+		return
 	}
+	to := r.sent
+	to.Point = point
+	if linked {
+		to.id = archive.LinkID(r.sent.id, point, view.StateHash())
+	}
+	if r.sent.Index == 0 {
+		// Log uploads resume from here, while the full backup is in flight.
+		to.gapEnd = index
+		r.sent = to
+	}
+	if r.sent.Index >= index {
+		s.bases.upload(r)
+		return
+	}
+	r.shipAt = now.Add(s.env.Config().Limits.ShipInterval)
+	s.uploadLog(r, to, view.StateHash(), due)
 }
 
-// uploadLog uploads the entries up to a point. pinned means that the state at that point is pinned.
-// It is uploaded only after the entries, so that no leader finds an avoidable gap before it.
-func (s *Shipper) uploadLog(r *run, to archive.Point, stateHash uint64, pinned bool) {
+// uploadLog uploads the entries up to a position. pinned means that the state there is pinned. It
+// is uploaded only after the entries, so that there is no avoidable gap before it.
+func (s *Shipper) uploadLog(r *run, to position, stateHash uint64, pinned bool) {
 	from := r.sent
-	o := archive.Object{History: r.history, Kind: archive.Log, First: from.Index + 1, Point: to}
+	o := s.ports.object(r.history, archive.Log, to)
+	o.First = from.Index + 1
+	o.Prev = from.id
 	content := logContent{
 		object:    o,
 		stateHash: stateHash,
@@ -391,30 +354,13 @@ func (s *Shipper) uploadLog(r *run, to archive.Point, stateHash uint64, pinned b
 	bucket := s.ports.Backup.Bucket
 	var err error
 	s.busy = true
-	// While the series advances, a clone finds entries that it lacks, and leaves. During a pause it
-	// finds none, and may continue the series first.
-	paused := r.advancedAt == 0 ||
-		s.env.Now().Sub(r.advancedAt) > 2*s.env.Config().Limits.ShipInterval
-	known := r.maxUploaded
-	forked := false
-	r.maxUploaded = max(r.maxUploaded, to.Index)
-	upload := func() {
-		if paused {
-			// A failed listing must not stop the backups. If it persists, the survey reports it.
-			forked, _ = archive.HasLogAfter(bucket, o.History, known)
-		}
-		if !forked {
-			o.Stored, err = bucket.Put(o.Name(), content.write)
-		}
-	}
+	r.recordAttempt(o)
+	upload := func() { o.Stored, err = bucket.Put(o.Name(), content.write) }
 	done := func() {
 		s.busy = false
 		var readErr *walReadError
 		switch {
 		case s.run != r:
-		case forked:
-			s.leaveSeries(r)
-		case r.sent != from:
 		case errors.As(err, &readErr):
 			r.readFailures++
 			if r.readFailures >= maxReadFailures || errors.Is(readErr.error, wal.ErrGone) {
@@ -425,11 +371,10 @@ func (s *Shipper) uploadLog(r *run, to archive.Point, stateHash uint64, pinned b
 		default:
 			r.report(s.env, taskLog, nil)
 			r.readFailures = 0
-			r.advancedAt = s.env.Now()
+			to.logBytes += o.Stored
 			r.sent = to
-			r.LogStored += o.Stored
-			if r.Tip == from {
-				r.Tip = to
+			if r.tip == from {
+				r.tip = to
 			}
 			if pinned {
 				s.bases.upload(r)
@@ -451,7 +396,8 @@ func (s *Shipper) startGap(r *run, cause error) {
 	s.env.Log(port.Warn, "the backups have a gap: entries were purged from the WAL before they "+
 		"were uploaded. A new full backup follows; `detcdutl backup list` shows what can be "+
 		"restored", "after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", cause)
-	r.sent = archive.Point{}
+	r.sent = position{}
+	r.readFailures = 0
 	r.shipAt = s.env.Now()
 	r.baseAt = s.env.Now()
 }

@@ -97,7 +97,7 @@ func decode(data []byte, known format.Version, s *Scratch) (*Envelope, error) {
 	case bodyRaise:
 		e.Raise = version
 	case bodyNote:
-		e.Note = decodeShipNote(d)
+		e.Note = decodeShipNote(d, version)
 		if version < format.Backups {
 			d.Fail()
 		}

@@ -53,7 +53,7 @@ func (e *Envelope) Encode(in format.Version) []byte {
 	case e.Change != nil:
 		return e.Change.append(out)
 	case e.Note != nil:
-		return e.Note.append(out)
+		return e.Note.append(out, in)
 	}
 	return appendRequests(out, e.Requests)
 }

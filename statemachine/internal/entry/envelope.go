@@ -26,7 +26,8 @@ import (
 //	1 batch   varint number of requests, and for each: varint length, InternalRaftRequest
 //	2 change  byte kind, member, varint learner limit
 //	3 raise   empty; the new format version is the first byte of the envelope
-//	4 note    history, varint shipped, byte ends; from format version 11 on
+//	4 note    history, varint shipped, byte ends; from format version 11 on. From 14 on,
+//	          Uploads follow
 //
 // Each request of a batch holds exactly one operation. legacy.go has format version 1.
 type Envelope struct {

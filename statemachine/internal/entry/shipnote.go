@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
@@ -16,6 +17,42 @@ type ShipNote struct {
 	Shipped uint64
 	// Ends closes the history, because the log may differ from the backups under that name.
 	Ends bool
+	// Uploads is zero before format.BackupLinks.
+	Uploads Uploads
+}
+
+// Uploads records the objects that restore a note's entry. With it the next leader continues the
+// series without a listing, and can tell whether the bucket still has what was uploaded.
+type Uploads struct {
+	// LastID is the archive.Object.ID that ends with that entry, and Revision its revision.
+	LastID   uint64
+	Revision int64
+	// Base and Etcd name the newest full backup and etcd snapshot file, or are empty.
+	Base, Etcd string
+	// The stored sizes of those objects, and of the log segments after Base.
+	BaseBytes, EtcdBytes, LogBytes int64
+	// Recipients identifies public keys for which Base and those segments are all readable, or is 0.
+	Recipients uint64
+}
+
+// AppendUploads encodes u for a format version.
+func AppendUploads(b []byte, u *Uploads, in format.Version) []byte {
+	if in < format.BackupLinks {
+		return b
+	}
+	b = binary.AppendVarint(binary.AppendUvarint(b, u.LastID), u.Revision)
+	b = binary.AppendVarint(codec.AppendString(b, u.Base), u.BaseBytes)
+	b = binary.AppendVarint(codec.AppendString(b, u.Etcd), u.EtcdBytes)
+	return binary.AppendUvarint(binary.AppendVarint(b, u.LogBytes), u.Recipients)
+}
+
+// DecodeUploads reverses AppendUploads.
+func DecodeUploads(d *codec.Decoder, in format.Version) Uploads {
+	if in < format.BackupLinks {
+		return Uploads{}
+	}
+	return Uploads{LastID: d.Uvarint(), Revision: d.Varint(), Base: d.Text(), BaseBytes: d.Varint(),
+		Etcd: d.Text(), EtcdBytes: d.Varint(), LogBytes: d.Varint(), Recipients: d.Uvarint()}
 }
 
 func (n *ShipNote) String() string {
@@ -25,14 +62,15 @@ func (n *ShipNote) String() string {
 	return fmt.Sprintf("the backups of history %s reach entry %d", n.History, n.Shipped)
 }
 
-func (n *ShipNote) append(b []byte) []byte {
+func (n *ShipNote) append(b []byte, in format.Version) []byte {
 	b = codec.AppendString(b, n.History)
 	b = binary.AppendUvarint(b, n.Shipped)
-	return codec.AppendBool(b, n.Ends)
+	return AppendUploads(codec.AppendBool(b, n.Ends), &n.Uploads, in)
 }
 
-func decodeShipNote(d *codec.Decoder) *ShipNote {
-	n := &ShipNote{History: d.Text(), Shipped: d.Uvarint(), Ends: d.Bool()}
+func decodeShipNote(d *codec.Decoder, in format.Version) *ShipNote {
+	n := &ShipNote{History: d.Text(), Shipped: d.Uvarint(), Ends: d.Bool(),
+		Uploads: DecodeUploads(d, in)}
 	if n.History == "" {
 		d.Fail()
 	}

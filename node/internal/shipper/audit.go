@@ -1,0 +1,211 @@
+package shipper
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/port"
+)
+
+const (
+	// recentSegments is how many of the newest log segments a probe compares. They fit in one page
+	// of a listing.
+	recentSegments = 500
+	// maxUnexpected ends a listing after so many segments beyond the leader's own, so that a cluster
+	// on old disks needs one page to learn that it is a clone.
+	maxUnexpected = 100
+)
+
+// probeInterval returns the time between two probes, which is a minute by default.
+func probeInterval(env *core.Env) time.Duration { return 12 * env.Config().Limits.ShipInterval }
+
+// audit compares a listing with the cluster's uploads. A probe covers the newest full backup and
+// the recent segments. A survey covers all segments since that backup, and the etcd snapshot file.
+type audit struct {
+	history string
+	survey  bool
+	// These are copied from the run, as uploads continue meanwhile.
+	base, etcd stateUpload
+	from, tip  position
+	sent       uint64
+
+	found archive.Catalog
+	// unrecorded is listed if the run has no record of its full backup.
+	unrecorded archive.Survey
+}
+
+// list runs on the lane.
+func (a *audit) list(b port.Bucket) (err error) {
+	unexpected := 0
+	a.found.Logs, err = archive.ListObjects(b, a.history, archive.Log, a.from.Index+1,
+		func(o archive.Object) bool {
+			if o.Index > a.sent {
+				unexpected++
+			}
+			return unexpected <= maxUnexpected
+		})
+	all := func(archive.Object) bool { return true }
+	if err == nil {
+		a.found.Bases, err = archive.ListObjects(b, a.history, archive.Base, a.base.Index, all)
+	}
+	if err == nil && a.survey {
+		a.found.Etcds, err = archive.ListObjects(b, a.history, archive.Etcd, a.etcd.Index, all)
+	}
+	if err == nil && a.survey && a.base.Index == 0 {
+		a.unrecorded, err = archive.TakeSurvey(b, a.history)
+	}
+	return err
+}
+
+// compare returns an error if an object that the tip needs is missing or has another size.
+// Otherwise it returns where the next probe starts.
+func (a *audit) compare() (recent position, err error) {
+	switch {
+	case a.tip.Index == 0 || a.base.Index == 0 && !a.survey:
+		return a.from, nil
+	case a.base.Index == 0:
+		if a.unrecorded.Base.Stored == 0 || a.unrecorded.Tip.Index < a.tip.Index {
+			err = errors.New("the full backup or a log segment after it")
+		}
+		return a.from, err
+	case !slices.Contains(a.found.Bases, a.base.Object):
+		return a.from, errors.New(a.base.Name())
+	}
+	recorded := a.base.ID != 0 // bucket format 1 has neither links nor recorded sizes
+	line := &a.found
+	if recorded {
+		line = line.Branch(archive.Object{Point: a.tip.Point, ID: a.tip.id})
+	}
+	chain := line.Chain(a.from.Index)
+	recent = a.from
+	end := a.from
+	for i, o := range chain {
+		end = position{Point: o.Point, logBytes: end.logBytes + o.Stored}
+		if i < len(chain)-recentSegments {
+			recent = end
+		}
+	}
+	if end.Index < a.tip.Index || recorded && end.logBytes != a.tip.logBytes {
+		err = fmt.Errorf("a log segment with entries between %d and %d", a.from.Index+1, a.tip.Index)
+	}
+	return recent, err
+}
+
+var (
+	markForked  = mark.Rare("a leader finds entries in the bucket that were never in its log")
+	markDiffers = mark.Rare("a leader finds that an uploaded object is missing or has another size")
+	markArrived = mark.Rare("a full backup or etcd snapshot file arrives although its upload failed")
+)
+
+// startAudit lists the bucket. A term begins with a probe, which finds a foreign object quickly.
+func (s *Shipper) startAudit(r *run, now port.Instant) {
+	a := &audit{history: r.history, survey: r.probed && now >= r.surveyAt, base: r.base,
+		etcd: r.etcd, from: r.recent, tip: r.tip, sent: max(r.sent.Index, r.tip.Index, r.ownFrom)}
+	if r.tip.Index == 0 {
+		a.from.Index = r.ownFrom - 1
+	} else if a.survey && r.base.Index > 0 {
+		a.from = r.base.at
+	}
+	bucket := s.ports.Backup.Bucket
+	var recent position
+	var err, differs error
+	s.listing = true
+	s.ports.listLane().Run(func() {
+		err = a.list(bucket)
+		recent, differs = a.compare()
+	}, func() {
+		s.listing = false
+		if s.run != r {
+			return
+		}
+		r.report(s.env, taskSurvey, err)
+		s.scheduleAudit(r, a.survey, err)
+		if err != nil || s.leaveIfForked(r, &a.found) {
+			return
+		}
+		if r.base == a.base { // otherwise a newer full backup has replaced the compared objects
+			r.recent = recent
+			s.handleComparison(r, a, differs)
+		}
+		for _, o := range slices.Concat(a.found.Bases, a.found.Etcds) {
+			if o.Stored > 0 && o.Name() == r.unconfirmed.Name() {
+				markArrived.Hit()
+				s.bases.confirm(r, stateUpload{o, r.unconfirmed.at})
+			}
+		}
+	})
+}
+
+// scheduleAudit sets the time of the audit that follows one with the given result.
+func (s *Shipper) scheduleAudit(r *run, survey bool, err error) {
+	now := s.env.Now()
+	limits := &s.env.Config().Limits
+	if err != nil {
+		r.probeAt = now.Add(limits.ShipInterval)
+		return
+	}
+	if survey {
+		r.surveyAt = now.Add(limits.SurveyInterval)
+	}
+	if !r.probed && len(r.attempts) == 0 {
+		r.shipAt = now
+	}
+	r.probed = true
+	r.probeAt = min(r.surveyAt, now.Add(probeInterval(s.env)))
+}
+
+// leaveIfForked ends the uploads to a backup series that has another writer. Either there is a newer
+// leader, and this one can commit no more notes, or a cluster was started from copies of the disks.
+func (s *Shipper) leaveIfForked(r *run, found *archive.Catalog) bool {
+	for _, o := range slices.Concat(found.Bases, found.Logs) {
+		o.Stored = 0
+		if o.Index >= r.ownFrom && !slices.Contains(r.attempts, o) {
+			markForked.Hit()
+			r.forked = true
+			s.env.Log(port.Warn, "the bucket has entries that are not in this leader's Raft log; "+
+				"if it is still the leader, backups continue in a new series", "history", r.history,
+				"object", o.Name())
+			return true
+		}
+	}
+	return false
+}
+
+// handleComparison makes a full backup due if the bucket differs. The log continues meanwhile, as
+// an older full backup may still lead to it.
+func (s *Shipper) handleComparison(r *run, a *audit, differs error) {
+	now := s.env.Now()
+	limits := &s.env.Config().Limits
+	if differs != nil {
+		markDiffers.Hit()
+		// The backoff bounds the cost of a bucket that changes every object.
+		r.baseAt = now.Add(r.backoff(TaskIntact, limits.ShipInterval, limits.SurveyInterval) -
+			limits.ShipInterval)
+		r.report(s.env, TaskIntact, fmt.Errorf("%w was deleted from the bucket or has changed its "+
+			"size, and earlier restore points may be lost: check its lifecycle rules", differs))
+		// A full backup does not bring those points back, so the report lasts long enough to alert.
+		r.missingUntil = now.Add(limits.SurveyInterval)
+		r.tip = position{}
+		r.base = stateUpload{}
+		r.etcd = stateUpload{}
+		return
+	}
+	if now >= r.missingUntil && r.tip.Index > 0 {
+		r.report(s.env, TaskIntact, nil)
+	}
+	switch found := a.unrecorded; {
+	case !a.survey:
+	case r.baseUnknown() && found.Base.ID == 0:
+		r.base = stateUpload{found.Base,
+			position{Point: found.Base.Point, logBytes: a.tip.logBytes - found.LogStored}}
+		r.recent = r.base.at
+		r.etcd.Object = found.Etcd
+	case r.etcd == a.etcd && !slices.Contains(a.found.Etcds, r.etcd.Object):
+		r.etcd = stateUpload{}
+	}
+}

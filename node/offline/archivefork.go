@@ -1,0 +1,194 @@
+package offline
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+)
+
+// ForkError reports that several clusters have written different entries to one backup series.
+type ForkError struct {
+	// After is the last point that all branches share, or zero if it was not listed.
+	After    archive.Point
+	Branches []ForkBranch
+}
+
+// ForkBranch describes the objects of one cluster after a fork.
+type ForkBranch struct {
+	// Name is the value of Shipped.Branch that selects it.
+	Name string
+	// From and To are the ends of its first and last upload.
+	From, To archive.Point
+	// Writers are the hosts that uploaded it. Bucket format 1 does not record them.
+	Writers []string
+}
+
+func (e *ForkError) Error() string {
+	text := "the backup series has forked"
+	if e.After.Index > 0 {
+		text += fmt.Sprintf(" after %v", e.After)
+	}
+	text += ": a cluster that was started from copied disks has also written to it. Choose a branch:"
+	for _, b := range e.Branches {
+		text += fmt.Sprintf("\n  --branch %s  uploaded by %s, from %v to %v", b.Name,
+			cmp.Or(strings.Join(b.Writers, ", "), "an unrecorded host"), b.From, b.To)
+	}
+	return text
+}
+
+// branchName names a branch by one of its objects, so that the name outlasts later uploads.
+func branchName(o archive.Object) string {
+	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(o.Name())))
+}
+
+func newForkError(branches []*archive.Catalog) *ForkError {
+	uses := map[archive.Object]int{} // never iterated
+	for _, c := range branches {
+		for _, o := range c.Logs {
+			uses[o]++
+		}
+	}
+	e := &ForkError{}
+	if bases := branches[0].Bases; len(bases) > 0 && !slices.ContainsFunc(branches,
+		func(c *archive.Catalog) bool { return !slices.Contains(c.Bases, bases[0]) }) {
+		e.After = bases[0].Point
+	}
+	for _, c := range branches {
+		b := ForkBranch{Name: branchName(c.Logs[len(c.Logs)-1]), To: c.End()}
+		for _, o := range c.Logs {
+			if uses[o] == len(branches) {
+				e.After = o.Point
+				continue
+			}
+			b.From = cmp.Or(b.From, o.Point)
+			if o.Writer != "" && !slices.Contains(b.Writers, o.Writer) {
+				b.Writers = append(b.Writers, o.Writer)
+			}
+		}
+		e.Branches = append(e.Branches, b)
+	}
+	return e
+}
+
+// selectBranch returns the objects from which to restore a target, or a ForkError. The zero target
+// is the latest state.
+func (s *Shipped) selectBranch(target Moment) (*archive.Catalog, error) {
+	branches, err := s.branches()
+	if err != nil || len(branches) == 1 && s.Branch == "" {
+		return s.Catalog, err
+	}
+	chosen := slices.IndexFunc(branches, func(c *archive.Catalog) bool {
+		return slices.ContainsFunc(c.Logs, func(o archive.Object) bool {
+			return branchName(o) == s.Branch
+		})
+	})
+	switch {
+	case chosen >= 0:
+		return branches[chosen], checkConfirmable(branches[chosen], target)
+	case s.Branch != "":
+		return nil, fmt.Errorf("the backup series has no branch %q: omit --branch, which lists the "+
+			"branches if there are any", s.Branch)
+	}
+	fork := newForkError(branches)
+	if target == (Moment{}) || compareToTarget(target, fork.After) < 0 {
+		return nil, fork
+	}
+	return branches[0], nil
+}
+
+// checkConfirmable rejects a target within a segment of a forked series of bucket format 1. Without
+// links, only the state hash at the segment's end shows that the replay has followed one cluster.
+func checkConfirmable(branch *archive.Catalog, target Moment) error {
+	i := slices.IndexFunc(branch.Logs, func(o archive.Object) bool {
+		return compareToTarget(target, o.Point) >= 0
+	})
+	if target == (Moment{}) || i < 0 || branch.Logs[i].ID != 0 ||
+		branch.Logs[i].Index == target.Index {
+		return nil
+	}
+	return fmt.Errorf("a branch in bucket format 1 restores only to the end of an object: use "+
+		"--to-entry %d or %d", branch.Logs[i].First-1, branch.Logs[i].Index)
+}
+
+// branches returns a catalog for each Raft log in the series, longest first. It reads only segments
+// that overlap.
+func (s *Shipped) branches() ([]*archive.Catalog, error) {
+	branches := []*archive.Catalog{s.Catalog.Branch(s.Catalog.Head())}
+	seen := map[archive.Object]bool{} // never iterated
+	for _, o := range branches[0].Logs {
+		seen[o] = true
+	}
+	for _, head := range slices.Backward(s.Catalog.Logs) {
+		var side []archive.Object
+		for o := range s.Catalog.Ancestors(head) {
+			if seen[o] {
+				break
+			}
+			if o.Kind == archive.Log {
+				seen[o] = true
+				side = append(side, o)
+			}
+		}
+		isNew := len(side) > 0
+		for i := 0; isNew && i < len(branches); i++ {
+			var err error
+			isNew, err = s.contradict(side, branches[i].Logs)
+			if err != nil {
+				return nil, err
+			}
+		}
+		if isNew {
+			branches = append(branches, s.Catalog.Branch(head))
+		}
+	}
+	return branches, nil
+}
+
+// contradict reports whether some segments and a branch have different entries at one index.
+func (s *Shipped) contradict(segments, branch []archive.Object) (bool, error) {
+	for _, a := range segments {
+		i := sort.Search(len(branch), func(i int) bool { return branch[i].Index >= a.First })
+		for ; i < len(branch) && branch[i].First <= a.Index; i++ {
+			b := branch[i]
+			from, to := max(a.First, b.First), min(a.Index, b.Index)
+			digestA, err := s.digest(a, from, to)
+			var digestB uint64
+			if err == nil {
+				digestB, err = s.digest(b, from, to)
+			}
+			if errors.As(err, new(*ObjectError)) || errors.Is(err, port.ErrNoKey) {
+				continue // a restore that needs this object reports it
+			}
+			if err != nil || digestA != digestB {
+				return true, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// digest hashes a range of a segment's entries.
+func (s *Shipped) digest(o archive.Object, from, to uint64) (uint64, error) {
+	sum := xxhash.New()
+	err := s.read(o, func(in io.Reader) error {
+		_, err := archive.ReadLog(in, o, func(e *raftpb.Entry) error {
+			if from <= e.GetIndex() && e.GetIndex() <= to {
+				fmt.Fprintln(sum, e.GetTerm(), xxhash.Sum64(e.GetData()))
+			}
+			return nil
+		})
+		return err
+	})
+	return sum.Sum64(), err
+}

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// catalog lists the leader's backup series.
+func (c *cluster) catalog() *archive.Catalog {
+	c.t.Helper()
+	found, err := archive.ListFrom(c.bucket, c.leader().member.machine.Shipping().History, 0)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return found
+}
+
+func TestShipper_ElectionsCauseNoFullBackup(t *testing.T) {
+	for _, version := range []format.Version{format.FileNames, format.Newest} {
+		c, l := newShippingClusterAt(t, 3, version)
+		for i := range 6 {
+			c.run(time.Minute)
+			uploads := len(c.catalog().Logs)
+			l.overwrites(1)
+			c.until("an upload awaits its note", func() bool { return len(c.catalog().Logs) > uploads })
+			if i%2 == 0 {
+				l.kill()
+			} else {
+				c.stopCleanly(l)
+			}
+			l.open()
+			l = c.leader()
+		}
+		c.run(time.Minute)
+		c.wantSpans(1)
+		l.wantFailing("", "")
+		if found := c.catalog(); len(found.Bases) != 1 || len(found.Etcds) != 1 {
+			t.Errorf("format %d: the bucket has %v and %v", version, found.Bases, found.Etcds)
+		}
+	}
+}
+
+func TestShipper_NoticesAChangedObjectWithinAMinute(t *testing.T) {
+	for _, content := range [][]byte{nil, {}, []byte("cut")} {
+		for victim := range 4 { // the full backup, and the last three segments
+			for _, election := range []bool{false, true} {
+				c, l := newShippingCluster(t, 3)
+				l.member.env.Config().Limits.SurveyInterval = time.Hour
+				for range 3 {
+					l.overwrites(1)
+					c.run(time.Minute)
+				}
+				before := c.catalog()
+				o := slices.Concat(before.Bases, before.Logs[len(before.Logs)-3:])[victim]
+				c.bucket.Set(o.Name(), content)
+				if election {
+					c.elect(l.id%3 + 1)
+				}
+				c.until("it is reported", func() bool {
+					return c.leader().member.Status().Backup.Problem != ""
+				})
+				c.leader().wantFailing("objects_missing", "changed its size")
+				c.run(10 * time.Minute)
+				bases := c.catalog().Without(before.Bases[0]).Bases
+				if len(bases) != 1 || bases[0].Time().Sub(before.End().Time()) > 130*time.Second {
+					t.Errorf("%s became %q, and the new full backups are %v", o.Name(), content, bases)
+				}
+			}
+		}
+	}
+}
+
+// The probe's window moves on, and the leader forgets its oldest uploads.
+func TestShipper_ALongLogRaisesNoFalseAlarm(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	limits := &l.member.env.Config().Limits
+	limits.ShipInterval = time.Second
+	limits.SurveyInterval = 5 * time.Minute
+	limits.BaseAfterBytes = 1 << 30
+	for range 1100 {
+		l.overwrites(1)
+		l.ships()
+		l.wantFailing("", "")
+	}
+	c.wantSpans(1)
+	c.bucket.Set(c.catalog().Logs[0].Name(), nil)
+	c.run(limits.SurveyInterval + time.Second)
+	l.wantFailing("objects_missing", "a log segment")
+}
+
+func TestShipper_ANewRecipientCausesOneFullBackup(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	c.run(time.Minute)
+	for _, step := range []struct {
+		recipients uint64
+		backups    int
+	}{{7, 2}, {7, 2}, {0, 2}, {7, 2}, {8, 3}} {
+		l.kill()
+		l.recipients = step.recipients
+		l.open()
+		c.leader().overwrites(1)
+		c.run(time.Minute)
+		if found := c.catalog(); len(found.Bases) != step.backups || len(found.Etcds) != step.backups {
+			t.Fatalf("%+v: the bucket has %v and %v", step, found.Bases, found.Etcds)
+		}
+	}
+	c.wantSpans(1)
+}
+
+func TestShipper_KeepsTheLastGoodFullBackup(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	l.uploadsFullBackups(3)
+	c.run(time.Minute)
+	bases := c.catalog().Bases
+	for _, o := range bases[1:] {
+		c.bucket.Set(o.Name(), []byte("cut"))
+	}
+	c.bucket.Trouble.Full = true
+	l.member.env.Config().BackupKeep = time.Second
+	c.run(5 * time.Minute)
+	if c.catalog().Bases[0] != bases[0] {
+		t.Fatal("the last good full backup was pruned")
+	}
+	c.bucket.Trouble.Full = false
+	c.until("pruning resumes", func() bool { return c.catalog().Bases[0] != bases[0] })
+}

@@ -36,6 +36,17 @@ func (v *View) DataHash() uint64 {
 	return xxhash.Sum64(v.head.appendAuth(b))
 }
 
+// PartHashes returns hashes of the keys, the leases, and the users and roles, in O(1). Only an
+// entry that advances Shipping.Written changes them, so an idle cluster and its backup agree,
+// although the last entries are never uploaded. Tools compare them across builds.
+func (v *View) PartHashes() (keys, leases, auth uint64) {
+	b := binary.LittleEndian.AppendUint64(nil, v.keys.Hash())
+	b = binary.AppendVarint(binary.AppendVarint(b, v.Revision()), v.CompactRevision())
+	keys = xxhash.Sum64(b)
+	b = binary.LittleEndian.AppendUint64(b[:0], v.users.Hash()+v.roles.Hash())
+	return keys, v.leases.Hash(), xxhash.Sum64(v.head.appendAuth(b))
+}
+
 // ScanStateHash recomputes StateHash from all stored items. The two differ after memory corruption,
 // an accounting bug or an unreadable value. It may wait for the disk.
 func (v *View) ScanStateHash() uint64 {

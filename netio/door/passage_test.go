@@ -58,7 +58,8 @@ func routes(t *testing.T) (all []route) {
 		path := "/v3/detcd/shadow/" + strings.ToLower(string(own.Get(i).Name()))
 		all = append(all, route{path, own.Get(i)})
 	}
-	return all
+	own = inspectpb.File_inspect_proto.Services().ByName("Backup").Methods()
+	return append(all, route{"/v3/detcd/backup/state", own.ByName("State")})
 }
 
 // Every route of the JSON gateway leads to a method that passes the gate.

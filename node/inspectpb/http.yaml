@@ -9,3 +9,4 @@ http:
     - {selector: detcd.v1.Inspect.Report, post: /v3/detcd/report, body: "*"}
     - {selector: detcd.v1.Shadow.Status, post: /v3/detcd/shadow/status, body: "*"}
     - {selector: detcd.v1.Shadow.Command, post: /v3/detcd/shadow/command, body: "*"}
+    - {selector: detcd.v1.Backup.State, post: /v3/detcd/backup/state, body: "*"}

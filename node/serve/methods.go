@@ -43,4 +43,6 @@ var Methods = []*Method{
 	Unary(&call.Activity), Unary(&call.Report),
 
 	Unary(&call.ShadowStatus), Unary(&call.ShadowCommand),
+
+	Unary(&call.BackupState),
 }

@@ -16,6 +16,7 @@ var serviceDescs = []*grpc.ServiceDesc{
 	&pb.KV_ServiceDesc, &pb.Watch_ServiceDesc, &pb.Lease_ServiceDesc, &pb.Maintenance_ServiceDesc,
 	&pb.Cluster_ServiceDesc, &pb.Auth_ServiceDesc, &v3lockpb.Lock_ServiceDesc,
 	&v3electionpb.Election_ServiceDesc, &inspectpb.Inspect_ServiceDesc, &inspectpb.Shadow_ServiceDesc,
+	&inspectpb.Backup_ServiceDesc,
 }
 
 // countResponse updates etcd's metrics for a response.

@@ -65,6 +65,7 @@ type Any interface {
 type Table[T any] struct {
 	schema *Schema[T]
 	rows   rows[T]
+	hash   uint64
 	writer *writer[T] // nil if the table is frozen
 }
 
@@ -115,6 +116,9 @@ func (t *Table[T]) Rows() []T { return t.rows.Items() }
 func (t *Table[T]) RowHash(row T) uint64 {
 	return xxhash.Sum64(t.schema.Append(row, []byte{t.schema.Kind}))
 }
+
+// Hash returns this table's share of Totals.Hash.
+func (t *Table[T]) Hash() uint64 { return t.hash }
 
 // Bytes returns this table's share of Totals.Bytes. The table must be writable.
 func (t *Table[T]) Bytes() int64 { return t.writer.bytes }
@@ -205,6 +209,7 @@ func (t *Table[T]) account(row T, added bool) {
 		size = -size
 		weight = -weight
 	}
+	t.hash += hash
 	w.totals.hash += hash
 	w.totals.bytes += size
 	w.bytes += size

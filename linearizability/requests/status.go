@@ -5,6 +5,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // noLeader is the error in the Status of a member without a leader.
@@ -32,6 +34,8 @@ func (w *witness) expectedStatus(reported proto.Message) proto.Message {
 		r.DbSize = max(r.DbSize, r.DbSizeInUse)
 	case *pb.MemberListResponse:
 		r.Header.Revision = 0 // etcd's has none
+	case *inspectpb.BackupState:
+		r.Revision = w.state.Revision()
 	}
 	return want
 }

@@ -220,7 +220,8 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 			return nil, err
 		}
 		return resp, nil
-	case *pb.StatusRequest, *pb.HashRequest, *pb.MemberListRequest, *inspectpb.ReportRequest:
+	case *pb.StatusRequest, *pb.HashRequest, *pb.MemberListRequest, *inspectpb.ReportRequest,
+		*inspectpb.BackupStateRequest:
 		return w.expectedStatus(o.Response), nil
 	case *inspectpb.UsageRequest:
 		return w.state.Usage(o.By, r, responseAs[*inspectpb.UsageResponse](o)), nil

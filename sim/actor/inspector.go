@@ -74,6 +74,9 @@ func (i *inspector) nextRequest() proto.Message {
 		seconds := c.Between(0, 100)
 		return &inspectpb.ActivityRequest{Seconds: seconds, Others: seconds%2 == 1}
 	}
+	if i.Seen%2 == 1 { // a draw would shift the later ones
+		return &inspectpb.BackupStateRequest{}
+	}
 	return &inspectpb.ReportRequest{}
 }
 

@@ -55,6 +55,7 @@ Output formats: simple, json.`,
 		},
 	}
 	src.addReadFlags(c.Flags())
+	addDrill(c, &src, p)
 	return c
 }
 

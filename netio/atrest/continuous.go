@@ -25,3 +25,8 @@ func RestoreShipped(opts Restoration, from *offline.Shipped,
 func VerifyShipped(s *offline.Shipped) (offline.Replayed, error) {
 	return s.Verify(toolResources(os.TempDir()))
 }
+
+// RunDrill runs a restore drill with the same resources as VerifyShipped.
+func RunDrill(d *offline.Drill) (series string, restored archive.Point, err error) {
+	return d.Run(toolResources(os.TempDir()))
+}

@@ -21,6 +21,19 @@ func backupSettings(t *testing.T, args ...string) (server.Config, error) {
 	return cfg, err
 }
 
+func TestBackupFlags_OffDiffersFromUnset(t *testing.T) {
+	for _, in := range everySource(values{"backup-to": "off"}) {
+		cfg, err := in.load(t)
+		if err != nil || !cfg.BackupOff {
+			t.Errorf("%+v: BackupOff is %t, error %v", in, cfg.BackupOff, err)
+		}
+	}
+	cfg, err := backupSettings(t)
+	if err != nil || cfg.BackupOff {
+		t.Errorf("by default, BackupOff is %t, error %v", cfg.BackupOff, err)
+	}
+}
+
 func TestBackupFlags_AreTaken(t *testing.T) {
 	const key = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 	url := "file://" + filepath.ToSlash(t.TempDir())

@@ -84,6 +84,9 @@ type Member struct {
 	// BackupTo is the URL of the backup bucket (see netio/bucket). Empty disables continuous
 	// backup.
 	BackupTo string
+	// BackupOff declares that BackupTo is empty on purpose. Otherwise the member warns if its
+	// cluster has had continuous backups.
+	BackupOff bool
 	// BackupKeep is the retention period of backups; 0 keeps them forever.
 	BackupKeep time.Duration
 	// BackupRecipients are the age public keys that encrypt the backups.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -75,6 +76,35 @@ func (s *Server) checkBucket() {
 		s.log.Info("the backup bucket is accessible", bucketField,
 			zap.Bool("encrypted", len(s.config.BackupRecipients) > 0))
 	}
+}
+
+func (s *Server) backupUnset() bool { return s.bucket == nil && !s.config.BackupOff }
+
+// warnIfBackupUnconfigured logs once if the cluster has a backup series that this member would not
+// continue. It keeps checking, as another member may start a series at any time.
+func (s *Server) warnIfBackupUnconfigured() {
+	if !s.backupUnset() {
+		return
+	}
+	tick := time.NewTicker(time.Minute)
+	defer tick.Stop()
+	ready := s.ready
+	series := ""
+	for series == "" {
+		select {
+		case <-ready:
+			ready = nil
+		case <-tick.C:
+		case <-s.ctx.Done():
+			return
+		}
+		v := s.driver.View()
+		series = v.Shipping().History
+		v.Release()
+	}
+	s.log.Warn("the cluster has had continuous backups, but this member has no --backup-to, so "+
+		"nothing is backed up while it leads; set the bucket's URL, or --backup-to=off if this is "+
+		"intended", zap.String("series", series))
 }
 
 // BackupErr returns why this member's latest listing or upload of backups failed, or nil. A

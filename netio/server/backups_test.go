@@ -162,6 +162,37 @@ func TestBackups_WithoutABucketThereIsNoAge(t *testing.T) {
 	}
 }
 
+func TestBackups_ADroppedFlagIsReported(t *testing.T) {
+	ctx := bounded(t)
+	c, logs := backingUp(t, "")
+	for _, step := range []struct {
+		name, url string
+		off       bool
+		want      int
+	}{
+		{name: "never set"},
+		{name: "set", url: "file://" + filepath.ToSlash(t.TempDir())},
+		{name: "dropped", want: 1},
+		{name: "off", off: true},
+	} {
+		c.BackupTo = step.url
+		c.BackupOff = step.off
+		s := start(t, c)
+		own, _ := inspect(t, s)
+		doortest.Until(t, ctx, "the log and the metric show: "+step.name, func() bool {
+			report, _ := own.Report(ctx, &inspectpb.ReportRequest{})
+			sample := fmt.Sprint(`\ndetcd_backup_unconfigured `, step.want)
+			return strings.Contains(report.String(), sample) &&
+				logs.FilterMessageSnippet("has no --backup-to").Len() == step.want &&
+				(step.url == "" || s.driver.Status().Backup.History != "")
+		})
+		if err := s.Close(ctx); err != nil {
+			t.Fatal(err)
+		}
+		logs.TakeAll()
+	}
+}
+
 func TestClose_GivesUpOnABucketThatHangs(t *testing.T) {
 	var hanging atomic.Int32
 	c, logs := backingUp(t, mockBucket(t, func(_ http.ResponseWriter, r *http.Request) {

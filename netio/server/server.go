@@ -204,6 +204,7 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	s.runPeriodically(time.Second, s.memory.Follow)
 	s.background.Go(s.serveWhenJoined)
 	s.background.Go(s.checkPeerURLs)
+	s.background.Go(s.warnIfBackupUnconfigured)
 	s.background.Go(s.closeSourceOnPromotion)
 	if len(identity.Founding) > 1 {
 		s.background.Go(func() { s.watchBootstrap(identity) })
@@ -322,6 +323,8 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 		ID: s.self, Driver: s.driver, Memory: s.memory, Quota: limits.QuotaBytes,
 		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.writeError, Certificates: s.certificateExpiries,
 		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // s.peers is still nil
+
+		BackupUnset: s.backupUnset(),
 	}
 	s.metrics.Show(member)
 	s.recorder = recorder.New(recorder.Source{

@@ -35,6 +35,8 @@ type Member struct {
 	// Certificates returns the certificate expiry of the ports "peer" and "client", if they use
 	// TLS.
 	Certificates func() map[string]time.Time
+	// BackupUnset is set if continuous backup is neither configured nor explicitly disabled.
+	BackupUnset bool
 }
 
 // Show registers a member's metrics. They must not be gathered before its driver runs.
@@ -170,6 +172,8 @@ func (m *Member) collectState(s sampleSink) {
 	self, _ := v.Member(uint64(m.ID))
 	total, used := v.Sizes()
 	_, authRevision := v.Auth()
+	s.boolGauge("detcd_backup_unconfigured", m.BackupUnset && v.Shipping().History != "",
+		"1 if the cluster has had continuous backups and this member has no --backup-to, else 0.")
 	s.boolGauge("etcd_server_is_learner", self.Learner, "Whether or not this member is a learner. 1 if is, 0 otherwise.")
 	s.gauge("etcd_server_quota_backend_bytes", m.Quota, "Current backend storage quota size in bytes.")
 	s.gauge("etcd_mvcc_db_total_size_in_bytes", total, "Total size of the underlying database physically allocated in bytes.")

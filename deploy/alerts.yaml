@@ -214,6 +214,35 @@ groups:
           summary: Continuous backup of {{ $labels.job }} is failing ({{ $labels.cause }}).
           description: Writes are not affected. `detcdctl top --cluster` and the leader's server log show the error. docs/backup-restore.md lists the causes.
 
+      # The delay allows for the rolling restart that enables backups.
+      - alert: DetcdBackupsUnconfigured
+        expr: detcd_backup_unconfigured{job="detcd"} == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Member {{ $labels.instance }} has no --backup-to, but its cluster has had continuous backups.
+          description: Nothing is backed up while it leads. Set --backup-to to the bucket's URL, or to off if this is intended.
+
+      # For systemd/detcd-drill.timer, through the node exporter. The value is 0 until a drill succeeds.
+      - alert: DetcdDrillOverdue
+        expr: time() - detcd_backup_drill_last_success_timestamp_seconds > 26 * 3600
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: No restore drill has succeeded on {{ $labels.instance }} for more than a day.
+          description: The backup may not be restorable. `journalctl -u detcd-drill` shows why, and what to do.
+
+      # For kubernetes/drill.yaml, through kube-state-metrics. Until a drill succeeds, the CronJob's age counts.
+      - alert: DetcdDrillJobOverdue
+        expr: |
+          time() - (max by (namespace) (kube_cronjob_status_last_successful_time{cronjob="detcd-drill"})
+            or max by (namespace) (kube_cronjob_created{cronjob="detcd-drill"})) > 26 * 3600
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: No restore drill has succeeded in namespace {{ $labels.namespace }} for more than a day.
+          description: The backup may not be restorable. The log of the last detcd-drill pod shows why, and what to do.
+
       # A snapshot from any member counts, as does --backup-to. Remove this rule if you back up another way.
       - alert: DetcdNoBackup
         expr: |

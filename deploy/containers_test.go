@@ -284,6 +284,18 @@ func TestKubernetes_BackupsAskTheClientsService(t *testing.T) {
 	}
 }
 
+func TestKubernetes_TheDrillUsesTheClientsService(t *testing.T) {
+	job := documents(t, "kubernetes/drill.yaml")["CronJob/detcd-drill"] // the alert has this name
+	drill := job.list("spec", "jobTemplate", "spec", "template", "spec", "containers")[0]
+	checkImage(t, "CronJob", drill["image"].(string))
+	service := documents(t, "kubernetes/detcd.yaml")["Service/detcd-client"]
+	want := fmt.Sprintf("[backup verify $(BACKUP_URL) --endpoints=http://%v:%v]",
+		service.get("metadata", "name"), service.list("spec", "ports")[0]["port"])
+	if got := fmt.Sprint(drill["args"]); got != want {
+		t.Errorf("the job runs %s, not %s", got, want)
+	}
+}
+
 // kubeadm's manifest has one container, by the name etcd. What it tells it is tried in netio/e2e.
 func TestKubeadm_ThePatchExchangesTheImage(t *testing.T) {
 	pod := documents(t, "kubeadm/etcd0+strategic.yaml")["Pod/etcd"]

@@ -43,20 +43,40 @@ func TestSystemd_TheUnitIsValid(t *testing.T) {
 	if set["Type"] != "notify" || set["ExecStart"] != "/usr/bin/detcd $DAEMON_ARGS" || set["EnvironmentFile"] != "-/etc/default/detcd" {
 		t.Errorf("Type=%s, ExecStart=%s, EnvironmentFile=%s", set["Type"], set["ExecStart"], set["EnvironmentFile"])
 	}
+	verifyUnits(t, "detcd.service")
+}
 
+func TestSystemd_TheDrillIsValidAndPackaged(t *testing.T) {
+	for _, kind := range []string{"service", "timer", "default"} {
+		if !strings.Contains(read(t, "release/nfpm.yaml"), "../systemd/detcd-drill."+kind) {
+			t.Errorf("the packages lack detcd-drill.%s", kind)
+		}
+	}
+	verifyUnits(t, "detcd-drill.service", "detcd-drill.timer")
+}
+
+func verifyUnits(t *testing.T, names ...string) {
+	t.Helper()
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
 		t.Skip("needs systemd-analyze")
 	}
-	// It looks for the program and the user, too, which are not there before the package is installed.
-	installed := strings.NewReplacer("/usr/bin/detcd", "/bin/true", "=detcd\n", "=root\n").Replace(unit)
-	copied := filepath.Join(t.TempDir(), "detcd.service")
-	if err := os.WriteFile(copied, []byte(installed), 0o644); err != nil {
-		t.Fatal(err)
+	// It looks for the program and the user, which exist only once the package is installed.
+	installed := strings.NewReplacer("/usr/bin/detcdutl", "/bin/true", "/usr/bin/detcd", "/bin/true",
+		"=detcd\n", "=root\n")
+	dir := t.TempDir()
+	args := []string{"verify", "--man=no", "--recursive-errors=no"}
+	for _, name := range names {
+		copied := filepath.Join(dir, name)
+		unit := installed.Replace(read(t, "systemd/"+name))
+		if err := os.WriteFile(copied, []byte(unit), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		args = append(args, copied)
 	}
-	said, err := exec.Command(analyze, "verify", "--man=no", "--recursive-errors=no", copied).CombinedOutput()
+	said, err := exec.Command(analyze, args...).CombinedOutput()
 	for line := range strings.Lines(string(said)) {
-		if strings.Contains(line, "detcd.service") { // and not of the other units of this machine
+		if strings.Contains(line, "detcd") { // and not of the other units of this machine
 			t.Error(line)
 		}
 	}

@@ -23,7 +23,8 @@ func TestManifests_HaveOnlyFieldsThatExist(t *testing.T) {
 		"batch/v1 CronJob":              func() any { return new(batch.CronJob) },
 		"policy/v1 PodDisruptionBudget": func() any { return new(policy.PodDisruptionBudget) },
 	}
-	for path, want := range map[string]int{"detcd.yaml": 4, "snapshots.yaml": 2, "../kubeadm/etcd0+strategic.yaml": 1} {
+	for path, want := range map[string]int{"detcd.yaml": 4, "snapshots.yaml": 2, "drill.yaml": 1,
+		"../kubeadm/etcd0+strategic.yaml": 1} {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

@@ -299,6 +299,35 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: []}
       - {expr: 'count by (alertname, cause) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="DetcdBackupsFailing", cause="full_backup"}', value: 1}]}
 
+  - name: a dropped --backup-to alerts, and a rolling restart that adds it does not
+    interval: 1m
+    input_series:
+      - {series: 'detcd_backup_unconfigured{job="detcd", instance="a"}', values: 1x9 0x9 1x20}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [{labels: '{alertname="DetcdBackupsUnconfigured"}', value: 1}]}
+
+  - name: a drill alerts if it no longer succeeds, or never did
+    interval: 5m
+    input_series:
+      - {series: 'detcd_backup_drill_last_success_timestamp_seconds{instance="daily"}', values: 60x288 86460x60}
+      - {series: 'detcd_backup_drill_last_success_timestamp_seconds{instance="once"}', values: 60x348}
+      - {series: 'detcd_backup_drill_last_success_timestamp_seconds{instance="never"}', values: 0x348}
+      - {series: 'kube_cronjob_created{cronjob="detcd-drill", namespace="daily"}', values: 0x348}
+      - {series: 'kube_cronjob_created{cronjob="detcd-drill", namespace="once"}', values: 0x348}
+      - {series: 'kube_cronjob_created{cronjob="detcd-drill", namespace="never"}', values: 0x348}
+      - {series: 'kube_cronjob_status_last_successful_time{cronjob="detcd-drill", namespace="daily"}', values: 60x288 86460x60}
+      - {series: 'kube_cronjob_status_last_successful_time{cronjob="detcd-drill", namespace="once"}', values: 60x348}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 26h, exp_samples: []}
+      - expr: count by (alertname, instance, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 28h
+        exp_samples:
+          - {labels: '{alertname="DetcdDrillOverdue", instance="once"}', value: 1}
+          - {labels: '{alertname="DetcdDrillOverdue", instance="never"}', value: 1}
+          - {labels: '{alertname="DetcdDrillJobOverdue", namespace="once"}', value: 1}
+          - {labels: '{alertname="DetcdDrillJobOverdue", namespace="never"}', value: 1}
+
   - name: a client floods a member, and one that waits for a leader does not
     interval: 1m
     input_series:

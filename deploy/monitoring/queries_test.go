@@ -105,7 +105,12 @@ func readMetrics(t *testing.T) metrics {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := metrics{"up": {"job", "instance"}} // Prometheus' own
+	all := metrics{ // from Prometheus, the drill's --metrics-file and kube-state-metrics
+		"up": {"job", "instance"},
+		"detcd_backup_drill_last_success_timestamp_seconds": {"job", "instance"},
+		"kube_cronjob_created":                              {"namespace", "cronjob"},
+		"kube_cronjob_status_last_successful_time":          {"namespace", "cronjob"},
+	}
 	for line := range strings.Lines(string(text)) {
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)

@@ -29,7 +29,10 @@ contents:
   - {src: "${DIST}/linux-${ARCH}/detcdutl", dst: /usr/bin/detcdutl, expand: true, file_info: {mode: 0755}}
   - {src: "${DIST}/linux-${ARCH}/detcd-proxy", dst: /usr/bin/detcd-proxy, expand: true, file_info: {mode: 0755}}
   - {src: ../systemd/detcd.service, dst: /usr/lib/systemd/system/detcd.service, file_info: {mode: 0644}}
-  # It can hold credentials. systemd reads it as root.
+  - {src: ../systemd/detcd-drill.service, dst: /usr/lib/systemd/system/detcd-drill.service, file_info: {mode: 0644}}
+  - {src: ../systemd/detcd-drill.timer, dst: /usr/lib/systemd/system/detcd-drill.timer, file_info: {mode: 0644}}
+  # These can hold credentials. systemd reads them as root.
+  - {src: ../systemd/detcd-drill.default, dst: /etc/default/detcd-drill, type: "config|noreplace", file_info: {mode: 0600}}
   - {src: ../systemd/detcd.default, dst: /etc/default/detcd, type: "config|noreplace", file_info: {mode: 0600}}
   - {src: "${DIST}/share/man/detcd.8.gz", dst: /usr/share/man/man8/detcd.8.gz, expand: true, file_info: {mode: 0644}}
   - {src: "${DIST}/share/man/detcdctl.1.gz", dst: /usr/share/man/man1/detcdctl.1.gz, expand: true, file_info: {mode: 0644}}

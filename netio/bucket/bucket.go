@@ -174,7 +174,7 @@ func (b *Bucket) list(prefix, after string, visit func(key string, stored int64)
 	return err
 }
 
-// Put implements port.Bucket.
+// Put implements port.Bucket. It waits for no listing: a stopping member has only seconds for it.
 func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
 	if err := b.checkRequest(name); err != nil {
 		return 0, err

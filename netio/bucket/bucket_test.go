@@ -17,6 +17,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/netio/bucket/buckettest"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -304,7 +305,7 @@ func TestGet_DamageIsGarbled(t *testing.T) {
 func TestDirectory_KeepsDatabasesAsTheyAreAndCleansUp(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, dirURL(dir), Options{})
-	check(t, b.Check())
+	check(t, os.Mkdir(filepath.Join(dir, uploadsDir), 0o700))
 	for name, idle := range map[string]time.Duration{"crashed.zst": 2 * time.Hour, "busy.zst": 0} {
 		path := filepath.Join(dir, uploadsDir, name)
 		check(t, os.WriteFile(path, nil, 0o600))
@@ -318,7 +319,11 @@ func TestDirectory_KeepsDatabasesAsTheyAreAndCleansUp(t *testing.T) {
 	if got, err := os.ReadFile(filepath.Join(dir, "h", "a.db")); string(got) != "content" {
 		t.Errorf("the file holds %q, %v", got, err)
 	}
-	left, err := os.ReadDir(filepath.Join(dir, uploadsDir))
+	var left []os.DirEntry
+	processtest.Poll(time.Minute, time.Millisecond, func() bool {
+		left, err = os.ReadDir(filepath.Join(dir, uploadsDir))
+		return len(left) < 2
+	})
 	if len(left) != 1 || left[0].Name() != "busy.zst" {
 		t.Errorf("uploads: %v, %v", left, err)
 	}
@@ -335,9 +340,22 @@ func TestDirectory_ThatHangsIsAnError(t *testing.T) {
 	for len(d.permits) < maxPendingCalls {
 		wantError(t, d.do(d.ctx, func() error { <-t.Context().Done(); return nil }), "no answer")
 	}
+	d.listPermits = d.permits
 	for _, err := range callAll(b) {
 		wantError(t, err, "no answer")
 	}
+}
+
+func TestDirectory_PutWaitsForNoListing(t *testing.T) {
+	b := open(t, dirURL(t.TempDir()), Options{})
+	d := b.store.(*dirStore)
+	d.readUploads = func(string) ([]os.DirEntry, error) { <-t.Context().Done(); return nil, nil }
+	for range maxPendingCalls {
+		d.listPermits <- struct{}{}
+	}
+	roundTrip(t, b)
+	d.timeout = 100 * time.Millisecond
+	wantError(t, b.List("", "", func(string, int64) bool { return true }), "no answer")
 }
 
 func TestOpen_RefusesAndRepeatsNoSecret(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,12 +31,19 @@ type dirStore struct {
 	policy  DirPolicy // may be nil
 	timeout time.Duration
 	permits chan struct{} // semaphore for callFS
+	// listPermits replaces permits in listings, so that hung ones leave some for uploads.
+	listPermits chan struct{}
+	sweeping    *atomic.Bool                            // removeAbandoned is running
+	readUploads func(dir string) ([]fs.DirEntry, error) // tests replace it
 	// seriesDirs has the keys of the backup series' directories that listings have seen.
-	seriesDirs sync.Map
+	seriesDirs *sync.Map
 }
 
 func newDirStore(ctx context.Context, root string, timeout time.Duration) *dirStore {
-	return &dirStore{ctx: ctx, root: root, timeout: timeout, permits: make(chan struct{}, maxPendingCalls)}
+	return &dirStore{ctx: ctx, root: root, timeout: timeout,
+		permits:     make(chan struct{}, maxPendingCalls),
+		listPermits: make(chan struct{}, maxPendingCalls),
+		sweeping:    new(atomic.Bool), readUploads: os.ReadDir, seriesDirs: new(sync.Map)}
 }
 
 func (d *dirStore) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }

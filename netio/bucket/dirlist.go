@@ -28,12 +28,14 @@ type dirListing struct {
 }
 
 func (d *dirStore) list(prefix, after string, visit func(key string, size int64) bool) error {
-	l := dirListing{d, prefix, after, visit, initialScanKeys}
+	lister := *d
+	lister.permits = d.listPermits
+	l := dirListing{&lister, prefix, after, visit, initialScanKeys}
 	if _, err := l.walk(""); err != nil {
 		return err
 	}
 	// An empty listing of a lost root would make the cluster forget that it has uploaded backups.
-	_, err := callFS(d.ctx, d, d.rootMissing)
+	_, err := callFS(d.ctx, &lister, d.rootMissing)
 	if err != nil {
 		return err
 	}

@@ -76,23 +76,33 @@ func (u *dirUpload) abort() {
 	}
 }
 
-// createTemp creates a file for an upload, and removes abandoned ones.
+// createTemp creates a file for an upload, and removes abandoned ones in the background.
 func (d *dirStore) createTemp() (*os.File, error) {
 	dir := d.path(uploadsDir)
 	if err := d.makeDir(dir); err != nil {
 		return nil, err
 	}
-	entries, _ := os.ReadDir(dir) // the next upload retries
-	for _, e := range entries {
-		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
-			_ = os.Remove(filepath.Join(dir, e.Name()))
-		}
-	}
+	go d.removeAbandoned(dir)
 	f, err := os.CreateTemp(dir, "")
 	if gid, shared := sharedGroup(dir); shared && err == nil {
 		shareWithGroup(f, gid, 0o640)
 	}
 	return f, err
+}
+
+// removeAbandoned removes the files that crashes have left in dir. Only one call runs at a time, as
+// one that hangs holds a thread.
+func (d *dirStore) removeAbandoned(dir string) {
+	if d.sweeping.Swap(true) {
+		return
+	}
+	defer d.sweeping.Store(false)
+	entries, _ := d.readUploads(dir) // the next upload retries
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
 }
 
 // shareWithGroup gives a group access to a new file or directory, regardless of the umask. It sets

@@ -147,7 +147,7 @@ func TestS3_AbortsUploadsThatCrashesHaveLeft(t *testing.T) {
 		}
 	})
 	put(t, open(t, s3URL, Options{}), "h/a.db", make([]byte, partBytes(0)+1))
-	if len(aborted) != 1 || <-aborted != "crashed" {
+	if <-aborted != "crashed" { // the busy one is listed first
 		t.Error("not the old upload alone was aborted")
 	}
 }

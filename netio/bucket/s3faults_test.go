@@ -125,3 +125,18 @@ func TestS3_ListPassesEmptyPages(t *testing.T) {
 		t.Errorf("listed %v", names)
 	}
 }
+
+func TestS3_PutWaitsForNoListing(t *testing.T) {
+	useProxy(t).SetFaults(func(_ int, r *http.Request) buckettest.Fault {
+		if r.Method == http.MethodGet {
+			return buckettest.Hang
+		}
+		return buckettest.None
+	})
+	b := open(t, s3URL, Options{timeout: time.Hour})
+	defer time.AfterFunc(time.Minute, func() { _ = b.Close() }).Stop() // fails a waiting Put
+	go func() { _ = b.List("", "", func(string, int64) bool { return true }) }()
+	for _, size := range []int{1, partBytes(0) + 1} {
+		put(t, b, "h/a.db", make([]byte, size))
+	}
+}

@@ -79,7 +79,7 @@ func (u *s3Upload) checksum() string {
 
 func (u *s3Upload) flush() error {
 	if u.id == "" {
-		u.store.abortAbandoned(path.Dir(u.key) + "/")
+		go u.store.abortAbandoned(path.Dir(u.key) + "/") // its listing may hang until the timeout
 	}
 	return u.sendPart()
 }

@@ -236,9 +236,13 @@ func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 	likelyEncrypted := len(b.keys.identities) > 0
 	f := formatOf(name, likelyEncrypted)
 	stored, err := b.store.open(f.key(name))
-	if errors.Is(err, port.ErrNotExist) {
+	// A proxy may replace the server's NoSuchKey with its own error page.
+	if first := err; errors.Is(first, port.ErrNotExist) || errors.Is(first, errPlainNotFound) {
 		f = formatOf(name, !likelyEncrypted)
 		stored, err = b.store.open(f.key(name))
+		if errors.Is(err, port.ErrNotExist) {
+			err = first
+		}
 	}
 	if err == nil {
 		stored, err = b.keys.decode(stored, f)

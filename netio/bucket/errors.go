@@ -31,6 +31,11 @@ func isPermanent(err error) bool {
 	return ok
 }
 
+// errPlainNotFound is transient: a proxy answers so while it has no route. The S3 client reports it
+// as NoSuchKey or NoSuchBucket, which would make intact backups look lost.
+var errPlainNotFound = errors.New("404 without an S3 error code: check the endpoint, and any " +
+	"proxy in front of it")
+
 // isSetupError recognizes an untrusted certificate, a wrong scheme, and a file that can't be read.
 func isSetupError(err error) bool {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
@@ -84,6 +89,9 @@ func (s *s3Store) classifyError(ctx context.Context, sess *session, err error) e
 		return permanent(errors.New(text + "; check the endpoint and AWS_CA_BUNDLE"))
 	case !responded:
 		return errors.New(text)
+	case response.StatusCode == http.StatusNotFound && response.XMLName.Local == "" &&
+		response.RequestID == "":
+		return fmt.Errorf("%s answers %w", sess.host(), errPlainNotFound)
 	case response.Code == minio.NoSuchKey:
 		return port.ErrNotExist
 	}

@@ -49,3 +49,32 @@ func TestS3_APartOfASecretIsNotRepeated(t *testing.T) {
 		t.Errorf("the secret is repeated: %v", err)
 	}
 }
+
+func TestS3_APlain404IsTransient(t *testing.T) {
+	for _, page := range []string{"", "404 page not found", "<html><body>404</body></html>"} {
+		serve(t, func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+			http.Error(w, page, http.StatusNotFound)
+		})
+		for _, err := range callAll(open(t, s3URL, Options{})) {
+			if wantError(t, err, "proxy"); isPermanent(err) {
+				t.Errorf("%q is permanent: %v", page, err)
+			}
+		}
+	}
+}
+
+// Get tries two keys, and only one of the requests reaches the server.
+func TestS3_APlain404SaysNothingAboutAKey(t *testing.T) {
+	serve(t, func(w http.ResponseWriter, r *http.Request, fake http.Handler) {
+		if strings.HasSuffix(r.URL.Path, encryptedSuffix) {
+			fake = http.NotFoundHandler()
+		}
+		fake.ServeHTTP(w, r)
+	})
+	for _, o := range []Options{{}, {IdentityFiles: keyed(t).IdentityFiles}} {
+		b := open(t, s3URL, o)
+		roundTrip(t, b)
+		_, err := get(b, "unknown")
+		wantError(t, err, "proxy")
+	}
+}

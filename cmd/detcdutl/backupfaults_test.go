@@ -1,0 +1,50 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/netio/bucket/buckettest"
+	"github.com/detcd/detcd/node/archive"
+)
+
+// behindGateway uploads revisions 1 to 9, with full backups at 1 and 5. It passes the requests for
+// one object to handle, and returns the bucket's URL.
+func behindGateway(t *testing.T, kind archive.Kind, revision int64,
+	handle func(w http.ResponseWriter, r *http.Request, s3 http.Handler)) string {
+	s3 := buckettest.StartFake(t)
+	buckettest.Setenv(t, s3.Env...)
+	trickle{"a", 9, 5, time.Second}.upload(t, s3.URL)
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s3.Address})
+	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, name, _ := strings.Cut(strings.TrimSuffix(r.URL.Path, ".zst"), "/prod/")
+		if o, ok := archive.Parse(name); ok && o.Kind == kind && o.Revision == revision {
+			handle(w, r, forward)
+		} else {
+			forward.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(gateway.Close)
+	t.Setenv("AWS_ENDPOINT_URL", gateway.URL)
+	return s3.URL
+}
+
+func TestBackup_RetriesAProxys404(t *testing.T) {
+	var requests atomic.Int32
+	from := behindGateway(t, archive.Log, 9,
+		func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
+			if requests.Add(1) <= 3 {
+				s3 = http.NotFoundHandler()
+			}
+			s3.ServeHTTP(w, r)
+		})
+	made := vacant(t)
+	mentions(t, says(t, "restore --from", from, "--data-dir", made), "Retrying: ", "404")
+	hasK(t, made, 9, "9")
+}

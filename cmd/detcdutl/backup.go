@@ -69,6 +69,8 @@ type retryingBucket struct {
 // listed from the given Raft index, as by archive.ListFrom.
 func (s *bucketSource) withCatalogs(url string, fromIndex uint64, stderr io.Writer,
 	use func(retryingBucket, []*archive.Catalog) error) error {
+	// The Retrier checks its timeout only between attempts, so each gets a fraction of it.
+	s.options.ResumeTimeout = max(s.retryTimeout/5, time.Millisecond)
 	raw, err := bucket.Open(url, s.options)
 	if err != nil {
 		return err

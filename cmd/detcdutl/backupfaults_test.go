@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -47,4 +48,25 @@ func TestBackup_RetriesAProxys404(t *testing.T) {
 	made := vacant(t)
 	mentions(t, says(t, "restore --from", from, "--data-dir", made), "Retrying: ", "404")
 	hasK(t, made, 9, "9")
+}
+
+// Garage answers like this if a block has rotted on its disk.
+func TestBackup_WorksAroundABodyThatBreaksOff(t *testing.T) {
+	from := behindGateway(t, archive.Base, 5,
+		func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
+			whole := httptest.NewRecorder()
+			s3.ServeHTTP(whole, r)
+			maps.Copy(w.Header(), whole.Header())
+			w.WriteHeader(whole.Code)
+			_, _ = w.Write(whole.Body.Next(max(0, whole.Body.Len()-20)))
+		})
+	for _, timeout := range []string{"0s", "500ms"} {
+		made, start := vacant(t), time.Now()
+		out := says(t, "restore --from", from, "--retry-timeout", timeout, "--data-dir", made)
+		if took := time.Since(start); took > 30*time.Second {
+			t.Errorf("--retry-timeout %s took %v", timeout, took)
+		}
+		mentions(t, out, "UNREADABLE: a/base/", "interrupted")
+		hasK(t, made, 9, "9")
+	}
 }

@@ -32,6 +32,9 @@ type Options struct {
 	MetadataCredentials bool
 	// Dir decides whether a file URL's missing directory may be created. If Dir is nil, it may.
 	Dir DirPolicy
+	// ResumeTimeout, unless 0, shortens the minute for which an interrupted S3 download or listing
+	// is retried. It is for callers that have their own limit on retries.
+	ResumeTimeout time.Duration
 
 	// timeout bounds each wait for the store. Tests shorten it.
 	timeout time.Duration

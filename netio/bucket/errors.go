@@ -57,7 +57,7 @@ func isPermanentResponse(r minio.ErrorResponse) bool {
 	return r.StatusCode >= 300 && r.StatusCode < 500 || r.StatusCode == http.StatusNotImplemented
 }
 
-// retry repeats try with backoff while it fails transiently, for up to three request timeouts.
+// retry repeats try with backoff while it fails transiently, for up to resumeTimeout.
 func (s *s3Store) retry(try func() error) error {
 	policy := backoff.NewExponentialBackOff()
 	policy.InitialInterval = 50 * time.Millisecond
@@ -68,7 +68,7 @@ func (s *s3Store) retry(try func() error) error {
 			err = backoff.Permanent(err)
 		}
 		return struct{}{}, err
-	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(3*s.timeout))
+	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(s.resumeTimeout))
 	return err
 }
 

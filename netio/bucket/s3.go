@@ -27,11 +27,15 @@ type s3Store struct {
 	timeout  time.Duration
 	sessions *sessionCache
 	listed   listedKeys
+	// resumeTimeout bounds retry.
+	resumeTimeout time.Duration
 }
 
 func newS3Store(ctx context.Context, loc location, o Options) (*s3Store, error) {
 	return &s3Store{location: loc, ctx: ctx, timeout: o.timeout,
-		sessions: &sessionCache{ctx: ctx, location: loc, options: o}}, checkCABundle()
+		resumeTimeout: min(cmp.Or(o.ResumeTimeout, 3*o.timeout), 3*o.timeout),
+		sessions:      &sessionCache{ctx: ctx, location: loc, options: o},
+	}, checkCABundle()
 }
 
 func (s *s3Store) closeIdle() { s.sessions.closeIdle() }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/node/backup"
 )
 
 func snapshotCommand(p *printer) *cobra.Command {
@@ -26,14 +28,20 @@ func snapshotStatusCommand(p *printer) *cobra.Command {
 		Long: `Verify a snapshot file, and print its hash, revision, key count, size and storage version.
 
 FILE comes from "snapshot save" on detcd or etcd, or is member/snap/db of a stopped etcd.
-It is not modified.`,
-		RunE: func(_ *cobra.Command, args []string) error {
+It is not modified. A wrong SHA-256 is an error. member/snap/db has none, so only its structure
+is checked.`,
+		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exitCodeError{exitBadArgs, errors.New("snapshot status requires exactly one argument")}
 			}
 			status, err := atrest.BackupStatus(args[0])
 			if err != nil {
 				return err
+			}
+			if info, err := os.Stat(args[0]); err == nil && !backup.HasHash(info.Size()) {
+				fmt.Fprintf(c.ErrOrStderr(), "%s has no SHA-256, so only its structure was "+
+					"checked. That is normal for member/snap/db, but not for a saved snapshot.\n",
+					args[0])
 			}
 			return p.print(show.BackupStatus(show.Backup(status)))
 		},

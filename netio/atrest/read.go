@@ -140,10 +140,14 @@ func ReadBackup(path string) (state *statemachine.View, err error) {
 	return state, err
 }
 
-// BackupStatus checks a backup, and summarizes its contents.
+// BackupStatus checks a backup, and summarizes its contents. Only the SHA-256 reveals a changed
+// value, but it is optional: etcd's member/snap/db has none.
 func BackupStatus(path string) (status backup.Status, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
 		return b.Read(func(f *backup.File) error {
+			if err := b.Verify(); err != nil && !errors.Is(err, offline.ErrNoHash) {
+				return fmt.Errorf("the integrity check failed, so use another copy: %w", err)
+			}
 			status, err = f.Status()
 			return err
 		})

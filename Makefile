@@ -240,6 +240,7 @@ include cmd/detcd-playground/playground.mk
 include bench/bench.mk
 include deploy/deploy.mk
 include netio/processtest/stock/stock.mk
+include netio/bucket/buckettest/s3.mk
 
 clean: ## remove build and test output
 	rm -rf $(BIN) tmp dist/playground

@@ -75,6 +75,15 @@ jobs:
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2 # installs etcd 3.4
       - run: make runbooks
+  s3:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - uses: mamba-org/setup-micromamba@v2 # installs the servers
+      - run: make s3-test
   oracle:
     runs-on: ubuntu-latest
     timeout-minutes: 120

@@ -1,12 +1,14 @@
 // Package buckettest starts an S3 server on the loopback interface, for tests.
 //
-// It runs SeaweedFS if DETCD_WEED names its binary or `weed` is on the PATH. Otherwise it runs an
-// in-process fake, which stores objects in memory and checks no signatures.
+// It runs the binary that DETCD_S3_SERVER names: minio, garage or weed (SeaweedFS). The default is
+// DETCD_WEED, or `weed` on the PATH. Without any, it runs an in-process fake, which stores objects
+// in memory and checks no signatures.
 //
 // This package is not meant for use outside detcd.
 package buckettest
 
 import (
+	"cmp"
 	"context"
 	"net/http/httptest"
 	"os"
@@ -22,7 +24,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// The bucket and credentials of every server.
+// The bucket and credentials of every server, except that Garage has its own credentials.
 const (
 	Bucket    = "backups"
 	AccessKey = "detcd-tests"
@@ -40,25 +42,38 @@ type Server struct {
 	Env []string
 	// Address is the server's host and port.
 	Address string
-	// Real is true for SeaweedFS.
+	// Real is false for the fake.
 	Real bool
+	// Dir has a real server's files, for tests that damage them.
+	Dir string
 	// Client accesses the bucket directly.
 	Client *minio.Core
+
+	credentials []string // the variables that override those of func Env
 }
 
 // Start starts a server that stops when the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	weed := os.Getenv("DETCD_WEED")
-	if weed == "" {
-		weed, _ = exec.LookPath("weed")
+	binary := cmp.Or(os.Getenv("DETCD_S3_SERVER"), os.Getenv("DETCD_WEED"))
+	if binary == "" {
+		binary, _ = exec.LookPath("weed")
 	}
-	if weed == "" {
+	if binary == "" {
 		t.Log("SeaweedFS is missing (weed, or DETCD_WEED): using an in-process S3 fake")
 		return StartFake(t)
 	}
-	s := newServer(t, startWeed(t, weed))
-	s.Real = true
+	var s *Server
+	dir := t.TempDir()
+	switch filepath.Base(binary) {
+	case "minio":
+		s = newServer(t, startMinIO(t, binary, dir), AccessKey, SecretKey)
+	case "garage":
+		s = newServer(t, startGarage(t, binary, dir), garageAccessKey, garageSecretKey)
+	default:
+		s = newServer(t, startWeed(t, binary, dir), AccessKey, SecretKey)
+	}
+	s.Real, s.Dir = true, dir
 	return s
 }
 
@@ -67,14 +82,14 @@ func StartFake(t testing.TB) *Server {
 	t.Helper()
 	fake := httptest.NewServer(gofakes3.New(s3mem.New()).Server())
 	t.Cleanup(fake.Close)
-	return newServer(t, fake.Listener.Addr().String())
+	return newServer(t, fake.Listener.Addr().String(), AccessKey, SecretKey)
 }
 
 // newServer creates the bucket, and waits until it accepts writes.
-func newServer(t testing.TB, address string) *Server {
+func newServer(t testing.TB, address, accessKey, secretKey string) *Server {
 	t.Helper()
 	client, err := minio.NewCore(address, &minio.Options{Region: region, MaxRetries: 1,
-		Creds: credentials.NewStaticV4(AccessKey, SecretKey, "")})
+		Creds: credentials.NewStaticV4(accessKey, secretKey, "")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,8 +110,9 @@ func newServer(t testing.TB, address string) *Server {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	return &Server{URL: "s3://" + Bucket + "/prod", Env: Env(t, address), Address: address,
-		Client: client}
+	keys := []string{"AWS_ACCESS_KEY_ID=" + accessKey, "AWS_SECRET_ACCESS_KEY=" + secretKey}
+	return &Server{URL: "s3://" + Bucket + "/prod", Env: append(Env(t, address), keys...),
+		Address: address, Client: client, credentials: keys}
 }
 
 // Env returns Server.Env for a test's own server at address.

@@ -48,7 +48,7 @@ func NewProxy(t testing.TB, s *Server) *Proxy {
 	front := httptest.NewServer(http.HandlerFunc(p.serve))
 	t.Cleanup(p.transport.CloseIdleConnections)
 	t.Cleanup(front.Close)
-	p.Env = Env(t, front.Listener.Addr().String())
+	p.Env = append(Env(t, front.Listener.Addr().String()), s.credentials...)
 	return p
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -12,10 +11,9 @@ import (
 )
 
 // startWeed starts all SeaweedFS components in one process, and returns its S3 address.
-func startWeed(t testing.TB, weed string) string {
+func startWeed(t testing.TB, weed, dir string) string {
 	t.Helper()
-	dir := t.TempDir()
-	users, log := filepath.Join(dir, "users.json"), filepath.Join(dir, "log")
+	users := filepath.Join(dir, "users.json")
 	err := os.WriteFile(users, fmt.Appendf(nil, `{"identities": [{"name": "tests",
 		"credentials": [{"accessKey": %q, "secretKey": %q}],
 		"actions": ["Admin", "Read", "Write", "List"]}]}`, AccessKey, SecretKey), 0o600)
@@ -39,20 +37,6 @@ func startWeed(t testing.TB, weed string) string {
 			t.Cleanup(func() { _ = os.Remove(socket) })
 		}
 	}
-	cmd := exec.Command(weed, args...)
-	// SeaweedFS reads settings from its working directory, HOME and the environment.
-	cmd.Dir = dir
-	cmd.Env = []string{"HOME=" + dir, "TMPDIR=" + dir}
-	p, err := processtest.Start(cmd, log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if !p.Runs() {
-			output, _ := os.ReadFile(log)
-			t.Errorf("SeaweedFS exited:\n%s", output[max(0, len(output)-2000):])
-		}
-		p.End()
-	})
+	startProcess(t, command(weed, dir, args...))
 	return addresses[0]
 }

@@ -131,7 +131,9 @@ func allCatalogs(b port.Bucket, fromIndex uint64) ([]*archive.Catalog, error) {
 
 func errNoBackups(b retryingBucket) error {
 	return fmt.Errorf("%s has no backups: use the full URL of the members' --backup-to. "+
-		"If this is it, the leader's server log says why nothing was uploaded", b)
+		"If this is it, the leader's server log says why nothing was uploaded. If they were "+
+		"deleted from a bucket with versioning or Object Lock, see "+
+		"docs/object-storage.md#recover-deleted-backups", b)
 }
 
 // formatChoices returns a line that identifies each backup series.

@@ -26,11 +26,17 @@ func lastUpload(listing string) (history, entry string, revision int64) {
 
 // startBucket serves the bucket of the docs to the first three machines.
 func startBucket(s *runbook.Site) *buckettest.Proxy {
-	proxy := buckettest.NewProxy(s.T, buckettest.Start(s.T))
+	return useBucket(s, buckettest.Start(s.T))
+}
+
+func useBucket(s *runbook.Site, s3 *buckettest.Server) *buckettest.Proxy {
+	proxy := buckettest.NewProxy(s.T, s3)
 	for _, machine := range s.Machines(1, 2, 3) {
 		for _, variable := range proxy.Env {
 			name, value, _ := strings.Cut(variable, "=")
-			machine.Setenv(name, value)
+			if value != "" { // machines inherit none, and the AWS CLI rejects an empty profile
+				machine.Setenv(name, value)
+			}
 		}
 	}
 	return proxy

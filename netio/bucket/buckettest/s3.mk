@@ -6,6 +6,7 @@ S3_CACHE   ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)
 S3_PACKAGE_minio  := minio-server=2025.01.20.14.49.07
 S3_PACKAGE_garage := garage=2.2.0
 S3_PACKAGE_weed   := seaweedfs=4.18
+S3_PACKAGE_aws    := awscli=2.36.47
 s3_prefix = $(abspath $(S3_CACHE))/detcd-$(firstword $(subst =, ,$(S3_PACKAGE_$(1))))
 
 # The tests that call buckettest.Start, except TestChain, which repeats TestRestoreFromBucket.
@@ -15,7 +16,8 @@ S3_TESTS ?= ^Test(Contract|Backup_SurvivesBitRot|Bucket_TakesAStore|RestoreFromB
 s3-test: ## run the backup tests on MinIO, Garage and SeaweedFS (needs micromamba; S3_SERVERS=minio)
 	@$(MAKE) --no-print-directory -k $(S3_SERVERS:%=s3-test-%)
 
-s3-test-%: s3-install-%
+s3-test-%: s3-install-% s3-install-aws
+	PATH="$(call s3_prefix,aws)/bin:$$PATH" \
 	DETCD_S3_SERVER="$(call s3_prefix,$*)/bin/$*" DETCD_RUNBOOKS=all \
 		$(GO) test $(VETTED) -count=1 -p 1 -timeout 30m -run '$(S3_TESTS)' \
 		./netio/bucket ./cmd/detcdutl ./netio/e2e ./cmd/internal/runbook

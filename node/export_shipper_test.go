@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/detcd/detcd/node/port"
@@ -56,7 +55,7 @@ func (s *seat) Upgrade() {
 // Clone starts a copy of a single member in another world, with a copy of the bucket. Its uploads
 // reach the original's bucket too.
 func (s *seat) Clone() *seat {
-	other, clone := newShippingClusterAt(s.c.t.(*testing.T), 1, s.known)
+	other, clone := newShippingClusterAt(s.c.t, 1, s.known)
 	clone.kill()
 	other.bucket.Take(s.c.bucket)
 	other.bucket.Changed = func(name string, _ int64, _ bool) {

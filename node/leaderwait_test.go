@@ -22,6 +22,7 @@ func TestLeaderless_WhatIsAnswered(t *testing.T) {
 	s := c.seat(2)
 	c.until("member 2 knows no leader", func() bool { return s.member.env.Leader() == 0 })
 	revision := s.member.machine.Revision()
+	failedBefore := s.member.Status().ProposalsFailed // a format upgrade, if it was the first leader
 	proposed, renewed, left := s.propose(put("a", 0)), s.renew(7), &outcome[LeaseTTL]{}
 	read := &outcome[*statemachine.View]{}
 	s.turn(func() {
@@ -38,7 +39,7 @@ func TestLeaderless_WhatIsAnswered(t *testing.T) {
 	if !errors.Is(renewed.err, rpctypes.ErrGRPCNoLeader) || !errors.Is(left.err, rpctypes.ErrGRPCNoLeader) {
 		t.Errorf("a renewal: %v; a question: %v", renewed.err, left.err)
 	}
-	if st := s.member.Status(); st.ReadsFailed != 1 || st.ProposalsFailed != 1 {
+	if st := s.member.Status(); st.ReadsFailed != 1 || st.ProposalsFailed != failedBefore+1 {
 		t.Errorf("%d failed reads and %d failed proposals are counted, want one each", st.ReadsFailed, st.ProposalsFailed)
 	}
 	for _, s := range c.seats {

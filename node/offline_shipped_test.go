@@ -3,6 +3,7 @@ package node_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -135,6 +136,26 @@ func TestShipped_ACloneForksTheSeriesAndTheOriginalLeavesIt(t *testing.T) {
 		wantBranches(t, lastHistory(t, c), 11, 2)
 		c.Run(70 * time.Second)
 		restoresAs(t, c, offline.Moment{}, 11)
+	}
+}
+
+func TestShipped_OverlappingUploadsAreNoFork(t *testing.T) {
+	for _, version := range []format.Version{format.FileNames, format.Newest} {
+		c, l := node.NewShippingClusterAt(t, 3, version)
+		c.Run(time.Minute)
+		l.Overwrites(1)
+		c.Until("an upload awaits its note", func() bool {
+			return lastHistory(t, c).Catalog.End().Revision == 2
+		})
+		l.Kill()
+		c.Leader().Overwrites(1)
+		c.Run(time.Minute)
+		logs := lastHistory(t, c).Catalog.Logs
+		sameStart := func(a, b archive.Object) bool { return a.First == b.First }
+		if len(slices.CompactFunc(slices.Clone(logs), sameStart)) == len(logs) {
+			t.Fatalf("no segments overlap: %v", logs)
+		}
+		restoresAs(t, c, offline.Moment{}, 3)
 	}
 }
 

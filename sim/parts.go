@@ -93,6 +93,9 @@ var restChecks = []Part{
 // bucketChecks restore what the cluster has uploaded.
 var bucketChecks = []Part{recoveryPart("shipped", Looks, scenario.ShippedLeads)}
 
+// bucketDamage ends a backup run, as the bucket then no longer has all that was uploaded.
+var bucketDamage = []Part{weightedPart(1, "damaged bucket", Strikes, scenario.DamagesBucket)}
+
 // scenarios leave a healthy cluster behind. A seed plays one. Those that need a rare setup weigh
 // the most.
 var scenarios = []Part{
@@ -144,7 +147,7 @@ var migrations = []Part{recoveryPart("move", Strikes, shadow.Move)}
 // has them.
 var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
 	[]Part{recoveryPart(actor.CalmClients, Asks, nil)},
-	steadyChecks, restChecks, scenarios, dataChecks, disasters, migrations)
+	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, disasters, migrations)
 
 // planNames returns the names that plans may use.
 func planNames() (known plan.Names) {

@@ -236,6 +236,9 @@ func (r *run) endFocused() {
 	scenario.Repair(r.Run, "after the faults end")
 	r.runParts(restChecks)
 	r.runParts(bucketChecks)
+	if r.Setup.Kind == setup.KindBackup {
+		r.runParts(bucketDamage)
+	}
 	r.AwaitConvergence()
 }
 

@@ -62,27 +62,37 @@ type retryingBucket struct {
 	// branch is the value of --branch.
 	branch string
 	// stderr is safe for concurrent use.
-	stderr io.Writer
+	stderr *syncWriter
+}
+
+// open opens a bucket for reading.
+func (s *bucketSource) open(url string, stderr io.Writer) (_ retryingBucket, done func(), _ error) {
+	// The Retrier checks its timeout only between attempts, so each gets a fraction of it.
+	s.options.ResumeTimeout = max(s.retryTimeout/5, time.Millisecond)
+	raw, err := bucket.Open(url, s.options)
+	if err != nil {
+		return retryingBucket{}, nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	b := retryingBucket{Stringer: raw, raw: raw, branch: s.branch, stderr: &syncWriter{out: stderr}}
+	b.Bucket = &fetch.Retrier{Bucket: raw, Context: ctx, Timeout: s.retryTimeout,
+		OnRetry: b.stderr.reportRetry}
+	return b, func() {
+		b.stderr.mute()
+		cancel()
+		_ = raw.Close() // it was only read
+	}, nil
 }
 
 // withCatalogs opens a bucket and calls use with the selected backup series, oldest first. Each is
 // listed from the given Raft index, as by archive.ListFrom.
 func (s *bucketSource) withCatalogs(url string, fromIndex uint64, stderr io.Writer,
 	use func(retryingBucket, []*archive.Catalog) error) error {
-	// The Retrier checks its timeout only between attempts, so each gets a fraction of it.
-	s.options.ResumeTimeout = max(s.retryTimeout/5, time.Millisecond)
-	raw, err := bucket.Open(url, s.options)
+	b, closeBucket, err := s.open(url, stderr)
 	if err != nil {
 		return err
 	}
-	defer raw.Close() // it is only read
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	stderrWriter := &syncWriter{out: stderr}
-	defer stderrWriter.mute()
-	b := retryingBucket{Stringer: raw, raw: raw, stderr: stderrWriter, Bucket: &fetch.Retrier{
-		Bucket: raw, Context: ctx, Timeout: s.retryTimeout, OnRetry: stderrWriter.reportRetry}}
-	b.branch = s.branch
+	defer closeBucket()
 	if s.branch != "" {
 		fromIndex = 0 // the newest full backup may be on another branch
 	}

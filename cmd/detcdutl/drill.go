@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,10 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/cmd/internal/fetch"
 	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/atrest"
-	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/offline"
@@ -116,30 +113,24 @@ func (d *drill) compare(url string, stderr io.Writer) (series string, _ archive.
 		return "", archive.Point{}, err
 	}
 	defer d.cluster.disconnect()
-	raw, err := bucket.Open(url, d.source.options)
+	b, closeBucket, err := d.source.open(url, stderr)
 	if err != nil {
 		return "", archive.Point{}, err
 	}
-	defer raw.Close() // it is only read
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	progress := &syncWriter{out: stderr}
-	defer progress.mute()
-	b := retryingBucket{Stringer: raw, raw: raw, stderr: progress, Bucket: &fetch.Retrier{
-		Bucket: raw, Context: ctx, Timeout: d.source.retryTimeout, OnRetry: progress.reportRetry}}
+	defer closeBucket()
 	var waited time.Duration // excludes listings and replays, which may take hours
 	return atrest.RunDrill(&offline.Drill{
 		Bucket: b,
 		Open:   func(c *archive.Catalog) (*offline.Shipped, func()) { return withProgress(b, c) },
 		Sample: func() (*inspectpb.BackupState, error) {
-			return d.cluster.backupState(d.wait, progress.reportRetry)
+			return d.cluster.backupState(d.wait, b.stderr.reportRetry)
 		},
 		Wait: func() bool {
 			if waited >= d.wait {
 				return false
 			}
 			if waited == 0 {
-				fmt.Fprintf(progress, "Waiting up to %v for the cluster's next upload\n", d.wait)
+				fmt.Fprintf(b.stderr, "Waiting up to %v for the cluster's next upload\n", d.wait)
 			}
 			time.Sleep(drillPollInterval)
 			waited += drillPollInterval

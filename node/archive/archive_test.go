@@ -169,6 +169,11 @@ func TestPrune(t *testing.T) {
 
 func TestRetention_Guards(t *testing.T) {
 	const all = "b10 e10 l11-20 b20 e20 l21-30 b30 e30 l31-40 b40 e40 l41-50 b50 e50"
+	sized := func(bytes int64) archive.Retention {
+		r := archive.Retention{Uploaded: object("b50"), MinBackups: 2}
+		r.Uploaded.Stored = bytes
+		return r
+	}
 	steps := archive.Retention{Period: 25 * time.Second, MaxStep: 10 * time.Second}
 	for name, c := range map[string]struct {
 		archive.Retention
@@ -178,6 +183,8 @@ func TestRetention_Guards(t *testing.T) {
 		"a correct clock":       {steps, 51, "b20"},
 		"a jump costs one step": {steps, 1e9, "b30"},
 		"rare writes":           {archive.Retention{Period: 10 * time.Second, MaxStep: time.Second}, 50, "b30"},
+		"the recorded size":     {sized(1), 99, "b40"},
+		"another size":          {sized(2), 99, "b10"},
 		"a minimum":             {archive.Retention{MinBackups: 3}, 99, "b30"},
 		"below the minimum":     {archive.Retention{MinBackups: 9}, 99, "b10"},
 	} {

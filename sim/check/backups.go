@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"io"
 	"slices"
 	"time"
@@ -19,13 +20,15 @@ type backupState struct {
 	// owners maps each backup series to the cluster that wrote it. Recovery from quorum loss starts
 	// a new cluster.
 	owners map[string]uint64
+	// firstNoted has the first entry of each series that a committed note has called restorable.
+	firstNoted map[string]uint64
 }
 
 func (c *Checks) addBucketChecks() {
 	if c.Bucket == nil {
 		return
 	}
-	c.backups = backupState{map[string]*archive.Catalog{}, map[string]uint64{}}
+	c.backups = backupState{map[string]*archive.Catalog{}, map[string]uint64{}, map[string]uint64{}}
 	c.Bucket.Changed = c.handleBucketChange
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Seat, c.Counts.LastOnes}
@@ -38,6 +41,13 @@ func (c *Checks) Restorable(history string) (index uint64) {
 		index = s.To.Index
 	}
 	return index
+}
+
+// Noted reports whether an entry, or an earlier one, has ever counted as backed up in a series.
+// Until then each leader begins with a full backup of its own.
+func (c *Checks) Noted(history string, index uint64) bool {
+	first := c.backups.firstNoted[history]
+	return 0 < first && first <= index
 }
 
 // isRestorable reports whether an entry of a backup series can be restored, or could until it was
@@ -74,7 +84,11 @@ func (c *Checks) startsBeforeRetention(s archive.Span) bool {
 // checkShipNote checks a committed record of an upload. Members rely on it to truncate the log, and
 // to report healthy backups.
 func (c *Checks) checkShipNote(n *statemachine.ShipNote) {
-	if n != nil && n.Shipped > 0 && !c.isRestorable(n.History, n.Shipped) {
+	if n == nil || n.Shipped == 0 {
+		return
+	}
+	c.backups.firstNoted[n.History] = cmp.Or(c.backups.firstNoted[n.History], n.Shipped)
+	if !c.isRestorable(n.History, n.Shipped) {
 		c.Failf("what counts as shipped can be restored", "%v, but the bucket offers %v", n,
 			c.catalog(n.History).Spans())
 	}

@@ -144,7 +144,7 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 	}
 	origin := b.Origin
 	if origin == (statemachine.Origin{}) && b.Raise != 0 { // a bootstrap entry has no proposer
-		c.format = b.Raise
+		c.format = max(c.format, b.Raise) // a restored state may be newer
 		return
 	}
 	if now := c.Rosters.Now(); !now.Has(b.Proposer) {

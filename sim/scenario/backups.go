@@ -124,7 +124,8 @@ func ShippedLeads(r *Run) {
 		from := &offline.Shipped{Bucket: r.Bucket, Catalog: catalog}
 		spans := catalog.Spans()
 		for i, s := range spans {
-			if i > 0 && !mayLoseLog(r, spans[i-1].To.Index, s.From.Index) {
+			if i > 0 && r.Checks.Noted(catalog.History, spans[i-1].To.Index) &&
+				!mayLoseLog(r, spans[i-1].To.Index, s.From.Index) {
 				r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
 			}
 			checkRestoreAt(r, from, offline.Moment{Index: s.To.Index})
@@ -139,12 +140,16 @@ func ShippedLeads(r *Run) {
 				checkRestoreAt(r, from, offline.Moment{Time: time.UnixMilli(ms)})
 			}
 		}
-		found, err := from.Verify(offline.Means{Limits: r.Setup.Node.Limits,
-			Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) }})
+		found, err := from.Verify(offlineMeans(r))
 		if err != nil || len(found.Bad) > 0 {
 			r.Failf(invariantRestorable, "history %s does not verify: %v %v", catalog.History, err, found.Bad)
 		}
 	}
+}
+
+func offlineMeans(r *Run) offline.Means {
+	return offline.Means{Limits: r.Setup.Node.Limits,
+		Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) }}
 }
 
 const invariantRestorable = "each moment that is offered restores"

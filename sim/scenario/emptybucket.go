@@ -24,13 +24,12 @@ func EmptiesBucket(r *Run) {
 	saved.Take(r.Bucket)
 	r.Bucket.Take(r.World.NewBucket())
 	r.Bucket.Trouble.Full = true
-	for _, cause := range []string{"objects_missing", "full_backup"} {
-		awaitBackupFailure(r, cause, true)
-	}
+	awaitBackupFailure(r, true, "objects_missing")
+	awaitBackupFailure(r, true, "log", "full_backup") // a full backup follows the log up to it
 	r.Story.Say("the bucket has its objects back, and accepts uploads")
 	r.Bucket.Take(saved)
 	r.Bucket.Trouble.Full = false
-	awaitBackupFailure(r, "full_backup", false)
+	awaitBackupFailure(r, false, "log", "full_backup")
 	awaitUpload(r)
 }
 
@@ -46,18 +45,18 @@ func backupFailures(r *Run) (causes []string) {
 	return causes
 }
 
-// awaitBackupFailure waits until the leader reports a cause, or no longer does. It gives up at a
+// awaitBackupFailure waits until the leader reports one of the causes, or none. It gives up at a
 // leader change, as the next leader knows nothing of earlier failures.
-func awaitBackupFailure(r *Run, cause string, want bool) {
+func awaitBackupFailure(r *Run, want bool, causes ...string) {
 	leaders := r.Counts.Leaders
 	deadline := r.World.Now() + uploadTimeout + time.Minute // the probe's interval
 	for r.Failure == nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
 		got := backupFailures(r)
-		if slices.Contains(got, cause) == want {
+		if slices.ContainsFunc(got, func(c string) bool { return slices.Contains(causes, c) }) == want {
 			return
 		}
 		if r.World.Now() > deadline {
-			r.Failf(invariantBackupReports, "the leader reports %v; %s should be %v", got, cause, want)
+			r.Failf(invariantBackupReports, "the leader reports %v; %s should be %v", got, causes, want)
 		}
 		r.sleep(r.Setup.Ticks(1))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/liveness"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -30,8 +31,7 @@ const (
 // Latency sends each kind of request to each member of an idle cluster. A lost wake-up is hidden
 // by the next tick, heartbeat or retry, so only a bound far below those shows it.
 func Latency(r *Run) {
-	// With a tiny SwampedBytes, one unwritten value makes a follower drop entries until a heartbeat.
-	if !r.begin(r.Setup.DiskMost <= 5*time.Millisecond && r.Setup.Node.Limits.SwampedBytes == 0) {
+	if !r.begin(r.Setup.DiskMost <= 5*time.Millisecond) {
 		return
 	}
 	defer liveness.Steady(r.Cluster)()
@@ -151,7 +151,11 @@ func (t *stopwatch) within(what string, syncs int, done func() bool) {
 		// With a window of one batch, each of them takes its own turn.
 		bound += time.Duration(others) * (2*hopDelay + t.Setup.DiskMost)
 	}
-	if took := t.World.Now() - began; took > bound {
+	took := t.World.Now() - began
+	if verdict.Backpressure.If(&t.Counts, took > bound && t.Setup.Node.Limits.SwampedBytes > 0) {
+		bound += t.Setup.ElectionTimeout()
+	}
+	if took > bound {
 		t.Failf(promiseLatency, "%s at %s took %v from %v on, and needs at most %v", what,
 			t.client.At.Name, took, began, bound)
 	}

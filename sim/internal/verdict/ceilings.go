@@ -46,6 +46,7 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	StalledDisk:        {20, 20},
 	UnboundedWait:      {1000, 770},
 	LeaderChange:       {20, 20},
+	Backpressure:       {20, 20},
 	ShortTenure:        {1000, 1000},
 	BusyCollector:      {720, 710},
 	Stranded:           {20, 20},

@@ -101,6 +101,8 @@ var (
 		"physical compactions and value repairs have no deadline in faults")
 	LeaderChange = exemption("leader change",
 		"the scenario's bound holds for one leader only")
+	Backpressure = exemption("tiny backpressure limit",
+		"one unwritten value makes a follower drop entries until the next heartbeat")
 	ShortTenure = exemption("short tenure",
 		"no leader could commit for long enough to owe the lease's expiry")
 	BusyCollector = exemption("busy collector",

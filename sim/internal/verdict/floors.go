@@ -117,7 +117,7 @@ var focusFloors = map[string][]Floor{
 	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95},
 		{EqualMembers, 200, 100}},
 	setup.KindDisk:   {{SnapshotClaim, 20000, 100}},
-	setup.KindBackup: {{PointInTime, 10000, 85}},
+	setup.KindBackup: {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},
 }
 
 // stress is what each kind of focused run must do, and how often per 1,000 runs.

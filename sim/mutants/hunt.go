@@ -106,13 +106,20 @@ func (h *hunt) try(group []*quarry, seed uint64) {
 	b := batch{simRun: simRun{seed, h.kind}, seeds: 1, twice: group[0].twice}
 	together, err := h.runWith(group, b)
 	explained := together.promise == ""
-	var finished []*quarry
+	var finished, suspects []*quarry
+	if !explained && err == nil {
+		suspects = h.bisect(group, together.failed)
+	}
 	for _, q := range group {
 		for _, run := range together.passed {
 			q.passed[run.kind]++
 		}
 		alone, err := together, err
 		if len(group) > 1 && together.promise != "" && err == nil {
+			if !slices.Contains(suspects, q) {
+				q.passed[together.failed.kind]++
+				continue
+			}
 			alone, err = h.runWith([]*quarry{q}, batch{simRun: together.failed, seeds: 1})
 			q.passed[together.failed.kind] += uint64(len(alone.passed))
 		}
@@ -143,6 +150,20 @@ func (h *hunt) try(group []*quarry, seed uint64) {
 			q.crowd = max(1, min(q.crowd, len(group))*3/4)
 		}
 	}
+}
+
+// bisect returns the mutants of a failing group that are worth a run of their own.
+func (h *hunt) bisect(group []*quarry, run simRun) (suspects []*quarry) {
+	if len(group) <= 3 {
+		return group
+	}
+	for half := range slices.Chunk(group, (len(group)+1)/2) {
+		o, err := h.runWith(half, batch{simRun: run, seeds: 1})
+		if err != nil || o.promise != "" {
+			suspects = append(suspects, h.bisect(half, run)...)
+		}
+	}
+	return suspects
 }
 
 // runWith runs a batch with some mutants active, and charges them for it.

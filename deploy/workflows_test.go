@@ -12,7 +12,7 @@ import (
 // What the public host runs is a target of make, so that anybody can run it, too.
 func TestWorkflows_CallTargetsThatExist(t *testing.T) {
 	rules := read(t, "../Makefile") + read(t, "../sim.mk") + read(t, "../bench/bench.mk") + read(t, "deploy.mk") +
-		read(t, "../cmd/detcd-torture/torture.mk")
+		read(t, "../cmd/detcd-torture/torture.mk") + read(t, "../netio/bucket/buckettest/s3.mk")
 	paths, err := filepath.Glob("../.github/workflows/*.yaml")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no workflows, error %v", err)

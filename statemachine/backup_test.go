@@ -69,15 +69,15 @@ func TestShipping_EncodingStays(t *testing.T) {
 }
 
 func TestShipping_RecordsUploadsFromFormat14On(t *testing.T) {
-	uploads := Uploads{LastID: 1, Revision: 2, Base: "b", BaseBytes: 3, Etcd: "e", EtcdBytes: 4,
-		LogBytes: 5, Recipients: 6}
+	uploads := Uploads{Last: 2, LastID: 1, Revision: 2, Base: "b", BaseBytes: 3, Etcd: "e",
+		EtcdBytes: 4, LogBytes: 5, Recipients: 6}
 	for _, c := range []struct {
 		version format.Version
 		encoded string
 		want    Uploads
 	}{
 		{format.FileNames, "0d0401010301680200", Uploads{}},
-		{format.BackupLinks, "0e040101030168020001040162060165080a06", uploads},
+		{format.BackupLinks, "0e04010103016802000201040162060165080a06", uploads},
 	} {
 		m := New()
 		var data []byte

@@ -128,6 +128,8 @@ var allAdvice = []advice{
 	{"node/internal/integrity/hashcheck.go", "detcdctl alarm disarm", "members differ, and none is in the majority", "netio/e2e TestPages_Corruption"},
 	{"node/internal/shipper/shipper.go", "detcdutl backup list", "entries have left the log unshipped", "cmd/detcdutl TestBackup_AGapIsListed"},
 	{"node/internal/peer/formats.go", "detcdctl downgrade cancel", "the format is too old for backups", "node TestShipper_ReportsWhatHoldsTheFormat"},
+	{"node/offline/archivefork.go", "--to-entry", "a series of bucket format 1 has forked",
+		"node TestShipped_AnUnlinkedBranchRestoresToTheEndOfAnObject"},
 	{"node/offline/archiverestore.go", "--to-entry", "an object is bad or missing", "cmd/detcdutl TestBackup_OfARealMember"},
 	{"cmd/detcdutl/backuprestore.go", "--to-entry", "further members are to get the same state", "cmd/detcdutl TestBackup_OfARealMember"},
 	{"node/boot/legacy.go", "--repair-from-peers", "a repair before format 13 was interrupted",

@@ -106,6 +106,9 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 				r.sameStateFlags(series, target.Revision, target.Index))
 		}
 		err := r.restore(b, series, target, p)
+		if r.branch != "" {
+			return err // all objects were listed
+		}
 		if !errors.As(err, new(*offline.UnreachableError)) && !errors.As(err, new(*offline.ObjectError)) {
 			return err
 		}

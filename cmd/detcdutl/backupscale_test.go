@@ -158,7 +158,7 @@ func TestBackup_ListsOnlyWhatARestoreNeeds(t *testing.T) {
 	proxy.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
 		query := r.URL.Query()
 		prefix := query.Get("prefix")
-		tooEarly := prefix == "prod/b/log/" && !strings.HasSuffix(query.Get("start-after"), "07")
+		tooEarly := prefix == "prod/b/log/" && !strings.HasSuffix(query.Get("start-after"), "06")
 		if query.Has("prefix") && (!strings.HasPrefix(prefix, "prod/b/") || tooEarly) {
 			t.Errorf("needless listing: %v", query)
 		}

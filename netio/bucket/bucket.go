@@ -187,7 +187,7 @@ func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
 		return b.keys.encode(w, f, write)
 	})
 	if err != nil {
-		return 0, fmt.Errorf("put %s: %w", name, err)
+		return stored, fmt.Errorf("put %s: %w", name, err)
 	}
 	return stored, nil
 }
@@ -199,7 +199,9 @@ func (b *Bucket) upload(key string, write func(io.Writer) error) (int64, error) 
 	if err == nil {
 		err = sw.err
 	}
+	var stored int64
 	if err == nil {
+		stored = sw.bytes
 		err = u.commit()
 		b.record(&b.uploaded, err)
 	} else if sw.err != nil { // otherwise the caller has failed, not the bucket
@@ -208,7 +210,7 @@ func (b *Bucket) upload(key string, write func(io.Writer) error) (int64, error) 
 	if err != nil {
 		u.abort()
 	}
-	return sw.bytes, err
+	return stored, err
 }
 
 // stickyWriter counts bytes and keeps the first error, so that a caller that ignores an error

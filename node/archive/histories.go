@@ -45,7 +45,7 @@ func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err erro
 		c.Bases = bases[first:]
 		from := uint64(0)
 		if entry > 0 && len(c.Bases) > 0 {
-			from = c.Bases[0].Index + 1
+			from = c.Bases[0].Index // the segment that leads to it can show a fork
 		}
 		c.Logs, err = ListObjects(b, history, Log, from, matchAll)
 		if err != nil {

@@ -15,9 +15,10 @@ import (
 // again. It can also be a clone's; only the entries tell the two apart. Either way, the objects on
 // one path are from one Raft log.
 
-// LinkID returns the ID of the state at p, reached from the ID prev, or from none.
+// LinkID returns the ID of the state at p, reached from the ID prev, or from none. It omits the
+// time, so that the copies of a retried upload can replace each other.
 func LinkID(prev uint64, p Point, stateHash uint64) uint64 {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %d", prev, p.Index, p.UnixMs, stateHash))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %d", prev, p.Index, stateHash))
 	return max(1, binary.BigEndian.Uint64(sum[:]))
 }
 
@@ -44,8 +45,12 @@ func (c *Catalog) Ancestors(head Object) iter.Seq[Object] {
 				}
 			}
 			segments := endingAt(c.Logs, index)
-			i := max(slices.Index(segments, head),
-				slices.IndexFunc(segments, func(o Object) bool { return o.ID == id }))
+			i := -1
+			for j, o := range segments { // of several copies, the last one was noted
+				if o.ID == id && (i < 0 || segments[i] != head) {
+					i = j
+				}
+			}
 			if i < 0 {
 				earlier := c.newestUpTo(index - 1)
 				index = earlier.Index

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"slices"
 	"sort"
 	"strings"
@@ -19,6 +20,9 @@ import (
 
 // ForkError reports that several clusters have written different entries to one backup series.
 type ForkError struct {
+	Series string
+	// Uncompared, unless nil, is why two overlapping segments could not be compared. They may agree.
+	Uncompared error
 	// After is the last point that all branches share, or zero if it was not listed.
 	After    archive.Point
 	Branches []ForkBranch
@@ -36,13 +40,19 @@ type ForkBranch struct {
 
 func (e *ForkError) Error() string {
 	text := "the backup series has forked"
+	cause := "a cluster that was started from copied disks has also written to it"
+	if e.Uncompared != nil {
+		text = "the backup series may have forked"
+		cause = fmt.Sprintf("two uploads overlap, and cannot be compared: %v. If no cluster was "+
+			"started from copied disks, all branches are this cluster's", e.Uncompared)
+	}
 	if e.After.Index > 0 {
 		text += fmt.Sprintf(" after %v", e.After)
 	}
-	text += ": a cluster that was started from copied disks has also written to it. Choose a branch:"
+	text += ": " + cause + ". Choose a branch:"
 	for _, b := range e.Branches {
-		text += fmt.Sprintf("\n  --branch %s  uploaded by %s, from %v to %v", b.Name,
-			cmp.Or(strings.Join(b.Writers, ", "), "an unrecorded host"), b.From, b.To)
+		text += fmt.Sprintf("\n  --series %s --branch %s  uploaded by %s, from %v to %v", e.Series,
+			b.Name, cmp.Or(strings.Join(b.Writers, ", "), "an unrecorded host"), b.From, b.To)
 	}
 	return text
 }
@@ -55,22 +65,19 @@ func branchName(o archive.Object) string {
 func newForkError(branches []*archive.Catalog) *ForkError {
 	uses := map[archive.Object]int{} // never iterated
 	for _, c := range branches {
-		for _, o := range c.Logs {
+		for _, o := range slices.Concat(c.Bases, c.Logs) {
 			uses[o]++
 		}
 	}
-	e := &ForkError{}
-	if bases := branches[0].Bases; len(bases) > 0 && !slices.ContainsFunc(branches,
-		func(c *archive.Catalog) bool { return !slices.Contains(c.Bases, bases[0]) }) {
-		e.After = bases[0].Point
-	}
+	e := &ForkError{Series: branches[0].History}
+	firstDiffering := uint64(math.MaxUint64)
 	for _, c := range branches {
 		b := ForkBranch{Name: branchName(c.Logs[len(c.Logs)-1]), To: c.End()}
 		for _, o := range c.Logs {
 			if uses[o] == len(branches) {
-				e.After = o.Point
 				continue
 			}
+			firstDiffering = min(firstDiffering, o.First)
 			b.From = cmp.Or(b.From, o.Point)
 			if o.Writer != "" && !slices.Contains(b.Writers, o.Writer) {
 				b.Writers = append(b.Writers, o.Writer)
@@ -78,13 +85,19 @@ func newForkError(branches []*archive.Catalog) *ForkError {
 		}
 		e.Branches = append(e.Branches, b)
 	}
+	for _, o := range slices.Concat(branches[0].Bases, branches[0].Logs) {
+		if uses[o] == len(branches) && e.After.Index < o.Index && o.Index < firstDiffering {
+			e.After = o.Point
+		}
+	}
 	return e
 }
 
 // selectBranch returns the objects from which to restore a target, or a ForkError. The zero target
 // is the latest state.
 func (s *Shipped) selectBranch(target Moment) (*archive.Catalog, error) {
-	branches, err := s.branches()
+	finder := forkFinder{Shipped: s}
+	branches, err := finder.branches()
 	if err != nil || len(branches) == 1 && s.Branch == "" {
 		return s.Catalog, err
 	}
@@ -101,6 +114,7 @@ func (s *Shipped) selectBranch(target Moment) (*archive.Catalog, error) {
 			"branches if there are any", s.Branch)
 	}
 	fork := newForkError(branches)
+	fork.Uncompared = finder.uncompared
 	if target == (Moment{}) || compareToTarget(target, fork.After) < 0 {
 		return nil, fork
 	}
@@ -114,16 +128,22 @@ func checkConfirmable(branch *archive.Catalog, target Moment) error {
 		return compareToTarget(target, o.Point) >= 0
 	})
 	if target == (Moment{}) || i < 0 || branch.Logs[i].ID != 0 ||
-		branch.Logs[i].Index == target.Index {
+		branch.Logs[i].Index == target.Index || branch.Logs[i].First-1 == target.Index {
 		return nil
 	}
 	return fmt.Errorf("a branch in bucket format 1 restores only to the end of an object: use "+
 		"--to-entry %d or %d", branch.Logs[i].First-1, branch.Logs[i].Index)
 }
 
+// forkFinder compares the overlapping segments of a series.
+type forkFinder struct {
+	*Shipped
+	uncompared error // see ForkError
+}
+
 // branches returns a catalog for each Raft log in the series, longest first. It reads only segments
 // that overlap.
-func (s *Shipped) branches() ([]*archive.Catalog, error) {
+func (s *forkFinder) branches() ([]*archive.Catalog, error) {
 	branches := []*archive.Catalog{s.Catalog.Branch(s.Catalog.Head())}
 	seen := map[archive.Object]bool{} // never iterated
 	for _, o := range branches[0].Logs {
@@ -155,27 +175,46 @@ func (s *Shipped) branches() ([]*archive.Catalog, error) {
 	return branches, nil
 }
 
-// contradict reports whether some segments and a branch have different entries at one index.
-func (s *Shipped) contradict(segments, branch []archive.Object) (bool, error) {
+// contradict reports whether some segments and a branch may have different entries at one index.
+func (s *forkFinder) contradict(segments, branch []archive.Object) (bool, error) {
 	for _, a := range segments {
 		i := sort.Search(len(branch), func(i int) bool { return branch[i].Index >= a.First })
 		for ; i < len(branch) && branch[i].First <= a.Index; i++ {
-			b := branch[i]
-			from, to := max(a.First, b.First), min(a.Index, b.Index)
-			digestA, err := s.digest(a, from, to)
-			var digestB uint64
-			if err == nil {
-				digestB, err = s.digest(b, from, to)
-			}
-			if errors.As(err, new(*ObjectError)) || errors.Is(err, port.ErrNoKey) {
-				continue // a restore that needs this object reports it
-			}
-			if err != nil || digestA != digestB {
+			if differ, err := s.differ(a, branch[i]); differ || err != nil {
 				return true, err
 			}
 		}
 	}
 	return false, nil
+}
+
+// differ compares two overlapping segments. If only one is usable, a restore would follow that one,
+// so they count as different.
+func (s *forkFinder) differ(a, b archive.Object) (bool, error) {
+	from, to := max(a.First, b.First), min(a.Index, b.Index)
+	digestA, errA := s.digest(a, from, to)
+	if !isAboutObject(errA) {
+		return false, errA
+	}
+	digestB, errB := s.digest(b, from, to)
+	if !isAboutObject(errB) {
+		return false, errB
+	}
+	retried := a.First == b.First && a.Index == b.Index && a.Revision == b.Revision && a.ID == b.ID
+	err := cmp.Or(errA, errB)
+	switch {
+	case err == nil:
+		return digestA != digestB, nil
+	case retried, errA != nil && errB != nil, errors.Is(err, port.ErrNotExist): // or just pruned
+		return false, nil
+	}
+	s.uncompared = err
+	return true, nil
+}
+
+// isAboutObject reports whether a read's result leaves the other objects worth trying.
+func isAboutObject(err error) bool {
+	return err == nil || errors.As(err, new(*ObjectError)) || errors.Is(err, port.ErrNoKey)
 }
 
 // digest hashes a range of a segment's entries.

@@ -187,7 +187,7 @@ func (d *Drill) restore(c *archive.Catalog, index uint64, means Means) (*inspect
 		err = badObjectError("a restore from the last full backup fails", unreachable.Bad[0])
 	case errors.Is(err, port.ErrNoKey):
 		err = fmt.Errorf("%w. If the private key is lost, set a new --backup-recipient on all "+
-			"members", err)
+			"members, and finish any upgrade that holds the data format", err)
 	case err == nil && len(skipped) > 0:
 		err = badObjectError("the restore had to work around a bad object", skipped[0])
 	case err == nil:

@@ -17,7 +17,7 @@ type Bucket interface {
 	// Put atomically stores the output of write, and returns its stored size. It calls write at
 	// most once, in the caller's goroutine, and returns its error, possibly wrapped. After an error
 	// of the bucket the object may still exist, or appear later. After an error of write it never
-	// does.
+	// does. With an error, the size is that of the complete object, or 0.
 	Put(name string, write func(io.Writer) error) (stored int64, err error)
 	// Get reads an object. Its errors and the reader's wrap ErrNotExist for a missing object, and
 	// ErrGarbled for a damaged one. Other errors imply nothing about the object.

@@ -65,12 +65,18 @@ func awaitUpload(s *runbook.Site) int64 {
 	return written
 }
 
+func verifyBackups(s *runbook.Site, m *runbook.Machine) {
+	r := s.Open("backup-restore.md#verify-backups")
+	r.Step(1).On(m)
+	r.Step(2).On(m)
+}
+
 func TestRestoreFromBucket(t *testing.T) {
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		proxy := startBucket(s)
 		c, m := bootstrapDetcd(s, "ETCD_BACKUP_TO=s3://backups/prod")
 		uploaded := awaitUpload(s)
-		s.Open("backup-restore.md#verify-backups").Step(1).On(m[0])
+		verifyBackups(s, m[0])
 		c.Kill()
 		for _, lost := range m[1:] { // the first machine keeps its old data
 			lost.Sh("mv /var/lib/detcd /tmp/lost")

@@ -36,20 +36,25 @@ func usesNewestFormat(m *runbook.Machine) bool {
 func TestRollingUpgrade(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	rollingUpgrade(t, olderDetcd(t), true)
+	rollingUpgrade(t, olderDetcd(t), true, false)
 }
 
 func TestRollingUpgrade_FromThePreviousRelease(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
 	previous := runbook.Programs(t, processtest.PreviousRelease, "detcd")
-	rollingUpgrade(t, previous, previousFormat < format.Newest)
+	rollingUpgrade(t, previous, previousFormat < format.Newest, true)
 }
 
-func rollingUpgrade(t *testing.T, old string, raisesFormat bool) {
+func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		s.Install(old)
-		c, m := bootstrapDetcd(s)
+		var settings []string
+		if backups {
+			startBucket(s)
+			settings = []string{"ETCD_BACKUP_TO=s3://backups/prod"}
+		}
+		c, m := bootstrapDetcd(s, settings...)
 		restart := func(step *runbook.Step, v *runbook.Service) {
 			if interrupted {
 				step.InterruptAfter(1, v.Machine)
@@ -95,6 +100,13 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat bool) {
 				}
 				return nil
 			})
+		}
+		if backups { // both builds have extended each other's log
+			verifyBackups(s, m[0])
+			listing := m[0].Sh("detcdutl backup list s3://backups/prod")
+			if strings.Count(listing, " span ") != 1 {
+				s.T.Errorf("want one series without a gap:\n%s", listing)
+			}
 		}
 	})
 }

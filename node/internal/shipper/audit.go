@@ -96,6 +96,23 @@ func (a *audit) compare() (recent position, err error) {
 	return recent, err
 }
 
+// hasLateOverlap reports whether a segment was uploaded long after the next one, which has its last
+// entry too. A cluster uploads in order, so a clone of older disks has written it.
+func (a *audit) hasLateOverlap() bool {
+	logs := a.found.Logs
+	for i := 1; i < len(logs); i++ {
+		prev, next := logs[i-1], logs[i]
+		late := prev.UnixMs - next.UnixMs
+		if prev.Index == next.Index && prev.ID != next.ID {
+			late = max(late, -late)
+		}
+		if next.First <= prev.Index && late > archive.SkewMostMs {
+			return true
+		}
+	}
+	return false
+}
+
 var (
 	markForked  = mark.Rare("a leader finds entries in the bucket that were never in its log")
 	markDiffers = mark.Rare("a leader finds that an uploaded object is missing or has another size")
@@ -130,12 +147,13 @@ func (s *Shipper) startAudit(r *run, now port.Instant) {
 		}
 		if r.base == a.base { // otherwise a newer full backup has replaced the compared objects
 			r.recent = recent
+			r.intruded = r.intruded || a.hasLateOverlap()
 			s.handleComparison(r, a, differs)
 		}
 		for _, o := range slices.Concat(a.found.Bases, a.found.Etcds) {
-			if o.Stored > 0 && o.Name() == r.unconfirmed.Name() {
+			if o.Stored > 0 && o == r.unconfirmed.Object {
 				markArrived.Hit()
-				s.bases.confirm(r, stateUpload{o, r.unconfirmed.at})
+				s.bases.confirm(r, r.unconfirmed)
 			}
 		}
 	})

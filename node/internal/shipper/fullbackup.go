@@ -43,7 +43,7 @@ func (u *baseUploader) due(r *run, point archive.Point, written uint64,
 	case r.needsBase() || linked && u.obsolete(r):
 		return archive.Base, now >= r.baseAt
 	case r.baseUnknown():
-	case now >= r.baseAt && (grown || outdated(r.base)):
+	case now >= r.baseAt && (grown || r.intruded || outdated(r.base)):
 		return archive.Base, true
 	case now >= r.etcdAt && outdated(r.etcd):
 		return archive.Etcd, true
@@ -144,6 +144,7 @@ func (u *baseUploader) confirm(r *run, o stateUpload) {
 		r.etcd = stateUpload{}
 	}
 	r.base = o
+	r.intruded = false
 	r.recent = o.at
 	r.recipients = u.ports.Backup.Recipients
 	// The segments uploaded meanwhile extend this backup, up to the next gap.

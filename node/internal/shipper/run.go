@@ -1,6 +1,8 @@
 package shipper
 
 import (
+	"cmp"
+
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
@@ -47,6 +49,9 @@ type run struct {
 	ownFrom  uint64
 	// forked is set if the bucket has a foreign object.
 	forked bool
+	// intruded is set if a clone has written to the log since the newest full backup, at entries
+	// before ownFrom. After another full backup, the latest state restores without a choice.
+	intruded bool
 	// recent is where a probe starts to compare the log.
 	recent position
 	// probed is set once the bucket has been listed.
@@ -72,9 +77,11 @@ type run struct {
 // resume continues from the replicated record, for a leader with the given recipients.
 func (r *run) resume(state statemachine.Shipping, recipients uint64) {
 	u := state.Uploads
-	point := archive.Point{Index: state.Shipped, Revision: u.Revision}
-	r.tip = position{Point: point, id: u.LastID, logBytes: u.LogBytes}
-	r.sent = r.tip
+	point := archive.Point{Index: max(state.Shipped, u.Last), Revision: u.Revision}
+	r.sent = position{Point: point, id: u.LastID, logBytes: u.LogBytes}
+	if state.Shipped > 0 {
+		r.tip = r.sent
+	}
 	r.recent = r.tip
 	r.base.Object, _ = archive.Parse(u.Base) // zero if the name is empty
 	r.base.Stored = u.BaseBytes
@@ -89,15 +96,16 @@ func (r *run) resume(state statemachine.Shipping, recipients uint64) {
 // note returns the record from which the next leader resumes.
 func (r *run) note() statemachine.ShipNote {
 	n := statemachine.ShipNote{History: r.history, Shipped: r.tip.Index}
-	if r.tip.id == 0 {
+	last := cmp.Or(r.tip, r.sent)
+	if last.id == 0 {
 		return n
 	}
-	n.Uploads = statemachine.Uploads{LastID: r.tip.id, Revision: r.tip.Revision,
+	n.Uploads = statemachine.Uploads{Last: last.Index, LastID: last.id, Revision: last.Revision,
 		Recipients: r.recipients}
 	if r.base.ID != 0 {
 		n.Uploads.Base = r.base.Name()
 		n.Uploads.BaseBytes = r.base.Stored
-		n.Uploads.LogBytes = r.tip.logBytes - r.base.at.logBytes
+		n.Uploads.LogBytes = last.logBytes - r.base.at.logBytes
 	}
 	if r.etcd.Index > 0 {
 		n.Uploads.Etcd = r.etcd.Name()

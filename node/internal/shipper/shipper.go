@@ -157,7 +157,8 @@ func (s *Shipper) NeedsAfter() uint64 {
 	case s.run != nil:
 		return s.run.sent.Index
 	}
-	return s.env.Machine().Shipping().Shipped
+	state := s.env.Machine().Shipping()
+	return max(state.Shipped, state.Uploads.Last)
 }
 
 // Status returns the status of the backups, as far as this member knows it.

@@ -24,9 +24,10 @@ type ShipNote struct {
 // Uploads records the objects that restore a note's entry. With it the next leader continues the
 // series without a listing, and can tell whether the bucket still has what was uploaded.
 type Uploads struct {
-	// LastID is the archive.Object.ID that ends with that entry, and Revision its revision.
-	LastID   uint64
-	Revision int64
+	// Last is the entry after which the log continues: the note's, unless none is restorable.
+	// LastID is the archive.Object.ID there, and Revision its revision.
+	Last, LastID uint64
+	Revision     int64
 	// Base and Etcd name the newest full backup and etcd snapshot file, or are empty.
 	Base, Etcd string
 	// The stored sizes of those objects, and of the log segments after Base.
@@ -40,6 +41,7 @@ func AppendUploads(b []byte, u *Uploads, in format.Version) []byte {
 	if in < format.BackupLinks {
 		return b
 	}
+	b = binary.AppendUvarint(b, u.Last)
 	b = binary.AppendVarint(binary.AppendUvarint(b, u.LastID), u.Revision)
 	b = binary.AppendVarint(codec.AppendString(b, u.Base), u.BaseBytes)
 	b = binary.AppendVarint(codec.AppendString(b, u.Etcd), u.EtcdBytes)
@@ -51,8 +53,9 @@ func DecodeUploads(d *codec.Decoder, in format.Version) Uploads {
 	if in < format.BackupLinks {
 		return Uploads{}
 	}
-	return Uploads{LastID: d.Uvarint(), Revision: d.Varint(), Base: d.Text(), BaseBytes: d.Varint(),
-		Etcd: d.Text(), EtcdBytes: d.Varint(), LogBytes: d.Varint(), Recipients: d.Uvarint()}
+	return Uploads{Last: d.Uvarint(), LastID: d.Uvarint(), Revision: d.Varint(),
+		Base: d.Text(), BaseBytes: d.Varint(), Etcd: d.Text(), EtcdBytes: d.Varint(),
+		LogBytes: d.Varint(), Recipients: d.Uvarint()}
 }
 
 func (n *ShipNote) String() string {

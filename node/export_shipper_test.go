@@ -67,3 +67,16 @@ func (s *seat) Clone() *seat {
 	clone.open()
 	return other.leader()
 }
+
+// RestartsFor stops the member gracefully, and starts it with other recipients.
+func (s *seat) RestartsFor(recipients uint64) {
+	s.c.stopCleanly(s)
+	s.recipients = recipients
+	s.open()
+}
+
+// KeepsBackups sets the retention period and the time between full backups, until a restart.
+func (s *seat) KeepsBackups(keep, interval time.Duration) {
+	s.member.env.Config().BackupKeep = keep
+	s.member.env.Config().Limits.BaseInterval = interval
+}

@@ -106,9 +106,6 @@ func (d *drill) run(url string, p *printer, stderr io.Writer) error {
 }
 
 func (d *drill) compare(url string, stderr io.Writer) (series string, _ archive.Point, _ error) {
-	if d.source.series != "" {
-		return "", archive.Point{}, errors.New("omit --series: a drill reads the cluster's series")
-	}
 	if err := d.cluster.configure(); err != nil {
 		return "", archive.Point{}, err
 	}
@@ -123,7 +120,11 @@ func (d *drill) compare(url string, stderr io.Writer) (series string, _ archive.
 		Bucket: b,
 		Open:   func(c *archive.Catalog) (*offline.Shipped, func()) { return withProgress(b, c) },
 		Sample: func() (*inspectpb.BackupState, error) {
-			return d.cluster.backupState(d.wait, b.stderr.reportRetry)
+			state, err := d.cluster.backupState(d.wait, b.stderr.reportRetry)
+			if err == nil && d.source.series != "" && d.source.series != state.GetSeries() {
+				err = errors.New("omit --series: a drill reads the cluster's series, which is another")
+			}
+			return state, err
 		},
 		Wait: func() bool {
 			if waited >= d.wait {

@@ -44,7 +44,8 @@ func (e *ForkError) Error() string {
 	if e.Uncompared != nil {
 		text = "the backup series may have forked"
 		cause = fmt.Sprintf("two uploads overlap, and cannot be compared: %v. If no cluster was "+
-			"started from copied disks, all branches are this cluster's", e.Uncompared)
+			"started from copied disks, all branches are this cluster's, and a damaged object "+
+			"can be moved out of the bucket", e.Uncompared)
 	}
 	if e.After.Index > 0 {
 		text += fmt.Sprintf(" after %v", e.After)
@@ -188,13 +189,17 @@ func (s *forkFinder) contradict(segments, branch []archive.Object) (bool, error)
 	return false, nil
 }
 
-// differ compares two overlapping segments. If only one is usable, a restore would follow that one,
-// so they count as different.
+// differ compares a segment of a side branch with one of a longer branch. If the first is damaged or
+// for another key, it counts as lost. Otherwise a restore would follow whichever it can read, so
+// they count as different unless both can be read.
 func (s *forkFinder) differ(a, b archive.Object) (bool, error) {
 	from, to := max(a.First, b.First), min(a.Index, b.Index)
 	digestA, errA := s.digest(a, from, to)
 	if !isAboutObject(errA) {
 		return false, errA
+	}
+	if errors.Is(errA, port.ErrGarbled) || errors.Is(errA, port.ErrNoKey) {
+		return false, nil
 	}
 	digestB, errB := s.digest(b, from, to)
 	if !isAboutObject(errB) {

@@ -42,7 +42,7 @@ type audit struct {
 // list runs on the lane.
 func (a *audit) list(b port.Bucket) (err error) {
 	unexpected := 0
-	a.found.Logs, err = archive.ListObjects(b, a.history, archive.Log, a.from.Index+1,
+	a.found.Logs, err = archive.ListObjects(b, a.history, archive.Log, a.from.Index,
 		func(o archive.Object) bool {
 			if o.Index > a.sent {
 				unexpected++
@@ -96,10 +96,17 @@ func (a *audit) compare() (recent position, err error) {
 	return recent, err
 }
 
-// hasLateOverlap reports whether a segment was uploaded long after the next one, which has its last
-// entry too. A cluster uploads in order, so a clone of older disks has written it.
-func (a *audit) hasLateOverlap() bool {
-	logs := a.found.Logs
+// suspectsClone reports whether a segment that ends before this term looks unlike a predecessor's:
+// it has entries that needed no upload, or is dated long after the cluster had passed them. A wrong
+// guess, as by a wrong clock, costs one full backup.
+func (s *Shipper) suspectsClone(r *run, logs []archive.Object) bool {
+	idle := r.sent.Index >= s.env.Machine().Shipping().Written
+	if slices.ContainsFunc(logs, func(o archive.Object) bool {
+		return o.Index < r.start.Index &&
+			(idle && o.Index > r.sent.Index || o.UnixMs-r.start.UnixMs > archive.SkewMostMs)
+	}) {
+		return true
+	}
 	for i := 1; i < len(logs); i++ {
 		prev, next := logs[i-1], logs[i]
 		late := prev.UnixMs - next.UnixMs
@@ -147,7 +154,7 @@ func (s *Shipper) startAudit(r *run, now port.Instant) {
 		}
 		if r.base == a.base { // otherwise a newer full backup has replaced the compared objects
 			r.recent = recent
-			r.intruded = r.intruded || a.hasLateOverlap()
+			r.intruded = r.intruded || s.suspectsClone(r, a.found.Logs)
 			s.handleComparison(r, a, differs)
 		}
 		for _, o := range slices.Concat(a.found.Bases, a.found.Etcds) {

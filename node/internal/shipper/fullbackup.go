@@ -42,7 +42,7 @@ func (u *baseUploader) due(r *run, point archive.Point, written uint64,
 	case u.busy:
 	case r.needsBase() || linked && u.obsolete(r):
 		return archive.Base, now >= r.baseAt
-	case r.baseUnknown():
+	case r.baseUnknown(), !r.probed && now < r.routineAt:
 	case now >= r.baseAt && (grown || r.intruded || outdated(r.base)):
 		return archive.Base, true
 	case now >= r.etcdAt && outdated(r.etcd):

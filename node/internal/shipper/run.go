@@ -32,6 +32,8 @@ type run struct {
 	taskFailures
 
 	history string
+	// start has the term's first entry, and the time at which the run began.
+	start archive.Point
 	// sent is the position after which the next log segment starts. It is zero at a gap.
 	sent position
 	// tip is the last restorable position. If it differs from sent, a full backup is needed.
@@ -56,6 +58,8 @@ type run struct {
 	recent position
 	// probed is set once the bucket has been listed.
 	probed bool
+	// routineAt is when full backups that can wait are due, even if no listing has succeeded.
+	routineAt port.Instant
 
 	// readFailures counts the consecutive failures to read the WAL.
 	readFailures int

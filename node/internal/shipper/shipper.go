@@ -245,14 +245,16 @@ func (s *Shipper) startRun(state statemachine.Shipping, now port.Instant) {
 	s.run = &run{
 		history: state.History,
 		reader:  s.log.NewEntryReader(),
+		start:   archive.Point{Index: s.log.LastTermStart(), UnixMs: s.ports.unixMs()},
 		ownFrom: s.log.LastTermStart(),
 		// The first probe gets a head start, so that a clone usually leaves before it uploads.
-		shipAt:   now.Add(s.env.Config().Limits.ShipInterval / 5),
-		probeAt:  now,
-		surveyAt: now,
-		baseAt:   now,
-		etcdAt:   now,
-		pruneAt:  now,
+		shipAt:    now.Add(s.env.Config().Limits.ShipInterval / 5),
+		routineAt: now.Add(probeInterval(s.env)),
+		probeAt:   now,
+		surveyAt:  now,
+		baseAt:    now,
+		etcdAt:    now,
+		pruneAt:   now,
 	}
 	s.run.resume(state, s.ports.Backup.Recipients)
 }

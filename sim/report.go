@@ -75,7 +75,7 @@ func (t *Totals) Add(r Result) {
 
 // Verdicts lists each check with the number of its verdicts and skips.
 func (t *Totals) Verdicts() (all []string) {
-	for _, f := range verdict.Floors {
+	for _, f := range verdict.Reported(&t.Counts) {
 		verdicts, skips := t.Counts.Verdicts[string(f.Check)], t.Counts.Skips[string(f.Check)]
 		text := fmt.Sprintf("%s %d", verdict.Term(string(f.Check)), verdicts)
 		if skips > 0 {

@@ -120,6 +120,20 @@ var focusFloors = map[string][]Floor{
 	setup.KindBackup: {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},
 }
 
+// Reported returns Floors, and those of the focused runs' own checks that have given verdicts.
+func Reported(n *counts.Counts) []Floor {
+	all := slices.Clone(Floors)
+	for _, kind := range setup.Kinds {
+		for _, f := range focusFloors[kind] {
+			listed := slices.ContainsFunc(all, func(g Floor) bool { return g.Check == f.Check })
+			if !listed && n.Verdicts[string(f.Check)] > 0 {
+				all = append(all, f)
+			}
+		}
+	}
+	return all
+}
+
 // stress is what each kind of focused run must do, and how often per 1,000 runs.
 var stress = map[string]struct {
 	what  string

@@ -59,20 +59,23 @@ func TestPaced_EveryLongReadCanBeCancelled(t *testing.T) {
 		op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
 		return &pb.TxnRequest{Success: slices.Repeat([]*pb.RequestOp{op}, n)}
 	}
-	count := &pb.RangeRequest{Key: from, RangeEnd: to, CountOnly: true, Revision: past}
+	count := func(from []byte) read {
+		return list(&pb.RangeRequest{Key: from, RangeEnd: to, CountOnly: true, Revision: past - 1})
+	}
 	exist := []*pb.Compare{{Key: from, RangeEnd: to, Result: pb.Compare_GREATER}}
 	for name, c := range map[string]struct {
 		pollsPerKey int
 		read        read
 	}{
-		"list":          {1, list(sorted(pb.RangeRequest_KEY))},
-		"sort":          {4, list(sorted(pb.RangeRequest_MOD))},
-		"sort by value": {4, list(sorted(pb.RangeRequest_VALUE))},
-		"past count":    {1, list(count)},
-		"deleted keys":  {1, list(&pb.RangeRequest{Key: deleted, RangeEnd: from, Revision: past})},
-		"nested sorts":  {8, nested(ranges(sorted(pb.RangeRequest_VALUE), 1))},
-		"nested gets":   {2, nested(ranges(&pb.RangeRequest{Key: to}, keys))},
-		"compares":      {2, nested(&pb.TxnRequest{Compare: exist})},
+		"list":            {1, list(sorted(pb.RangeRequest_KEY))},
+		"sort":            {4, list(sorted(pb.RangeRequest_MOD))},
+		"sort by value":   {4, list(sorted(pb.RangeRequest_VALUE))},
+		"count of keys":   {1, count(from)},
+		"count of events": {1, count(deleted)},
+		"deleted keys":    {1, list(&pb.RangeRequest{Key: deleted, RangeEnd: from, Revision: past})},
+		"nested sorts":    {8, nested(ranges(sorted(pb.RangeRequest_VALUE), 1))},
+		"nested gets":     {2, nested(ranges(&pb.RangeRequest{Key: to}, keys))},
+		"compares":        {2, nested(&pb.TxnRequest{Compare: exist})},
 		"filtered part": {1, func(v PacedView) error {
 			_, err := v.RangePart(&pb.RangeRequest{Key: from, RangeEnd: to, MaxModRevision: 1}, 1)
 			return err

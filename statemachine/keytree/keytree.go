@@ -249,6 +249,46 @@ func (t *Tree) Append(key []byte, id uint32) {
 	}
 }
 
+// InsertRun is like Insert for keys in ascending order. Neighbors share one search.
+func (t *Tree) InsertRun(ids []uint32) {
+	for len(ids) > 0 {
+		key := t.keyOf(ids[0])
+		t.Insert(key, ids[0])
+		n := t.insertAfter(t.root, key, "", ids[1:])
+		t.size += n
+		ids = ids[1+n:]
+	}
+}
+
+// insertAfter adds the keys that directly follow key in its leaf, as far as they fit, and returns
+// their number. key was just inserted, so its path is mutable. end bounds n's keys, or is empty.
+func (t *Tree) insertAfter(n *node, key []byte, end string, ids []uint32) (added int) {
+	if n.children != nil {
+		pos := n.findChild(key)
+		if pos+1 < len(n.children) {
+			end = n.children[pos+1].lowerBound
+		}
+		added = t.insertAfter(n.children[pos].node, key, end, ids)
+		n.children[pos].size += added
+		return added
+	}
+	pos := t.findSlot(n, key) + 1
+	if pos < len(n.slots) {
+		end = unsafeString(t.keyOf(n.slots[pos].id))
+	}
+	var run [maxLeafSlots]slot
+	for _, id := range ids[:min(len(ids), maxLeafSlots-1-len(n.slots))] {
+		next := t.keyOf(id)
+		if end != "" && string(next) >= end || !strings.HasPrefix(unsafeString(next), n.prefix) {
+			break
+		}
+		run[added] = slot{id, fragmentOf(next[len(n.prefix):])}
+		added++
+	}
+	n.slots = slices.Insert(n.slots, pos, run[:added]...)
+	return added
+}
+
 // size returns the number of keys in the subtree.
 func (n *node) size() (sum int) {
 	for _, c := range n.children {
@@ -327,26 +367,31 @@ func (t *Tree) Delete(key []byte) (id uint32, ok bool) {
 	if !ok {
 		return 0, false
 	}
-	t.root = t.remove(t.root, key, id)
-	t.size--
-	for len(t.root.children) == 1 {
-		t.root = t.root.children[0].node
-	}
+	t.DeleteRun([]uint32{id})
 	return id, true
 }
 
-// remove removes a key that is below n, and returns n's replacement.
-func (t *Tree) remove(n *node, key []byte, id uint32) *node {
+// DeleteRun removes consecutive keys of one leaf, as Iterator.Some returns them.
+func (t *Tree) DeleteRun(ids []uint32) {
+	t.root = t.remove(t.root, t.keyOf(ids[0]), ids)
+	t.size -= len(ids)
+	for len(t.root.children) == 1 {
+		t.root = t.root.children[0].node
+	}
+}
+
+// remove removes a run of keys below n, which begins with key, and returns n's replacement.
+func (t *Tree) remove(n *node, key []byte, ids []uint32) *node {
 	n = t.mutable(n)
 	if n.children == nil {
-		pos := slices.IndexFunc(n.slots, func(s slot) bool { return s.id == id })
-		n.slots = slices.Delete(n.slots, pos, pos+1)
+		pos := slices.IndexFunc(n.slots, func(s slot) bool { return s.id == ids[0] })
+		n.slots = slices.Delete(n.slots, pos, pos+len(ids))
 		return n
 	}
 	pos := n.findChild(key)
 	c := &n.children[pos]
-	c.node = t.remove(c.node, key, id)
-	c.size--
+	c.node = t.remove(c.node, key, ids)
+	c.size -= len(ids)
 	switch {
 	case c.size == 0:
 		n.children = slices.Delete(n.children, pos, pos+1)

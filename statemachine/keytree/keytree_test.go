@@ -127,6 +127,29 @@ func TestTree_IsASortedSlice(t *testing.T) {
 					remove(k)
 				}
 			},
+			"insert a run": func(t *rapid.T) {
+				first := rapid.IntRange(0, 6000).Draw(t, "first")
+				var ids []uint32
+				for i := range rapid.IntRange(1, 600).Draw(t, "count") {
+					k := fmt.Appendf(nil, "/registry/pods/%05d", first+i)
+					if at, there := want.find(k); !there {
+						ids = append(ids, o.number(k))
+						want = slices.Insert(want, at, k)
+					}
+				}
+				tree.InsertRun(ids)
+			},
+			"remove runs": func(t *rapid.T) {
+				from := fmt.Appendf(nil, "/registry/pods/%05d", rapid.IntRange(0, 6000).Draw(t, "n"))
+				at, _ := want.find(from)
+				ids := make([]uint32, rapid.IntRange(1, maxLeafSlots).Draw(t, "length"))
+				for n := rapid.IntRange(1, 40).Draw(t, "runs"); n > 0 && at < len(want); n-- {
+					it := tree.From(from)
+					run := ids[:it.Some(ids)]
+					tree.DeleteRun(run)
+					want = slices.Delete(want, at, at+len(run))
+				}
+			},
 			"freeze": func(*rapid.T) { frozen, was = tree.Freeze(), slices.Clone(want) },
 			"": func(t *rapid.T) {
 				from := key.Draw(t, "from")

@@ -21,6 +21,8 @@ type sweep struct {
 	target  int64 // revisions below are being removed
 	pos     int64 // the event log position to visit next
 	done    int64 // the target of the last finished sweep, or -1
+	// counted is the position up to which the events are included in totals.pinned.
+	counted int64
 }
 
 // CheckCompact returns ErrGRPCCompacted or ErrGRPCFutureRev if Compact may not be called with rev.
@@ -68,10 +70,10 @@ func (ks *Keyspace) CompactStep(
 	budget int, oldest *View, removable func() int64,
 ) (more, changed bool) {
 	ks.store.Release(oldest.seq)
-	size := ks.bytes
+	before := ks.totals
 	retired := len(ks.store.Retired())
 	more = ks.advanceSweep(budget, removable)
-	return more, ks.bytes != size || len(ks.store.Retired()) != retired
+	return more, ks.totals != before || len(ks.store.Retired()) != retired
 }
 
 func (ks *Keyspace) advanceSweep(budget int, removable func() int64) (more bool) {
@@ -82,7 +84,7 @@ func (ks *Keyspace) advanceSweep(budget int, removable func() int64) (more bool)
 		s.target = removable()
 		if s.target <= s.done {
 			markViewHolds.HitIf(s.done < ks.compacted)
-			return false
+			return s.done < ks.compacted && ks.countPinned(budget)
 		}
 		s.pos = log.Held()
 		s.running = true
@@ -100,8 +102,39 @@ func (ks *Keyspace) advanceSweep(budget int, removable func() int64) (more bool)
 	return true
 }
 
+// countPinned goes ahead of a sweep that waits for a view, and adds up what it will free.
+func (ks *Keyspace) countPinned(budget int) (more bool) {
+	s := &ks.sweep
+	log := ks.store.Log()
+	for s.counted = max(s.counted, log.Held()); budget > 0; budget-- {
+		if s.counted == log.End() || log.At(s.counted).Main() > ks.compacted {
+			return false
+		}
+		ks.pinned += ks.freedBy(s.counted)
+		s.counted++
+	}
+	return true
+}
+
+// freedBy estimates the bytes that a compaction frees for the event at pos. The result is constant
+// until the event is swept, and 0 afterwards.
+func (ks *Keyspace) freedBy(pos int64) (bytes int64) {
+	v := ks.store.Log().At(pos)
+	prev := ks.store.Before(v)
+	if prev == nil || prev.Deleted() {
+		return 0
+	}
+	if v.Deleted() {
+		bytes = VersionBytes(v)
+	}
+	return bytes + VersionBytes(prev)
+}
+
 // sweepEvent removes the versions that the event at the sweep's position has made unreadable.
 func (ks *Keyspace) sweepEvent() {
+	if ks.sweep.pos < ks.sweep.counted {
+		ks.pinned -= ks.freedBy(ks.sweep.pos)
+	}
 	removedKey := ks.store.CompactEvent(ks.sweep.pos, ks.sweep.target, ks.views+1, ks.drop)
 	if removedKey != nil {
 		ks.dead.Delete(removedKey)

@@ -1,44 +1,44 @@
 package mvcc
 
 import (
-	"math"
+	"cmp"
+	"slices"
 
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// baseBufferLen is the number of base versions that a Cursor buffers: 32 MiB of pointers. A larger
-// base takes one scan of all keys for each half of that number.
-const baseBufferLen = 4 << 20
-
 // Cursor visits all readable versions and tombstones of a view in revision order: first the base
-// (see BaseIterator), then the event log. Its memory is bounded, whatever the number of keys.
+// (see BaseIterator), then the event log. It takes 16 bytes for each version of the base.
 type Cursor struct {
 	view *View
-	base sortedBase
-	pos  int64 // in the event log
+	// base is nil until the first call of Next. basePos is the next element.
+	base    []sortedVersion
+	basePos int
+	pos     int64 // in the event log
 	// prefetched are the events before pos that are not returned yet. buf backs the slice.
 	prefetched []*store.Version
 	buf        [store.TouchedMost]*store.Version
 }
 
 // Cursor returns a cursor at the oldest version.
-func (v *View) Cursor() Cursor {
-	base := sortedBase{view: v, capacity: baseBufferLen, more: true}
-	return Cursor{view: v, base: base, pos: v.log.Begin()}
-}
+func (v *View) Cursor() Cursor { return Cursor{view: v, pos: v.log.Begin()} }
 
 // Next returns the next version, or nil after the last one.
 func (c *Cursor) Next() *store.Version {
-	v := c.base.next()
-	if v == nil {
-		v = c.nextEvent()
+	v := c.view
+	if c.base == nil {
+		c.base = v.sortedAt(v.compacted, v.compacted-1)
 	}
-	return v
+	if c.basePos == len(c.base) {
+		return c.nextEvent()
+	}
+	c.basePos++
+	return v.store.At(c.base[c.basePos-1].chain, v.compacted)
 }
 
-// Rewind returns to the oldest version. This may be cheaper than a new cursor.
+// Rewind returns to the oldest version. This is cheaper than a new cursor.
 func (c *Cursor) Rewind() {
-	c.base.rewind()
+	c.basePos = 0
 	c.pos = c.view.log.Begin()
 	c.prefetched = nil
 }
@@ -60,66 +60,42 @@ func (c *Cursor) nextEvent() *store.Version {
 	return v
 }
 
-// sortedBase visits the base in revision order. The trees are in key order, so it scans all keys,
-// buffers the oldest versions that it has not returned yet, and repeats.
-type sortedBase struct {
-	view     *View
-	capacity int              // the maximum length of buf
-	buf      []*store.Version // in revision order
-	pos      int              // in buf
-	more     bool             // there may be versions after buf
-	done     store.Revision   // versions up to this revision were in earlier buffers
+// sortedVersion stands for a version during a sort. Reading the revision from the version would
+// cost a cache miss per comparison, and the garbage collector would scan a list of pointers.
+type sortedVersion struct {
+	main  int64
+	sub   int32
+	chain uint32
 }
 
-func (b *sortedBase) rewind() {
-	b.pos = 0
-	if b.done != (store.Revision{}) {
-		b.buf = b.buf[:0]
-		b.more = true
-		b.done = store.Revision{}
+// sortedAt lists the versions up to revision last that a read at rev sees, in revision order.
+// Store.At with rev returns each of them. The list is never nil.
+func (rd *Reader) sortedAt(rev, last int64) []sortedVersion {
+	if last < 1 {
+		return []sortedVersion{}
 	}
-}
-
-// next returns the next version, or nil after the last one.
-func (b *sortedBase) next() *store.Version {
-	if b.pos == len(b.buf) && b.more {
-		if b.pos > 0 {
-			b.done = b.buf[b.pos-1].Revision()
-		}
-		b.refill()
-	}
-	if b.pos == len(b.buf) {
-		return nil
-	}
-	b.pos++
-	return b.buf[b.pos-1]
-}
-
-// refill buffers the oldest versions after b.done, as many as fit.
-func (b *sortedBase) refill() {
-	b.buf = b.buf[:0]
-	b.pos = 0
-	b.more = false
-	if b.view.compacted <= 1 {
-		return // no write precedes revision 1
-	}
-	end := store.Revision{Main: math.MaxInt64} // versions from end on are left to a later refill
-	it := b.view.Base()
-	for v := it.Next(); v != nil; v = it.Next() {
-		switch at := v.Revision(); {
-		case at.Compare(b.done) <= 0:
-			continue
-		case at.Compare(end) >= 0:
-			b.more = true
-			continue
-		}
-		b.buf = append(b.buf, v)
-		if len(b.buf) == b.capacity {
-			sortByRevision(b.buf)
-			end = b.buf[b.capacity/2].Revision()
-			b.buf = b.buf[:b.capacity/2]
-			b.more = true
+	sorted := make([]sortedVersion, 0, rd.live.Len()+rd.dead.Len())
+	var chains [store.SearchedMost]uint32
+	var newest [store.SearchedMost]*store.Version
+	for _, set := range [...]KeySet{Live, Deleted} {
+		it := rd.tree(set).From(nil)
+		for n := it.Some(chains[:]); n > 0; n = it.Some(chains[:]) {
+			rd.store.NewestOf(chains[:n], &newest)
+			for i := range n {
+				if !rd.pacer.spend(visitBytes) {
+					return sorted
+				}
+				if v, _ := rd.store.Seen(newest[i], rev); v != nil && v.Main() <= last {
+					sorted = append(sorted, sortedVersion{v.Main(), v.Sub(), chains[i]})
+				}
+			}
 		}
 	}
-	sortByRevision(b.buf)
+	slices.SortFunc(sorted, func(a, b sortedVersion) int {
+		if !rd.pacer.spend(visitBytes) {
+			return 0
+		}
+		return cmp.Or(cmp.Compare(a.main, b.main), cmp.Compare(a.sub, b.sub))
+	})
+	return sorted
 }

@@ -13,8 +13,8 @@ func put(ks *Keyspace, key, value string) {
 	ks.Put(&store.KeyValue{Key: []byte(key), Value: []byte(value), Mod: ks.Revision() + 1})
 }
 
-// A cursor returns all versions in revision order, however small its buffer is.
-func TestCursor_WithASmallBuffer(t *testing.T) {
+// A cursor returns all versions in revision order.
+func TestCursor_RevisionOrder(t *testing.T) {
 	ks := New(store.New())
 	var want []store.Revision
 	for i := range 40 { // key order differs from revision order, and each revision has two writes
@@ -29,18 +29,15 @@ func TestCursor_WithASmallBuffer(t *testing.T) {
 	ks.Compact(ks.Revision())
 	want = append(want[1:], store.Revision{Main: ks.Revision()})
 	v := ks.Publish()
-	for _, capacity := range []int{2, 3, 7, 78, 79, 80, 1000} {
-		c := v.Cursor()
-		c.base.capacity = capacity
-		for range 3 { // also after a rewind
-			var got []store.Revision
-			for ver := c.Next(); ver != nil; ver = c.Next() {
-				got = append(got, ver.Revision())
-			}
-			if !slices.Equal(got, want) {
-				t.Fatalf("capacity %d: %v, want %v", capacity, got, want)
-			}
-			c.Rewind()
+	c := v.Cursor()
+	for range 3 { // also after a rewind
+		var got []store.Revision
+		for ver := c.Next(); ver != nil; ver = c.Next() {
+			got = append(got, ver.Revision())
 		}
+		if !slices.Equal(got, want) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+		c.Rewind()
 	}
 }

@@ -3,7 +3,6 @@ package mvcc
 import (
 	"encoding/binary"
 	"hash/crc32"
-	"slices"
 
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -22,8 +21,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // bumped, if not 0, is a revision to which a restore has bumped an etcd cluster, and which is
 // compacted here. etcdutl writes an empty row at that revision, and no compaction removes it.
 //
-// HashKV visits all keys and changes, and allocates a word for each key that has not changed since
-// the compaction. Do not call it in the event loop.
+// HashKV visits all keys and changes, and allocates 16 bytes per key. Do not call it in the event
+// loop.
 func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, err error) {
 	rev = max(rev, 0)
 	if err := v.CheckRevision(rev); err != nil {
@@ -33,15 +32,19 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 		rev = v.rev
 	}
 	h := rowHasher{pacer: v.pacer, crc: crc32.Update(0, castagnoli, []byte("key"))}
-	kept := v.keptAt(rev)
-	for ; len(kept) > 0 && kept[0].Main() < bumped; kept = kept[1:] {
-		h.add(kept[0])
+	keptAt := rev
+	if v.countAt(AllKeys(), rev) == 0 {
+		keptAt = v.compacted // as etcd does
+	}
+	kept := v.sortedAt(keptAt, v.compacted)
+	for ; len(kept) > 0 && kept[0].main < bumped; kept = kept[1:] {
+		h.add(v.store.At(kept[0].chain, keptAt))
 	}
 	if bumped > 0 {
 		h.crc = crc32.Update(h.crc, castagnoli, h.rowKey(store.Revision{Main: bumped}))
 	}
-	for _, ver := range kept {
-		h.add(ver)
+	for ; len(kept) > 0 && v.Err() == nil; kept = kept[1:] {
+		h.add(v.store.At(kept[0].chain, keptAt))
 	}
 	for pos := v.log.Find(v.compacted + 1); pos < v.log.End() && v.Err() == nil; pos++ {
 		ver := v.log.At(pos)
@@ -51,36 +54,6 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 		h.add(ver)
 	}
 	return h.crc, v.compacted, v.Err()
-}
-
-// keptAt returns the versions up to the compact revision that a read at rev sees, in revision
-// order. If that read sees no key at all, it returns those that a read at the compact revision
-// sees, as etcd does.
-func (v *View) keptAt(rev int64) (kept []*store.Version) {
-	if v.compacted < 0 {
-		return nil
-	}
-	anyKey := false
-	v.scanAt(AllKeys(), rev, func(ver *store.Version) bool {
-		anyKey = true
-		if ver.Main() <= v.compacted {
-			kept = append(kept, ver)
-		}
-		return true
-	})
-	if !anyKey {
-		v.scanAt(AllKeys(), v.compacted, func(ver *store.Version) bool {
-			kept = append(kept, ver)
-			return true
-		})
-	}
-	slices.SortFunc(kept, func(a, b *store.Version) int {
-		if !v.pacer.spend(visitBytes) {
-			return 0
-		}
-		return a.Revision().Compare(b.Revision())
-	})
-	return kept
 }
 
 // rowHasher hashes versions as rows of etcd's key bucket.

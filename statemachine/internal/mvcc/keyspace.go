@@ -45,7 +45,11 @@ type totals struct {
 	hash    uint64
 	bytes   int64
 	dropped uint64
+	pinned  int64
 }
+
+// Pinned estimates the part of Bytes that is compacted, and that views in use have kept in place.
+func (t *totals) Pinned() int64 { return t.pinned }
 
 // Hash returns the sum of the hashes of the current versions of all live keys.
 func (t *totals) Hash() uint64 { return t.hash }
@@ -92,6 +96,7 @@ func (ks *Keyspace) Reader() Reader {
 		store:     ks.store,
 		live:      ks.live,
 		dead:      ks.dead,
+		log:       *ks.store.Log(),
 		rev:       ks.TxnRevision(),
 		compacted: ks.compacted,
 	}
@@ -109,7 +114,7 @@ func (ks *Keyspace) Current(key []byte) *store.Version {
 // Events is like View.Events, but includes unpublished changes. The iterator is valid until the
 // keyspace changes, and only on the goroutine that owns the keyspace.
 func (ks *Keyspace) Events(from int64) (EventIterator, error) {
-	v := &View{Reader: ks.Reader(), log: *ks.store.Log()}
+	v := &View{Reader: ks.Reader()}
 	return v.Events(from)
 }
 
@@ -154,24 +159,32 @@ func (ks *Keyspace) Delete(key []byte) (prev *store.Version) {
 // DeleteRange deletes all keys of a span in the open transaction, and returns their number. It
 // calls deleted with each deleted version, in key order.
 func (ks *Keyspace) DeleteRange(s Span, deleted func(prev *store.Version)) int64 {
-	var chains []uint32
 	if s.point {
-		if chain, ok := ks.live.Get(s.start); ok {
-			chains = append(chains, chain)
+		chain, ok := ks.live.Get(s.start)
+		if !ok {
+			return 0
 		}
-	} else {
-		ascend(ks.live, s.start, func(chain uint32) bool {
-			if s.endsBefore(ks.store.KeyOf(chain)) {
-				return false
-			}
-			chains = append(chains, chain)
-			return true
-		})
-	}
-	for _, chain := range chains {
 		deleted(ks.deleteChain(chain))
+		return 1
 	}
-	return int64(len(chains))
+	// The event loop waits for all keys, so they move between the trees by the leaf.
+	total := count(ks.live, s)
+	var chains [store.SearchedMost]uint32
+	var versions [store.SearchedMost]*store.Version
+	for left := total; left > 0; {
+		it := ks.live.From(s.start)
+		n := it.Some(chains[:min(left, len(chains))])
+		ks.store.NewestOf(chains[:n], &versions)
+		ks.live.DeleteRun(chains[:n])
+		ks.dead.InsertRun(chains[:n])
+		ks.treesDirty = true
+		for i, prev := range versions[:n] {
+			ks.appendTombstone(chains[i], prev)
+			deleted(prev)
+		}
+		left -= n
+	}
+	return int64(total)
 }
 
 // PutTombstone writes a tombstone for a key that does not exist. It is for copying another store's
@@ -253,11 +266,14 @@ func (ks *Keyspace) create(kv *store.KeyValue) *store.Version {
 // deleteChain appends a tombstone to the chain of a live key, and returns the deleted version.
 func (ks *Keyspace) deleteChain(chain uint32) (prev *store.Version) {
 	prev = ks.store.Newest(chain)
-	key := prev.Key()
-	ks.appendVersion(chain, &store.KeyValue{Key: key, Mod: ks.rev + 1})
-	ks.hash -= prev.Hash()
-	ks.moveToDead(key, chain)
+	ks.appendTombstone(chain, prev)
+	ks.moveToDead(prev.Key(), chain)
 	return prev
+}
+
+func (ks *Keyspace) appendTombstone(chain uint32, prev *store.Version) {
+	ks.appendVersion(chain, &store.KeyValue{Key: prev.Key(), Mod: ks.rev + 1})
+	ks.hash -= prev.Hash()
 }
 
 func (ks *Keyspace) moveToDead(key []byte, chain uint32) {

@@ -172,9 +172,8 @@ func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
 	truncated := false
 	rd.scanAt(s, rev, func(v *store.Version) bool {
 		if limit > 0 && int64(len(res.versions)) >= limit {
-			res.Count++
 			truncated = true
-			return rev != rd.rev // at the current revision, the tree's ranks give the count
+			return false
 		}
 		if len(res.versions) == smallResultLen {
 			total := int64(count(rd.live, s))
@@ -188,11 +187,10 @@ func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
 		res.add(v, res.encodedSize(v))
 		return true
 	})
-	if truncated && rev == rd.rev {
-		res.Count = int64(count(rd.live, s))
-		return
+	res.Count = int64(len(res.versions))
+	if truncated {
+		res.Count = rd.countAt(s, rev)
 	}
-	res.Count += int64(len(res.versions))
 }
 
 // scanLimit returns how many versions in key order suffice for the response, or 0 if all are

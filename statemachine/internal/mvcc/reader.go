@@ -1,6 +1,8 @@
 package mvcc
 
 import (
+	"bytes"
+
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -21,6 +23,7 @@ var (
 type Reader struct {
 	store      *store.Store
 	live, dead *keytree.Tree
+	log        store.Log
 	rev        int64 // the current revision, which revision 0 in a request stands for
 	compacted  int64 // the oldest readable revision; -1 before the first compaction
 	pacer      *Pacer
@@ -170,28 +173,66 @@ func (rd *Reader) scanAt(s Span, rev int64, f func(v *store.Version) bool) {
 		})
 		return
 	}
-	it := newMergeIterator(rd, s.start)
-	for chain, ok := it.next(); ok && !s.endsBefore(rd.store.KeyOf(chain)); chain, ok = it.next() {
-		if !rd.pacer.spend(visitBytes) {
-			return
-		}
-		if v := rd.store.At(chain, rev); v != nil {
-			more := f(v)
-			if !more {
-				return
-			}
+	more := true
+	visit := func(newest *store.Version) {
+		more = !s.endsBefore(newest.Key()) && rd.pacer.spend(visitBytes)
+		if v, _ := rd.store.Seen(newest, rev); more && v != nil {
+			more = f(v)
 		}
 	}
+	dead := peekIterator{it: rd.dead.From(s.start)}
+	dead.advance(rd.store)
+	visitDead := func(before []byte) {
+		for more && dead.chain != 0 && (before == nil || bytes.Compare(dead.key, before) < 0) {
+			visit(rd.store.Newest(dead.chain))
+			dead.advance(rd.store)
+		}
+	}
+	rd.store.NewestFrom(rd.live, s.start, func(newest *store.Version) bool {
+		visitDead(newest.Key())
+		if more {
+			visit(newest)
+		}
+		return more
+	})
+	visitDead(nil)
 }
 
-// countAt returns the number of keys in s that exist at rev.
+var markCountByEvents = mark.New("keys at an old revision are counted from the later events")
+
+// countAt returns the number of keys in s that exist at rev. The tree has the current number. It is
+// corrected by the later events, unless a scan is cheaper. So the pages of a list cost in
+// proportion to the writes since its revision, and not to the keys that remain.
 func (rd *Reader) countAt(s Span, rev int64) (n int64) {
-	if rev == rd.rev {
-		return int64(count(rd.live, s))
+	events, keys := rd.countCosts(s, rev)
+	if keys < events {
+		rd.scanAt(s, rev, func(*store.Version) bool {
+			n++
+			return true
+		})
+		return n
 	}
-	rd.scanAt(s, rev, func(*store.Version) bool {
-		n++
-		return true
-	})
+	markCountByEvents.HitIf(events > 0)
+	n = int64(count(rd.live, s))
+	for pos := rd.log.End() - events; pos < rd.log.End() && rd.pacer.spend(visitBytes); pos++ {
+		v := rd.log.At(pos)
+		if bytes.Compare(v.Key(), s.start) < 0 || s.endsBefore(v.Key()) {
+			continue
+		}
+		if !v.Deleted() {
+			n--
+		}
+		if prev := rd.store.Before(v); prev != nil && !prev.Deleted() {
+			n++
+		}
+	}
 	return n
+}
+
+// countCosts returns how many events, or else how many keys, countAt has to visit.
+func (rd *Reader) countCosts(s Span, rev int64) (events, keys int64) {
+	if rev <= 0 || rev >= rd.rev {
+		return 0, 0
+	}
+	return rd.log.End() - rd.log.Find(rev+1), int64(count(rd.live, s) + count(rd.dead, s))
 }

@@ -7,7 +7,6 @@ import "github.com/detcd/detcd/statemachine/store"
 type View struct {
 	Reader
 	totals
-	log store.Log
 	seq uint64 // the view's number; the first view has 1
 	// retired is the memory that the store had retired, but not yet released, when the view was
 	// published. The view does not prevent its release.
@@ -30,7 +29,6 @@ func (ks *Keyspace) Publish() View {
 	return View{
 		Reader:  rd,
 		totals:  ks.totals,
-		log:     *ks.store.Log(),
 		seq:     ks.views,
 		retired: ks.store.Retired(),
 	}

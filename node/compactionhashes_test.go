@@ -3,6 +3,9 @@ package node
 import (
 	"fmt"
 	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node/internal/integrity"
 )
@@ -43,6 +46,31 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 		}
 		if status.PinnedViews != 0 {
 			t.Errorf("member %d holds %d views", s.id, status.PinnedViews)
+		}
+	}
+}
+
+// The hash is the only work of a compaction that grows with the store.
+func TestPointHashes_ALargeStoreIsHashedOnlyForTheCheck(t *testing.T) {
+	for _, interval := range []time.Duration{0, time.Hour} {
+		c := newCluster(t, 1, func(c *Config) { c.CompareHistory = interval })
+		l := c.leader()
+		txn := &pb.TxnRequest{}
+		for i := range integrity.MaxHashedKeys + 1 {
+			op := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: fmt.Append(nil, i)}}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: op})
+			if i%5000 == 0 {
+				l.apply(&pb.InternalRaftRequest{Txn: txn})
+				txn = &pb.TxnRequest{}
+			}
+		}
+		at := l.member.machine.Revision()
+		l.apply(compact(at, true))
+		c.run(time.Second)
+		status := l.member.Status()
+		_, hashed := status.PointHash(at)
+		if hashed != (interval > 0) || (status.Unhashed == at) == hashed {
+			t.Errorf("check interval %v: hashed %t, skipped %d", interval, hashed, status.Unhashed)
 		}
 	}
 }

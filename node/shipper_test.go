@@ -26,6 +26,7 @@ func newShippingClusterAt(t *testing.T, members int, version format.Version) (*c
 	c := newSeats(t, members, func(c *Config) {
 		c.SegmentBytes, c.SnapshotBytes, c.RetainBytes, c.CatchUpEntries = 8<<10, 4<<10, 32<<10, 1
 		c.Limits.SurveyInterval = 20 * time.Second
+		c.AlarmQuota = 64 << 10
 	})
 	c.bucket = c.world.NewBucket()
 	for _, s := range c.seats {
@@ -195,10 +196,19 @@ func TestShipper_ASlowUploadKeepsNoCompactedVersions(t *testing.T) {
 	})
 	c.bucket.Trouble = world.BucketTrouble{Slow: time.Hour}
 	c.until("a base is on its way", l.pinsBackup)
+	var pinned int64
 	for range 50 {
 		l.overwrites(10)
 		l.compactsAll()
 		c.run(100 * time.Millisecond)
+		v := l.member.machine.Published()
+		pinned = max(pinned, v.PinnedBytes())
+		if v.QuotaBytes() >= c.config.AlarmQuota {
+			t.Fatal("the upload has used up the quota")
+		}
+	}
+	if pinned < 2*c.config.AlarmQuota {
+		t.Errorf("the upload was aborted for only %d pinned bytes", pinned)
 	}
 	if size, _ := l.member.Sizes(); size > 2*c.config.RetainBytes ||
 		!l.pinsBackup() {

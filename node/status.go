@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -74,6 +75,11 @@ type Status struct {
 	// Points are the hashes of the latest compaction revisions, in order. They must not be
 	// modified.
 	Points []PointHash
+	// Unhashed is the latest compaction revision that is missing from Points because the store is
+	// large, or 0.
+	Unhashed int64
+	// Transfers are the snapshots that this leader is sending.
+	Transfers []transfer.Progress
 	// Lately is the revision of a few minutes ago.
 	Lately Lately
 	// Backup is the state of continuous backup.
@@ -109,6 +115,8 @@ func (m *Member) Status() Status {
 		ProposalsFailed:  m.proposals.Failures(),
 		Corrupt:          m.machine.Corrupt(uint64(m.env.ID())) || errors.Is(m.env.Err(), ErrDiffers),
 		Points:           m.compactionHashes.Known(),
+		Unhashed:         m.compactionHashes.Unhashed(),
+		Transfers:        m.storage.Transfers().Sender().Progress(),
 		Lately:           m.revisions.oldest,
 		Backup:           m.shipper.Status(),
 		Follow:           m.sourceReads.Status(),

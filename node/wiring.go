@@ -129,6 +129,8 @@ func (m *Member) paused() bool { return m.pause.Active() }
 
 func (m *Member) lowOnSpace() bool { return m.space.LowOnSpace() }
 
+func (m *Member) mustUnpin() bool { return m.spaceMonitor.MustUnpin() }
+
 func (m *Member) wireRequests(env *core.Env) {
 	ports := &m.layers.request
 	hooks := &request.Hooks{
@@ -198,6 +200,7 @@ func (m *Member) wireStorage(env *core.Env) {
 		PeerFormat:   m.formats.NewestOf,
 		BackedUp:     func() uint64 { return m.shipper.NeedsAfter() },
 		LowOnSpace:   m.lowOnSpace,
+		MustUnpin:    m.mustUnpin,
 		DiskFull:     func() bool { return m.spaceMonitor.DiskFull() },
 		LowOnMemory:  func() bool { return m.space.LowOnMemory() },
 		ValueDamaged: func(v *statemachine.ValueError) { m.valueRepair.ReportDamage(v) },
@@ -249,7 +252,7 @@ func (m *Member) wireServices(env *core.Env) {
 		m.storage.Transfers().Sender().Acknowledged)
 	m.autoCompactor = quota.NewAutoCompactor(env, m.proposals)
 
-	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, LowOnSpace: m.lowOnSpace}
+	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, MustUnpin: m.mustUnpin}
 	m.shipper = shipper.New(env, &m.layers.shipper, hooks, m.log, m.views, m.proposals)
 
 	m.shadow = shadow.New(env, &m.layers.shadow, m.views, m.proposals, m.startup)

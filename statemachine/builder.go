@@ -14,6 +14,8 @@ import (
 type Builder struct {
 	m    *Machine
 	keys *mvcc.Loader // nil until the header is added
+	// stored is nil unless values may arrive in their stored form.
+	stored *store.StoredIntake
 }
 
 // NewBuilder returns a builder that keeps all values inline.
@@ -81,6 +83,11 @@ func (b *Builder) addEvent(c store.Change) error {
 	f, old, err := b.keys.AddEvent(c)
 	if err != nil {
 		return err
+	}
+	if b.stored != nil {
+		if err := b.stored.VerifyDeltas(c, old); err != nil {
+			return err
+		}
 	}
 	if old != nil {
 		b.m.detach(old.Fields().Lease, old)

@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -59,14 +60,32 @@ func NewRestorer(known format.Version, o Outside) *Restorer {
 	return restorer
 }
 
+// ErrStoredValue means that a value's stored form was damaged, on its sender's disk or on this one.
+var ErrStoredValue = store.ErrStoredValue
+
+// AcceptStored allows the stored forms of SnapshotReader.ReadStored, which are written to
+// Outside.Files. Errors then include ErrStoredValue. It cannot be combined with SkipKeys.
+func (r *Restorer) AcceptStored() { r.builder.stored = r.builder.m.store.NewStoredIntake() }
+
 // Write consumes the next chunk, and does not retain it. It may wait for the disk. Its errors are
 // those of Restore and Outside.Write. After an error the restorer is unusable.
-func (r *Restorer) Write(p []byte) (int, error) { return r.splitter.Write(p) }
+func (r *Restorer) Write(p []byte) (int, error) {
+	n, err := r.splitter.Write(p)
+	if stored := r.builder.stored; stored != nil {
+		err = cmp.Or(stored.Flush(), err)
+	}
+	return n, err
+}
 
 // Finish returns the machine, after the last chunk.
 func (r *Restorer) Finish() (*Machine, error) {
 	if err := r.splitter.finish(); err != nil {
 		return nil, err
+	}
+	if stored := r.builder.stored; stored != nil {
+		if err := stored.Finish(); err != nil {
+			return nil, err
+		}
 	}
 	m, err := r.builder.Build()
 	if err != nil {
@@ -104,6 +123,9 @@ func (r *Restorer) handleRecord(body []byte) error {
 		}
 		item.kind -= referenceKindOffset
 		item.change, err = r.decodeReference(body[1:])
+	case baseItem + storedKindOffset, eventItem + storedKindOffset:
+		item.kind -= storedKindOffset
+		item.change, err = r.decodeStored(body[1:])
 	default:
 		item.row = body
 	}
@@ -116,13 +138,23 @@ func (r *Restorer) handleRecord(body []byte) error {
 	if err == nil {
 		return nil
 	}
-	if newer := (*format.NewerError)(nil); errors.As(err, &newer) {
+	if newer := (*format.NewerError)(nil); errors.As(err, &newer) || errors.Is(err, ErrStoredValue) {
 		return err
 	}
 	if writeErr := (*store.WriteError)(nil); errors.As(err, &writeErr) {
 		return writeErr.Unwrap()
 	}
 	return snapshotError("record %d: %v", r.splitter.count, err)
+}
+
+// decodeStored decodes a change with a value's stored form.
+func (r *Restorer) decodeStored(body []byte) (store.Change, error) {
+	c, rest, err := r.decodeChangePrefix(body)
+	if err != nil || r.builder.stored == nil {
+		return c, codec.ErrMalformed
+	}
+	err = r.builder.stored.ReadStored(&c, rest)
+	return c, err
 }
 
 func (r *Restorer) add(item Item) error {

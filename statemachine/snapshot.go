@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -28,6 +29,7 @@ import (
 //	E  a change from the compact revision on: sub, key-value or tombstone; by revision
 //	   From format version 8, the signature (store/author.go) precedes the key-value of B and E.
 //	b, e  B and E with a reference to a value file (store/reference.go); only in local snapshots
+//	p, s  B and E with a value's stored form (store/stored.go); only to peers, from format version 14
 //	L  lease; by id (its keys follow from their versions)
 //	S  session; by proposer
 //	M  member; by id
@@ -67,8 +69,11 @@ type SnapshotReader struct {
 	// then references. base is the base of its current delta, or nil. isDelta reports whether the
 	// copy is a delta too.
 	Carry func(kv, base []byte) (to Piece, isDelta bool, err error)
+	// ReadStored, if not nil, returns a piece's stored form, which the snapshot then contains.
+	ReadStored func(Piece) ([]byte, error)
 
 	view    *View
+	walked  int64 // the size of the versions so far
 	walk    *Walk
 	buf     []byte
 	unread  []byte
@@ -94,6 +99,12 @@ func (v *View) Snapshot() *SnapshotReader {
 
 // Files returns the sorted numbers of the value files referenced so far.
 func (s *SnapshotReader) Files() []uint32 { return slices.Sorted(maps.Keys(s.files)) }
+
+// Permille estimates how much of the snapshot has been read.
+func (s *SnapshotReader) Permille() int {
+	total := s.view.keys.Bytes() - s.view.PinnedBytes() - int64(s.view.Keys())*mvcc.KeyOverhead
+	return int(min(1000, 1000*s.walked/max(1, total)))
+}
 
 // Close releases the view. It never fails, and is idempotent.
 func (s *SnapshotReader) Close() error {
@@ -173,6 +184,7 @@ func (s *SnapshotReader) writeItem(item Item) {
 		body = item.head.append(body)
 	case baseItem, eventItem:
 		body = s.appendChange(body, item.change)
+		s.walked += int64(item.change.Size()) + mvcc.VersionOverhead
 	default:
 		body = append(body[:0], item.row...)
 	}
@@ -189,6 +201,12 @@ func (s *SnapshotReader) appendChange(body []byte, c store.Change) []byte {
 		body[0] += referenceKindOffset
 		body, s.err = st.AppendCarried(body, c, rev, s.Carry)
 		return body
+	}
+	if s.ReadStored != nil {
+		if body, ok := st.AppendStored(body, c, rev, s.ReadStored); ok {
+			body[0] += storedKindOffset
+			return body
+		}
 	}
 	if s.Naming {
 		if body, file := st.AppendNamed(body, c, rev); file != 0 {

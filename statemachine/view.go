@@ -120,6 +120,17 @@ func (v *View) CompactRevision() int64 { return v.keys.CompactRevision() }
 // each. total and inUse are equal: versions that compaction removes leave no free space behind.
 func (v *View) Sizes() (total, inUse int64) { return v.size(), v.size() }
 
+// PinnedBytes estimates the part of Sizes that is compacted, and kept only for older views.
+func (v *View) PinnedBytes() int64 { return v.keys.Pinned() }
+
+// MaxPinFactor is the multiple of the quota up to which pinned versions can grow a store.
+const MaxPinFactor = 4
+
+// QuotaBytes returns the size that counts towards the quota. It excludes PinnedBytes, or a backup
+// or a new member would stop writes. MaxPinFactor bounds the cost of a reader that never ends. The
+// result differs between members, so applying an entry must not depend on it.
+func (v *View) QuotaBytes() int64 { return max(v.size()-v.PinnedBytes(), v.size()/MaxPinFactor) }
+
 func (v *View) size() int64 { return v.keys.Bytes() + v.totals.Bytes() }
 
 // Dropped returns the number of versions that compaction has removed from this machine. It is not

@@ -17,6 +17,8 @@ const (
 
 	// referenceKindOffset is added to the kind of a record that references a value file.
 	referenceKindOffset = 'b' - 'B'
+	// storedKindOffset is added to the kind of a record with a value's stored form.
+	storedKindOffset = 'p' - 'B'
 )
 
 // Item is one element of the replicated state. A Walk produces it, and a Builder consumes it.
@@ -103,8 +105,7 @@ type Stored struct {
 }
 
 // StoredCursor visits a view's readable versions in revision order: first the base (see Walk), then
-// all later changes. Its memory is bounded, however many keys there are. The caller keeps the view
-// pinned.
+// all later changes. It takes 16 bytes per key. The caller keeps the view pinned.
 type StoredCursor struct {
 	view     *View
 	versions mvcc.Cursor

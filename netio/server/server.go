@@ -274,6 +274,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		RetainLog:       c.RetainLog,
 		BackupKeep:      c.BackupKeep,
 		FollowCompare:   c.FollowCompare,
+		ExtraOpenFiles:  s.descriptors.ValueFiles,
 	}
 	memberLog, opened := newMemberLog(s.log)
 	ports := node.Ports{

@@ -29,14 +29,13 @@ var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 	May:      requireUser[*pb.StatusRequest],
 	Finish: func(_ *pb.StatusRequest, o Outcome) (*pb.StatusResponse, error) {
 		s := o.Status
-		total, inUse := o.View.Sizes()
-		total, inUse = total+emptyStoreBytes, inUse+emptyStoreBytes
+		size := o.View.QuotaBytes() + emptyStoreBytes
 		resp := &pb.StatusResponse{
 			Header:           newHeader(s, o.View.Revision()),
 			Version:          Version,
 			StorageVersion:   StorageVersion,
-			DbSize:           total,
-			DbSizeInUse:      inUse,
+			DbSize:           size,
+			DbSizeInUse:      size,
 			Leader:           uint64(s.Leader),
 			RaftIndex:        s.Committed,
 			RaftTerm:         s.ShownTerm(),

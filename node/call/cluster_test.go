@@ -173,8 +173,9 @@ type fakeMember struct {
 	awaited int
 	comes   error
 	// corrupt says that an alarm names the member.
-	corrupt bool
-	points  []node.PointHash
+	corrupt  bool
+	points   []node.PointHash
+	unhashed int64
 	// full has the member refuse requests, as too many wait.
 	full bool
 	// crowd is who has much waiting there, as the member says.
@@ -236,7 +237,7 @@ func (m *fakeMember) Watch() *watch.Hub { return &m.hub }
 
 // Status implements call.Replica.
 func (m *fakeMember) Status() node.Status {
-	s := node.Status{ID: m.id, ClusterID: 7, Standing: node.Standing{Term: 2, Leader: 1}, Applied: uint64(m.applied), Learner: m.learner, Corrupt: m.corrupt, Points: m.points, Waiting: m.crowd}
+	s := node.Status{ID: m.id, ClusterID: 7, Standing: node.Standing{Term: 2, Leader: 1}, Applied: uint64(m.applied), Learner: m.learner, Corrupt: m.corrupt, Points: m.points, Unhashed: m.unhashed, Waiting: m.crowd}
 	s.Short = m.short
 	if m.leaderless {
 		s.Leader, s.ExpectsLeader = 0, m.expects

@@ -2,6 +2,7 @@ package call
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -52,6 +53,9 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 			return &pb.HashKVResponse{
 				Header: newHeader(o.Status, o.View.Revision()), Hash: p.Hash, CompactRevision: p.Compacted, HashRevision: rev,
 			}, nil
+		}
+		if rev > 0 && rev == o.Status.Unhashed { // etcd's value covers versions that are gone
+			return nil, rpctypes.ErrGRPCCompacted
 		}
 		hash, compacted, err := o.paced().HashKV(rev)
 		if err != nil {

@@ -111,6 +111,13 @@ func TestHashKV_OfFormerCompactions(t *testing.T) {
 	if _, err := ask(c, call.HashKV, &pb.HashKVRequest{Revision: 4}); err != rpctypes.ErrGRPCCompacted {
 		t.Errorf("another revision: %v", err)
 	}
+	c.members[0].points = nil
+	c.members[0].unhashed = 5
+	for rev, want := range map[int64]error{0: nil, 5: rpctypes.ErrGRPCCompacted, 6: nil} {
+		if _, err := ask(c, call.HashKV, &pb.HashKVRequest{Revision: rev}); err != want {
+			t.Errorf("revision %d after a compaction without a hash: %v, want %v", rev, err, want)
+		}
+	}
 }
 
 func TestOverQuota_Judges(t *testing.T) {

@@ -12,8 +12,7 @@ import (
 // overQuota reports whether cost more bytes would reach the quota. A quota of 0 or less is
 // unlimited.
 func (g *Gate) overQuota(cost int64, v *statemachine.View) bool {
-	total, _ := v.Sizes()
-	return g.Limits.QuotaBytes > 0 && cost > 0 && total+cost >= g.Limits.QuotaBytes
+	return g.Limits.QuotaBytes > 0 && cost > 0 && v.QuotaBytes()+cost >= g.Limits.QuotaBytes
 }
 
 // quotaReserve returns the bytes that requests exempt from the alarm may store beyond the quota.

@@ -119,7 +119,7 @@ func validUTF8(s string) string { return strings.ToValidUTF8(s, "?") }
 // localObstacles lists the reasons why this member would refuse writes after a promotion. A shadow
 // accepts every write of its source, so nothing else reveals them.
 func localObstacles(o *Outcome) (obstacles []string) {
-	if size, _ := o.View.Sizes(); o.Limits.QuotaBytes > 0 && size >= o.Limits.QuotaBytes {
+	if size := o.View.QuotaBytes(); o.Limits.QuotaBytes > 0 && size >= o.Limits.QuotaBytes {
 		obstacles = append(obstacles, fmt.Sprintf("the data takes %d bytes, and the quota of member %x is %d: "+
 			"raise its --quota-backend-bytes, or compact the source",
 			size, uint64(o.Status.ID), o.Limits.QuotaBytes))

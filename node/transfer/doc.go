@@ -17,6 +17,9 @@
 // format.ValueFiles supports that. A stream is compressed only if its sender may have value files,
 // so the flag also permits the receiver to have them.
 //
+// From format.StoredValues on, values travel as they are stored. A receiver that cannot use such a
+// stream asks for one with complete values.
+//
 // The member decides when to send a snapshot, and passes it to Raft
 // (node/internal/storage/transfers.go).
 //
@@ -28,7 +31,7 @@
 //
 // The flags are 1 for the last chunk, and 2 for the first chunk of a compressed stream. In such a
 // stream each chunk's data is an independent Zstandard frame of at most 2 MiB of content, which
-// bounds the receiver's memory.
+// bounds the receiver's memory. Flag 4 marks the first chunk of a stream with stored forms.
 //
 // Concurrency: a Sender and a Receiver belong to one member, and are called only on its event loop.
 // Disk I/O runs on lanes.

@@ -43,8 +43,9 @@ type Follower interface {
 }
 
 // Intake is the sink that stores one incoming snapshot. It runs on the lane, and blocks. It may be
-// abandoned at any time without notice; the member removes its leftovers. After port.ErrNoSpace or
-// ErrNoMemory the transfer is retried later. Any other error stops the member.
+// abandoned at any time without notice; the member removes its leftovers. After port.ErrNoSpace,
+// ErrNoMemory or statemachine.ErrStoredValue the transfer is retried later. Any other error stops
+// the member.
 type Intake interface {
 	// Write consumes the next part of the state, and does not retain it.
 	io.Writer
@@ -63,6 +64,8 @@ type Offer struct {
 	// Filed reports that the values may be stored in value files, whatever the state's format
 	// version.
 	Filed bool
+	// Stored reports that values may be in their stored form.
+	Stored bool
 }
 
 // Verdict is a member's decision on an offer.
@@ -77,6 +80,8 @@ const (
 	Needless
 	// Stale means that the offer is from a former leader, or cannot be decided yet. No ack is sent.
 	Stale
+	// WantWhole asks for another snapshot, without stored forms.
+	WantWhole
 )
 
 // Arrived is a received snapshot.
@@ -113,6 +118,8 @@ type ReceiverOptions struct {
 	TickInterval time.Duration // of the member's ticks
 	Lane         port.Lane     // runs the intakes
 	Logger       port.Logger
+	// MayWait, if not nil, reports whether a stalled transfer may outlast GiveUpTicks.
+	MayWait func(*Offer) bool
 }
 
 type postponedOffer struct {
@@ -195,10 +202,14 @@ func (r *Receiver) handleFirstChunk(from port.MemberID, c chunk) error {
 		return err
 	}
 	o.Filed = c.compressed
+	o.Stored = c.stored
 	verdict, err := r.follower.Judge(o)
 	switch verdict {
 	case Needless:
 		r.sendAck(from, ack{stream: c.stream, next: 1, state: ackComplete})
+		return err
+	case WantWhole:
+		r.sendAck(from, ack{stream: c.stream, state: ackWantsWhole})
 		return err
 	case Stale:
 		return err
@@ -284,7 +295,8 @@ func (r *Receiver) maybeWrite(in *incoming) {
 			arrived, in.err = in.intake.Finish()
 		}
 	}, func() {
-		noSpace, damaged := errors.Is(in.err, port.ErrNoSpace), errors.Is(in.err, errDamaged)
+		noSpace := errors.Is(in.err, port.ErrNoSpace)
+		damaged := errors.Is(in.err, errDamaged) || errors.Is(in.err, statemachine.ErrStoredValue)
 		noMemory := errors.Is(in.err, ErrNoMemory)
 		switch {
 		case r.follower.Failed():
@@ -329,7 +341,11 @@ func (r *Receiver) rejectAndBackOff(in *incoming, reason string) {
 		"next-try-in", receiveBackoff, "error", in.err)
 	r.backoffUntil = r.follower.Now().Add(receiveBackoff)
 	r.incoming = nil
-	r.sendAck(in.From, ack{stream: in.stream, state: ackRejected})
+	state := ackRejected
+	if errors.Is(in.err, statemachine.ErrStoredValue) {
+		state = ackWantsWhole // the leader then decodes the value too, and repairs it if it must
+	}
+	r.sendAck(in.From, ack{stream: in.stream, state: state})
 }
 
 // writeChunks passes chunks to the intake. It runs on the lane.
@@ -389,8 +405,18 @@ func (r *Receiver) Tick() {
 	case in == nil:
 	case in.receivedLast:
 		r.ackProgress(in) // syncing and installing take a while
-	case r.follower.Now().Sub(in.lastProgress) >= GiveUpTicks*r.options.TickInterval:
+	case r.follower.Now().Sub(in.lastProgress) >= r.timeout(in):
 		markReceiveTimeout.Hit()
 		r.incoming = nil
+	case in.writing:
+		r.ackProgress(in) // or the leader would take a slow disk for lost chunks
 	}
+}
+
+func (r *Receiver) timeout(in *incoming) time.Duration {
+	ticks := time.Duration(GiveUpTicks)
+	if r.options.MayWait != nil && r.options.MayWait(in.Offer) {
+		ticks += extraTicks(in.written)
+	}
+	return ticks * r.options.TickInterval
 }

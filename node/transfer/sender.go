@@ -3,6 +3,7 @@ package transfer
 import (
 	"cmp"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -20,6 +21,10 @@ const (
 	// pins the state. A pinned state keeps compactions from freeing any space.
 	stuckTicks = 2 * GiveUpTicks
 )
+
+// extraTicks extends the timeouts of a transfer that has delivered some chunks: the more work a
+// restart would repeat, the longer both sides wait. By default that is up to two minutes.
+func extraTicks(chunks uint32) time.Duration { return 10 * time.Duration(min(chunks, 110)) }
 
 // Leader is a Sender's interface to its member.
 type Leader interface {
@@ -46,6 +51,8 @@ type Sender struct {
 	pendingInstalls []pendingInstall
 	// backoffUntil is the end of the backoff after a failed read of the state.
 	backoffUntil port.Instant
+	// wantWhole lists the followers that have refused stored forms, until they have a snapshot.
+	wantWhole []port.MemberID
 }
 
 // SenderOptions configures a Sender.
@@ -64,6 +71,8 @@ type SenderOptions struct {
 	Window int
 	// RetryTicks is the retransmission timeout, in ticks without progress (default 5).
 	RetryTicks int
+	// MayWait, if not nil, reports whether a stalled transfer may outlast GiveUpTicks.
+	MayWait func(to port.MemberID) bool
 }
 
 type outgoing struct {
@@ -83,6 +92,11 @@ type outgoing struct {
 	lastSent     port.Instant
 	// lastNewChunk is when a chunk was last sent for the first time.
 	lastNewChunk port.Instant
+	// retries counts the retransmissions since the last ack.
+	retries int
+
+	startedAt, loggedAt port.Instant
+	permille            int // of the state that has been read
 }
 
 type pendingInstall struct {
@@ -108,7 +122,12 @@ type Snapshot struct {
 	// Compress means that the follower supports compression, and may have value files
 	// (Offer.Filed).
 	Compress bool
+	// Stored means that State may contain values in their stored form.
+	Stored bool
 }
+
+// WantsWhole reports whether a follower has refused a snapshot with stored forms.
+func (s *Sender) WantsWhole(to port.MemberID) bool { return slices.Contains(s.wantWhole, to) }
 
 var markTransferReplaced = mark.Rare("a newer snapshot replaces one in flight")
 
@@ -120,7 +139,8 @@ func (s *Sender) Start(to port.MemberID, incarnation uint64, snapshot Snapshot) 
 	s.removePendingInstall(to)
 	s.streams++
 	o := &outgoing{to: to, stream: incarnation<<32 | s.streams, Snapshot: snapshot,
-		source: newSource(snapshot, s.options), lastProgress: s.leader.Now()}
+		source: newSource(snapshot, s.options), lastProgress: s.leader.Now(),
+		startedAt: s.leader.Now()}
 	i, _ := slices.BinarySearchFunc(s.outgoing, to, func(o *outgoing, to port.MemberID) int { return cmp.Compare(o.to, to) })
 	s.outgoing = slices.Insert(s.outgoing, i, o)
 	s.pendingInstalls = append(s.pendingInstalls, pendingInstall{to: to, index: o.Index})
@@ -141,6 +161,7 @@ func (s *Sender) fillWindow(o *outgoing) {
 		if c.sequence == 0 {
 			c.message = o.Message
 			c.compressed = o.Compress
+			c.stored = o.Stored
 		}
 		o.ready = slices.Delete(o.ready, 0, 1) // unlike reslicing, this releases the data
 		payload := c.encode()
@@ -203,6 +224,7 @@ func (s *Sender) handleRead(o *outgoing, result readResult) {
 	}
 	o.ready = append(o.ready, result.data...)
 	o.eof = result.last
+	o.permille = result.permille
 	if o.eof {
 		o.closeState() // the follower may take arbitrarily long to install it
 	}
@@ -231,7 +253,11 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	o := s.outgoing[i]
 	switch {
 	case a.state == ackComplete:
+		s.wantWhole = slices.DeleteFunc(s.wantWhole, func(id port.MemberID) bool { return id == from })
 		s.finish(from, true)
+	case a.state == ackWantsWhole:
+		s.wantWhole = append(s.wantWhole, from)
+		s.finish(from, false)
 	case a.state == ackRejected:
 		markTransferRejected.Hit()
 		s.finish(from, false)
@@ -240,6 +266,7 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 		o.lastProgress = s.leader.Now()
 		o.unacked = slices.Delete(o.unacked, 0, int(a.next-o.base))
 		o.base = a.next
+		o.retries = 0
 		s.fillWindow(o)
 	}
 	return nil
@@ -288,6 +315,7 @@ func (s *Sender) Stop() {
 	}
 	s.outgoing = nil
 	s.pendingInstalls = nil
+	s.wantWhole = nil
 }
 
 // Acknowledged returns how many chunks of the snapshot in flight, if any, a follower has
@@ -315,16 +343,21 @@ var (
 func (s *Sender) Tick() {
 	now := s.leader.Now()
 	for _, o := range slices.Clone(s.outgoing) {
+		s.maybeLogProgress(o, now)
 		if len(o.unacked) == 0 {
 			continue
 		}
-		if !o.eof && now.Sub(o.lastNewChunk) >= stuckTicks*s.options.TickInterval {
+		var extra time.Duration
+		if s.options.MayWait != nil && s.options.MayWait(o.to) {
+			extra = extraTicks(o.base)
+		}
+		if !o.eof && now.Sub(o.lastNewChunk) >= (stuckTicks+extra)*s.options.TickInterval {
 			s.options.Logger.Log(port.Warn, "aborted sending a snapshot: the follower's disk is "+
 				"busy or hung; will retry", "to", o.to, "snapshot-index", o.Index)
 			s.finish(o.to, false)
 			continue
 		}
-		if now.Sub(o.lastProgress) >= GiveUpTicks*s.options.TickInterval {
+		if now.Sub(o.lastProgress) >= (GiveUpTicks+extra)*s.options.TickInterval {
 			markSendTimeout.Hit()
 			s.options.Logger.Log(port.Warn, "aborted sending a snapshot: the follower is not responding", "to", o.to, "snapshot-index", o.Index)
 			s.finish(o.to, false)
@@ -332,10 +365,21 @@ func (s *Sender) Tick() {
 		}
 		if now.Sub(max(o.lastProgress, o.lastSent)) >= time.Duration(s.options.RetryTicks)*s.options.TickInterval {
 			markChunksResent.Hit()
-			for _, payload := range o.unacked {
-				s.send(o, payload)
-			}
+			s.retransmit(o)
 		}
+	}
+}
+
+// retransmit resends the window. A follower that stays silent then gets empty probes, as chunks
+// would pile up in the network. It responds to one as to any chunk out of order.
+func (s *Sender) retransmit(o *outgoing) {
+	o.retries++
+	if o.retries > 1 && o.base > 0 {
+		s.send(o, (&chunk{stream: o.stream, sequence: math.MaxUint32}).encode())
+		return
+	}
+	for _, payload := range o.unacked {
+		s.send(o, payload)
 	}
 }
 

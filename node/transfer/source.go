@@ -15,9 +15,10 @@ type source struct {
 // readResult holds the data of consecutive chunks. last is set if they end the state. The data is
 // invalid after an error.
 type readResult struct {
-	data [][]byte
-	last bool
-	err  error
+	data     [][]byte
+	last     bool
+	err      error
+	permille int // of the state so far
 }
 
 func newSource(snapshot Snapshot, o SenderOptions) *source {
@@ -38,6 +39,9 @@ func (s *source) read(maxChunks int) (result readResult) {
 		result.data = append(result.data, data)
 		result.last = err == io.EOF
 		bytesRead += n
+	}
+	if state, ok := s.state.(interface{ Permille() int }); ok {
+		result.permille = state.Permille()
 	}
 	return result
 }

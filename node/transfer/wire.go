@@ -20,8 +20,10 @@ type chunk struct {
 	last     bool
 	// compressed is set in the first chunk if all chunks are compressed.
 	compressed bool
-	message    []byte // the snapshot's Raft message, in the first chunk only
-	data       []byte
+	// stored is set in the first chunk if values may be in their stored form.
+	stored  bool
+	message []byte // the snapshot's Raft message, in the first chunk only
+	data    []byte
 }
 
 const chunkHeaderBytes = 1 + 8 + 4 + 1 + 4
@@ -30,6 +32,7 @@ const chunkHeaderBytes = 1 + 8 + 4 + 1 + 4
 const (
 	flagLast byte = 1 << iota
 	flagCompressed
+	flagStored
 	flagsUnknown
 )
 
@@ -44,6 +47,9 @@ func (c *chunk) encode() []byte {
 	}
 	if c.compressed {
 		flags |= flagCompressed
+	}
+	if c.stored {
+		flags |= flagStored
 	}
 	b = append(b, flags)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(c.message)))
@@ -70,6 +76,7 @@ func decodeChunk(b []byte) (chunk, error) {
 	}
 	c.last = flags&flagLast != 0
 	c.compressed = flags&flagCompressed != 0
+	c.stored = flags&flagStored != 0
 	n := binary.LittleEndian.Uint32(b[14:])
 	b = b[chunkHeaderBytes:]
 	if uint64(n) > uint64(len(b)) {
@@ -96,9 +103,10 @@ func Compressed(payload []byte) (bool, error) {
 type ackState uint8
 
 const (
-	ackContinue ackState = iota // continue from next
-	ackComplete                 // the snapshot is durable, or no longer needed
-	ackRejected                 // the receiver cannot accept the stream
+	ackContinue   ackState = iota // continue from next
+	ackComplete                   // the snapshot is durable, or no longer needed
+	ackRejected                   // the receiver cannot accept the stream
+	ackWantsWhole                 // likewise, but it can accept one without stored forms
 )
 
 type ack struct {

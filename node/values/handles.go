@@ -13,8 +13,10 @@ import (
 // A file is opened as soon as it exists. So its values can still be read, and backed up, if the
 // data directory is deleted.
 type handleCache struct {
-	slots [64]atomic.Pointer[handle]
+	slots []atomic.Pointer[handle]
 }
+
+const minOpenFiles = 64
 
 // handle is a reference-counted open file.
 type handle struct {

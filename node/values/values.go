@@ -6,8 +6,8 @@
 // The caller decides which values to store, and which are garbage. It copies the live pieces out of
 // a mostly dead file, and removes the file once no snapshot references it.
 //
-// Concurrency: any goroutine may call ReadPiece, ReadPacked, Unpack, Reaches, List and Rescue. The
-// other methods have one caller at a time, and may run concurrently with reads.
+// Concurrency: any goroutine may call ReadPiece, ReadPacked, Unpack, StoredReader, Reaches, List and
+// Rescue. The other methods have one caller at a time, and may run concurrently with reads.
 //
 // # Format
 //
@@ -84,6 +84,8 @@ var (
 type Options struct {
 	// FileBytes is the size at which a new file is started.
 	FileBytes int64
+	// ExtraOpenFiles is how many files stay open in addition to the first 64.
+	ExtraOpenFiles int
 }
 
 // Files manages the value files on one disk.
@@ -151,6 +153,7 @@ func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 		return nil, err
 	}
 	f := &Files{disk: d, id: id, options: o, decoder: decoder, packer: packer{decoder: decoder}}
+	f.handles.slots = make([]atomic.Pointer[handle], minOpenFiles+max(0, o.ExtraOpenFiles))
 	for i, vf := range table {
 		vf.slot = &f.handles.slots[i%len(f.handles.slots)]
 	}

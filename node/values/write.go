@@ -112,11 +112,7 @@ func (f *Files) Copy(pieces []statemachine.Piece) ([]statemachine.Piece, error) 
 			}
 			return nil, cmp.Or(f.flush(), err)
 		}
-		frame, err := f.beginFrame()
-		if err != nil {
-			return nil, err
-		}
-		copies[i], err = f.endFrame(append(frame, srcFrame[frameHeaderBytes:]...), srcFrame[8])
+		copies[i], err = f.WriteStored(srcFrame[storedOffset:])
 		if err != nil {
 			return nil, err
 		}

@@ -42,6 +42,9 @@ func WrongBooks(p *cluster.Process) string {
 	}
 	v := p.Member.AcquireView()
 	defer v.Release()
+	if pinned := v.PinnedBytes(); pinned != 0 {
+		return fmt.Sprintf("exempts %d pinned bytes from the quota, and has none", pinned)
+	}
 	var total int64
 	for i, f := range books.ValueFiles {
 		var live int64

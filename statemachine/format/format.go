@@ -68,6 +68,10 @@ const (
 // and a repair is one change (node/members.md). It is the same version as FileNames.
 const Admission = FileNames
 
+// StoredValues lets a snapshot for a peer contain values as they are stored, compressed or as
+// deltas. It is the same version as BackupLinks.
+const StoredValues = BackupLinks
+
 const (
 	// Oldest is the oldest version that this build reads, and that of a cluster's first entries.
 	Oldest = Batches

@@ -27,6 +27,14 @@ func (s *Store) WholeOf(c Change) ([]byte, error) {
 // Outside reports whether the value is external, so that KV lacks it.
 func (c *Change) Outside() bool { return c.handle != nil }
 
+// Size returns the size in bytes of the complete key-value.
+func (c *Change) Size() int {
+	if c.handle != nil {
+		return int(c.handle.size)
+	}
+	return len(c.KV)
+}
+
 // AddBase stores a chain's first version, which is older than the event log, during a restore or
 // import. fields is the decoded c.KV.
 func (s *Store) AddBase(chain uint32, fields *KeyValue, c Change, compacted int64) *Version {

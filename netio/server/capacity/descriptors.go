@@ -24,6 +24,8 @@ const (
 	// maxPeerHandshakes bounds unidentified peer connections. It applies twice: to TLS handshakes,
 	// and to peer handshakes.
 	maxPeerHandshakes = 128
+	// maxValueFiles bounds Descriptors.ValueFiles. They then hold 128 GiB.
+	maxValueFiles = 2048
 	// lowClientLimit is the number of client connections below which a warning is logged.
 	lowClientLimit = 1024
 	// recommendedDescriptors is the limit that distributions set for etcd.
@@ -40,6 +42,8 @@ type Descriptors struct {
 	// MaxClients bounds Clients, and maxMetrics bounds Metrics. Newcomers is the limit on pending
 	// peer handshakes (transport.Config).
 	MaxClients, maxMetrics, Newcomers int
+	// ValueFiles is how many value files may stay open beyond the reserved descriptors.
+	ValueFiles int
 	// Clients and Metrics each limit the connections of a group of listeners.
 	Clients, Metrics *listen.Limit
 
@@ -59,7 +63,10 @@ func divideDescriptors(limit uint64) (Descriptors, error) {
 	}
 	d.Newcomers = max(1, min(maxPeerHandshakes, available/16))
 	d.maxMetrics = max(minMetricsConns, min(maxMetricsConns, available/32))
-	d.MaxClients = max(1, available-2*d.Newcomers-(d.maxMetrics-minMetricsConns))
+	if d.limit >= recommendedDescriptors/2 {
+		d.ValueFiles = min(maxValueFiles, available/64)
+	}
+	d.MaxClients = max(1, available-d.ValueFiles-2*d.Newcomers-(d.maxMetrics-minMetricsConns))
 	return d, nil
 }
 

@@ -77,6 +77,7 @@ func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diag
 func (d *diagnosis) problems() []*inspectpb.Problem {
 	d.checkHistory()
 	d.checkCluster()
+	d.checkTransfers()
 	d.checkHealth()
 	d.checkSpace()
 	d.checkDisk()
@@ -177,6 +178,17 @@ func (d *diagnosis) checkCluster() {
 		d.addWarning("Members or the network stall for longer than the election timeout. Check CPU load, "+
 			"fsync latency and round-trip times.",
 			"The leader has changed %.0f times within %.0f minutes.", changes, leaderChangeWindow.Minutes())
+	}
+}
+
+func (d *diagnosis) checkTransfers() {
+	for _, t := range d.status.Transfers {
+		remaining := ""
+		if t.Remaining > 0 {
+			remaining = fmt.Sprintf(", about %v left", t.Remaining)
+		}
+		d.addWarning("Wait for it. A restart or a leader change starts the transfer again.",
+			"%s is receiving a snapshot: %d %%%s.", d.memberName(uint64(t.To)), t.Percent, remaining)
 	}
 }
 

@@ -120,6 +120,8 @@ type Config struct {
 	OmitHealthReports bool
 	// ChunkBytes is the chunk size of a snapshot transfer (default 256 KiB).
 	ChunkBytes int
+	// ExtraOpenFiles is how many value files may stay open in addition to the first 64.
+	ExtraOpenFiles int
 	// CompareInterval is the pause between two checks of the members' state hashes (default 10 s).
 	CompareInterval time.Duration
 	// CompareHistory, if not zero, makes the leader also compare the members' hashes at the last

@@ -150,7 +150,8 @@ type Limits struct {
 	// HistoryFrom defaults to 128. Such a value in a file still takes about 50 bytes of memory.
 	HistoryFrom int
 
-	// ScrubBytes is roughly the size of one read of the scrubber (default 256 KiB).
+	// ScrubBytes is roughly the size of one read of the scrubber (default 256 KiB). It grows for
+	// a large store.
 	ScrubBytes int
 	// ScrubPause is the minimum pause between two such reads (default 100 ms).
 	ScrubPause time.Duration

@@ -12,6 +12,10 @@ import (
 // MaxCompactionHashes is the number of hashes that a member keeps, as in etcd.
 const MaxCompactionHashes = 10
 
+// MaxHashedKeys is the number of keys above which a compaction is hashed only if members compare
+// these hashes. A hash visits all keys, however little was compacted.
+const MaxHashedKeys = 100_000
+
 // PointHash is etcd's hash (statemachine.View.HashKV) of the store at a revision, taken just before
 // the history was compacted to that revision.
 type PointHash struct {
@@ -43,7 +47,8 @@ type CompactionHashes struct {
 	next         *statemachine.View
 	nextRevision int64
 	// known is sorted by revision. It is never modified in place, as callers of Known retain it.
-	known []PointHash
+	known    []PointHash
+	unhashed int64 // see Unhashed
 }
 
 // NewCompactionHashes returns the task that hashes the history at each compaction.
@@ -53,6 +58,9 @@ func NewCompactionHashes(env *core.Env, ports *Ports, views *state.Views) *Compa
 
 // Known returns the recorded hashes by ascending revision. Callers must not modify them.
 func (c *CompactionHashes) Known() []PointHash { return c.known }
+
+// Unhashed returns the last compaction revision that was skipped for MaxHashedKeys, or 0.
+func (c *CompactionHashes) Unhashed() int64 { return c.unhashed }
 
 // BeforeCompaction pins the published view, which is that of the previous turn. It must be called
 // before each compaction is applied. A second compaction in the same turn is skipped.
@@ -89,6 +97,11 @@ func (c *CompactionHashes) maybeHash() {
 	revision := c.env.Machine().CompactRevision()
 	c.pinned = nil
 	if v == nil {
+		return
+	}
+	if v.Keys() > MaxHashedKeys && c.env.Config().CompareHistory == 0 {
+		c.unhashed = revision
+		v.Release()
 		return
 	}
 	if v.Revision() < revision || revision <= 0 || c.env.Stopping() || c.env.Err() != nil {

@@ -108,13 +108,22 @@ func (s *Scrubber) checkSizes() {
 	})
 }
 
-// readNext verifies the next Limits.ScrubBytes on the lane.
+// scrubStep returns the size of a read with which a pass over total bytes takes at most an hour,
+// up to the speed of a fast pass.
+func scrubStep(c *core.Config, total int64) int64 {
+	steps := max(1, int64(time.Hour/(c.Limits.ScrubPause+c.TickInterval)))
+	least := int64(c.Limits.ScrubBytes)
+	return min(max(total/steps, least), fastScrubFactor*least)
+}
+
+// readNext verifies the next bytes on the lane.
 func (s *Scrubber) readNext() {
 	s.reading = true
 	segments := s.segments
 	snap := s.snapshot
 	end := s.log.Watermark()
-	limit := int64(s.env.Config().Limits.ScrubBytes)
+	walBytes := int64(len(s.log.Segments())) * s.env.Config().SegmentBytes
+	limit := scrubStep(s.env.Config(), walBytes+s.log.Snapshot().Bytes)
 	walDone := s.walDone
 	var done bool
 	var err error

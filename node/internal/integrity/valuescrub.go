@@ -81,9 +81,9 @@ func (s *valueScrubber) readNext() {
 	view := s.views.AcquireView()
 	files := s.storage.ValueFiles()
 	slot := s.slot
-	bytes := int64(s.env.Config().Limits.ScrubBytes)
+	bytes := scrubStep(s.env.Config(), s.env.Machine().ValuesInFiles())
 	if s.fast {
-		bytes *= fastScrubFactor
+		bytes = fastScrubFactor * int64(s.env.Config().Limits.ScrubBytes)
 	}
 	var rescued []string
 	var err error

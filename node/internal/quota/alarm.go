@@ -78,7 +78,7 @@ func (c *AlarmClearer) Tick(port.Instant) {
 		return
 	}
 	view := c.env.Machine().Published()
-	if stored, _ := view.Sizes(); c.keepsAlarm() || !BelowQuota(stored, quota) {
+	if c.keepsAlarm() || !BelowQuota(view.QuotaBytes(), quota) {
 		clear(c.inactiveTicks)
 		clear(c.ticksWithSpace)
 		return

@@ -77,6 +77,7 @@ type SpaceMonitor struct {
 	lowOnSpace   bool // see LowOnSpace
 	lowOnMemory  bool // see LowOnMemory
 	shortage     shortage
+	pins         pinState
 	reason       string // describes the shortage, or is empty
 	outOfSpace   bool   // see OutOfSpace
 	diskFull     bool   // see DiskFull
@@ -270,6 +271,7 @@ func (m *SpaceMonitor) check() {
 		Reserve:  m.disks.Reserve(limit),
 	}
 	use.Stored, _ = view.Sizes()
+	m.checkPins(use, limit)
 	wasLow := m.reason != ""
 	disk := m.disks.Shortage(&use, wasLow)
 	wasOut := m.outOfSpace

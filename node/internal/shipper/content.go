@@ -75,8 +75,8 @@ func (c *logContent) read(visit func(*raftpb.Entry) error) error {
 // its view while the lane waits for the bucket.
 type stateContent struct {
 	object archive.Object
-	// size and compacted are the size and the compaction revision of the view.
-	size, compacted int64
+	// compacted is the compaction revision of the view.
+	compacted int64
 
 	// access guards the fields below.
 	access   atomic.Uint32
@@ -92,18 +92,17 @@ const (
 	contentRevoked        // the view is released
 )
 
-var errRevoked = errors.New("full backup aborted: the bucket is too slow and the upload kept " +
-	"compacted revisions in memory, or the member is stopping")
+var errRevoked = errors.New("full backup aborted: the member is stopping, or has no space for " +
+	"the revisions that were compacted during the upload; add memory, disk space or quota, or " +
+	"use a faster bucket")
 
 func newStateContent(o archive.Object, view *statemachine.View, l *core.Limits) *stateContent {
-	c := &stateContent{
+	return &stateContent{
 		object:    o,
 		compacted: view.CompactRevision(),
 		view:      view,
 		snapshot:  l.SnapshotOf(view),
 	}
-	c.size, _ = view.Sizes()
-	return c
 }
 
 // revoke releases the view. It reports false if the lane is reading it, or it is already released.

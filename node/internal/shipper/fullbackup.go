@@ -15,9 +15,9 @@ const retryDelayFactor = 2
 // baseUploader does the work of BackupPorts.BaseLane: it uploads full backups and etcd snapshot
 // files.
 type baseUploader struct {
-	env        *core.Env
-	ports      *Ports
-	lowOnSpace func() bool
+	env       *core.Env
+	ports     *Ports
+	mustUnpin func() bool
 
 	// busy is set while the lane has a job, or is reserved for one.
 	busy bool
@@ -82,18 +82,12 @@ var markBaseAborted = mark.Staged(
 	"a full backup is aborted because its view pins compacted versions")
 
 // maybeAbort aborts an upload whose view pins compacted versions, before they exhaust the memory or
-// the quota. Otherwise a slow bucket would stop writes.
+// the disk. Otherwise a slow bucket would stop writes.
 func (u *baseUploader) maybeAbort() {
 	if u.pinned == nil || u.env.Machine().CompactRevision() <= u.pinned.compacted {
 		return
 	}
-	size, _ := u.env.Machine().Published().Sizes()
-	grown := size - u.pinned.size
-	limit := max(u.env.Config().RetainBytes, u.pinned.size/4)
-	if quota := u.env.Config().AlarmQuota; quota > 0 {
-		limit = min(limit, (quota-u.pinned.size)/2)
-	}
-	if grown > limit || u.lowOnSpace() {
+	if u.mustUnpin() {
 		aborted := u.abort()
 		markBaseAborted.HitIf(aborted)
 	}

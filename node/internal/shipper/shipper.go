@@ -81,8 +81,8 @@ func (p *Ports) object(history string, kind archive.Kind, end position) archive.
 type Hooks struct {
 	// FormatObstacle explains why the format version stays too old for backups, or returns nil.
 	FormatObstacle func() error
-	// LowOnSpace reports that the member is not known to have space for more data.
-	LowOnSpace func() bool
+	// MustUnpin reports that the versions that views keep in place will soon stop writes.
+	MustUnpin func() bool
 }
 
 // Shipper is the continuous backup task. The leader uploads. The other members retain the entries
@@ -133,7 +133,7 @@ func New(
 		log:            log,
 		formatObstacle: hooks.FormatObstacle,
 		propose:        p.ProposeBackupNote,
-		bases:          baseUploader{env: env, ports: ports, lowOnSpace: hooks.LowOnSpace},
+		bases:          baseUploader{env: env, ports: ports, mustUnpin: hooks.MustUnpin},
 	}
 }
 

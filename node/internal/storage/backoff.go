@@ -48,7 +48,6 @@ func (s *snapshotter) backOff(before snapshotter, free int64, err error) {
 	s.requested = s.requested || before.requested
 	s.bytesSince += before.bytesSince
 	s.entriesSince += before.entriesSince
-	s.bytesAtTick = s.bytesSince
 	s.compactRevision = before.compactRevision
 	s.outsideBytes = before.outsideBytes
 	s.hasInlineValues = before.hasInlineValues

@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// ingest stores a snapshot stream from the leader in the local form. The stream contains all values
-// inline. They are written to value files as they arrive, so they are never all in memory, and
+// ingest stores a snapshot stream from the leader in the local form. The stream contains all
+// values. They are written to value files as they arrive, so they are never all in memory, and
 // never on disk twice. A snapshot that references them is written last. If the cluster's format
 // version allows no value files, that snapshot is the stream, byte for byte.
 //

@@ -38,8 +38,8 @@ type snapshotter struct {
 	entriesSince uint64
 	// bytesBefore is the value of bytesSince when the last snapshot began.
 	bytesBefore int64
-	// bytesAtTick is the value of bytesSince at the last tick.
-	bytesAtTick int64
+	// recentBytes is a leaky bucket of the applied bytes: see quietDivisor.
+	recentBytes int64
 	// quietTicks counts the consecutive ticks in which almost nothing was applied.
 	quietTicks int
 
@@ -75,7 +75,8 @@ const (
 	shrunkPercent = 75
 	// idleTicks is the number of consecutive quiet ticks after which the member is idle.
 	idleTicks = 50
-	// quietDivisor defines a quiet tick: it applies at most dueBytes/quietDivisor.
+	// quietDivisor defines quiet ticks: idleTicks of them apply about dueBytes/quietDivisor. A
+	// steady load must not count as idle, or all of its snapshots would be early.
 	quietDivisor = 1 << 10
 	// earlyDivisor divides the WAL growth that triggers a snapshot, if the member is idle or low on
 	// memory.
@@ -90,10 +91,11 @@ const (
 // Tick tracks whether the member is idle.
 func (s *snapshotter) Tick(port.Instant) {
 	s.quietTicks++
-	if s.bytesSince-s.bytesAtTick > s.dueBytes()/quietDivisor {
+	limit := s.dueBytes() / quietDivisor
+	if s.recentBytes > limit {
 		s.quietTicks = 0
 	}
-	s.bytesAtTick = s.bytesSince
+	s.recentBytes = max(0, min(s.recentBytes, limit)-limit/idleTicks)
 }
 
 var (
@@ -153,7 +155,6 @@ func (s *snapshotter) installed(files []uint32) {
 func (s *snapshotter) reset(saved core.SavedSnapshot, files []uint32) {
 	s.bytesSince = 0
 	s.entriesSince = 0
-	s.bytesAtTick = 0
 	s.compactRevision = s.env.Machine().CompactRevision()
 	s.outsideBytes = s.env.Machine().ValuesOutside()
 	s.hasInlineValues = !s.values.withinLimit()
@@ -191,6 +192,7 @@ func (s *snapshotter) replayBytes() int64 {
 func (s *snapshotter) countEntry(bytes int64) {
 	s.entriesSince++
 	s.bytesSince += bytes
+	s.recentBytes += bytes
 }
 
 // idle reports whether almost nothing has been applied for a while.
@@ -306,7 +308,6 @@ func (s *snapshotter) take(rewrite bool) {
 	s.busy = true
 	s.bytesSince = 0
 	s.entriesSince = 0
-	s.bytesAtTick = 0
 	s.compactRevision = view.CompactRevision()
 	s.outsideBytes = s.env.Machine().ValuesOutside()
 	s.hasInlineValues = s.hasInlineValues && !(s.values.allowed() && s.values.withinLimit())

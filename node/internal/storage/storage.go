@@ -52,6 +52,8 @@ type Hooks struct {
 	BackedUp func() uint64
 	// LowOnSpace reports that the member is not known to have space for more data.
 	LowOnSpace func() bool
+	// MustUnpin reports that the versions that views keep in place will soon stop writes.
+	MustUnpin func() bool
 	// DiskFull reports that the member takes no entries, and must keep its last free space.
 	DiskFull func() bool
 	// LowOnMemory reports that a restart may lack the memory to replay the WAL.
@@ -97,6 +99,7 @@ func New(
 		values:      &s.values,
 		history:     &s.history,
 		peerFormat:  hooks.PeerFormat,
+		mustUnpin:   hooks.MustUnpin,
 		saving:      s.snapshots.saving,
 		stepPeer:    hooks.StepPeer,
 		handleReady: hooks.HandleReady,

@@ -36,6 +36,8 @@ type Transfers struct {
 
 	// peerFormat is Hooks.PeerFormat.
 	peerFormat func(port.MemberID) format.Version
+	// mustUnpin is Hooks.MustUnpin.
+	mustUnpin func() bool
 	// saving reports whether a local snapshot is being written or recorded.
 	saving func() bool
 	// stepPeer is Hooks.StepPeer.
@@ -106,10 +108,16 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 		panic("node: snapshot message can't be encoded: " + err.Error())
 	}
 	t.ports.Observer.CatchingUp(to, true)
+	state := t.env.Config().Limits.SnapshotOf(view)
+	stored := view.Format() >= format.StoredValues && !t.sender.WantsWhole(to)
+	if stored {
+		state.ReadStored = t.values.files.StoredReader()
+	}
 	t.sender.Start(to, t.env.Incarnation(), transfer.Snapshot{
 		Index:    index,
 		Message:  encoded,
-		State:    t.env.Config().Limits.SnapshotOf(view),
+		State:    state,
+		Stored:   stored,
 		Compress: t.allowsValueFiles(to),
 	})
 }
@@ -216,6 +224,9 @@ func (t *Transfers) Judge(o *transfer.Offer) (transfer.Verdict, error) {
 		// Raft responds with this member's commit index.
 		return transfer.Needless, t.stepPeer(o.From, o.Message)
 	}
+	if t.lacksMemory() && o.Stored { // a spool becomes a snapshot file, which has no stored forms
+		return transfer.WantWhole, t.reportCommit(o)
+	}
 	if t.lacksMemory() {
 		return transfer.Take, t.reportCommit(o)
 	}
@@ -255,7 +266,9 @@ func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
 		restorer: statemachine.NewRestorer(t.env.Config().KnownFormat, outside),
 	}
 	t.discardSpool()
-	if t.lacksMemory() {
+	if o.Stored {
+		in.restorer.AcceptStored()
+	} else if t.lacksMemory() {
 		t.spool = &spool{
 			ingest:       in,
 			refusedBytes: t.refusedBytes.Load(),
@@ -365,13 +378,26 @@ func (t *Transfers) open() {
 		Window:     c.Limits.ChunksUnderWay,
 		RetryTicks: c.Limits.ChunkRetryTicks,
 		Begun:      c.Limits.NumberedFrom,
+		MayWait:    t.mayWaitForFollower,
 	})
 	t.receiver = transfer.NewReceiver(t, transfer.ReceiverOptions{
 		Member:       c.ID,
 		TickInterval: c.TickInterval,
 		Lane:         t.ports.SnapshotLane,
 		Logger:       t.env.Logger(),
+		MayWait:      t.mayWaitForLeader,
 	})
+}
+
+// mayWaitForFollower reports whether a stalled transfer is worth the view that it pins.
+func (t *Transfers) mayWaitForFollower(to port.MemberID) bool {
+	return !t.mustUnpin() && !t.env.Machine().Removed(uint64(to))
+}
+
+// mayWaitForLeader reports whether a stalled transfer may resume, and is still needed.
+func (t *Transfers) mayWaitForLeader(o *transfer.Offer) bool {
+	applied, _ := t.env.Machine().Applied()
+	return o.Message.GetTerm() >= t.env.Term() && applied == t.appliedAtBegin
 }
 
 // allowsValueFiles reports whether a follower may store the values of this member's state in files.

@@ -298,7 +298,9 @@ func (v *valueFiles) assertFilesExist(machine *statemachine.Machine) {
 
 // OpenValues opens the value files on a disk for reading and writing. It blocks.
 func OpenValues(config core.Config, disk port.Disk) (*values.Files, error) {
-	options := values.Options{FileBytes: int64(config.Limits.ValueFileBytes)}
+	options := values.Options{
+		FileBytes: int64(config.Limits.ValueFileBytes), ExtraOpenFiles: config.ExtraOpenFiles,
+	}
 	return values.Open(disk, config.Identity(), options)
 }
 

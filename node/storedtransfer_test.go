@@ -1,0 +1,130 @@
+package node
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/transfer"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// withHistory returns a leader whose old versions are deltas, and an isolated follower that needs
+// a snapshot.
+func withHistory(t *testing.T) (c *cluster, l, f *seat) {
+	c = newCluster(t, 3, func(c *Config) {
+		keepLittle(c)
+		c.ChunkBytes = 512
+		c.AlarmQuota = 1 << 20
+		c.Limits.ValuesFrom = 1000
+		c.Limits.ValueMemory = 20 << 10
+	})
+	l, f = c.elect(1), c.seat(3)
+	c.until("the format upgrade", func() bool { return l.member.machine.Format() == format.Newest })
+	f.cut = true
+	for key := range byte(30) {
+		noise := make([]byte, 1000)
+		_, _ = rand.NewChaCha8([32]byte{key}).Read(noise)
+		for version := range 10 {
+			l.apply(putValue(fmt.Sprint("node", key), fmt.Sprintf("%s%s%d", noise, noise, version)))
+			c.run(tick)
+		}
+	}
+	l.outpace()
+	l.turn(l.member.storage.Defragment) // releases the WAL
+	c.run(time.Second)
+	return c, l, f
+}
+
+func (s *seat) wantHistoryOf(l *seat) {
+	s.c.t.Helper()
+	want, _ := l.member.machine.Published().ScanHistoryHash()
+	if got, err := s.member.machine.Published().ScanHistoryHash(); err != nil || got != want {
+		s.c.t.Errorf("the history hash is %x (%v), want %x", got, err, want)
+	}
+}
+
+func TestTransfers_ValuesTravelAsStored(t *testing.T) {
+	mark.Named("a value arrives from the leader as a delta").Expect(t)
+	c, l, f := withHistory(t)
+	f.cut = false
+	c.until("the follower is level", level(l, f))
+	if got, want := f.member.machine.ValuesInFiles(), l.member.machine.ValuesInFiles(); got != want {
+		t.Errorf("the follower stores %d bytes of values, and the leader %d", got, want)
+	}
+	f.wantHistoryOf(l)
+	f.kill()
+	f.open()
+	c.until("the follower is level again", level(l, f))
+	f.wantHistoryOf(l)
+}
+
+// stallTransfer isolates the follower in the middle of its snapshot. It counts later chunk bytes.
+func (s *seat) stallTransfer(l *seat) (bytes *int) {
+	s.cut = false
+	s.c.until("the middle of the transfer", func() bool {
+		return l.member.storage.Transfers().Sender().Acknowledged(s.id) > 60
+	})
+	bytes = new(int)
+	s.c.lose = func(from, to port.MemberID, payload []byte) bool {
+		if wire.Kind(payload) == wire.KindChunk {
+			*bytes += len(payload)
+		}
+		return from == s.id || to == s.id
+	}
+	return bytes
+}
+
+func TestTransfers_ContinueAfterAPause(t *testing.T) {
+	c, l, f := withHistory(t)
+	first := l.member.machine.Revision()
+	bytes := f.stallTransfer(l)
+	l.writeAndCompact(1 << 20)
+	c.run(30 * time.Second)
+	v := l.member.machine.Published()
+	if size, _ := v.Sizes(); size < c.config.AlarmQuota || v.QuotaBytes() > c.config.AlarmQuota/2 {
+		t.Errorf("%d of %d stored bytes count towards the quota", v.QuotaBytes(), size)
+	}
+	progress := l.member.Status().Transfers
+	if len(progress) != 1 || progress[0].Percent == 0 || progress[0].Remaining == 0 {
+		t.Errorf("the progress is %v", progress)
+	}
+	if window := 16 * c.config.ChunkBytes; *bytes > 3*window {
+		t.Errorf("%d bytes were sent to the silent follower", *bytes)
+	}
+	c.lose = nil
+	c.until("a snapshot is installed", func() bool { return f.member.machine.Revision() >= first })
+	if got := f.member.machine.Revision(); got != first {
+		t.Errorf("the transfer of revision %d began again at %d", first, got)
+	}
+	c.until("the follower is level", level(l, f))
+	f.wantHistoryOf(l)
+}
+
+// writeAndCompact writes so many bytes, and compacts them.
+func (s *seat) writeAndCompact(bytes int) {
+	const valueBytes = 32 << 10
+	for range bytes / valueBytes {
+		s.apply(putValue("churn", string(make([]byte, valueBytes))))
+		s.compactsAll()
+	}
+}
+
+func TestTransfers_AStalledFollowerReleasesTheView(t *testing.T) {
+	for written, wait := range map[int]time.Duration{
+		1 << 20: 2 * time.Minute,
+		3 << 20: transfer.GiveUpTicks * tick, // the leader needs the space
+	} {
+		c, l, f := withHistory(t)
+		f.stallTransfer(l)
+		l.writeAndCompact(written)
+		c.run(wait + 2*time.Second)
+		if pinned := l.member.machine.Published().PinnedBytes(); pinned != 0 {
+			t.Errorf("%d bytes are pinned after %v", pinned, wait)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package values
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+// A stored form that was damaged before the stream's checksum covered it is refused, whether it is
+// plain, compressed or a delta, and current or old.
+func TestStored_TheReceiverVerifiesEachValue(t *testing.T) {
+	newFiles := func() (*Files, statemachine.Outside) {
+		f, err := Open(world.NewDisk(), wal.Identity{Cluster: 1, Member: 1}, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return f, statemachine.Outside{From: 10, Files: f, Filed: true}
+	}
+	files, outside := newFiles()
+	m := statemachine.New()
+	m.KeepOutside(outside)
+	const versions = 10
+	for i := uint64(1); i <= versions; i++ {
+		put := &pb.PutRequest{Key: []byte("k"), Value: fmt.Append(nil, strings.Repeat("ab", 500), i)}
+		m.Apply(i, 1, &statemachine.Envelope{
+			Origin:   statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: i},
+			Requests: []*pb.InternalRaftRequest{{Put: put}},
+		}, false)
+	}
+	for _, r := range m.Replaced() {
+		kv, newer, _ := r.Read()
+		pieces, _, _ := files.Write([]Value{{KeyValue: kv, Like: newer}}, false)
+		m.Differ(r, pieces[0])
+	}
+	for i, u := range m.Unwritten(0, 1<<20) {
+		pieces, _, _ := files.Write([]Value{{KeyValue: u.KeyValue}}, i == 0)
+		m.Written([]statemachine.Unwritten{u}, pieces)
+	}
+	for damaged := 0; damaged <= versions; damaged++ {
+		stream := m.Publish().Snapshot()
+		read, n := files.StoredReader(), 0
+		stream.ReadStored = func(p statemachine.Piece) ([]byte, error) {
+			stored, err := read(p)
+			if n++; n == damaged {
+				stored[len(stored)-2] ^= 1
+			}
+			return stored, err
+		}
+		_, outside := newFiles()
+		restorer := statemachine.NewRestorer(format.Newest, outside)
+		restorer.AcceptStored()
+		_, err := io.Copy(restorer, stream)
+		if err == nil {
+			_, err = restorer.Finish()
+		}
+		if damaged == 0 && err != nil || damaged > 0 && !errors.Is(err, statemachine.ErrStoredValue) {
+			t.Errorf("with version %d damaged: %v", damaged, err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 # Benchmarks against stock etcd; included by the root Makefile. See bench/doc.go.
 
 .PHONY: bench bench-short bench-report bench-scale bench-steady bench-memory bench-kube bench-gray bench-test
+.PHONY: bench-size
 BENCHFLAGS ?=
 
 bench: ## benchmark detcd against etcd (BENCHFLAGS=-ops=put for one workload, -h for all flags)
@@ -25,6 +26,9 @@ bench-memory: ## measure memory and restart time with a million keys (KEYS=N, DE
 bench-kube: ## benchmark a Kubernetes workload on one member (NODES=1000; LIMIT=600 sets GOMEMLIMIT in MB)
 	cd bench && $(if $(filter-out 0,$(LIMIT)),GOMEMLIMIT=$(LIMIT)000000) go run . -ops=kube,beats -members=1 \
 		-nodes=$(or $(NODES),1000) $(BENCHFLAGS)
+
+bench-size: ## measure the maintenance of large stores (needs Linux and 15 GB of disk)
+	cd bench && go run . -ops=size $(BENCHFLAGS)
 
 bench-gray: ## measure how faults affect clients (20 minutes plus repeats; needs Linux and root)
 	cd bench && go run . -ops=gray $(BENCHFLAGS)

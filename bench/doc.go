@@ -13,6 +13,7 @@
 //   - store: memory, snapshot time and restart time by store size (store.go)
 //   - kube, beats: Kubernetes objects and node heartbeats (kube.go, heartbeats.go)
 //   - idle: the CPU time of members without clients; not a default (idle.go)
+//   - size: the maintenance of large stores; must be the only workload (size.go)
 //   - gray: a matrix of faults and clients, in namespaces; must be the only workload (gray.go)
 //
 // The workloads check the responses: a dropped event, a lost lease or a missing key fails the run.
@@ -33,5 +34,5 @@
 // pins stock etcd, with the library versions of its release.
 //
 // Concurrency: each client or stream has one goroutine. They share only a phase and counters, which
-// are atomic.
+// are atomic, or in sizewriter.go behind a mutex.
 package main

@@ -19,9 +19,7 @@ const runTimeout = 90 * time.Minute
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	err := bench(ctx, os.Args[1:])
-	cancel()
 	stop()
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -33,6 +31,11 @@ func bench(ctx context.Context, args []string) error {
 	o, err := parse(args)
 	if err != nil {
 		return err
+	}
+	if o.ops != opSize { // its rows have their own limit
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, runTimeout)
+		defer cancel()
 	}
 	jobs, err := o.jobs()
 	if o.report != "" {
@@ -78,6 +81,9 @@ func bench(ctx context.Context, args []string) error {
 	if o.ops == opGray {
 		return o.runMatrix(ctx, env, jobs, args)
 	}
+	if o.ops == opSize {
+		return o.runSizes(ctx, jobs)
+	}
 	outcomes, runErr := o.runJobs(ctx, jobs)
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -102,6 +108,13 @@ func (o *options) build(ctx context.Context) error {
 	if o.detcd == "" {
 		o.detcd = filepath.Join(o.dir, "detcd")
 		if err := goBuild(o.detcd, "..", "-tags=grpcnotrace", "./cmd/detcd"); err != nil { // as make builds it
+			return err
+		}
+	}
+	if o.ops == opSize && o.size.detcdutl == "" && strings.Contains(o.size.rows, "life") {
+		o.size.detcdutl = filepath.Join(o.dir, "detcdutl")
+		err := goBuild(o.size.detcdutl, "..", "-tags=grpcnotrace", "./cmd/detcdutl")
+		if err != nil {
 			return err
 		}
 	}

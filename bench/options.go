@@ -34,6 +34,7 @@ type options struct {
 	storeKeys       string
 	nodes           int
 	gray            grayOptions
+	size            sizeOptions
 }
 
 const defaultOps = "put,lrange,nosync,watch,lease,failover,store,kube,beats"
@@ -60,6 +61,7 @@ func parse(args []string) (o options, _ error) {
 		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
 		"with a shadow and with a watcher; steady is a mixed load at a fixed rate; "+
 		"slowdisk is put and get at a member with slow fsyncs, and needs strace; "+
+		"size is the maintenance of large stores, and runs alone; "+
 		"idle is the CPU time without clients; gray is a fault matrix, runs alone, and needs root")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
@@ -101,6 +103,7 @@ func parse(args []string) (o options, _ error) {
 	f.BoolVar(&o.gray.verbose, "gray-verbose", false, "gray: also print latencies and all probes")
 	f.StringVar(&o.gray.logs, "gray-logs", "", "gray: keep member and client logs in this directory")
 	f.StringVar(&o.gray.trial, "gray-trial", "", "internal: run one contender of gray")
+	o.size.register(f)
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -141,6 +144,8 @@ func (o options) validate() error {
 		return fmt.Errorf("-gray-runs: want 0 to %d", confirmingRuns)
 	case o.gray.measure != 0 && o.gray.measure < graySettle+time.Second:
 		return fmt.Errorf("-gray-measure: want at least %v", graySettle+time.Second)
+	case o.ops == opSize && (o.report != "" || o.mixed.binary != "" || o.cond != conditions{}):
+		return errors.New("-ops=size takes no -report, -mixed, -tls or -fsync-delay")
 	case o.ops == opGray && (o.members != "3" || o.cond != conditions{}):
 		return errors.New("-ops=gray takes no -members, -tls or -fsync-delay")
 	}
@@ -163,6 +168,9 @@ func (o options) jobs() (jobs []job, _ error) {
 	}
 	if o.ops == opGray {
 		return o.grayJobs()
+	}
+	if o.ops == opSize {
+		return o.sizeJobs()
 	}
 	for name := range strings.SplitSeq(o.ops, ",") {
 		workloads, err := o.workloads(name)
@@ -245,13 +253,13 @@ func (o options) workloads(name string) (workloads []workload, _ error) {
 			valueBytes: o.keys.valueBytes, measure: o.measure}}, nil
 	case "idle":
 		return []workload{idleLoad{measure: o.measure, settle: o.settleTime()}}, nil
-	case opGray:
-		return nil, errors.New("-ops: gray cannot be combined with other loads")
+	case opGray, opSize:
+		return nil, fmt.Errorf("-ops: %s cannot be combined with other loads", name)
 	case "beats":
 		return []workload{newHeartbeatLoad(o.measure)}, nil
 	}
 	return nil, fmt.Errorf("-ops: unknown workload %q; want srange, backups, shadow, steady, "+
-		"slowdisk, idle, gray or some of %s", name, defaultOps)
+		"slowdisk, idle, gray, size or some of %s", name, defaultOps)
 }
 
 // callsLoads returns a workload for each entry of -clients.

@@ -74,3 +74,10 @@ func exactCPU(pid int) (time.Duration, error) {
 	err := unix.ClockGettime(clock, &t)
 	return time.Duration(t.Nano()), os.NewSyscallError("clock_gettime", err)
 }
+
+// freeSpace returns the bytes available on the file system of dir.
+func freeSpace(dir string) (uint64, error) {
+	var fs unix.Statfs_t
+	err := unix.Statfs(dir, &fs)
+	return fs.Bavail * uint64(fs.Bsize), os.NewSyscallError("statfs", err)
+}

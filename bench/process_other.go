@@ -49,3 +49,5 @@ func exactCPU(pid int) (time.Duration, error) {
 	cpu, _, err := usage(pid)
 	return cpu, err
 }
+
+func freeSpace(string) (uint64, error) { return 0, errors.ErrUnsupported }

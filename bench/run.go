@@ -110,7 +110,7 @@ func (o options) runRound(ctx context.Context, j job, run *contenderRun, round i
 }
 
 // start starts a contender's servers and prepares them for the job. All contenders get the same
-// flags, except for --backup-to.
+// flags, except for --backup-to, and the length of etcd's Raft log in sizeLoad.
 func (o options) start(ctx context.Context, j job, run *contenderRun) (err error) {
 	flags := strings.Fields(o.serverFlags)
 	if o.profile != "" {
@@ -118,6 +118,9 @@ func (o options) start(ctx context.Context, j job, run *contenderRun) (err error
 	}
 	if f, ok := j.workload.(flagsOverrider); ok {
 		flags = append(flags, f.serverFlags()...)
+	}
+	if l, ok := j.workload.(sizeLoad); ok && run.name == nameEtcd {
+		flags = append(flags, fmt.Sprint("--snapshot-catchup-entries=", l.etcdLogEntries()))
 	}
 	run.dir, err = os.MkdirTemp(o.dir, run.name)
 	if err != nil {

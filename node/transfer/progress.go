@@ -17,10 +17,11 @@ type Progress struct {
 	Remaining time.Duration
 }
 
-// Progress describes the snapshots in flight.
+// Progress describes the snapshots in flight. It is called between turns too, so it must not call
+// Leader.Now, which would fix the time of the next turn.
 func (s *Sender) Progress() (all []Progress) {
 	for _, o := range s.outgoing {
-		all = append(all, o.progress(s.leader.Now()))
+		all = append(all, o.progress(o.lastSent))
 	}
 	return all
 }

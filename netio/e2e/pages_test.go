@@ -40,7 +40,8 @@ func TestPages_ShowCommandsThatThereAre(t *testing.T) {
 	programs := map[string]string{"detcd": serverBinary, "detcdctl": ourEtcdctl(t), "etcdctl": ourEtcdctl(t), "detcdutl": ownUtl(t), "etcdutl": ownUtl(t)}
 	makefiles := ""
 	for _, path := range []string{"Makefile", "sim.mk", "cmd/detcd-playground/playground.mk", "bench/bench.mk", "deploy/deploy.mk",
-		"cmd/detcd-torture/torture.mk", "netio/processtest/stock/stock.mk"} {
+		"cmd/detcd-torture/torture.mk", "netio/processtest/stock/stock.mk",
+		"netio/bucket/buckettest/s3.mk"} {
 		text, err := os.ReadFile(filepath.Join("../..", path))
 		if err != nil {
 			t.Fatal(err)

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -49,7 +50,7 @@ func (s *Server) logWebUI() {
 // memberLog lowers them to debug level.
 type memberLog struct {
 	port.Logger
-	// hideUpgrade is set from a first start until the format upgrade.
+	// hideUpgrade is set from a first start until the upgrade to the newest format.
 	hideUpgrade atomic.Bool
 }
 
@@ -67,7 +68,8 @@ func newMemberLog(log *zap.Logger) (_ port.Logger, opened func(node.Status)) {
 func (l *memberLog) Log(level port.Level, msg string, kv ...any) {
 	if level == port.Info && l.hideUpgrade.Load() && strings.Contains(msg, "format version") {
 		level = port.Debug
-		l.hideUpgrade.Store(!strings.Contains(msg, "was raised"))
+		newest := slices.Contains(kv, any(int(format.Newest)))
+		l.hideUpgrade.Store(!newest || !strings.Contains(msg, "was raised"))
 	}
 	l.Logger.Log(level, msg, kv...)
 }

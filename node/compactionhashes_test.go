@@ -65,7 +65,12 @@ func TestPointHashes_ALargeStoreIsHashedOnlyForTheCheck(t *testing.T) {
 			}
 		}
 		at := l.member.machine.Revision()
-		l.apply(compact(at, true))
+		l.turn(func() {
+			if interval == 0 { // of two compactions in one turn, the last counts
+				l.member.Propose(Rank{}, compact(at-1, false), func(Applied, error) {})
+			}
+			l.member.Propose(Rank{}, compact(at, false), func(Applied, error) {})
+		})
 		c.run(time.Second)
 		status := l.member.Status()
 		_, hashed := status.PointHash(at)

@@ -26,6 +26,8 @@ const (
 	compressStepBytes = 32 << 10
 	// frameOverhead exceeds the bytes that a frame or block adds to incompressible content.
 	frameOverhead = 32
+	// uncompressedTag precedes the content of an uncompressed chunk. No zstd frame begins with it.
+	uncompressedTag = 0
 )
 
 // compressor compresses a state.

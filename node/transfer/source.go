@@ -10,7 +10,14 @@ type source struct {
 	// chunkBytes is the size of a chunk's data. readBytes roughly bounds the state read per job, as
 	// the lane is shared.
 	chunkBytes, readBytes int
+	// mayPass allows uncompressed chunks in a compressed stream. passing counts those still to come.
+	mayPass bool
+	passing int
 }
+
+// After a chunk that compression has not shrunk by 1/minSavingDivisor, passedChunks are sent as they
+// are. Stored forms are mostly compressed or encrypted already.
+const minSavingDivisor, passedChunks = 16, 15
 
 // readResult holds the data of consecutive chunks. last is set if they end the state. The data is
 // invalid after an error.
@@ -25,6 +32,7 @@ func newSource(snapshot Snapshot, o SenderOptions) *source {
 	s := &source{state: snapshot.State, chunkBytes: o.ChunkBytes, readBytes: o.Window * o.ChunkBytes}
 	if snapshot.Compress {
 		s.compressor = newCompressor(o.ChunkBytes)
+		s.mayPass = snapshot.Stored && o.ChunkBytes > 1
 	}
 	return s
 }
@@ -48,12 +56,20 @@ func (s *source) read(maxChunks int) (result readResult) {
 
 // next returns the next chunk's data and its uncompressed size.
 func (s *source) next() (data []byte, n int, err error) {
-	if s.compressor != nil {
-		return s.compressor.next(s.state)
+	if s.compressor != nil && s.passing == 0 {
+		data, n, err = s.compressor.next(s.state)
+		if s.mayPass && len(data) > n-n/minSavingDivisor {
+			s.passing = passedChunks
+		}
+		return data, n, err
 	}
-	data = make([]byte, s.chunkBytes)
-	n, err = fill(s.state, data)
-	return data[:n], n, err
+	data = make([]byte, 0, s.chunkBytes)
+	if s.passing > 0 {
+		s.passing--
+		data = append(data, uncompressedTag)
+	}
+	n, err = fill(s.state, data[len(data):s.chunkBytes])
+	return data[:len(data)+n], n, err
 }
 
 // maxEmptyReads is the number of consecutive empty reads without an error after which fill fails.

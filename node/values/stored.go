@@ -21,9 +21,12 @@ const (
 // valid until the next call. One goroutine at a time may call it.
 //
 // A copy reads in key order, which is random in the files. So the reader also passes over the files
-// once sequentially, to bring them into the page cache early in the copy.
-func (f *Files) StoredReader() func(statemachine.Piece) ([]byte, error) {
-	ahead := &readAhead{files: f, rest: *f.table.Load()}
+// once sequentially, to bring them into the page cache early in the copy, if fitInCache is set.
+func (f *Files) StoredReader(fitInCache bool) func(statemachine.Piece) ([]byte, error) {
+	ahead := &readAhead{files: f}
+	if fitInCache {
+		ahead.rest = *f.table.Load()
+	}
 	var frame []byte
 	return func(p statemachine.Piece) (_ []byte, err error) {
 		ahead.advance(readAheadFactor * int64(p.Bytes))

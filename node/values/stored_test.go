@@ -47,7 +47,7 @@ func TestStored_TheReceiverVerifiesEachValue(t *testing.T) {
 	}
 	for damaged := 0; damaged <= versions; damaged++ {
 		stream := m.Publish().Snapshot()
-		read, n := files.StoredReader(), 0
+		read, n := files.StoredReader(true), 0
 		stream.ReadStored = func(p statemachine.Piece) ([]byte, error) {
 			stored, err := read(p)
 			if n++; n == damaged {

@@ -49,6 +49,10 @@ type CompactionHashes struct {
 	// known is sorted by revision. It is never modified in place, as callers of Known retain it.
 	known    []PointHash
 	unhashed int64 // see Unhashed
+	// tooLarge is set if the last compaction of this turn is skipped for MaxHashedKeys.
+	tooLarge bool
+	// compared is set once a leader has asked for a hash: its setting counts for all members.
+	compared bool
 }
 
 // NewCompactionHashes returns the task that hashes the history at each compaction.
@@ -67,7 +71,8 @@ func (c *CompactionHashes) Unhashed() int64 { return c.unhashed }
 func (c *CompactionHashes) BeforeCompaction() {
 	c.maybeHash()
 	v := c.views.AcquireView()
-	if v.CompactRevision() != c.env.Machine().CompactRevision() {
+	c.tooLarge = v.Keys() > MaxHashedKeys && c.env.Config().CompareHistory == 0 && !c.compared
+	if c.tooLarge || v.CompactRevision() != c.env.Machine().CompactRevision() {
 		v.Release()
 		return
 	}
@@ -96,12 +101,11 @@ func (c *CompactionHashes) maybeHash() {
 	v := c.pinned
 	revision := c.env.Machine().CompactRevision()
 	c.pinned = nil
-	if v == nil {
-		return
-	}
-	if v.Keys() > MaxHashedKeys && c.env.Config().CompareHistory == 0 {
+	if c.tooLarge {
+		c.tooLarge = false
 		c.unhashed = revision
-		v.Release()
+	}
+	if v == nil {
 		return
 	}
 	if v.Revision() < revision || revision <= 0 || c.env.Stopping() || c.env.Err() != nil {
@@ -146,6 +150,7 @@ func (c *CompactionHashes) record(h PointHash) {
 // lookup returns the number that members compare for a compaction revision. It combines the hash
 // with the revision of the previous compaction.
 func (c *CompactionHashes) lookup(revision uint64) (hash uint64, known bool) {
+	c.compared = true
 	for _, h := range c.known {
 		if uint64(h.Revision) == revision {
 			return uint64(uint32(h.Compacted))<<32 | uint64(h.Hash), true

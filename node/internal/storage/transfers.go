@@ -111,7 +111,9 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 	state := t.env.Config().Limits.SnapshotOf(view)
 	stored := view.Format() >= format.StoredValues && !t.sender.WantsWhole(to)
 	if stored {
-		state.ReadStored = t.values.files.StoredReader()
+		// The budget is at most half of the memory.
+		fitInCache := t.values.machine.ValuesInFiles()/2 < t.values.outside.Budget
+		state.ReadStored = t.values.files.StoredReader(fitInCache)
 	}
 	t.sender.Start(to, t.env.Incarnation(), transfer.Snapshot{
 		Index:    index,

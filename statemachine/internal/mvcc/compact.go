@@ -118,16 +118,18 @@ func (ks *Keyspace) countPinned(budget int) (more bool) {
 
 // freedBy estimates the bytes that a compaction frees for the event at pos. The result is constant
 // until the event is swept, and 0 afterwards.
-func (ks *Keyspace) freedBy(pos int64) (bytes int64) {
+func (ks *Keyspace) freedBy(pos int64) int64 {
 	v := ks.store.Log().At(pos)
 	prev := ks.store.Before(v)
-	if prev == nil || prev.Deleted() {
+	switch {
+	case prev == nil:
 		return 0
+	case prev.Deleted():
+		return -KeyOverhead // the key stays after all
+	case v.Deleted():
+		return VersionBytes(prev) + VersionBytes(v) + KeyOverhead
 	}
-	if v.Deleted() {
-		bytes = VersionBytes(v)
-	}
-	return bytes + VersionBytes(prev)
+	return VersionBytes(prev)
 }
 
 // sweepEvent removes the versions that the event at the sweep's position has made unreadable.

@@ -68,6 +68,11 @@ func TestPinned_IsWhatTheSweepWillFree(t *testing.T) {
 	ks := filled(100)
 	old := ks.Publish()
 	for round := range 3 {
+		lock := fmt.Sprint("lock", round)
+		put(ks, lock, "")
+		ks.Commit()
+		ks.Delete([]byte(lock))
+		ks.Commit()
 		for i := range 50 {
 			put(ks, nthKey(i), strings.Repeat("v", 100*round))
 			ks.Commit()

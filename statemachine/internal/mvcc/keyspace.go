@@ -49,7 +49,7 @@ type totals struct {
 }
 
 // Pinned estimates the part of Bytes that is compacted, and that views in use have kept in place.
-func (t *totals) Pinned() int64 { return t.pinned }
+func (t *totals) Pinned() int64 { return max(0, t.pinned) }
 
 // Hash returns the sum of the hashes of the current versions of all live keys.
 func (t *totals) Hash() uint64 { return t.hash }

@@ -48,6 +48,38 @@ func TestShipped_ANewRecipientIsNoFork(t *testing.T) {
 	}
 }
 
+// foreignKey cannot decrypt the objects that are not listed.
+type foreignKey struct {
+	port.Bucket
+	readable []archive.Object
+}
+
+func (b foreignKey) Get(name string) (io.ReadCloser, error) {
+	o, _ := archive.Parse(name)
+	listed := func(r archive.Object) bool { return r.Name() == name }
+	if o.Kind == archive.Log && !slices.ContainsFunc(b.readable, listed) {
+		return nil, port.ErrNoKey
+	}
+	return b.Bucket.Get(name)
+}
+
+// The original writes less than its clone, but later, and for a key that the operator omits.
+func TestShipped_ALaterUploadForAnotherKeyIsAFork(t *testing.T) {
+	c, l := node.NewShippingCluster(t, 1)
+	c.Run(time.Minute)
+	clone := l.Clone()
+	clone.Overwrites(10)
+	clone.Ships()
+	bucket := foreignKey{c.Bucket(), lastHistory(t, c).Catalog.Logs}
+	l.Overwrites(1)
+	l.Ships()
+	from := listedFrom(t, c, 1)
+	from.Bucket = bucket
+	if _, _, err := from.StateAt(offline.Moment{Revision: 5}, statemachine.Outside{}); err == nil {
+		t.Error("the clone's state was restored")
+	}
+}
+
 // cutting fails each upload, and keeps a part of it.
 type cutting struct{ *world.Bucket }
 

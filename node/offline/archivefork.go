@@ -189,16 +189,16 @@ func (s *forkFinder) contradict(segments, branch []archive.Object) (bool, error)
 	return false, nil
 }
 
-// differ compares a segment of a side branch with one of a longer branch. If the first is damaged or
-// for another key, it counts as lost. Otherwise a restore would follow whichever it can read, so
-// they count as different unless both can be read.
+// differ compares a segment of a side branch with one of a longer branch. If the first is damaged,
+// or is the earlier upload and for another key, it counts as lost. Otherwise a restore would follow
+// whichever it can read, so they count as different unless both can be read.
 func (s *forkFinder) differ(a, b archive.Object) (bool, error) {
 	from, to := max(a.First, b.First), min(a.Index, b.Index)
 	digestA, errA := s.digest(a, from, to)
 	if !isAboutObject(errA) {
 		return false, errA
 	}
-	if errors.Is(errA, port.ErrGarbled) || errors.Is(errA, port.ErrNoKey) {
+	if errors.Is(errA, port.ErrGarbled) || errors.Is(errA, port.ErrNoKey) && a.UnixMs <= b.UnixMs {
 		return false, nil
 	}
 	digestB, errB := s.digest(b, from, to)

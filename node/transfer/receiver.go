@@ -118,8 +118,7 @@ type ReceiverOptions struct {
 	TickInterval time.Duration // of the member's ticks
 	Lane         port.Lane     // runs the intakes
 	Logger       port.Logger
-	// MayWait, if not nil, reports whether a stalled transfer may outlast GiveUpTicks.
-	MayWait func(*Offer) bool
+	Stalls       StallPolicy // may be nil
 }
 
 type postponedOffer struct {
@@ -417,7 +416,7 @@ func (r *Receiver) Tick() {
 
 func (r *Receiver) timeout(in *incoming) time.Duration {
 	ticks := time.Duration(GiveUpTicks)
-	if r.options.MayWait != nil && r.options.MayWait(in.Offer) {
+	if r.options.Stalls != nil && r.options.Stalls.MayWaitForLeader(in.Offer) {
 		ticks += extraTicks(in.written)
 	}
 	return ticks * r.options.TickInterval

@@ -71,8 +71,14 @@ type SenderOptions struct {
 	Window int
 	// RetryTicks is the retransmission timeout, in ticks without progress (default 5).
 	RetryTicks int
-	// MayWait, if not nil, reports whether a stalled transfer may outlast GiveUpTicks.
-	MayWait func(to port.MemberID) bool
+	// Stalls may be nil.
+	Stalls StallPolicy
+}
+
+// StallPolicy decides whether a stalled transfer may outlast GiveUpTicks.
+type StallPolicy interface {
+	MayWaitForFollower(port.MemberID) bool
+	MayWaitForLeader(*Offer) bool
 }
 
 type outgoing struct {
@@ -348,7 +354,7 @@ func (s *Sender) Tick() {
 			continue
 		}
 		var extra time.Duration
-		if s.options.MayWait != nil && s.options.MayWait(o.to) {
+		if s.options.Stalls != nil && s.options.Stalls.MayWaitForFollower(o.to) {
 			extra = extraTicks(o.base)
 		}
 		if !o.eof && now.Sub(o.lastNewChunk) >= (stuckTicks+extra)*s.options.TickInterval {

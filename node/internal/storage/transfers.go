@@ -380,24 +380,24 @@ func (t *Transfers) open() {
 		Window:     c.Limits.ChunksUnderWay,
 		RetryTicks: c.Limits.ChunkRetryTicks,
 		Begun:      c.Limits.NumberedFrom,
-		MayWait:    t.mayWaitForFollower,
+		Stalls:     t,
 	})
 	t.receiver = transfer.NewReceiver(t, transfer.ReceiverOptions{
 		Member:       c.ID,
 		TickInterval: c.TickInterval,
 		Lane:         t.ports.SnapshotLane,
 		Logger:       t.env.Logger(),
-		MayWait:      t.mayWaitForLeader,
+		Stalls:       t,
 	})
 }
 
-// mayWaitForFollower reports whether a stalled transfer is worth the view that it pins.
-func (t *Transfers) mayWaitForFollower(to port.MemberID) bool {
+// MayWaitForFollower reports whether a stalled transfer is worth the view that it pins.
+func (t *Transfers) MayWaitForFollower(to port.MemberID) bool {
 	return !t.mustUnpin() && !t.env.Machine().Removed(uint64(to))
 }
 
-// mayWaitForLeader reports whether a stalled transfer may resume, and is still needed.
-func (t *Transfers) mayWaitForLeader(o *transfer.Offer) bool {
+// MayWaitForLeader reports whether a stalled transfer may resume, and is still needed.
+func (t *Transfers) MayWaitForLeader(o *transfer.Offer) bool {
 	applied, _ := t.env.Machine().Applied()
 	return o.Message.GetTerm() >= t.env.Term() && applied == t.appliedAtBegin
 }

@@ -236,3 +236,19 @@ func TestHealth_ALeaderWithLongerTimeoutsHasHealthyFollowers(t *testing.T) {
 		}
 	}
 }
+
+// All members are silent while they delete a million keys. A longer silence is still a fault.
+func TestHealth_ALargeDeleteIsNoFault(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(1)
+	c.run(2 * time.Second)
+	f := c.seat(2)
+	f.turn(func() { f.member.health.KeysDeleted(1_000_000) })
+	f.cut = true
+	for _, want := range []HealthCause{Healthy, NoQuorum} {
+		c.run(3 * time.Second)
+		if got := f.member.Status().Health.Cause; got != want {
+			t.Errorf("the verdict is %v, want %v", got, want)
+		}
+	}
+}

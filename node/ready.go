@@ -285,6 +285,7 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	isLocal := m.proposedHere(e)
 	affectsLeases := lease.Affects(e.Requests)
 	prevRevision := m.machine.Revision()
+	prevKeys := m.machine.Keys()
 	forced := m.machine.Following().Forced
 	results, fresh := m.machine.Apply(index, term, e, isLocal || affectsLeases)
 	if err := m.machine.Undecided(); err != nil {
@@ -296,6 +297,9 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	}
 	if m.machine.Following().Forced != forced {
 		m.views.ResetWatchers() // watchers may have seen revisions of the source that are lost
+	}
+	if deleted := prevKeys - m.machine.Keys(); deleted > 0 {
+		m.health.KeysDeleted(deleted)
 	}
 	m.appender.EntryApplied(e)
 	if e.Raise != 0 && fresh {

@@ -48,3 +48,6 @@ func (m *Machine) commit() {
 		m.expireHotKeys()
 	}
 }
+
+// Keys returns the number of live keys.
+func (m *Machine) Keys() int { return m.keys.Len() }

@@ -73,6 +73,8 @@ type Monitor struct {
 	// hopeless is for how long calls were expected to time out beside a better quorum. It counts
 	// ticks, so that a member that resumes after a pause gets time to catch up.
 	hopeless time.Duration
+	// busyUntil is when all members should have applied the last deletion; see KeysDeleted.
+	busyUntil port.Instant
 	// fullAt is since when the disk is full, or 0.
 	fullAt   port.Instant
 	readWait time.Duration
@@ -197,6 +199,15 @@ func (m *Monitor) AfterApply(uint64) {
 	}
 }
 
+// deleteTime is the time that a busy member may need to delete one key.
+const deleteTime = 5 * time.Microsecond
+
+// KeysDeleted records an applied entry that has deleted keys. It is the only kind whose work is not
+// bounded by its size. It blocks all members alike, so the delay is no sign of a fault.
+func (m *Monitor) KeysDeleted(keys int) {
+	m.busyUntil = max(m.busyUntil, m.env.Now().Add(time.Duration(keys)*deleteTime))
+}
+
 // RefusesEntries reports that the disk is full, and the writes in flight have had time to finish.
 func (m *Monitor) RefusesEntries() bool {
 	return m.fullAt != 0 &&
@@ -297,6 +308,7 @@ func (m *Monitor) judge(now port.Instant) {
 
 func (m *Monitor) cause(now port.Instant, lag time.Duration) Cause {
 	switch {
+	case now < m.busyUntil && m.verdict.Cause == Healthy && !m.disk.DiskFull():
 	case now.Sub(m.contactAt) > m.maxLag():
 		return NoQuorum
 	case m.hooks.WALWait() >= m.env.ElectionTimeout():

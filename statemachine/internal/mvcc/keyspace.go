@@ -81,6 +81,9 @@ func (ks *Keyspace) Revision() int64 { return ks.rev }
 // CompactRevision returns the oldest readable revision, or -1 before the first compaction.
 func (ks *Keyspace) CompactRevision() int64 { return ks.compacted }
 
+// Len returns the number of live keys.
+func (ks *Keyspace) Len() int { return ks.live.Len() }
+
 // TxnRevision returns the revision of the open transaction if it has written, and otherwise the
 // last committed revision.
 func (ks *Keyspace) TxnRevision() int64 {

@@ -27,7 +27,7 @@ var layers = map[string]map[string]string{
 		"request":    "core wire state window raftlog",
 		"health":     "core wire",
 		"peer":       "core wire raftlog",
-		"storage":    "core state raftlog diskspace",
+		"storage":    "core wire state raftlog diskspace",
 		"integrity":  "core wire state raftlog storage",
 		"membership": "core wire window raftlog identity lineage",
 		"lease":      "core wire window",

@@ -91,8 +91,8 @@ type outgoing struct {
 	// ready holds the data of unsent chunks. eof is set once the whole state is read.
 	ready [][]byte
 	eof   bool
-	// unacked holds the encoded chunks in flight. The first has sequence number base.
-	unacked      [][]byte
+	// unacked holds the chunks in flight. The first has sequence number base.
+	unacked      []chunk
 	base         uint32
 	lastProgress port.Instant
 	lastSent     port.Instant
@@ -170,17 +170,20 @@ func (s *Sender) fillWindow(o *outgoing) {
 			c.stored = o.Stored
 		}
 		o.ready = slices.Delete(o.ready, 0, 1) // unlike reslicing, this releases the data
-		payload := c.encode()
-		o.unacked = append(o.unacked, payload)
+		o.unacked = append(o.unacked, c)
 		o.lastNewChunk = s.leader.Now()
-		s.send(o, payload)
+		s.send(o, c)
 	}
 	s.readAhead(o)
 }
 
-func (s *Sender) send(o *outgoing, payload []byte) {
+func (s *Sender) send(o *outgoing, c chunk) {
 	o.lastSent = s.leader.Now()
-	s.leader.Send(o.to, port.Bulk, payload)
+	if l, ok := s.leader.(port.EncodingNetwork); ok { // saves two copies
+		l.SendEncoded(o.to, port.Bulk, c.size(), c.append)
+		return
+	}
+	s.leader.Send(o.to, port.Bulk, c.encode())
 }
 
 var markReadDiscarded = mark.Rare("a snapshot transfer ends while the lane reads its state")
@@ -381,11 +384,11 @@ func (s *Sender) Tick() {
 func (s *Sender) retransmit(o *outgoing) {
 	o.retries++
 	if o.retries > 1 && o.base > 0 {
-		s.send(o, (&chunk{stream: o.stream, sequence: math.MaxUint32}).encode())
+		s.send(o, chunk{stream: o.stream, sequence: math.MaxUint32})
 		return
 	}
-	for _, payload := range o.unacked {
-		s.send(o, payload)
+	for _, c := range o.unacked {
+		s.send(o, c)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/internal/raftlog"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/space"
@@ -193,6 +194,13 @@ func (t *Transfers) Now() port.Instant { return t.env.Now() }
 // Send implements transfer.Leader and transfer.Follower.
 func (t *Transfers) Send(to port.MemberID, class port.Class, payload []byte) {
 	t.ports.Network.Send(to, class, payload)
+}
+
+// SendEncoded implements port.EncodingNetwork, for the sender's chunks.
+func (t *Transfers) SendEncoded(
+	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
+) {
+	port.SendEncoded(t.ports.Network, to, class, size+wire.SealBytes, encode)
 }
 
 // Sent implements transfer.Leader.

@@ -243,7 +243,11 @@ func TestHealth_ALargeDeleteIsNoFault(t *testing.T) {
 	c.elect(1)
 	c.run(2 * time.Second)
 	f := c.seat(2)
-	f.turn(func() { f.member.health.KeysDeleted(1_000_000) })
+	f.turn(func() {
+		for range 10 {
+			f.member.health.KeysDeleted(100_000)
+		}
+	})
 	f.cut = true
 	for _, want := range []HealthCause{Healthy, NoQuorum} {
 		c.run(3 * time.Second)

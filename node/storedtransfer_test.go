@@ -26,9 +26,8 @@ func withHistory(t *testing.T) (c *cluster, l, f *seat) {
 	l, f = c.elect(1), c.seat(3)
 	c.until("the format upgrade", func() bool { return l.member.machine.Format() == format.Newest })
 	f.cut = true
-	for key := range byte(30) {
-		noise := make([]byte, 1000)
-		_, _ = rand.NewChaCha8([32]byte{key}).Read(noise)
+	for key := range 30 {
+		noise := noiseOf(key, 1000)
 		for version := range 10 {
 			l.apply(putValue(fmt.Sprint("node", key), fmt.Sprintf("%s%s%d", noise, noise, version)))
 			c.run(tick)
@@ -126,5 +125,64 @@ func TestTransfers_AStalledFollowerReleasesTheView(t *testing.T) {
 		if pinned := l.member.machine.Published().PinnedBytes(); pinned != 0 {
 			t.Errorf("%d bytes are pinned after %v", pinned, wait)
 		}
+	}
+}
+
+func noiseOf(seed, size int) string {
+	noise := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)}).Read(noise)
+	return string(noise)
+}
+
+func needingSnapshot(t *testing.T, members int) (c *cluster, l, f *seat) {
+	c = newCluster(t, members, func(c *Config) {
+		keepLittle(c)
+		c.ChunkBytes = 512
+	})
+	l, f = c.elect(1).raised(), c.seat(3)
+	f.cut = true
+	for i := range 150 {
+		l.apply(putValue(fmt.Sprint("a", i), noiseOf(i, 900)))
+	}
+	l.outpace()
+	l.turn(l.member.storage.Defragment)
+	c.run(time.Second)
+	return c, l, f
+}
+
+// A transfer's traffic excuses a leader's round-trip time, but a stalled transfer has none.
+func TestTransfers_ADeadReceiverKeepsNoFarLeader(t *testing.T) {
+	c, l, f := needingSnapshot(t, 5)
+	f.stallTransfer(l)
+	f.cut = true
+	for i := time.Duration(0); i < 60 && l.leads(); i++ {
+		c.delay(1, min((i+1)*400, 1600)*time.Millisecond)
+		c.seat(2).propose(put("k", 0))
+		c.run(530 * time.Millisecond)
+	}
+	if l.leads() {
+		t.Error("the far member still leads")
+	}
+}
+
+func TestTransfers_ADamagedChunkIsRetried(t *testing.T) {
+	for _, sequence := range []byte{16, 20} { // compressed, and not
+		t.Run(fmt.Sprint(sequence), func(t *testing.T) {
+			c, l, f := needingSnapshot(t, 3)
+			flipped := false
+			c.lose = func(_, _ port.MemberID, p []byte) bool {
+				if !flipped && wire.Kind(p) == wire.KindChunk && len(p) > 300 && p[9] >= sequence &&
+					(p[18] == 0) == (sequence == 20) {
+					p[200] ^= 1
+					flipped = true
+				}
+				return false
+			}
+			f.cut = false
+			c.run(30 * time.Second)
+			if err := f.member.Status().Failed; !flipped || err != nil || !level(l, f)() {
+				t.Errorf("flipped %t: %v", flipped, err)
+			}
+		})
 	}
 }

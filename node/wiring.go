@@ -271,7 +271,7 @@ func (m *Member) wireHealth(env *core.Env) {
 	m.electionTimer = health.NewElectionTimer(env, hooks)
 	sender := m.storage.Transfers().Sender()
 	m.handover = health.NewHandover(env, m.health, m.electionTimer, &m.raft, health.Replication{
-		LastIndex: m.log.LastIndex, Chunks: sender.Acknowledged, Sending: sender.Sending,
+		LastIndex: m.log.LastIndex, Chunks: sender.Acknowledged, Sending: sender.Active,
 	})
 }
 

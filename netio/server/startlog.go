@@ -3,9 +3,9 @@ package server
 import (
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -50,9 +50,12 @@ func (s *Server) logWebUI() {
 // memberLog lowers them to debug level.
 type memberLog struct {
 	port.Logger
-	// hideUpgrade is set from a first start until the upgrade to the newest format.
+	// hideUpgrade is set at a first start. It counts until firstStartTime after the first such line.
 	hideUpgrade atomic.Bool
 }
+
+// firstStartTime separates a new cluster's format upgrades from one that an operator causes later.
+const firstStartTime = 5 * time.Second
 
 // newMemberLog returns the member's logger, and a function to call once the member is open. Only
 // the terminal format hides lines.
@@ -68,8 +71,7 @@ func newMemberLog(log *zap.Logger) (_ port.Logger, opened func(node.Status)) {
 func (l *memberLog) Log(level port.Level, msg string, kv ...any) {
 	if level == port.Info && l.hideUpgrade.Load() && strings.Contains(msg, "format version") {
 		level = port.Debug
-		newest := slices.Contains(kv, any(int(format.Newest)))
-		l.hideUpgrade.Store(!newest || !strings.Contains(msg, "was raised"))
+		time.AfterFunc(firstStartTime, func() { l.hideUpgrade.Store(false) })
 	}
 	l.Logger.Log(level, msg, kv...)
 }

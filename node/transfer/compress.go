@@ -2,8 +2,10 @@ package transfer
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 
 	"github.com/klauspost/compress/zstd"
@@ -26,9 +28,19 @@ const (
 	compressStepBytes = 32 << 10
 	// frameOverhead exceeds the bytes that a frame or block adds to incompressible content.
 	frameOverhead = 32
-	// uncompressedTag precedes the content of an uncompressed chunk. No zstd frame begins with it.
-	uncompressedTag = 0
+	// An uncompressed chunk begins with uncompressedTag, unlike any zstd frame, and a CRC.
+	uncompressedTag, uncompressedHeaderBytes = 0, 1 + 4
 )
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// sealUncompressed fills in the header of an uncompressed chunk.
+func sealUncompressed(data []byte) []byte {
+	data[0] = uncompressedTag
+	crc := crc32.Checksum(data[uncompressedHeaderBytes:], castagnoli)
+	binary.LittleEndian.PutUint32(data[1:], crc)
+	return data
+}
 
 // compressor compresses a state.
 //
@@ -100,6 +112,13 @@ var errDamaged = errors.New("a chunk of the snapshot is damaged")
 func (d *decompressor) decompress(data []byte) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, errDamaged // the decoder would accept empty input
+	}
+	if data[0] == uncompressedTag && len(data) >= uncompressedHeaderBytes {
+		content := data[uncompressedHeaderBytes:]
+		if crc32.Checksum(content, castagnoli) != binary.LittleEndian.Uint32(data[1:]) {
+			return nil, errDamaged
+		}
+		return content, nil
 	}
 	content, err := d.decoder.DecodeAll(data, mark.Recycle(d.content))
 	if err != nil {

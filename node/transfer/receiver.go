@@ -350,9 +350,7 @@ func (r *Receiver) rejectAndBackOff(in *incoming, reason string) {
 // writeChunks passes chunks to the intake. It runs on the lane.
 func (in *incoming) writeChunks(chunks [][]byte) {
 	for _, data := range chunks {
-		if in.Stored && in.decompressor != nil && len(data) > 0 && data[0] == uncompressedTag {
-			data = data[1:]
-		} else if in.err == nil && in.decompressor != nil {
+		if in.err == nil && in.decompressor != nil {
 			data, in.err = in.decompressor.decompress(data)
 		}
 		if in.err != nil {

@@ -100,6 +100,8 @@ type outgoing struct {
 	lastNewChunk port.Instant
 	// retries counts the retransmissions since the last ack.
 	retries int
+	// stalled is set while no chunk has been accepted for GiveUpTicks.
+	stalled bool
 
 	startedAt, loggedAt port.Instant
 	permille            int // of the state that has been read
@@ -341,6 +343,11 @@ func (s *Sender) Acknowledged(follower port.MemberID) uint32 {
 // Sending reports whether any snapshot is in flight.
 func (s *Sender) Sending() bool { return len(s.outgoing) > 0 }
 
+// Active is like Sending, but ignores the transfers that only wait for their follower to return.
+func (s *Sender) Active() bool {
+	return slices.ContainsFunc(s.outgoing, func(o *outgoing) bool { return !o.stalled })
+}
+
 var (
 	markSendTimeout  = mark.Rare("a snapshot transfer times out waiting for the follower")
 	markChunksResent = mark.New("snapshot chunks are retransmitted")
@@ -353,6 +360,7 @@ func (s *Sender) Tick() {
 	now := s.leader.Now()
 	for _, o := range slices.Clone(s.outgoing) {
 		s.maybeLogProgress(o, now)
+		o.stalled = o.base > 0 && now.Sub(o.lastNewChunk) >= GiveUpTicks*s.options.TickInterval
 		if len(o.unacked) == 0 {
 			continue
 		}

@@ -32,7 +32,7 @@ func newSource(snapshot Snapshot, o SenderOptions) *source {
 	s := &source{state: snapshot.State, chunkBytes: o.ChunkBytes, readBytes: o.Window * o.ChunkBytes}
 	if snapshot.Compress {
 		s.compressor = newCompressor(o.ChunkBytes)
-		s.mayPass = snapshot.Stored && o.ChunkBytes > 1
+		s.mayPass = snapshot.Stored && o.ChunkBytes > uncompressedHeaderBytes
 	}
 	return s
 }
@@ -63,13 +63,14 @@ func (s *source) next() (data []byte, n int, err error) {
 		}
 		return data, n, err
 	}
-	data = make([]byte, 0, s.chunkBytes)
+	data = make([]byte, s.chunkBytes)
 	if s.passing > 0 {
 		s.passing--
-		data = append(data, uncompressedTag)
+		n, err = fill(s.state, data[uncompressedHeaderBytes:])
+		return sealUncompressed(data[:uncompressedHeaderBytes+n]), n, err
 	}
-	n, err = fill(s.state, data[len(data):s.chunkBytes])
-	return data[:len(data)+n], n, err
+	n, err = fill(s.state, data)
+	return data[:n], n, err
 }
 
 // maxEmptyReads is the number of consecutive empty reads without an error after which fill fails.

@@ -75,6 +75,8 @@ type Monitor struct {
 	hopeless time.Duration
 	// busyUntil is when all members should have applied the last deletion; see KeysDeleted.
 	busyUntil port.Instant
+	// deleted counts the keys that this turn has deleted.
+	deleted int
 	// fullAt is since when the disk is full, or 0.
 	fullAt   port.Instant
 	readWait time.Duration
@@ -188,6 +190,7 @@ func (m *Monitor) Tick(now port.Instant) {
 
 // AfterApply implements core.Applier. A full member refuses calls before it refuses entries.
 func (m *Monitor) AfterApply(uint64) {
+	m.deleted = 0
 	if m.fullAt == 0 && m.disk.DiskFull() && m.env.IsLeader() {
 		m.summarize(m.env.Now()) // the last summary still counts on this member's space
 	}
@@ -205,7 +208,8 @@ const deleteTime = 5 * time.Microsecond
 // KeysDeleted records an applied entry that has deleted keys. It is the only kind whose work is not
 // bounded by its size. It blocks all members alike, so the delay is no sign of a fault.
 func (m *Monitor) KeysDeleted(keys int) {
-	m.busyUntil = max(m.busyUntil, m.env.Now().Add(time.Duration(keys)*deleteTime))
+	m.deleted += keys
+	m.busyUntil = max(m.busyUntil, m.env.Now().Add(time.Duration(m.deleted)*deleteTime))
 }
 
 // RefusesEntries reports that the disk is full, and the writes in flight have had time to finish.

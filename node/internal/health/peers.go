@@ -271,6 +271,7 @@ func (m *Monitor) summarize(now port.Instant) {
 		return latest(p).delay
 	})
 	s.stored, _ = m.env.Machine().Published().Sizes()
+	s.stored -= m.env.Machine().Published().PinnedBytes() // a snapshot omits them
 	for _, id := range voters {
 		if m.IsFull(port.MemberID(id)) {
 			s.full = append(s.full, port.MemberID(id))

@@ -134,8 +134,9 @@ const offerTimeouts = 10
 // installs and acknowledges it like any snapshot, and keeps its term and vote. It does nothing
 // during other transfers, or soon after them.
 func (t *Transfers) Offer(to port.MemberID) {
-	due := t.env.Now() >= t.offerAt && !t.sender.Sending()
-	if due || t.sender.Sending() {
+	busy := t.sender.Active() || t.sender.Acknowledged(to) > 0
+	due := t.env.Now() >= t.offerAt && !busy
+	if due || busy {
 		t.offerAt = t.env.Now().Add(offerTimeouts * t.env.ElectionTimeout())
 	}
 	if !due || t.env.Stopping() {

@@ -52,7 +52,8 @@ func TestTransfers_ValuesTravelAsStored(t *testing.T) {
 	c, l, f := withHistory(t)
 	f.cut = false
 	c.until("the follower is level", level(l, f))
-	if got, want := f.member.machine.ValuesInFiles(), l.member.machine.ValuesInFiles(); got != want {
+	want := l.member.machine.ValuesInFiles()
+	if got := f.member.machine.ValuesInFiles(); got != want {
 		t.Errorf("the follower stores %d bytes of values, and the leader %d", got, want)
 	}
 	f.wantHistoryOf(l)

@@ -138,7 +138,7 @@ func (r *Restorer) handleRecord(body []byte) error {
 	if err == nil {
 		return nil
 	}
-	if newer := (*format.NewerError)(nil); errors.As(err, &newer) || errors.Is(err, ErrStoredValue) {
+	if errors.As(err, new(*format.NewerError)) || errors.Is(err, ErrStoredValue) {
 		return err
 	}
 	if writeErr := (*store.WriteError)(nil); errors.As(err, &writeErr) {

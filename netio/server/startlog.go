@@ -50,7 +50,8 @@ func (s *Server) logWebUI() {
 // memberLog lowers them to debug level.
 type memberLog struct {
 	port.Logger
-	// hideUpgrade is set at a first start. It counts until firstStartTime after the first such line.
+	// hideUpgrade is set at a first start. It counts until firstStartTime after the first such
+	// line.
 	hideUpgrade atomic.Bool
 }
 

@@ -62,8 +62,8 @@ type Object struct {
 	Point
 	// Stored is its size in the bucket, in bytes.
 	Stored int64
-	// ID identifies the state at Point and the uploads that lead to it. A full backup shares it with
-	// the segment that ends there. It is 0 in bucket format 1, and for an etcd snapshot file.
+	// ID identifies the state at Point and the uploads that lead to it. A full backup shares it
+	// with the segment that ends there. It is 0 in bucket format 1, and for an etcd snapshot file.
 	ID uint64
 	// Prev is the ID that a Log continues.
 	Prev uint64

@@ -21,7 +21,8 @@ import (
 // ForkError reports that several clusters have written different entries to one backup series.
 type ForkError struct {
 	Series string
-	// Uncompared, unless nil, is why two overlapping segments could not be compared. They may agree.
+	// Uncompared, unless nil, is why two overlapping segments could not be compared. They may
+	// agree.
 	Uncompared error
 	// After is the last point that all branches share, or zero if it was not listed.
 	After    archive.Point

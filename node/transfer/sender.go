@@ -264,7 +264,9 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	o := s.outgoing[i]
 	switch {
 	case a.state == ackComplete:
-		s.wantWhole = slices.DeleteFunc(s.wantWhole, func(id port.MemberID) bool { return id == from })
+		s.wantWhole = slices.DeleteFunc(s.wantWhole, func(id port.MemberID) bool {
+			return id == from
+		})
 		s.finish(from, true)
 	case a.state == ackWantsWhole:
 		s.wantWhole = append(s.wantWhole, from)

@@ -10,13 +10,14 @@ type source struct {
 	// chunkBytes is the size of a chunk's data. readBytes roughly bounds the state read per job, as
 	// the lane is shared.
 	chunkBytes, readBytes int
-	// mayPass allows uncompressed chunks in a compressed stream. passing counts those still to come.
+	// mayPass allows uncompressed chunks in a compressed stream. passing counts those still to
+	// come.
 	mayPass bool
 	passing int
 }
 
-// After a chunk that compression has not shrunk by 1/minSavingDivisor, passedChunks are sent as they
-// are. Stored forms are mostly compressed or encrypted already.
+// After a chunk that compression has not shrunk by 1/minSavingDivisor, passedChunks are sent as
+// they are. Stored forms are mostly compressed or encrypted already.
 const minSavingDivisor, passedChunks = 16, 15
 
 // readResult holds the data of consecutive chunks. last is set if they end the state. The data is

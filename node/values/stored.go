@@ -49,7 +49,8 @@ type readAhead struct {
 
 // advance reads about so many bytes. It leaves errors to the reads that need the data.
 func (r *readAhead) advance(bytes int64) {
-	for r.credit += bytes; r.credit >= readAheadBytes && len(r.rest) > 0; r.credit -= readAheadBytes {
+	r.credit += bytes
+	for ; r.credit >= readAheadBytes && len(r.rest) > 0; r.credit -= readAheadBytes {
 		if r.buffer == nil {
 			r.buffer = make([]byte, readAheadBytes)
 		}
@@ -77,7 +78,8 @@ func (f *Files) DecodeStored(dst, stored []byte, size int) ([]byte, error) {
 	return nil, fmt.Errorf("%w: %s", wal.ErrCorrupt, reasonWrongSize)
 }
 
-// WriteStored appends a stored form. It is readable after Flush, and lost if any write fails before.
+// WriteStored appends a stored form. It is readable after Flush, and lost if any write fails
+// before.
 func (f *Files) WriteStored(stored []byte) (statemachine.Piece, error) {
 	frame, err := f.beginFrame()
 	if err != nil {

@@ -30,7 +30,8 @@ func TestStored_TheReceiverVerifiesEachValue(t *testing.T) {
 	m.KeepOutside(outside)
 	const versions = 10
 	for i := uint64(1); i <= versions; i++ {
-		put := &pb.PutRequest{Key: []byte("k"), Value: fmt.Append(nil, strings.Repeat("ab", 500), i)}
+		value := fmt.Append(nil, strings.Repeat("ab", 500), i)
+		put := &pb.PutRequest{Key: []byte("k"), Value: value}
 		m.Apply(i, 1, &statemachine.Envelope{
 			Origin:   statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: i},
 			Requests: []*pb.InternalRaftRequest{{Put: put}},
@@ -62,7 +63,8 @@ func TestStored_TheReceiverVerifiesEachValue(t *testing.T) {
 		if err == nil {
 			_, err = restorer.Finish()
 		}
-		if damaged == 0 && err != nil || damaged > 0 && !errors.Is(err, statemachine.ErrStoredValue) {
+		if damaged == 0 && err != nil ||
+			damaged > 0 && !errors.Is(err, statemachine.ErrStoredValue) {
 			t.Errorf("with version %d damaged: %v", damaged, err)
 		}
 	}

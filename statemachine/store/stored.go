@@ -34,8 +34,8 @@ var ErrStoredValue = errors.New("a value does not match its checksum")
 const maxStoredBytes = 1 << 30
 
 // AppendStored appends a change with the stored form of its value, which read returns. rev is the
-// snapshot's revision. If it reports false, the caller uses WholeOf, which also handles a piece that
-// has moved or is damaged.
+// snapshot's revision. If it reports false, the caller uses WholeOf, which also handles a piece
+// that has moved or is damaged.
 func (s *Store) AppendStored(
 	b []byte, c Change, rev int64, read func(Piece) ([]byte, error),
 ) (_ []byte, ok bool) {

@@ -188,7 +188,8 @@ func (d *diagnosis) checkTransfers() {
 			remaining = fmt.Sprintf(", about %v left", t.Remaining)
 		}
 		d.addWarning("Wait for it. A restart or a leader change starts the transfer again.",
-			"%s is receiving a snapshot: %d %%%s.", d.memberName(uint64(t.To)), t.Percent, remaining)
+			"%s is receiving a snapshot: %d %%%s.",
+			d.memberName(uint64(t.To)), t.Percent, remaining)
 	}
 }
 

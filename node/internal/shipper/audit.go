@@ -16,8 +16,8 @@ const (
 	// recentSegments is how many of the newest log segments a probe compares. They fit in one page
 	// of a listing.
 	recentSegments = 500
-	// maxUnexpected ends a listing after so many segments beyond the leader's own, so that a cluster
-	// on old disks needs one page to learn that it is a clone.
+	// maxUnexpected ends a listing after so many segments beyond the leader's own, so that a
+	// cluster on old disks needs one page to learn that it is a clone.
 	maxUnexpected = 100
 )
 
@@ -184,8 +184,9 @@ func (s *Shipper) scheduleAudit(r *run, survey bool, err error) {
 	r.probeAt = min(r.surveyAt, now.Add(probeInterval(s.env)))
 }
 
-// leaveIfForked ends the uploads to a backup series that has another writer. Either there is a newer
-// leader, and this one can commit no more notes, or a cluster was started from copies of the disks.
+// leaveIfForked ends the uploads to a backup series that has another writer. Either there is a
+// newer leader, and this one can commit no more notes, or a cluster was started from copies of the
+// disks.
 func (s *Shipper) leaveIfForked(r *run, found *archive.Catalog) bool {
 	for _, o := range slices.Concat(found.Bases, found.Logs) {
 		o.Stored = 0

@@ -3,7 +3,8 @@
 //
 // The leader records its uploads in the Raft log with notes, and the next leader resumes from them.
 // Followers use the notes to retain the entries that are not uploaded, and to report their age. An
-// audit compares the bucket with that record. A full backup is called a base, as in package archive.
+// audit compares the bucket with that record. A full backup is called a base, as in package
+// archive.
 //
 // # Invariants
 //

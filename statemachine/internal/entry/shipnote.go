@@ -32,7 +32,8 @@ type Uploads struct {
 	Base, Etcd string
 	// The stored sizes of those objects, and of the log segments after Base.
 	BaseBytes, EtcdBytes, LogBytes int64
-	// Recipients identifies public keys for which Base and those segments are all readable, or is 0.
+	// Recipients identifies public keys for which Base and those segments are all readable, or is
+	// 0.
 	Recipients uint64
 }
 

@@ -18,6 +18,7 @@ var notScaled = map[string]string{
 	"Node.BootstrapDelay":      "package boot sets it, as in scenario/firstmember.go",
 	"Node.KnownFormat":         "what a build reads: mixed.go draws it",
 	"Node.AlarmQuota":          "the quota, or none: operator.go draws both",
+	"Node.ExtraOpenFiles":      "zero is the tightest bound",
 	"Limits.MinLeaseTTL":       "it follows from the election timeout",
 	"Limits.StreamKeys":        "etcd's ten are few already",
 	"Limits.MaxLearners":       "production's is one",

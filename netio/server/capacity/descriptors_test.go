@@ -13,14 +13,14 @@ func TestShareDescriptors_LeavesTheMemberItsOwn(t *testing.T) {
 		{151, 1, 1, 32},
 		{256, 94, 6, 32},
 		{1024, 766, 54, 32},
-		{65536, 64138, 128, 1024},
-		{math.MaxUint64, unlimitedDescriptors - reservedDescriptors - 2*maxPeerHandshakes - (maxMetricsConns - minMetricsConns), 128, 1024},
+		{65536, 63117, 128, 1024},
+		{math.MaxUint64, unlimitedDescriptors - reservedDescriptors - maxValueFiles - 2*maxPeerHandshakes - (maxMetricsConns - minMetricsConns), 128, 1024},
 	} {
 		d, err := divideDescriptors(c.limit)
 		if err != nil || d.MaxClients != c.clients || d.Newcomers != c.newcomers || d.maxMetrics != c.metrics {
 			t.Errorf("of %d: %+v, error %v; want %d for clients, %d for newcomers, %d for metrics", c.limit, d, err, c.clients, c.newcomers, c.metrics)
 		}
-		if own := d.limit - d.MaxClients - 2*d.Newcomers - d.maxMetrics; own < reservedDescriptors-minMetricsConns && c.limit > 152 {
+		if own := d.limit - d.ValueFiles - d.MaxClients - 2*d.Newcomers - d.maxMetrics; own < reservedDescriptors-minMetricsConns && c.limit > 152 {
 			t.Errorf("of %d, %d are left for the member's own", c.limit, own)
 		}
 	}

@@ -27,7 +27,8 @@ func olderDetcd(t *testing.T) string {
 }
 
 func usesNewestFormat(m *runbook.Machine) bool {
-	metric := m.Sh("curl -sf --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY " +
+	metric := m.Sh("curl -sSf --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY " +
+		"--noproxy 127.0.0.1 " + // a test bucket is also the machines' HTTPS proxy
 		"https://127.0.0.1:2379/metrics | grep ^detcd_format_version")
 	return strings.Fields(metric)[1] == fmt.Sprint(int(format.Newest))
 }
@@ -47,6 +48,10 @@ func TestRollingUpgrade_FromThePreviousRelease(t *testing.T) {
 }
 
 func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
+	var oldTools string
+	if backups {
+		oldTools = runbook.Programs(t, processtest.PreviousRelease, "detcdutl")
+	}
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		s.Install(old)
 		var settings []string
@@ -85,6 +90,10 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 			restartAll(up.Step(3))
 		}
 		upgrade()
+		if backups { // the held format keeps the bucket readable for the old tools
+			m[0].Setenv("OLD_TOOLS", oldTools)
+			m[0].Sh("$OLD_TOOLS/detcdutl backup verify s3://backups/prod")
+		}
 
 		back := s.Open("upgrading.md#roll-back")
 		back.Step(1).Do(func() { s.Install(old) })

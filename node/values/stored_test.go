@@ -32,6 +32,9 @@ func TestStored_TheReceiverVerifiesEachValue(t *testing.T) {
 	for i := uint64(1); i <= versions; i++ {
 		value := fmt.Append(nil, strings.Repeat("ab", 500), i)
 		put := &pb.PutRequest{Key: []byte("k"), Value: value}
+		if i == 1 {
+			put.Key = []byte("the base of no delta")
+		}
 		m.Apply(i, 1, &statemachine.Envelope{
 			Origin:   statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: i},
 			Requests: []*pb.InternalRaftRequest{{Put: put}},

@@ -24,7 +24,7 @@ type Limit struct {
 
 // Use is the size of a running member's state.
 type Use struct {
-	Stored   int64 // as the space quota counts it
+	Stored   int64 // all versions and rows, including pinned ones
 	Keys     int64 // the number of keys
 	Memory   int64 // as the state counts it
 	Snapshot int64 // the newest on the disk

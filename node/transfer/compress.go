@@ -13,8 +13,8 @@ import (
 	"github.com/detcd/detcd/mark"
 )
 
-// Each chunk of a compressed stream is an independent zstd frame. It decompresses to at most
-// maxContentBytes, which bounds a follower's memory for any sender.
+// Each chunk of a compressed stream is an independent zstd frame, unless it has uncompressedTag. A
+// frame decompresses to at most maxContentBytes, which bounds a follower's memory for any sender.
 //
 // A frame per chunk makes a stream of Kubernetes objects 1% larger than a single frame.
 

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// GiveUpTicks is the timeout, in ticks without progress, after which either side aborts.
+	// GiveUpTicks is either side's timeout, in ticks without progress. StallPolicy may extend it.
 	// Storing a large snapshot takes a while, during which the receiver only repeats its ack. The
 	// entries after a delivered snapshot are kept equally long for a silent follower. It is not
 	// configurable, so that both sides and package node agree on it.

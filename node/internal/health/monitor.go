@@ -205,8 +205,8 @@ func (m *Monitor) AfterApply(uint64) {
 // deleteTime is the time that a busy member may need to delete one key.
 const deleteTime = 5 * time.Microsecond
 
-// KeysDeleted records an applied entry that has deleted keys. It is the only kind whose work is not
-// bounded by its size. It blocks all members alike, so the delay is no sign of a fault.
+// KeysDeleted records an applied entry that has deleted keys. Its work is not bounded by its size.
+// It blocks all members alike, so the delay is no sign of a fault.
 func (m *Monitor) KeysDeleted(keys int) {
 	m.deleted += keys
 	m.busyUntil = max(m.busyUntil, m.env.Now().Add(time.Duration(m.deleted)*deleteTime))

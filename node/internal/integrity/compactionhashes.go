@@ -148,7 +148,7 @@ func (c *CompactionHashes) record(h PointHash) {
 }
 
 // lookup returns the number that members compare for a compaction revision. It combines the hash
-// with the revision of the previous compaction.
+// with the revision of the previous compaction. From the first call on, large stores are hashed.
 func (c *CompactionHashes) lookup(revision uint64) (hash uint64, known bool) {
 	c.compared = true
 	for _, h := range c.known {

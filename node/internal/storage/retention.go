@@ -25,7 +25,7 @@ const (
 	// Free disk space limits it too.
 	pinnedFactor = 64
 	// AwaitedTicks is how long the WAL is kept for a follower that makes no progress. It equals
-	// the timeout of a snapshot transfer.
+	// the shortest timeout of a snapshot transfer.
 	AwaitedTicks = transfer.GiveUpTicks
 )
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -127,4 +128,46 @@ func TestShipper_KeepsTheLastGoodFullBackup(t *testing.T) {
 	}
 	c.bucket.Trouble.Full = false
 	c.until("pruning resumes", func() bool { return c.catalog().Bases[0] != bases[0] })
+}
+
+// The next leader has a snapshot in place of the entries between the last note and the last upload.
+func TestShipper_BridgesAnUnrecordedSegment(t *testing.T) {
+	mark.Named("a leader that lacks entries continues an unrecorded log segment").Expect(t)
+	for _, cloned := range []bool{false, true} {
+		c, l := newShippingCluster(t, 3)
+		f, other := c.seat(l.id%3+1), c.seat((l.id+1)%3+1)
+		f.cut = true
+		for range 30 {
+			l.overwrites(10)
+			l.compactsAll()
+			l.ships()
+		}
+		l.turn(l.member.storage.Defragment) // releases the WAL
+		c.run(time.Second)
+		uploads := len(c.catalog().Logs)
+		l.overwrites(1)
+		f.cut = false
+		c.until("the follower is level", level(l, f))
+		other.cut = true
+		l.overwrites(1)
+		c.until("an upload awaits its note", func() bool { return len(c.catalog().Logs) > uploads })
+		last := c.catalog().Logs[uploads]
+		l.kill()
+		if before := f.member.log.Floor(); before < last.First || before > last.Index {
+			t.Fatalf("the snapshot of entry %d is not within %s", before, last.Name())
+		}
+		spans := 1
+		if cloned {
+			_ = c.bucket.Remove(last.Name())
+			last.ID++
+			c.bucket.Set(last.Name(), []byte("x"))
+			spans++
+		}
+		other.cut = false
+		c.leader().overwrites(1)
+		f.ships()
+		c.run(2 * time.Minute)
+		c.wantSpans(spans)
+		f.wantFailing("", "")
+	}
 }

@@ -252,7 +252,8 @@ func (m *Member) wireServices(env *core.Env) {
 		m.storage.Transfers().Sender().Acknowledged)
 	m.autoCompactor = quota.NewAutoCompactor(env, m.proposals)
 
-	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, MustUnpin: m.mustUnpin}
+	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, MustUnpin: m.mustUnpin,
+		StateHashAt: m.hashCheck.Lookup}
 	m.shipper = shipper.New(env, &m.layers.shipper, hooks, m.log, m.views, m.proposals)
 
 	m.shadow = shadow.New(env, &m.layers.shadow, m.views, m.proposals, m.startup)

@@ -108,7 +108,7 @@ func (c *HashCheck) Receive(from port.MemberID, payload []byte) error {
 	case hashResp, hashUnknown, hashResp | historyFlag, hashUnknown | historyFlag:
 		c.handleResponse(uint64(from), m)
 	case hashMismatch:
-		if hash, known := c.lookup(m.index); known && hash != m.hash {
+		if hash, known := c.Lookup(m.index); known && hash != m.hash {
 			c.halt(false, m.index, hash, m.hash)
 		}
 	case hashMismatch | historyFlag:
@@ -151,8 +151,8 @@ func (c *HashCheck) Tick(now port.Instant) {
 	c.evaluate() // a member that has not responded may have disconnected
 }
 
-// lookup returns this member's state hash at an entry, if the ring still holds it.
-func (c *HashCheck) lookup(index uint64) (hash uint64, known bool) {
+// Lookup returns this member's state hash at an entry, if the ring still holds it.
+func (c *HashCheck) Lookup(index uint64) (hash uint64, known bool) {
 	m := c.ring[index%HashRingSize]
 	return m.Hash, index > 0 && m.Index == index
 }
@@ -161,7 +161,7 @@ func (c *HashCheck) lookup(index uint64) (hash uint64, known bool) {
 func (c *HashCheck) respondState(to port.MemberID, index uint64) {
 	c.requester = 0
 	m := hashMessage{op: hashUnknown, index: index}
-	if hash, known := c.lookup(index); known {
+	if hash, known := c.Lookup(index); known {
 		m.op = hashResp
 		m.hash = hash
 	}

@@ -152,6 +152,7 @@ func (s *Shipper) startAudit(r *run, now port.Instant) {
 		if err != nil || s.leaveIfForked(r, &a.found) {
 			return
 		}
+		s.findBridge(r, a.found.Logs)
 		if r.base == a.base { // otherwise a newer full backup has replaced the compared objects
 			r.recent = recent
 			r.intruded = r.intruded || s.suspectsClone(r, a.found.Logs)
@@ -164,6 +165,16 @@ func (s *Shipper) startAudit(r *run, now port.Instant) {
 			}
 		}
 	})
+}
+
+// findBridge sets r.bridge. The ID proves that a segment leads to a state of this cluster.
+func (s *Shipper) findBridge(r *run, logs []archive.Object) {
+	for _, o := range logs {
+		hash, known := s.stateHashAt(o.Index)
+		if o.Index < r.start.Index && known && o.ID == archive.LinkID(o.Prev, o.Point, hash) {
+			r.bridge = position{Point: o.Point, id: o.ID, gapEnd: o.Index}
+		}
+	}
 }
 
 // scheduleAudit sets the time of the audit that follows one with the given result.

@@ -38,6 +38,9 @@ type run struct {
 	sent position
 	// tip is the last restorable position. If it differs from sent, a full backup is needed.
 	tip position
+	// bridge is the end of a predecessor's last segment, or zero. A leader that lacks the entries
+	// after the last note continues there. The segment's size is not recorded, so it is no tip.
+	bridge position
 	// base and etcd are the newest objects of their kinds, or zero.
 	base, etcd stateUpload
 	// recipients is statemachine.Uploads.Recipients.

@@ -83,6 +83,8 @@ type Hooks struct {
 	FormatObstacle func() error
 	// MustUnpin reports that the versions that views keep in place will soon stop writes.
 	MustUnpin func() bool
+	// StateHashAt returns this member's state hash at a recent entry.
+	StateHashAt func(index uint64) (hash uint64, known bool)
 }
 
 // Shipper is the continuous backup task. The leader uploads. The other members retain the entries
@@ -94,6 +96,8 @@ type Shipper struct {
 	log   *raftlog.Log
 	// formatObstacle is Hooks.FormatObstacle.
 	formatObstacle func() error
+	// stateHashAt is Hooks.StateHashAt.
+	stateHashAt func(uint64) (uint64, bool)
 	// propose is core.Proposer.ProposeBackupNote.
 	propose func(*statemachine.ShipNote, int64, func(core.Applied, error))
 
@@ -132,6 +136,7 @@ func New(
 		views:          views,
 		log:            log,
 		formatObstacle: hooks.FormatObstacle,
+		stateHashAt:    hooks.StateHashAt,
 		propose:        p.ProposeBackupNote,
 		bases:          baseUploader{env: env, ports: ports, mustUnpin: hooks.MustUnpin},
 	}
@@ -299,7 +304,7 @@ var (
 // a gap it starts with the full backup.
 func (s *Shipper) ship(r *run, now port.Instant) {
 	if r.sent.Index > 0 && r.sent.Index < s.log.Segments()[0].Before {
-		s.startGap(r, wal.ErrGone)
+		s.skipLostEntries(r, wal.ErrGone)
 	}
 	view := s.views.AcquireView()
 	defer view.Release()
@@ -367,7 +372,7 @@ func (s *Shipper) uploadLog(r *run, to position, stateHash uint64, pinned bool) 
 		case errors.As(err, &readErr):
 			r.readFailures++
 			if r.readFailures >= maxReadFailures || errors.Is(readErr.error, wal.ErrGone) {
-				s.startGap(r, readErr.error)
+				s.skipLostEntries(r, readErr.error)
 			}
 		case err != nil:
 			r.report(s.env, taskLog, err)
@@ -392,14 +397,24 @@ func (s *Shipper) uploadLog(r *run, to position, stateHash uint64, pinned bool) 
 	s.log.AfterEntrySync(to.Index, func() { s.ports.Backup.LogLane.Run(upload, done) })
 }
 
-// startGap skips the entries that are not uploaded, and makes a full backup due. The object names
-// show the gap.
-func (s *Shipper) startGap(r *run, cause error) {
-	markGap.Hit()
-	s.env.Log(port.Warn, "the backups have a gap: entries were purged from the WAL before they "+
-		"were uploaded. A new full backup follows; `detcdutl backup list` shows what can be "+
-		"restored", "after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", cause)
-	r.sent = position{}
+var markBridged = mark.Staged("a leader that lacks entries continues an unrecorded log segment")
+
+// skipLostEntries continues after entries that the WAL lacks, which makes a full backup due. Unless
+// a predecessor has uploaded them, the object names show a gap.
+func (s *Shipper) skipLostEntries(r *run, cause error) {
+	switch {
+	case !r.probed && r.sent.Index < r.start.Index && s.env.Now() < r.routineAt && s.flush == nil:
+		return // the first probe may find a bridge
+	case r.bridge.Index > r.sent.Index:
+		markBridged.Hit()
+		r.sent = r.bridge
+	default:
+		markGap.Hit()
+		s.env.Log(port.Warn, "the backups have a gap: entries were purged from the WAL before they "+
+			"were uploaded. A new full backup follows; `detcdutl backup list` shows what can be "+
+			"restored", "after-revision", r.sent.Revision, "after-entry", r.sent.Index, "error", cause)
+		r.sent = position{}
+	}
 	r.readFailures = 0
 	r.shipAt = s.env.Now()
 	r.baseAt = s.env.Now()

@@ -124,6 +124,9 @@ func (p preset) draw(seed uint64, kind string) Setup {
 	if kind != KindBackup {
 		s.Backups = s.Backups && rng.Permille(300)
 	}
+	if kind != KindDisk && kind != KindCatchUp {
+		s.Node.Limits.SwampedBytes = 0 // a tiny limit would excuse slow requests
+	}
 	s.Seed = seed
 	p.drawFaults(&s, rng)
 	p.tune(&s, rng)

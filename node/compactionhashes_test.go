@@ -52,9 +52,15 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 
 // The hash is the only work of a compaction that grows with the store.
 func TestPointHashes_ALargeStoreIsHashedOnlyForTheCheck(t *testing.T) {
-	for _, interval := range []time.Duration{0, time.Hour} {
-		c := newCluster(t, 1, func(c *Config) { c.CompareHistory = interval })
-		l := c.leader()
+	for _, interval := range []time.Duration{0, time.Second} {
+		c := newSeats(t, 2, func(*Config) {})
+		c.seat(2).open() // the leader's setting counts for it
+		c.config.CompareHistory = interval
+		c.seat(1).open()
+		l := c.elect(1).raised()
+		l.putK("v")
+		l.compactsAll()
+		c.run(5 * time.Second)
 		txn := &pb.TxnRequest{}
 		for i := range integrity.MaxHashedKeys + 1 {
 			op := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: fmt.Append(nil, i)}}
@@ -72,10 +78,13 @@ func TestPointHashes_ALargeStoreIsHashedOnlyForTheCheck(t *testing.T) {
 			l.member.Propose(Rank{}, compact(at, false), func(Applied, error) {})
 		})
 		c.run(time.Second)
-		status := l.member.Status()
-		_, hashed := status.PointHash(at)
-		if hashed != (interval > 0) || (status.Unhashed == at) == hashed {
-			t.Errorf("check interval %v: hashed %t, skipped %d", interval, hashed, status.Unhashed)
+		for _, s := range c.seats {
+			status := s.member.Status()
+			_, hashed := status.PointHash(at)
+			if hashed != (interval > 0) || (status.Unhashed == at) == hashed {
+				t.Errorf("member %d, interval %v: hashed %t, skipped %d", s.id, interval, hashed,
+					status.Unhashed)
+			}
 		}
 	}
 }

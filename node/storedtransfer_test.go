@@ -19,7 +19,7 @@ func withHistory(t *testing.T) (c *cluster, l, f *seat) {
 	c = newCluster(t, 3, func(c *Config) {
 		keepLittle(c)
 		c.ChunkBytes = 512
-		c.AlarmQuota = 1 << 20
+		c.QuotaBytes = 1 << 20
 		c.Limits.ValuesFrom = 1000
 		c.Limits.ValueMemory = 20 << 10
 	})
@@ -86,7 +86,7 @@ func TestTransfers_ContinueAfterAPause(t *testing.T) {
 	l.writeAndCompact(1 << 20)
 	c.run(30 * time.Second)
 	v := l.member.machine.Published()
-	if size, _ := v.Sizes(); size < c.config.AlarmQuota || v.QuotaBytes() > c.config.AlarmQuota/2 {
+	if size, _ := v.Sizes(); size < c.config.QuotaBytes || v.QuotaBytes() > c.config.QuotaBytes/2 {
 		t.Errorf("%d of %d stored bytes count towards the quota", v.QuotaBytes(), size)
 	}
 	progress := l.member.Status().Transfers

@@ -268,6 +268,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		CampaignAtStart: c.CampaignAtStart,
 		History:         c.History,
 		AlarmQuota:      alarmQuota(c),
+		QuotaBytes:      quotaBytes(c),
 		CompareInterval: c.CorruptCheckTime,
 		ScrubInterval:   c.CorruptCheckTime,
 		CompareHistory:  c.CompactHashCheckTime,

@@ -17,6 +17,7 @@ var notScaled = map[string]string{
 	"Node.Life":                "a name",
 	"Node.BootstrapDelay":      "package boot sets it, as in scenario/firstmember.go",
 	"Node.KnownFormat":         "what a build reads: mixed.go draws it",
+	"Node.QuotaBytes":          "the quota, if limits.go draws one",
 	"Node.AlarmQuota":          "the quota, or none: operator.go draws both",
 	"Node.ExtraOpenFiles":      "zero is the tightest bound",
 	"Limits.MinLeaseTTL":       "it follows from the election timeout",

@@ -36,6 +36,7 @@ func (se *Setup) pickQuota() {
 		return // the lag scenario's writers would only wait for space
 	}
 	se.Limits.QuotaBytes = quota
+	se.Node.QuotaBytes = quota
 	se.Mix.Alarms = true
 	if !prng.New(se.Seed, "alarms that stay").Permille(300) {
 		se.Node.AlarmQuota = quota

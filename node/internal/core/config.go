@@ -113,6 +113,9 @@ type Config struct {
 	// AlarmQuota makes this member clear its own NOSPACE alarm once usage is safely below this many
 	// bytes (call.Limits.QuotaBytes). If it is not positive, an operator must clear the alarm.
 	AlarmQuota int64
+	// QuotaBytes is call.Limits.QuotaBytes. If it is positive, a backup or a stalled transfer gives
+	// up before the compacted versions that it pins would stop writes. The default is AlarmQuota.
+	QuotaBytes int64
 	// KnownFormat is the newest format version that this member reads (default: the newest of this
 	// build). Tests use it to simulate older builds.
 	KnownFormat format.Version

@@ -138,7 +138,9 @@ func (m *SpaceMonitor) DiskFull() bool { return m.diskFull && m.hooks.QuorumGoes
 // GainsBySnapshot reports whether a leader's state of this size fits on the disk, and is smaller
 // than this member's by enough to end its shortage.
 func (m *SpaceMonitor) GainsBySnapshot(stored int64) bool {
-	own, _ := m.env.Machine().Published().Sizes()
+	view := m.env.Machine().Published()
+	own, _ := view.Sizes()
+	own -= view.PinnedBytes() // a snapshot would not release them
 	return diskspace.Disks(m.disks).GainsBySnapshot(own, stored, m.env.Config().SegmentBytes)
 }
 

@@ -1,6 +1,8 @@
 package quota
 
 import (
+	"cmp"
+
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -18,7 +20,7 @@ type pinState struct {
 func (m *SpaceMonitor) MustUnpin() bool {
 	view := m.env.Machine().Published()
 	stored, _ := view.Sizes()
-	quota := m.env.Config().AlarmQuota
+	quota := cmp.Or(m.env.Config().QuotaBytes, m.env.Config().AlarmQuota)
 	return view.PinnedBytes() > 0 && (m.lowOnSpace || m.pins.halfUsed ||
 		quota > 0 && stored/(statemachine.MaxPinFactor-1) > quota)
 }

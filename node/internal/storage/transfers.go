@@ -134,7 +134,10 @@ const offerTimeouts = 10
 // installs and acknowledges it like any snapshot, and keeps its term and vote. It does nothing
 // during other transfers, or soon after them.
 func (t *Transfers) Offer(to port.MemberID) {
-	busy := t.sender.Active() || t.sender.Acknowledged(to) > 0
+	busy := t.sender.Active()
+	if !busy && t.sender.Acknowledged(to) > 0 {
+		return // its transfer is stalled, which must not delay the offers to others
+	}
 	due := t.env.Now() >= t.offerAt && !busy
 	if due || busy {
 		t.offerAt = t.env.Now().Add(offerTimeouts * t.env.ElectionTimeout())

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -78,6 +79,8 @@ func TestReadPlan_NamesTheLineThatIsWrong(t *testing.T) {
 		"set Node.TickInterval soon":                "Node.TickInterval",
 
 		"set Floods true\nset Node.MaxPendingRequests 1000": "a flood brings its own bounds",
+
+		"# a comment\rwith nothing": "a run has no part",
 	} {
 		if _, err := ReadPlan(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
@@ -101,6 +104,12 @@ func TestPlan_SetsOneFieldOnly(t *testing.T) {
 				t.Errorf("set %s: it breaks the promise of %s", line, r.Failure.Promise)
 			}
 		}
+	}
+}
+
+func TestPlan_AnEmptyFileIsRefused(t *testing.T) {
+	if _, err := ReadPlanFile(os.DevNull); err == nil || !strings.Contains(err.Error(), "is empty") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -272,6 +272,9 @@ func ReadPlanFile(path string) (*plan.Plan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	if len(p.Set)+len(p.With)+len(p.Events) == 0 {
+		return nil, fmt.Errorf("%s: the plan is empty: it needs a setting or an event", path)
+	}
 	p.Path = path
 	return p, nil
 }

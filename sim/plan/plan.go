@@ -207,8 +207,10 @@ func Read(from io.Reader, known Names) (*Plan, error) {
 	lines := bufio.NewScanner(from)
 	lines.Buffer(nil, maxLineBytes)
 	for n := 1; lines.Scan(); n++ {
-		if err := p.parseLine(strings.TrimSpace(lines.Text()), known); err != nil {
-			return nil, fmt.Errorf("line %d of the plan: %w", n, err)
+		for line := range strings.SplitSeq(lines.Text(), "\r") { // a CR alone ends a line too
+			if err := p.parseLine(strings.TrimSpace(line), known); err != nil {
+				return nil, fmt.Errorf("line %d of the plan: %w", n, err)
+			}
 		}
 	}
 	if err := lines.Err(); err != nil {

@@ -5,9 +5,10 @@
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
 ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
-# A development package sorts before its release, and after packages of earlier commits: apt and dnf
-# sort ~ first.
-PACKAGED := $(if $(findstring -dev,$(VERSION)),$(subst -,~,$(VERSION)).$(shell TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0).$(subst -,.,$(COMMIT)),$(VERSION))
+# The package of an untagged commit sorts after those of earlier commits. It sorts before the release
+# of a -dev version, as apt and dnf sort ~ first, and after that of any other version.
+UNTAGGED := $(if $(findstring -dev,$(VERSION)),$(subst -,~,$(VERSION)).,$(VERSION)+)$(shell TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0).$(subst -,.,$(COMMIT))
+PACKAGED := $(if $(shell git tag --points-at HEAD v$(VERSION) 2>/dev/null),$(VERSION),$(UNTAGGED))
 DIST    := $(CURDIR)/dist
 ARCHES  ?= amd64 arm64
 # All files get the commit's timestamp.

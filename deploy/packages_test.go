@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"runtime"
 	"testing"
 )
@@ -21,11 +22,18 @@ func TestPackages_AreOrderedByVersion(t *testing.T) {
 		t.Fatalf("make packages gives no version:\n%s", said)
 	}
 	version := string(found[1])
-	if !regexp.MustCompile(`^\d+\.\d+\.\d+(~dev\.\d{14}\.[0-9a-f]{7,}(\.dirty)?)?$`).MatchString(version) {
+	if !regexp.MustCompile(`^\d+\.\d+\.\d+((~dev\.|\+)\d{14}\.[0-9a-f]{7,}(\.dirty)?)?$`).MatchString(version) {
 		t.Errorf("packages have the version %q", version)
 	}
 	next := regexp.MustCompile(`^[0-9.]*[0-9]`).FindString(version)
-	for _, order := range [][3]string{{"0.1.0", "lt", version}, {version, "le", next}} {
+	if version == next && exec.Command("git", "describe", "--tags", "--exact-match").Run() != nil {
+		t.Errorf("an untagged commit has the version of release %s", version)
+	}
+	relation := "ge"
+	if strings.Contains(version, "~dev") {
+		relation = "lt"
+	}
+	for _, order := range [][3]string{{"0.1.0", "lt", version}, {version, relation, next}} {
 		if _, err := exec.LookPath("dpkg"); err != nil {
 			t.Skip("no dpkg to compare versions")
 		}

@@ -86,6 +86,8 @@ type advice struct {
 
 // allAdvice has a line for each message with a command.
 var allAdvice = []advice{
+	{"node/datadir/setaside.go", "detcdutl set-aside", "it was interrupted",
+		"netio/disk TestSetAside_SurvivesACrashAtEachStep"},
 	{"cmd/detcd/main.go", "--repair-from-peers", "a member can't start with its data: its whole command is printed", "cmd/detcd TestRepairCommand_IsForAShell"},
 	{"cmd/detcdutl/import.go", "--compare-with", "help", "cmd/detcdutl TestBeginningFromAMemberThatLags"},
 	{"cmd/detcdutl/recover.go", "--compare-with", "help", "cmd/detcdutl TestBeginningFromAMemberThatLags"},

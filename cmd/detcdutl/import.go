@@ -196,7 +196,7 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 	}
 	addDataDirFlag(c, &dataDir)
 	c.Flags().StringVar(&walDir, "wal-dir", "", "the member's --wal-dir, if it has one")
-	c.Flags().StringVar(&destDir, "to", "", "etcd's --data-dir (Debian: /var/lib/etcd/default); must be empty or absent")
+	c.Flags().StringVar(&destDir, "to", "", "etcd's --data-dir (Debian: /var/lib/etcd/default); must be empty, absent or set aside")
 	addCompareFlag(c.Flags(), &others)
 	addDropFlag(c.Flags(), &dropLost)
 	_ = errors.Join(c.MarkFlagRequired("to"), c.MarkFlagDirname("to")) // the flag exists

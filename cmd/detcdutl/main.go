@@ -90,7 +90,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 	_ = root.RegisterFlagCompletionFunc("write-out", cobra.FixedCompletions(show.Formats, cobra.ShellCompDirectiveDefault))
 	root.AddCommand(
 		verifyCommand(p), walCommand(p), hashKVCommand(p), recoverCommand(out), restoreCommand(p), snapshotCommand(p),
-		backupCommand(p), importCommand(out), exportCommand(out),
+		backupCommand(p), importCommand(out), exportCommand(out), setAsideCommand(out),
 		defragCommand(out), migrateCommand(out), versionCommand(out), completionCommand(name, out),
 	)
 	return root

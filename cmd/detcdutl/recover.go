@@ -33,8 +33,8 @@ Members in --keep-members become learners. Start them with empty data directorie
 
 Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if err := checkBump(opts.RevisionBump, markCompacted); err != nil {
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := checkBump(c.ErrOrStderr(), opts.RevisionBump, markCompacted); err != nil {
 				return err
 			}
 			result, err := atrest.Recover(opts)

@@ -54,7 +54,7 @@ Output formats: simple, json.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if location, found := backupLocation(opts.From); found {
 				target, err := fromBucket.parseFlags(c.Flags(), opts, toTime, c.ErrOrStderr())
-				if err = cmp.Or(err, checkBump(opts.RevisionBump, markCompacted)); err != nil {
+				if err = cmp.Or(err, checkBump(c.ErrOrStderr(), opts.RevisionBump, markCompacted)); err != nil {
 					return err
 				}
 				return fromBucket.run(location, target, p, c.ErrOrStderr())
@@ -65,7 +65,7 @@ Output formats: simple, json.`,
 			if (toTime == "") == (opts.To.Revision == 0) {
 				return errors.New("specify either --to-revision or --to-time")
 			}
-			if err := checkBump(opts.RevisionBump, markCompacted); err != nil {
+			if err := checkBump(c.ErrOrStderr(), opts.RevisionBump, markCompacted); err != nil {
 				return err
 			}
 			var err error

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"strings"
@@ -17,6 +18,7 @@ import (
 
 func snapshotCommand(p *printer) *cobra.Command {
 	c := &cobra.Command{Use: "snapshot <subcommand>", Short: "Inspect or restore snapshot files"}
+	c.Aliases = []string{"s"} // etcdutl accepts this prefix, which set-aside shares
 	c.AddCommand(snapshotStatusCommand(p), snapshotRestoreCommand(p))
 	return c
 }
@@ -66,7 +68,7 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 			if len(args) != 1 {
 				return exitCodeError{exitBadArgs, errors.New("snapshot restore requires exactly one argument")}
 			}
-			if err := checkBump(opts.RevisionBump, markCompacted); err != nil {
+			if err := checkBump(c.ErrOrStderr(), opts.RevisionBump, markCompacted); err != nil {
 				return err
 			}
 			opts.Path = args[0]
@@ -112,13 +114,21 @@ func addBumpFlags(f *pflag.FlagSet, bump *uint64, markCompacted *bool, subject s
 		"compact at the bumped revision, so that watchers reload; requires --bump-revision")
 }
 
-// checkBump requires both flags or neither, as etcdutl does.
-func checkBump(bump uint64, markCompacted bool) error {
+// usualBump is the manual's --bump-revision.
+const usualBump = 1_000_000_000
+
+// checkBump requires both flags or neither, as etcdutl does, and warns of a small bump.
+func checkBump(stderr io.Writer, bump uint64, markCompacted bool) error {
 	if markCompacted != (bump > 0) {
 		return exitCodeError{exitBadArgs, errors.New("--mark-compacted required if --revision-bump > 0")}
 	}
 	if bump > 1<<60 { // revisions are signed: a larger bump could overflow, or be ignored
 		return exitCodeError{exitBadArgs, errors.New("--bump-revision is too large: 1000000000 is usual")}
+	}
+	if bump > 0 && bump < usualBump {
+		fmt.Fprintf(stderr, "Warning: revisions are reused if more than %d writes were lost. Use "+
+			"--bump-revision %d. Do not derive it from raftIndex: one Raft entry of detcd holds "+
+			"many writes.\n", bump, usualBump)
 	}
 	return nil
 }

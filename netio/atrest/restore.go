@@ -25,7 +25,7 @@ type Restoration struct {
 	Path string // of the backup
 	// State, if not nil, builds the state, and Path is not read.
 	State func(offline.Beginning) (*statemachine.Machine, error)
-	// These are as in config.Member. DataDir must have no member yet, and WALDir must not exist.
+	// These are as in config.Member. DataDir must have no member yet, and WALDir no WAL.
 	Name, DataDir, WALDir               string
 	InitialCluster, InitialClusterToken string
 	AdvertisePeerURLs                   []url.URL
@@ -57,8 +57,15 @@ func RestoreBackup(opts Restoration) (result Restored, err error) {
 	if !datadir.Vacant(disk.System, opts.DataDir) || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return result, fmt.Errorf("data-dir %q not empty or could not be read: %s must not exist", opts.DataDir, filepath.Join(opts.DataDir, "member"))
 	}
-	if _, err := os.Lstat(opts.WALDir); opts.WALDir != "" && err == nil {
-		return result, fmt.Errorf("wal-dir %q exists", opts.WALDir)
+	if _, hasWAL := datadir.FindLog(disk.System, opts.WALDir); opts.WALDir != "" &&
+		(hasWAL || disk.System.Exists(filepath.Join(opts.WALDir, datadir.LogName))) {
+		return result, fmt.Errorf("wal-dir %q exists, and has a WAL: see docs/offline.md#set-data-aside",
+			opts.WALDir)
+	}
+	// The directory may be a mount point, with data that was set aside.
+	newWAL := opts.WALDir
+	if disk.System.Exists(newWAL) {
+		newWAL = filepath.Join(newWAL, datadir.LogName)
 	}
 	created := err != nil
 	dir, err := disk.OpenDir(opts.DataDir, disk.DirOptions{WALDir: opts.WALDir, Anew: true})
@@ -68,6 +75,7 @@ func RestoreBackup(opts Restoration) (result Restored, err error) {
 	defer func() {
 		if err = errors.Join(err, dir.Close()); err != nil {
 			opts.cleanUp(existing)
+			_ = os.RemoveAll(newWAL) // an empty path is ignored
 			if created {
 				_ = os.Remove(opts.DataDir)
 			}
@@ -95,9 +103,6 @@ func (opts *Restoration) cleanUp(existing []os.DirEntry) {
 		if name == datadir.MemberName || !existed {
 			_ = os.RemoveAll(filepath.Join(opts.DataDir, name)) // the earlier error matters more
 		}
-	}
-	if opts.WALDir != "" {
-		_ = os.RemoveAll(opts.WALDir)
 	}
 }
 

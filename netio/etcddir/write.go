@@ -16,6 +16,7 @@ import (
 
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -41,10 +42,12 @@ func Write(dataDir string, state *statemachine.View, clusterID, clientTerm uint6
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	setAside := disk.System.Exists(filepath.Join(dataDir, datadir.SetAsideName))
 	for _, entry := range entries {
-		switch entry.Name() {
-		case "lost+found": // the root of a new volume
-		case partialDirName:
+		switch name := entry.Name(); {
+		case name == "lost+found": // the root of a new volume
+		case setAside && name != datadir.MemberName && name != partialDirName:
+		case name == partialDirName:
 			return fmt.Errorf("%s: %w: another export is running or was interrupted. If none is "+
 				"running, remove %s and retry", dataDir, ErrNotEmpty, filepath.Join(dataDir, partialDirName))
 		default:

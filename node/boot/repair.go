@@ -517,8 +517,8 @@ func (s *Start) waitForPeers(round int, cause error) error {
 	return s.Others.Wait(Pause)
 }
 
-// Finish completes a repair after the member has joined. isVoter reports whether the member is a
-// voter, and may block until it is.
+// Finish completes a repair or a set-aside after the member has joined. isVoter reports whether the
+// member is a voter, and may block until it is.
 func (s *Start) Finish(self port.MemberID, isVoter func() bool) error {
 	old, finished, err := s.finishLegacyRepair(self, isVoter)
 	old = cmp.Or(old, s.replaced)
@@ -526,5 +526,5 @@ func (s *Start) Finish(self port.MemberID, isVoter func() bool) error {
 		s.Logger.Log(port.Info, "this member is repaired", "local-member-id", self,
 			"old-member-id", old)
 	}
-	return err
+	return cmp.Or(err, s.clearSetAside())
 }

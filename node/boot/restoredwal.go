@@ -24,6 +24,9 @@ func (s *Start) hasRestoredWAL() bool {
 	if _, hasWAL := datadir.FindLog(s.Machine, s.WALDir); s.WALDir == "" || hasWAL {
 		return false
 	}
+	if _, hasWAL := datadir.FindLog(s.Machine, s.defaultWALPath()); hasWAL && s.wasSetAside() {
+		return true // as after a salvage
+	}
 	// A restore writes incarnation 1. So does a new member's first run, but its lineage file then
 	// names a cluster history.
 	watermark, err := wal.ReadReach(s.snapshotDisk())

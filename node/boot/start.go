@@ -11,6 +11,7 @@
 package boot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -145,7 +146,7 @@ func (s *Start) Begin(damage error) (ident Identity, err error) {
 	if err != nil {
 		return ident, err
 	}
-	return ident, s.enforceVerdict(ident)
+	return ident, cmp.Or(s.enforceVerdict(ident), s.enforceSetAside(ident))
 }
 
 // checkNested refuses to create a member beside the data of an embedded one. It precedes open,

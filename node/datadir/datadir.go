@@ -13,6 +13,7 @@
 //	DIR/member/...       metadata files ("notes")
 //	DIR/FORMAT           a copy: stops older builds, and locates the WAL if member/ is gone
 //	DIR/LOCK             stops a second process if member/ is removed under a running one
+//	DIR/SET-ASIDE        forbids a bootstrap after the data was set aside (setaside.go)
 //	WALDIR/LOCK          the same lock for --wal-dir
 //	WALDIR/detcd.wal     a guard file against etcd
 //	WALDIR/detcd-*.wal   a guard file against older builds (format.go)

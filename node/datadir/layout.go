@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -32,7 +33,7 @@ var legacyMetadataNames = []string{"IDENTITY", "REPAIR", "FORCED", "CORRUPT", "D
 
 // readLayout inspects a data directory. ignoreTopLevel is Options.Anew.
 func (fsys files) readLayout(path string, ignoreTopLevel bool) (l layout, err error) {
-	if err := fsys.refuseEtcdDir(path); err != nil {
+	if err := cmp.Or(fsys.refusePartialSetAside(path), fsys.refuseEtcdDir(path)); err != nil {
 		return l, err
 	}
 	contents, err := fsys.classifyMemberDir(filepath.Join(path, MemberName))

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/server"
+)
+
+// prints expects a command to succeed or fail with a text.
+func prints(t *testing.T, succeeds bool, want string, args ...string) {
+	t.Helper()
+	out, err := run(args...)
+	if err != nil {
+		out += err.Error()
+	}
+	if succeeds != (err == nil) || !strings.Contains(out, want) {
+		t.Fatalf("%v does not print %q (error %v):\n%s", args, want, err, out)
+	}
+}
+
+func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
+	root := t.TempDir()
+	config := configFor(filepath.Join(root, "data"))
+	config.WALDir = filepath.Join(root, "second")
+	data, wal := "--data-dir="+config.DataDir, "--wal-dir="+config.WALDir
+	start := func() *server.Server {
+		s, err := server.Start(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	backup := filepath.Join(root, "backup.db")
+	during(t, start(), func(ctx context.Context, c *clientv3.Client) error {
+		if _, err := c.Put(ctx, "k", "v"); err != nil {
+			return err
+		}
+		prints(t, false, "stop the member first", "set-aside", data, wal)
+		file, err := c.Snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		content, err := io.ReadAll(file)
+		return errors.Join(err, file.Close(), os.WriteFile(backup, content, 0o600))
+	})
+	prints(t, false, "add "+wal, "set-aside", data)
+	prints(t, false, "give that as --data-dir", "set-aside", "--data-dir="+root)
+	if _, err := disk.System.Disk(root).Room(); err == nil {
+		prints(t, false, "Free some space", "set-aside", data, wal, "--min-free=900000GiB")
+	}
+	prints(t, false, "has a WAL", "snapshot", "restore", backup, data+"2", wal)
+	prints(t, true, "1 keys", "verify", data, wal)
+
+	for range 2 {
+		prints(t, true, "set-aside-1.\nThe old WAL", "set-aside", data, wal)
+	}
+	if _, err := server.Start(config); err == nil || !strings.Contains(err.Error(), "was set aside") {
+		t.Fatalf("the empty directory starts with %v", err)
+	}
+	prints(t, false, "missing.db", "snapshot", "restore", "missing.db", data, wal)
+	prints(t, true, "1 keys", "verify", data+"/set-aside-1", wal+"/set-aside-1")
+	prints(t, true, "Do not derive it from raftIndex", "s", "restore", backup, data, wal,
+		"--bump-revision=1200", "--mark-compacted")
+	during(t, start(), func(ctx context.Context, c *clientv3.Client) error {
+		_, err := c.Put(ctx, "second", "v")
+		return err
+	})
+	prints(t, true, "2 keys", "verify", data, wal)
+	if disk.System.Exists(filepath.Join(config.DataDir, "SET-ASIDE")) {
+		t.Error("the marker outlasts the restore")
+	}
+}
+
+func TestSetAside_IsUndoneOrFollowedByABootstrap(t *testing.T) {
+	t.Chdir(stopped(t))
+	prints(t, true, "set-aside-1", "set-aside", "--data-dir=.")
+	if err := os.Remove("SET-ASIDE"); err != nil {
+		t.Fatal(err)
+	}
+	hasKey := func(want int64) {
+		during(t, restarted(t, "."), func(ctx context.Context, c *clientv3.Client) error {
+			response, err := c.Get(ctx, "k1")
+			if err == nil && response.Count != want {
+				t.Errorf("found %d keys, want %d", response.Count, want)
+			}
+			return err
+		})
+	}
+	hasKey(0)
+	prints(t, true, "set-aside-2", "set-aside", "--data-dir=.")
+	for _, name := range []string{"FORMAT", "member"} {
+		if err := os.Rename(filepath.Join("set-aside-1", name), name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	hasKey(1)
+}
+
+func TestSetAside_RefusesALinkedWAL(t *testing.T) {
+	dir := stopped(t)
+	wal, elsewhere := filepath.Join(dir, "member", "wal"), filepath.Join(t.TempDir(), "wal")
+	if err := errors.Join(os.Rename(wal, elsewhere), os.Symlink(elsewhere, wal)); err != nil {
+		t.Fatal(err)
+	}
+	prints(t, false, "is a link", "set-aside", "--data-dir", dir)
+	if err := os.Remove(wal); err != nil {
+		t.Fatal(err)
+	}
+	prints(t, true, "The old WAL", "set-aside", "--data-dir", dir, "--wal-dir", elsewhere)
+}

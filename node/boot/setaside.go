@@ -1,0 +1,32 @@
+package boot
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/detcd/detcd/node/datadir"
+)
+
+func (s *Start) setAsideMarker() string { return filepath.Join(s.DataDir, datadir.SetAsideName) }
+
+// wasSetAside reports that no member has served here since the data was set aside.
+func (s *Start) wasSetAside() bool { return s.Machine.Exists(s.setAsideMarker()) }
+
+// enforceSetAside refuses a bootstrap in place of a restore or a join that did not happen. A shadow
+// may bootstrap, as it serves only its source's data.
+func (s *Start) enforceSetAside(ident Identity) error {
+	if len(ident.Founding) == 0 || s.Shadow || !s.wasSetAside() || !s.emptyWAL() {
+		return nil
+	}
+	return fmt.Errorf("the data in %s was set aside, and nothing has replaced it. Restore a "+
+		"backup, or join a running cluster with --initial-cluster-state=existing. To bootstrap an "+
+		"empty cluster instead, remove %s (see docs/offline.md#set-data-aside)",
+		s.DataDir, s.setAsideMarker())
+}
+
+func (s *Start) clearSetAside() error {
+	if !s.wasSetAside() {
+		return nil
+	}
+	return s.Machine.Remove(s.setAsideMarker())
+}

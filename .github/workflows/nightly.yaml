@@ -74,7 +74,7 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2 # installs etcd 3.4
-      - run: make runbooks
+      - run: sudo -E env "PATH=$PATH" make runbooks # some tests mount disks
   s3:
     runs-on: ubuntu-latest
     timeout-minutes: 90

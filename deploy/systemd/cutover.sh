@@ -42,11 +42,11 @@ member() { grep -F -e "//$1:12380," -e "//$1:2380," <<<"$members"; }
 
 # inspect sets members and status. It changes nothing.
 inspect() {
-  local host state etcd_runs= resumed=yes advice=
+  local host pid etcd_runs= resumed=yes advice=
   for host in "${hosts[@]}"; do
-    state=$(on "$host" 'test -w /etc/default/detcd && { systemctl is-active etcd || true; }') ||
+    pid=$(on "$host" 'test -w /etc/default/detcd && systemctl show --value -pMainPID etcd') ||
       fail "cannot edit /etc/default/detcd on $host. Check that ssh logs in there as root."
-    if [[ $state = active ]]; then etcd_runs=yes; fi
+    if [[ $pid != 0 ]]; then etcd_runs=yes; fi
     if on "$host" "test -e $dropin"; then
       advice=$'\n'"etcd cannot start. To return to it, see docs/migration.md#abort-a-cut-over."
     else
@@ -76,13 +76,11 @@ inspect() {
     "$(sort <<<"$members")" ]] || fail "list the address of each member once:"$'\n'"$members"
 }
 
-# block_etcd prevents every start of etcd. Masking fails for a unit that is installed in /etc.
+# block_etcd makes every later start of etcd run a stub.
 block_etcd() {
-  local host
+  local host stub=/usr/share/doc/detcd/deploy/systemd/etcd-stub.conf
   for host in "${hosts[@]}"; do
-    on "$host" "mkdir -p ${dropin%/*} &&
-      printf '%s\n' '[Unit]' 'AssertPathExists=!$dropin' '[Service]' Restart=no > $dropin &&
-      systemctl daemon-reload"
+    on "$host" "install -D -m 644 $stub $dropin && systemctl daemon-reload"
   done
 }
 
@@ -121,7 +119,6 @@ if [[ $status != *' promoted: '* ]]; then
 fi
 use_ports 12379 2379
 for host in "${hosts[@]}"; do move "$host"; done
-for host in "${hosts[@]}"; do on "$host" 'systemctl disable etcd'; done
 use_ports 2379
 retry detcdctl endpoint health
 echo "The cut-over is complete."

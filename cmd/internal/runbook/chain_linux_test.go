@@ -10,36 +10,104 @@ import (
 func TestChain(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	runbook.Run(t, func(site *runbook.Site) {
-		s := bootstrapEtcd(site, "3.7", nil)
-		startBucket(site)
-		restore := func(bool) {
-			enableBackups(site, s.machines)
-			restoreFromBucket(site, s.machines, awaitUpload(site), nil)
-		}
-		quorumLoss := func(bool) {
-			loseQuorum(site, s.detcd)
-			recoverFromQuorumLoss(site, s.machines, false)
-		}
-		repair := func(bool) {
-			s.detcd[1].Kill()
-			s.machines[1].Sh("rm -r /var/lib/detcd")
-			r := s.Open("disaster-recovery.md#replace-a-member")
-			r.Step(1).On(s.machines[1])
-			r.Step(2).Until(s.machines[1])
-		}
-		replace := func(bool) { replaceManually(site, s.detcd[0], false) }
+	runbook.Run(t, func(site *runbook.Site) { bootstrapEtcd(site, "3.7", nil).chain() })
+}
 
-		for i, link := range []func(interrupted bool){
-			s.withShadow, s.rollBackBySnapshot, s.withShadow, restore, quorumLoss, repair, replace,
-			// The second pass begins on etcd too. Its early repair leaves that flag set.
-			s.rollBackByExport,
-			s.withShadow, s.rollBackBySnapshot, s.withShadow, repair, restore, quorumLoss, replace,
-			s.rollBackByExport, s.bySnapshot,
-		} {
-			t.Logf("link %d", i+1)
-			link(false)
-			s.Check()
+// Only etcd has disks of its own, and a private key. The migration must give them to detcd.
+func TestChain_OnMountPoints(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(site *runbook.Site) {
+		s := bootstrapEtcdOnMountPoints(site)
+		s.chain()
+		for _, m := range s.machines {
+			m.Sh(`test /var/lib/detcd/member -ef /var/lib/etcd/default/detcd-data/member
+				test /var/lib/detcd-wal/wal -ef /srv/wal/detcd-wal/wal
+				ls -d /var/lib/etcd/default/lost+found /srv/wal/lost+found /srv/wal/etcd.set-aside-1/*.wal
+				test ! -e /var/lib/detcd/SET-ASIDE
+				test $(grep -c bind /etc/fstab) = 2
+				grep KEY_FILE=/etc/detcd/etcd_key_file /etc/default/detcd`)
 		}
 	})
 }
+
+func bootstrapEtcdOnMountPoints(s *runbook.Site) *migration {
+	for _, m := range s.Machines(1, 2, 3) {
+		m.Mount("/var/lib/etcd/default")
+		m.Mount("/srv/wal")
+		m.Sh("wal=/var/lib/detcd-wal etcd_wal=/srv/wal/etcd")
+		m.Sh("install -D /etc/detcd/member.key /etc/etcd/key")
+	}
+	settings := []string{"ETCD_WAL_DIR=/srv/wal/etcd", "ETCD_KEY_FILE=/etc/etcd/key"}
+	return bootstrapEtcd(s, "3.7", settings)
+}
+
+func (s *migration) chain() {
+	startBucket(s.Site)
+	s.follow(
+		s.withShadow, s.rollBackBySnapshot, s.withShadow, s.restore, s.quorumLoss, s.repair, s.replace,
+		// The second pass begins on etcd too. Its early repair leaves that flag set.
+		s.rollBackByExport,
+		s.withShadow, s.rollBackBySnapshot, s.withShadow, s.repair, s.restore, s.quorumLoss, s.replace,
+		s.rollBackByExport, s.bySnapshot, s.restoreFile, s.salvage,
+	)
+}
+
+// The members keep --initial-cluster-state=new, so only the marker prevents an empty cluster.
+func TestFailedRecoverySteps_OnMountPoints(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(site *runbook.Site) {
+		startBucket(site)
+		for _, m := range site.Machines(1, 2, 3) {
+			m.Mount("/var/lib/detcd")
+			m.Mount("/var/lib/detcd-wal")
+			m.Sh("wal=/var/lib/detcd-wal")
+		}
+		s := &migration{Site: site}
+		s.detcd, s.machines = bootstrapDetcd(site, "ETCD_WAL_DIR=/var/lib/detcd-wal")
+		s.PlantFailures = true
+		for _, link := range []func(bool){s.restoreFile, s.restore, s.quorumLoss, s.salvage} {
+			s.detcd.Set("ETCD_INITIAL_CLUSTER_STATE=new")
+			s.follow(link)
+		}
+	})
+}
+
+func TestFailedMigrationSteps_OnMountPoints(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(site *runbook.Site) {
+		s := bootstrapEtcdOnMountPoints(site)
+		s.PlantFailures = true
+		s.follow(s.bySnapshot, s.rollBackBySnapshot, s.withShadow, s.rollBackByExport)
+	})
+}
+
+func (s *migration) follow(links ...func(interrupted bool)) {
+	for i, link := range links {
+		s.T.Logf("link %d", i+1)
+		link(false)
+		s.Check()
+	}
+}
+
+func (s *migration) restore(bool) {
+	enableBackups(s.Site, s.machines)
+	restoreFromBucket(s.Site, s.machines, awaitUpload(s.Site), nil)
+}
+
+func (s *migration) quorumLoss(bool) {
+	loseQuorum(s.Site, s.detcd)
+	recoverFromQuorumLoss(s.Site, s.machines, false)
+}
+
+func (s *migration) repair(bool) {
+	s.detcd[1].Kill()
+	s.machines[1].Sh("find /var/lib/detcd $wal -mindepth 1 -delete")
+	repair(s.Site, s.machines[1])
+}
+
+func (s *migration) replace(bool)     { replaceManually(s.Site, s.detcd[0], false) }
+func (s *migration) restoreFile(bool) { restoreFromFile(s.Site, s.machines, false) }
+func (s *migration) salvage(bool)     { damageAndSalvage(s.Site, s.detcd, s.machines, false) }

@@ -14,6 +14,7 @@
 //
 //   - A step's commands are indented by seven spaces, and run in bash with -e and pipefail. A
 //     backslash continues a line. A command starting with "! " must fail. Inline code is not run.
+//   - An operator's shell has no -e, so join the commands with &&.
 //   - A fenced block in a step is its expected output. Each line must be part of a different output
 //     line, in any order. "…" matches anything; a number or an ID matches any number or ID.
 //   - A step without commands is carried out by the test, with [Step.Do].
@@ -27,10 +28,10 @@
 //
 // Each machine has one shell session, in which the ETCDCTL_ variables name the cluster and the user
 // root. /etc/detcd holds ca.pem, and a .pem and a .key for member, client (no user) and root.
-// session.bash fakes systemctl, journalctl, ssh, scp and chown. A unit runs the program of its name
-// with the settings in /etc/default/UNIT. As with Type=notify, a start waits until the member is
-// ready. Nothing is restarted automatically. In a systemd drop-in, only AssertPathExists=! has an
-// effect.
+// session.bash fakes systemctl, journalctl, ssh, scp, chown and runuser. A unit runs the program of
+// its name with the settings in /etc/default/UNIT. As with Type=notify, a start waits until the
+// member is ready. Nothing is restarted automatically. Of systemd's drop-ins, only etcd's stub has
+// an effect. [Machine.Mount] adds a disk, and needs root.
 //
 // # Environment
 //

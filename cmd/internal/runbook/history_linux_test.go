@@ -69,7 +69,7 @@ func TestDifferentHistories_KeepTheSurvivor(t *testing.T) {
 		r.Step(3).Do(func() { recoverFromQuorumLoss(s, m, interrupted) })
 
 		m[0].Sh(`test -z "$(detcdctl get stray)"`)
-		m[1].Sh("detcdutl verify --data-dir /var/lib/detcd.* | grep ' 1 keys'")
+		m[1].Sh("detcdutl verify --data-dir /var/lib/detcd/set-aside-1 | grep ' 1 keys'")
 	})
 }
 
@@ -138,4 +138,5 @@ func repair(s *runbook.Site, m *runbook.Machine) {
 	r := s.Open("disaster-recovery.md#replace-a-member")
 	r.Step(1).On(m)
 	r.Step(2).Until(m)
+	r.Step(3).On(m)
 }

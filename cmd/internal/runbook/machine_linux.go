@@ -50,7 +50,9 @@ func (s *Site) Machine(number int) *Machine {
 		m.Install(dir)
 	}
 	m.writeCredentials()
-	m.installScript("deploy/systemd/cutover.sh")
+	for _, name := range []string{"cutover.sh", "prepare.sh", "etcd-stub.conf"} {
+		m.installScript("deploy/systemd/" + name)
+	}
 	m.serveSystemctl()
 	return m
 }
@@ -111,7 +113,7 @@ func (m *Machine) Path(path string) string {
 
 var (
 	printedPath = regexp.MustCompile(
-		`(^|[\s=:"'<>(,]|file://)(/(?:etc|home|mnt|opt|root|run|srv|tmp|usr|var)\b[\w./-]*)`)
+		`(^|[\s=:"'<>(,]|:-|file://)(/(?:etc|home|mnt|opt|root|run|srv|tmp|usr|var)\b[\w./-]*)`)
 	printedAddress = regexp.MustCompile(`\b10\.0\.0\.|(IP:)?\b127\.0\.0\.1\b`)
 )
 

@@ -51,13 +51,34 @@ func TestMembership(t *testing.T) {
 		s.Use(runbook.Cluster{c[1], c[2], added})
 		removeMember(s, m[0], c[0].ID())
 
-		move := s.Open("maintenance.md#change-a-peer-url")
-		move.Fill("ID", c[1].ID(), "URL", "https://"+m[1].IP+":2390")
-		if interrupted {
-			move.Step(1).InterruptAfter(1, m[1])
+		changePeerURL(s, c[1], "https://"+m[1].IP+":2390", m[1], m[2], m4)
+	})
+}
+
+func changePeerURL(s *runbook.Site, v *runbook.Service, url string, all ...*runbook.Machine) {
+	r := s.Open("maintenance.md#change-a-peer-url")
+	r.Fill("ID", v.ID(), "OLD", v.Get("ETCD_INITIAL_ADVERTISE_PEER_URLS"), "URL", url)
+	r.Step(1).Until(v.Machine)
+	r.Step(2).On(all...)
+	r.Step(3).On(v.Machine)
+}
+
+func TestReplaceMemberAfterEnablingPeerTLS(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(s *runbook.Site) {
+		m := s.Machines(1, 2, 3)
+		c := s.Configure("detcd", 2379, m...)
+		for _, machine := range m {
+			machine.Sh("sed -i /:2380/s/https/http/g /etc/default/detcd")
 		}
-		move.Step(1).On(m[1])
-		move.Step(2).On(m[1])
+		s.Bootstrap(c)
+		for _, v := range c {
+			changePeerURL(s, v, "https://"+v.Machine.IP+":2380", m...)
+		}
+		c[2].Kill()
+		m[2].Sh("rm -r /var/lib/detcd")
+		repair(s, m[2])
 	})
 }
 

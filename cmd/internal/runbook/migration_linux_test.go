@@ -66,11 +66,12 @@ func (s *migration) withShadow(interrupted bool) {
 		if v.Get("ETCD_MAX_TXN_OPS") == "" {
 			s.T.Errorf("%v has lost a setting", v)
 		}
-		out, _ := m[i].Try("systemctl start etcd")
-		if !strings.Contains(out, "drop-in") {
-			s.T.Errorf("the start of etcd is not prevented: %s", out)
+		m[i].Sh("systemctl restart etcd") // as for a unit that depends on it
+		if s.etcd[i].Runs() {
+			s.T.Errorf("%v has started", s.etcd[i])
 		}
 	}
+	s.refuses("bash /usr/share/doc/detcd/deploy/systemd/prepare.sh", "already been replaced")
 	r.Step(5).Do(func() { s.verify(s.detcd) })
 }
 
@@ -105,14 +106,11 @@ func TestSecondMigrationOnStaleData(t *testing.T) {
 		s.refuses(cutOver+"10.0.0.1 10.0.0.2", "the address of each member")
 		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.9", "Check that ssh")
 		for _, v := range s.detcd { // frees etcd's peer port
-			r := s.Open("maintenance.md#change-a-peer-url")
-			r.Fill("ID", v.ID(), "URL", "https://"+v.Machine.IP+":12380")
-			r.Step(1).Until(v.Machine)
-			r.Step(2).On(v.Machine)
+			changePeerURL(site, v, "https://"+v.Machine.IP+":12380", m...)
 		}
 		s.rollBackByExport(false)
 		for _, machine := range m {
-			machine.Sh("mv /var/lib/detcd.* /var/lib/detcd; sed -i s/:2379/:12379/ /etc/default/detcd")
+			machine.Sh("mv /var/lib/detcd/set-aside-1/* /var/lib/detcd; sed -i s/:2379/:12379/ /etc/default/detcd")
 		}
 		s.detcd.Set("ETCD_FOLLOW=https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379")
 		s.detcd.Start()
@@ -147,17 +145,20 @@ func TestMigrationBySnapshot(t *testing.T) {
 func (s *migration) bySnapshot(interrupted bool) {
 	m := s.machines
 	r := s.Open("migration.md#migrate-by-snapshot")
-	r.Step(1).Do(s.Writer.Pause)
+	r.Step(1).On(m...)
+	r.Step(2).Do(s.Writer.Pause)
 	if interrupted {
-		r.Step(2).InterruptAfter(2, m[0])
+		r.Step(3).InterruptAfter(2, m[0])
 	}
-	r.Step(2).On(m[0])
-	if interrupted {
-		killWhileCreating(r.Step(3), m[1], "/var/lib/detcd")
-	}
-	r.Step(3).On(m...)
+	r.Step(3).On(m[0])
 	r.Step(4).On(m...)
-	r.Step(5).Do(func() { s.verify(s.detcd) })
+	if interrupted {
+		r.Step(5).KillOnceExists("/var/lib/detcd/member", m[1])
+		m[1].Sh(setAside)
+	}
+	r.Step(5).On(m...)
+	r.Step(6).On(m...)
+	r.Step(7).Do(func() { s.verify(s.detcd) })
 }
 
 // Services stand in for the static pods: no kubelet runs.
@@ -172,6 +173,9 @@ func TestMigrationOfKubeadm(t *testing.T) {
 			r.Step(2).InterruptAfter(4, m[0])
 		}
 		r.Step(2).On(m[0])
+		if out := r.Step(3).Fails(m[0]); !strings.Contains(out, "stop the member first") {
+			s.T.Errorf("beside a running etcd, the step printed %s", out)
+		}
 		s.etcd.Stop()
 		for _, node := range m { // an import on each node would create three clusters
 			out, err := node.Try("detcdutl import --from /var/lib/etcd --data-dir /var/lib/own")
@@ -182,10 +186,11 @@ func TestMigrationOfKubeadm(t *testing.T) {
 		}
 		r.Step(3).On(m...)
 		if interrupted {
-			killWhileCreating(r.Step(4), m[2], "/var/lib/etcd")
+			r.Step(4).KillOnceExists("/var/lib/etcd/member", m[2])
+			r.Step(3).On(m[2])
 		}
 		r.Step(4).On(m...)
-		r.Step(3).Fails(m[0]) // a repeated step must not replace the old data
+		m[2].Sh("detcdutl snapshot status /var/lib/etcd/set-aside-1/member/snap/db")
 		r.Step(5).Do(func() {
 			for _, node := range m {
 				node.Sh("cp /etc/default/etcd /etc/default/detcd")
@@ -220,10 +225,4 @@ func (s *migration) verify(c runbook.Cluster) {
 	r.Step(2).Until(s.machines[0])
 	s.Writer.Resume()
 	s.Writer.Await(10)
-}
-
-// killWhileCreating kills a step as soon as dir appears, and deletes dir as the page advises.
-func killWhileCreating(step *runbook.Step, m *runbook.Machine, dir string) {
-	step.KillOnceExists(dir, m)
-	m.Sh("rm -r " + dir)
 }

@@ -37,6 +37,7 @@ func TestReplaceMember(t *testing.T) {
 			}
 			r.Step(1).On(m[i])
 			r.Step(2).Until(m[i])
+			r.Step(3).On(m[i])
 			awaitLogged(s, c[i], "this member is repaired")
 			m[i].Sh("test -d /var/lib/detcd/damaged-" + old)
 			if c[i].ID() == old {
@@ -75,11 +76,20 @@ func TestReplaceMemberManually(t *testing.T) {
 	})
 }
 
+const setAside = "detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir=$wal"
+
+// setAsideName returns the name under which a step's output says that detcd's data is kept.
+func setAsideName(output string, m *runbook.Machine) string {
+	_, rest, _ := strings.Cut(output, "is in "+m.Path("/var/lib/detcd")+"/")
+	name, _, _ := strings.Cut(rest, ".")
+	return name
+}
+
 func replaceManually(s *runbook.Site, lost *runbook.Service, interrupted bool) {
 	id := lost.ID()
 	lost.Kill()
 	removeMember(s, lost.Machine, id)
-	lost.Machine.Sh("rm -r /var/lib/detcd")
+	lost.Machine.Sh(setAside)
 	addMember(s, lost.Machine, interrupted)
 }
 
@@ -99,6 +109,7 @@ func loseQuorum(s *runbook.Site, c runbook.Cluster) {
 	applied := catchUp(s, c[0])
 	c[0].Stop()
 	s.Writer.Await(10)
+	c[1].Machine.Sh("ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 detcdctl put " + runbook.OldKey + " x")
 	c.Kill()
 	s.Writer.Pause()
 	s.Writer.MayLoseAfter(applied)
@@ -128,24 +139,26 @@ func TestQuorumLoss(t *testing.T) {
 // recoverFromQuorumLoss follows the runbook with the first machine as the survivor.
 func recoverFromQuorumLoss(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
 	r := s.Open("disaster-recovery.md#recover-from-quorum-loss")
-	r.Step(1).On(m[0])
+	r.Step(1).Do(func() {}) // nothing restarts by itself
 	r.Step(2).On(m[0])
-	if interrupted {
-		r.Step(3).InterruptAfter(1, m[0])
-	}
-	output := r.Step(3).On(m[0])
+	r.Step(3).On(m[0])
 	m[2].Sh("systemctl start --no-block detcd") // an old member returns with its data
-	r.Step(4).On(m[0])
+	r.Step(4).On(m[1], m[2])
+	if interrupted {
+		r.Step(5).InterruptAfter(1, m[0])
+	}
+	output := r.Step(5).On(m[0])
+	r.Step(6).On(m[0])
 	s.Writer.Await(30)
-	r.Step(5).On(m[1], m[2])
 	kept := regexp.MustCompile(`--initial-cluster=(\S+)\. .* promote (\w+)`).
 		FindAllStringSubmatch(output, -1)
 	r.Fill("PEERS", kept[0][1])
-	r.Step(6).On(m[1], m[2])
+	r.Step(7).On(m[1], m[2])
 	for _, member := range kept {
 		r.Fill("ID", member[2])
-		r.Step(7).Until(m[0])
+		r.Step(8).Until(m[0])
 	}
+	r.Step(9).Do(func() { checkData(s, output) })
 }
 
 func TestForceNewCluster(t *testing.T) {
@@ -217,7 +230,7 @@ func TestRestoreFromVolumeSnapshots(t *testing.T) {
 
 func addWiped(s *runbook.Site, machines []*runbook.Machine) {
 	for _, m := range machines {
-		m.Sh("rm -r /var/lib/detcd")
+		m.Sh(setAside)
 		addMember(s, m, false)
 	}
 }
@@ -227,18 +240,22 @@ func TestSalvage(t *testing.T) {
 	t.Parallel()
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		c, m := bootstrapDetcd(s)
-		const put = "detcdctl --endpoints=https://127.0.0.1:2379 put "
-		intact := s.Writer.Revision()
-		m[0].Sh(put + "before x; " + put + "marker to-be-damaged; " + put + "after x")
-		s.Writer.Await(10)
-		c.Kill()
-		s.Writer.Pause()
-		s.Writer.MayLoseAfter(intact)
-		s.Writer.Resume()
-		m[0].Sh("sed -i s/to-be-damaged/it-is-damaged/ /var/lib/detcd/member/wal/*.seg")
-
-		salvage(s, openAfterRefusal(s, c[0], salvageRunbook), m, interrupted)
+		damageAndSalvage(s, c, m, interrupted)
 	})
+}
+
+func damageAndSalvage(s *runbook.Site, c runbook.Cluster, m []*runbook.Machine, interrupted bool) {
+	const put = "ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 detcdctl put "
+	intact := s.Writer.Revision()
+	m[0].Sh(put + "before x; " + put + "marker to-be-damaged; " + put + runbook.OldKey + " x")
+	s.Writer.Await(10)
+	c.Kill()
+	s.Writer.Pause()
+	s.Writer.MayLoseAfter(intact)
+	s.Writer.Resume()
+	m[0].Sh("sed -i s/to-be-damaged/it-is-damaged/ ${wal:-/var/lib/detcd/member}/wal/*.seg")
+
+	salvage(s, openAfterRefusal(s, c[0], salvageRunbook), m, interrupted)
 }
 
 const salvageRunbook = "disaster-recovery.md#salvage-a-damaged-member"
@@ -247,10 +264,15 @@ const salvageRunbook = "disaster-recovery.md#salvage-a-damaged-member"
 func salvage(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine, interrupted bool) {
 	output := r.Step(1).On(m[0])
 	r.Fill("REVISION", regexp.MustCompile(`up to revision (\d+)`).FindStringSubmatch(output)[1])
+	r.Fill("OLD", setAsideName(r.Step(2).On(m...), m[0]))
 	if interrupted {
-		r.Step(2).InterruptAfter(2, m[0])
+		r.Step(3).InterruptAfter(1, m[0])
+		r.Step(2).On(m[0])
 	}
-	r.Step(2).On(m[0])
-	r.Step(3).On(m[0])
-	r.Step(4).Do(func() { addWiped(s, m[1:]) })
+	output = r.Step(3).On(m[0])
+	r.Step(4).On(m[0])
+	r.Step(5).Do(func() {
+		addWiped(s, m[1:])
+		checkData(s, output)
+	})
 }

@@ -98,6 +98,7 @@ func restoreFromBucket(
 	history, entry, revision := lastUpload(r.Step(2).On(m[0]))
 	s.Writer.MayLoseAfter(max(revision, uploaded))
 	r.Fill("ID", history, "ENTRY", entry)
+	r.Step(3).On(m...)
 	if proxy != nil {
 		proxy.SetFaults(func(_ int, request *http.Request) buckettest.Fault {
 			if strings.Contains(request.URL.Path, "/log/") {
@@ -105,38 +106,54 @@ func restoreFromBucket(
 			}
 			return buckettest.None
 		})
-		job := r.Step(3).Start(m[0])
+		job := r.Step(4).Start(m[0])
 		job.Await("Retrying: ")
 		job.Kill()
 		proxy.SetFaults(nil)
+		r.Step(3).On(m[0])
 	}
-	r.Step(3).On(m...)
-	r.Step(4).On(m...)
+	finishRestore(s, r, m)
+}
+
+func finishRestore(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine) {
+	output := r.Step(4).On(m...)
+	r.Step(5).On(m...)
+	r.Step(6).Do(func() { checkData(s, output) })
+}
+
+// checkData follows that runbook, given the output of a restore with a revision bump.
+func checkData(s *runbook.Site, output string) {
+	r := s.Open("backup-restore.md#check-the-data")
+	found := regexp.MustCompile(`(?s).*(?:,|begins) at revision (\d{10,})`).FindStringSubmatch(output)
+	r.Fill("REVISION", found[1])
+	r.Step(1).Until(s.Machine(2))
 }
 
 func TestRestoreFromSnapshotFile(t *testing.T) {
 	runbook.Long(t)
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
-		c, m := bootstrapDetcd(s)
-		s.Writer.Await(20)
-		saved := s.Writer.Revision()
-		// A linearizable read makes sure that the member has applied these writes.
-		if _, err := c[0].Client().Get(s.T.Context(), "any"); err != nil {
-			s.T.Fatal(err)
-		}
-		s.Open("backup-restore.md#save-a-snapshot-file").Step(1).On(m[0])
-		s.Writer.Await(20)
-
-		r := s.Open("backup-restore.md#restore-from-a-snapshot-file")
-		r.Step(1).Do(func() { m[0].Copy("/root/backup.db", m[1:]...) })
-		r.Step(2).On(m...)
-		s.Writer.Pause()
-		s.Writer.MayLoseAfter(saved)
-		if interrupted {
-			r.Step(3).InterruptAfter(1, m[0])
-			r.Step(3).InterruptAfter(2, m[1])
-		}
-		r.Step(3).On(m...)
-		r.Step(4).On(m...)
+		_, m := bootstrapDetcd(s)
+		restoreFromFile(s, m, interrupted)
 	})
+}
+
+func restoreFromFile(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
+	s.Writer.Await(20)
+	saved := catchUp(s, m[0].Service("detcd"))
+	s.Open("backup-restore.md#save-a-snapshot-file").Step(1).On(m[0])
+	m[0].Sh("detcdctl put " + runbook.OldKey + " x")
+	s.Writer.Await(20)
+
+	r := s.Open("backup-restore.md#restore-from-a-snapshot-file")
+	r.Step(1).Do(func() { m[0].Copy("/root/backup.db", m[1:]...) })
+	r.Step(2).On(m...)
+	s.Writer.Pause()
+	s.Writer.MayLoseAfter(saved)
+	r.Step(3).On(m...)
+	if interrupted {
+		r.Step(4).KillOnceExists("/var/lib/detcd/member", m[0])
+		r.Step(4).InterruptAfter(1, m[1])
+		r.Step(3).On(m...)
+	}
+	finishRestore(s, r, m)
 }

@@ -34,7 +34,8 @@ func (s *migration) rollBackBySnapshot(interrupted bool) {
 	}
 	r.Step(3).On(m...)
 	if interrupted {
-		killWhileCreating(r.Step(4), m[1], "/var/lib/etcd/default")
+		r.Step(4).KillOnceExists("/var/lib/etcd/default/member.part", m[1])
+		r.Step(3).On(m[1])
 	}
 	r.Step(4).On(m...)
 	r.Step(5).On(m...)
@@ -56,34 +57,36 @@ func (s *migration) rollBackByExport(interrupted bool) {
 	s.Writer.Await(5) // so the choice of the member matters
 	r.Step(1).On(s.machines[1:]...)
 	m := mostRecentFirst(s.Site, s.machines, r.Step(2))
-	if interrupted {
-		killWhileCreating(r.Step(3), m[0], "/var/lib/etcd/default")
-	}
-	r.Step(3).On(m[0])
-	s.Use(s.etcd)
+	r.Fill("OLD", setAsideName(r.Step(3).On(m...), m[0]))
 	if interrupted {
 		r.Step(4).InterruptAfter(1, m[0])
+		r.Step(3).On(m[0])
 	}
 	r.Step(4).On(m[0])
+	s.Use(s.etcd)
+	if interrupted {
+		r.Step(5).InterruptAfter(1, m[0])
+	}
+	r.Step(5).On(m[0])
 	r.Fill("FIRST", m[0].IP)
 	if interrupted {
-		r.Step(5).InterruptAfter(2, m[1])
-		if out := r.Step(5).Fails(m[1]); !strings.Contains(out, "already exist") {
+		r.Step(6).InterruptAfter(2, m[1])
+		if out := r.Step(6).Fails(m[1]); !strings.Contains(out, "already exist") {
 			s.T.Errorf("the repeated step printed %s", out)
 		}
 		m[0].Sh("$ctl member remove $($ctl member list | grep unstarted | cut -d, -f1)")
 	}
 	for _, joiner := range m[1:] {
-		r.Step(5).Until(joiner)
 		r.Step(6).Until(joiner)
+		r.Step(7).Until(joiner)
+		r.Step(8).Until(joiner)
 	}
-	r.Step(7).Do(func() {
+	r.Step(9).Do(func() {
 		for _, joiner := range m[1:] {
 			s.restartIf34(joiner.Service("etcd"))
 		}
 		s.verify(s.etcd)
 	})
-	r.Step(8).On(m...)
 	// The exported directory must also survive a crash.
 	m[0].Service("etcd").Kill()
 	m[0].Service("etcd").Start()

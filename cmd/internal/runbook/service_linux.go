@@ -21,7 +21,9 @@ type Service struct {
 
 	unit, program string
 	member        *processtest.Member
-	blocked       atomic.Bool
+	// stub is set while a drop-in replaces the program. stubActive is set once that has "run": a
+	// start then does nothing, even without the drop-in.
+	stub, stubActive atomic.Bool
 
 	mu    sync.Mutex    // serializes starts
 	ready chan struct{} // closed when the latest process has notified systemd
@@ -80,8 +82,6 @@ func (se *Service) launch() (<-chan struct{}, error) {
 	switch {
 	case se.Runs():
 		return se.ready, nil
-	case se.blocked.Load():
-		return nil, fmt.Errorf("a drop-in prevents the start of %v", se)
 	case se.Get("ETCD_LISTEN_CLIENT_URLS") == "":
 		return nil, fmt.Errorf("%v has no ETCD_LISTEN_CLIENT_URLS, and would use the host's port", se)
 	}
@@ -104,7 +104,16 @@ func (se *Service) launch() (<-chan struct{}, error) {
 	return ready, se.member.Start(cmd)
 }
 
+func (se *Service) stop() error {
+	se.stubActive.Store(false)
+	return se.member.Stop()
+}
+
 func (se *Service) start(block bool) error {
+	if se.stub.Load() || se.stubActive.Load() {
+		se.stubActive.Store(true)
+		return nil
+	}
 	ready, err := se.launch()
 	if err != nil || !block {
 		return err

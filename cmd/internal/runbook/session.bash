@@ -16,6 +16,9 @@ journalctl() {
 
 chown() { :; }
 
+# The user detcd cannot read etcd's private files.
+runuser() { [[ $* != */etcd/* ]]; }
+
 # A machine's directory is named for its address.
 scp() {
   local arg path args=()

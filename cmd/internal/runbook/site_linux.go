@@ -27,6 +27,8 @@ type Site struct {
 	Writer *Writer
 	// AfterJoin, if set, is called with the member that the final check has added.
 	AfterJoin func(*Service)
+	// PlantFailures makes each step after a set-aside fail at first: see failures_linux.go.
+	PlantFailures bool
 
 	ctx         context.Context
 	dir         string
@@ -132,6 +134,7 @@ func (s *Site) close() {
 			svc.Kill()
 		}
 	}
+	s.unmountAll()
 	s.must(os.RemoveAll(s.dir))
 }
 

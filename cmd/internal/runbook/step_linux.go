@@ -15,6 +15,8 @@ type Runbook struct {
 	name         string
 	steps        []*Step
 	placeholders map[string]string
+	// setAside is set once data was set aside in a run with Site.PlantFailures.
+	setAside bool
 }
 
 // Step is one item of a runbook. It may be run any number of times.
@@ -93,6 +95,7 @@ func (s *Step) begin(withCommands bool) error {
 func (s *Step) Do(action func()) {
 	s.runbook.site.T.Helper()
 	s.runbook.site.must(s.begin(false))
+	s.runbook.fail()
 	action()
 	s.done = true
 }
@@ -109,7 +112,9 @@ func (s *Step) script(m *Machine, commands []string) string {
 		}
 		lines = append(lines, m.localize(command))
 	}
-	return word.ReplaceAllStringFunc(strings.Join(lines, "\n"), func(w string) string {
+	// -e ignores a failure before &&.
+	script := strings.TrimSuffix(strings.Join(lines, "\n"), "&&") + "\n(exit $?)"
+	return word.ReplaceAllStringFunc(script, func(w string) string {
 		value, filled := s.runbook.placeholders[w]
 		switch {
 		case filled:
@@ -136,6 +141,14 @@ func (s *Step) Start(m *Machine) *Job {
 // On runs the step on these machines concurrently, and returns their output.
 func (s *Step) On(machines ...*Machine) (output string) {
 	s.runbook.site.T.Helper()
+	if s.runbook.site.PlantFailures {
+		return s.onWithFailures(machines)
+	}
+	return s.on(machines)
+}
+
+func (s *Step) on(machines []*Machine) (output string) {
+	s.runbook.site.T.Helper()
 	var jobs []*Job
 	for _, m := range machines {
 		jobs = append(jobs, s.Start(m))
@@ -149,6 +162,7 @@ func (s *Step) On(machines ...*Machine) (output string) {
 // Until repeats the step until it succeeds. It is for steps that instruct the reader to retry.
 func (s *Step) Until(m *Machine) (output string) {
 	m.site.T.Helper()
+	s.runbook.fail()
 	m.site.Eventually(s.String(), func() (err error) {
 		previous := output
 		output, err = s.Start(m).result()

@@ -1,6 +1,8 @@
 package runbook
 
 import (
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -64,6 +66,21 @@ func TestMatchOutput(t *testing.T) {
 	} {
 		if err := matchOutput(expected, output); (err == nil) != matches {
 			t.Errorf("%q: %v", output, err)
+		}
+	}
+}
+
+// An operator's shell goes on after a failed command, and then ends with the status of the last.
+func TestSteps_StopAtTheFirstFailure(t *testing.T) {
+	hereDocument := regexp.MustCompile(`(?s)(<<EOF[^\n]*\n).*?EOF\n`)
+	unjoined := regexp.MustCompile(`(?m)^ {7}.*[^&\\\n]\n {7}`)
+	for _, name := range []string{"backup-restore", "disaster-recovery", "maintenance", "migration"} {
+		page, err := os.ReadFile("../../../docs/" + name + ".md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, line := range unjoined.FindAll(hereDocument.ReplaceAll(page, []byte("$1")), -1) {
+			t.Errorf("%s: no && after %s", name, line)
 		}
 	}
 }

@@ -42,6 +42,10 @@ func (m *Machine) handleSystemctl(conn net.Conn) {
 		fmt.Fprintf(conn, "1\n%v\n", err)
 	case slices.Contains(args, "is-active"):
 		fmt.Fprint(conn, "0\nactive\n")
+	case slices.Contains(args, "-pMainPID") && m.Service(args[len(args)-1]).Runs():
+		fmt.Fprint(conn, "0\n42\n")
+	case slices.Contains(args, "-pMainPID"):
+		fmt.Fprint(conn, "0\n0\n")
 	default:
 		fmt.Fprint(conn, "0\n")
 	}
@@ -65,15 +69,17 @@ func (m *Machine) systemctl(args []string) error {
 		}
 	case "stop", "disable":
 		if verb == "stop" || now {
-			return service.member.Stop()
+			return service.stop()
 		}
 	case "restart":
-		return errors.Join(service.member.Stop(), service.start(block))
+		return errors.Join(service.stop(), service.start(block))
 	case "kill":
 		if !strings.Contains(strings.Join(args, " "), "KILL") {
-			return service.member.Stop()
+			return service.stop()
 		}
 		service.Kill()
+		service.stubActive.Store(service.stub.Load())
+	case "show":
 	case "is-active":
 		if !service.Runs() {
 			return errors.New("inactive")
@@ -84,16 +90,15 @@ func (m *Machine) systemctl(args []string) error {
 	return nil
 }
 
-// loadDropIns blocks the unit from starting if a drop-in has AssertPathExists=! with its own path.
-// That assertion fails as long as the drop-in exists.
+// loadDropIns notes whether a drop-in has replaced the unit's program with a stub.
 func (se *Service) loadDropIns() error {
 	paths, err := filepath.Glob(se.Machine.Path("/etc/systemd/system/" + se.unit + ".service.d/*.conf"))
-	blocked := false
+	stub := false
 	for _, path := range paths {
 		text, readErr := os.ReadFile(path)
 		err = errors.Join(err, readErr)
-		blocked = blocked || strings.Contains(string(text), "[Unit]\nAssertPathExists=!"+path+"\n")
+		stub = stub || strings.Contains(string(text), "\nExecStart=/bin/true\n")
 	}
-	se.blocked.Store(blocked)
+	se.stub.Store(stub)
 	return err
 }

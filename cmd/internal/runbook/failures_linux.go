@@ -72,9 +72,15 @@ func (r *Runbook) fail() {
 	}
 }
 
-// undoReboot stops a unit. As the manual says, a directory that was empty is set aside again.
+// undoReboot stops a unit. As the manual says, a directory that was empty is set aside again,
+// unless its member has joined.
 func (se *Service) undoReboot(wasEmpty bool) {
 	se.Kill()
+	select {
+	case <-se.ready:
+		return
+	default:
+	}
 	if wasEmpty {
 		se.Machine.Sh(fmt.Sprintf("detcdutl set-aside --data-dir=%s --wal-dir=%s",
 			se.Get("ETCD_DATA_DIR"), se.Get("ETCD_WAL_DIR")))

@@ -44,6 +44,17 @@ func newJournal(outputs []string, encoder zapcore.Encoder, level zapcore.LevelEn
 	return &journalCore{level, encoder, journal.Send, os.Stderr, nil}, nil
 }
 
+// addQueue puts a queue before the journal. Request lines get the priority debug: journald limits
+// its rate separately, so they do not use up the server's allowance.
+func (c *journalCore) addQueue() *queue {
+	direct := *c
+	c.queue = newQueue(&direct)
+	c.queue.requests.write = lineByLine(func(line []byte) error {
+		return direct.sendLine(zapcore.Entry{Level: zapcore.DebugLevel}, string(line))
+	})
+	return c.queue
+}
+
 // With implements zapcore.Core.
 func (c *journalCore) With(fields []zapcore.Field) zapcore.Core {
 	clone := *c

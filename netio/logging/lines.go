@@ -65,7 +65,8 @@ func (l *Lines) Keep(log *zap.Logger) *zap.Logger {
 }
 
 func (l *Lines) tee(core zapcore.Core) zapcore.Core {
-	return zapcore.NewTee(core, &linesCore{LevelEnabler: core, lines: l})
+	both := zapcore.NewTee(core, &linesCore{LevelEnabler: core, lines: l})
+	return requestsCore{both, requestsOf(core)}
 }
 
 // linesCore writes to a Lines.

@@ -46,16 +46,16 @@ func New(c Config) (*zap.Logger, zap.AtomicLevel, error) {
 	if err != nil {
 		return nil, level, err
 	}
+	var queues []*queue
 	if slices.Contains(c.Outputs, journalOutput) {
 		core, err := newJournal(c.Outputs, encoder, level)
 		if err != nil {
 			return nil, level, err
 		}
 		if c.Queued {
-			direct := *core
-			core.queue = newQueue(&direct)
+			queues = append(queues, core.addQueue())
 		}
-		return zap.New(core, zap.AddCaller()), level, nil
+		return zap.New(withRequests(core, queues), zap.AddCaller()), level, nil
 	}
 	paths, err := outputPaths(c.Outputs)
 	if err != nil {
@@ -67,11 +67,13 @@ func New(c Config) (*zap.Logger, zap.AtomicLevel, error) {
 	}
 	if c.Queued {
 		for i := range sinks {
-			sinks[i] = newQueuedWriter(sinks[i], encoder)
+			w := newQueuedWriter(sinks[i], encoder)
+			sinks[i] = w
+			queues = append(queues, w.queue)
 		}
 	}
 	sink := zapcore.NewMultiWriteSyncer(sinks...)
-	core := zapcore.NewCore(encoder, sink, level)
+	core := withRequests(zapcore.NewCore(encoder, sink, level), queues)
 	if c.Format == Person {
 		core = personCore{core}
 	}

@@ -20,13 +20,18 @@ const (
 	syncTimeout = 1500 * time.Millisecond
 )
 
+const (
+	droppedMessage         = "dropped log lines, as the log output was blocked or failing"
+	droppedRequestsMessage = "dropped request log lines, as the log output was slow or failing"
+)
+
 var errBlocked = errors.New("the log output is blocked")
 
 // queue decouples callers from one output, which may block for ever. When it is full it drops the
 // oldest lines, so that a fatal error is never dropped. Its goroutine runs only while lines wait.
 type queue struct {
 	// reportDropped logs the number of dropped lines, directly to the output.
-	reportDropped func(dropped int) error
+	reportDropped func(message string, dropped int) error
 	timeout       time.Duration
 
 	mu             sync.Mutex
@@ -37,7 +42,8 @@ type queue struct {
 	// idle is closed when the goroutine ends. It is nil while none runs.
 	idle chan struct{}
 	// blocked is set from a Sync that timed out until the next write returns.
-	blocked bool
+	blocked  bool
+	requests requestQueue
 }
 
 type queuedLine struct {
@@ -53,10 +59,7 @@ func (q *queue) add(bytes int, write func() error) {
 	q.bytes += bytes
 	q.addedBytes += int64(bytes)
 	q.trim()
-	if q.idle == nil {
-		q.idle = make(chan struct{})
-		go q.run()
-	}
+	q.start()
 }
 
 // trim drops the oldest lines beyond queueBytes. The newest one stays, whatever its size.
@@ -88,27 +91,27 @@ func (q *queue) pop() queuedLine {
 	return line
 }
 
-// run writes the lines. One that fails, as on a full disk, counts as dropped.
+// start starts the goroutine, if it is needed. The caller holds q.mu.
+func (q *queue) start() {
+	if q.idle == nil && q.pending() {
+		q.idle = make(chan struct{})
+		go q.run()
+	}
+}
+
+func (q *queue) pending() bool { return len(q.lines) > 0 || q.requests.pending() }
+
+// run writes the lines, those of the server first.
 func (q *queue) run() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.lines) > 0 {
-		line := q.pop()
-		dropped := q.dropped
-		q.dropped = 0
-		q.mu.Unlock()
-		if dropped > 0 {
-			err := q.reportDropped(dropped)
-			if err == nil {
-				dropped = 0
-			}
+	for q.pending() {
+		if len(q.lines) > 0 {
+			q.writeLine()
+		} else {
+			q.writeRequests()
+			q.reportDroppedRequests()
 		}
-		err := line.write()
-		if err != nil {
-			dropped++
-		}
-		q.mu.Lock()
-		q.dropped += dropped
 		q.blocked = false
 	}
 	close(q.idle)
@@ -116,10 +119,32 @@ func (q *queue) run() {
 	q.lines = nil
 }
 
+// writeLine writes the oldest line, for which it releases q.mu. One that fails, as on a full disk,
+// counts as dropped.
+func (q *queue) writeLine() {
+	line := q.pop()
+	dropped := q.dropped
+	q.dropped = 0
+	q.mu.Unlock()
+	if dropped > 0 {
+		err := q.reportDropped(droppedMessage, dropped)
+		if err == nil {
+			dropped = 0
+		}
+	}
+	err := line.write()
+	if err != nil {
+		dropped++
+	}
+	q.mu.Lock()
+	q.dropped += dropped
+}
+
 // Sync waits until the output has taken all lines, for a bounded time. It precedes an exit, so the
 // last lines before the call matter most: if the output is slow, the earlier ones are dropped.
 func (q *queue) Sync() error {
 	q.mu.Lock()
+	q.start()
 	idle := q.idle
 	blocked := q.blocked
 	offset := q.addedBytes
@@ -132,6 +157,7 @@ func (q *queue) Sync() error {
 	}
 	q.mu.Lock()
 	q.trimBefore(offset)
+	q.requests.dropAll()
 	q.mu.Unlock()
 	if closesWithin(idle, q.timeout) {
 		return nil
@@ -153,9 +179,8 @@ func closesWithin(c <-chan struct{}, d time.Duration) bool {
 
 // newQueue returns a queue that reports dropped lines to direct, a core without a queue.
 func newQueue(direct zapcore.Core) *queue {
-	return &queue{timeout: syncTimeout, reportDropped: func(dropped int) error {
-		e := zapcore.Entry{Level: zapcore.WarnLevel, Time: time.Now(),
-			Message: "dropped log lines, as the log output was blocked or failing"}
+	return &queue{timeout: syncTimeout, reportDropped: func(message string, dropped int) error {
+		e := zapcore.Entry{Level: zapcore.WarnLevel, Time: time.Now(), Message: message}
 		return direct.Write(e, []zap.Field{zap.Int("dropped-lines", dropped)})
 	}}
 }
@@ -167,7 +192,9 @@ type queuedWriter struct {
 }
 
 func newQueuedWriter(out zapcore.WriteSyncer, encoder zapcore.Encoder) queuedWriter {
-	return queuedWriter{newQueue(zapcore.NewCore(encoder, out, zapcore.WarnLevel)), out}
+	q := newQueue(zapcore.NewCore(encoder, out, zapcore.WarnLevel))
+	q.requests.write = out.Write
+	return queuedWriter{q, out}
 }
 
 // Write implements io.Writer. zap passes one line, and reuses its buffer.

@@ -42,6 +42,13 @@ type Caller struct {
 	authErr error
 }
 
+// UserObserver is an optional interface of Caller.Patience. It spares the request log a second
+// verification of each token.
+type UserObserver interface {
+	// Authenticated reports the user to whom a call's token was issued. Any goroutine may call it.
+	Authenticated(user string)
+}
+
 // forNestedCalls returns the caller for nested calls. The outer call has already checked the leader
 // requirement and the token.
 func (c Caller) forNestedCalls() Caller {
@@ -195,6 +202,9 @@ func (g *Gate) authenticate(caller *Caller, member Local, caughtUp bool) error {
 		return err
 	}
 	if user != (statemachine.Caller{}) {
+		if observer, ok := caller.Patience.(UserObserver); ok {
+			observer.Authenticated(user.User)
+		}
 		if err := v.Access(user).Known(); err != nil {
 			return err
 		}

@@ -38,14 +38,15 @@ type ByteStream interface {
 type Link struct {
 	Call serve.Call
 
-	server       *Server
-	stream       ByteStream
-	watch        *encode.WatchEncoder
-	element      *list.Element   // in Server.longLived
-	growing      *growingRequest // nil unless a message waits for memory
-	address      string          // call.Caller.Address
-	requestBytes int32
-	methodIndex  uint8
+	server        *Server
+	stream        ByteStream
+	watch         *encode.WatchEncoder
+	element       *list.Element   // in Server.longLived
+	growing       *growingRequest // nil unless a message waits for memory
+	address       string          // call.Caller.Address
+	responseBytes uint32
+	requestBytes  int32
+	methodIndex   uint8
 	// buffered reports that messages are compressed or converted one by one.
 	buffered, requiresLeader bool
 	// retries is set if the client is clientv3.
@@ -61,6 +62,17 @@ func (l *Link) Request() (size int64, reserved serve.Reservation) {
 	return int64(l.requestBytes), l.stream.TakeMemory()
 }
 
+// RequestBytes returns the encoded size of the last request.
+func (l *Link) RequestBytes() int64 { return int64(l.requestBytes) }
+
+// ResponseBytes returns the encoded size of the last successful Send or Tell.
+func (l *Link) ResponseBytes() int64 { return int64(l.responseBytes) }
+
+func (l *Link) send(m Message) error {
+	l.responseBytes = uint32(m.Left())
+	return l.stream.Send(m)
+}
+
 // Send implements serve.Link. Key-values are sent as the state machine stores them.
 func (l *Link) Send(response any) error {
 	switch r := response.(type) {
@@ -70,13 +82,13 @@ func (l *Link) Send(response any) error {
 		response = encode.Chunk(r, l.server.Member.Status())
 	}
 	if size, next := l.server.Codec.InPieces(response); next != nil {
-		return l.stream.Send(InPieces(size, next))
+		return l.send(InPieces(size, next))
 	}
 	data, err := l.server.Codec.Marshal(response)
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
-	return l.stream.Send(Whole(data))
+	return l.send(Whole(data))
 }
 
 // Tell implements serve.Link: it sends watch responses. Small ones are encoded together, as
@@ -89,7 +101,7 @@ func (l *Link) Tell(responses []watch.Response) (taken int, _ error) {
 	h := encode.Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.ShownTerm()}
 	if !l.buffered && len(responses) > 1 {
 		if data, n := l.watch.EncodeSmall(l.server.Codec, h, responses); n > 0 {
-			return n, l.stream.Send(Framed(data))
+			return n, l.send(Framed(data))
 		}
 	}
 	return 1, l.Send(l.watch.Encode(h, &responses[0]))

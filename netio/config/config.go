@@ -163,6 +163,12 @@ type Member struct {
 	// Tracing exports request spans to a collector, if it has an address.
 	Tracing tracing.Config
 
+	// RequestLog selects the calls that Logger gets a line for: "denials", "writes" (and denials)
+	// or "all". Empty is off.
+	RequestLog string
+	// RequestLogPrefix omits the calls whose keys are all outside this prefix.
+	RequestLogPrefix string
+
 	// Logger receives the server log. Nil discards it.
 	Logger *zap.Logger
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/door/services"
 	"github.com/detcd/detcd/netio/door/web"
+	"github.com/detcd/detcd/netio/internal/requestlog"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tls"
 )
@@ -77,6 +78,9 @@ type Door struct {
 
 // New returns a server without listeners. See Serve and Ready.
 func New(c Config, b Backend) (*Door, error) {
+	if err := requestlog.Check(&c.Member); err != nil {
+		return nil, err
+	}
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}

@@ -2,12 +2,14 @@ package services
 
 import (
 	"context"
+	"net"
 	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/door/internal/delivery"
@@ -83,7 +85,7 @@ func (in *Inside) newPipe(ctx context.Context, path string) (*pipe, error) {
 	header, _ := metadata.FromOutgoingContext(ctx)
 	return &pipe{
 		srv: in.srv, method: m, ctx: ctx, header: header, delivery: delivery.From(ctx),
-		peer:     rpcserver.Peer{Addr: pipeAddress{}, Host: forwardedFor(header)},
+		peer:     rpcserver.Peer{Addr: remoteOf(ctx), Host: forwardedFor(header)},
 		requests: make(chan request, 1), responses: make(chan response, 1),
 		started: make(chan struct{}), done: make(chan struct{}),
 	}, rpcserver.Validate(header)
@@ -131,7 +133,15 @@ func forwardedFor(header metadata.MD) string {
 	return shares.Network(strings.TrimSpace(hops[len(hops)-1]))
 }
 
-// pipeAddress is the remote address of the gateway's calls.
+// remoteOf returns the address of the connection that ctx belongs to. No header can change it.
+func remoteOf(ctx context.Context) net.Addr {
+	if p, ok := peer.FromContext(ctx); ok {
+		return p.Addr
+	}
+	return pipeAddress{}
+}
+
+// pipeAddress is the remote address of calls without a connection.
 type pipeAddress struct{}
 
 // Network implements net.Addr.

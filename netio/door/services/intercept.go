@@ -10,13 +10,17 @@ import (
 	"github.com/detcd/detcd/node/frontend"
 )
 
-// interceptStream records metrics for the reflection service, which uses grpc-go handlers.
+// interceptStream counts and logs the reflection service, which uses grpc-go handlers.
 func (srv *Server) interceptStream(service any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	m, start := srv.methods.byName[info.FullMethod], time.Now()
 	header, _ := metadata.FromIncomingContext(ss.Context())
 	srv.recordStart(m, firstValue(header, rpctypes.MetadataClientAPIVersionKey))
 	err := handler(service, &countingStream{ServerStream: ss, method: m})
 	srv.recordEnd(m, frontend.StatusOf(err).Code(), time.Since(start), nil)
+	if srv.requests != nil {
+		logged := srv.requests.Begin(info.FullMethod, remoteOf(ss.Context()), "", start)
+		logged.End(frontend.StatusOf(err))
+	}
 	return err
 }
 

@@ -52,7 +52,12 @@ func (srv *Server) openCall(b frontend.ByteStream, peer *rpcserver.Peer, m *meth
 		ctx := metadata.NewIncomingContext(context.Background(), md)
 		l.span = srv.config.Tracer.Begin(ctx, m.service+"/"+m.name, l.start)
 	}
-	srv.frontend.Open(&l.Link, l, b, m.api, caller)
+	var interceptor serve.Link = l
+	if srv.requests != nil {
+		logged := srv.requests.Begin(m.api.Path, peer.Addr, caller.User, l.start)
+		interceptor = &loggedLink{l, logged}
+	}
+	srv.frontend.Open(&l.Link, interceptor, b, m.api, caller)
 	return &l.Call
 }
 

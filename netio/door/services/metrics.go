@@ -204,6 +204,10 @@ func (srv *Server) registerMetrics(r *prometheus.Registry) {
 	r.MustRegister(
 		t.leaseTTL, t.hash, t.hashKV, t.rangeTimes, &t.clients, waitMetrics{srv},
 		budgetMetrics{srv.budget},
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "detcd_request_log_dropped_total",
+			Help: "Total number of request log lines that a slow or failing output did not take.",
+		}, func() float64 { return float64(srv.requests.Dropped()) }),
 		counter("detcd_request_memory_refused_total",
 			"Total number of requests that were refused for lack of memory.", &srv.budget.Refused),
 		counter("detcd_request_memory_evicted_total",

@@ -21,6 +21,7 @@ import (
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/door/rpcserver"
+	"github.com/detcd/detcd/netio/internal/requestlog"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/node/call"
@@ -72,6 +73,7 @@ type Server struct {
 	backend  Backend
 	log      *zap.Logger
 	slow     slowLog
+	requests *requestlog.Log
 	methods  *methodTable
 	traffic  trafficMetrics
 	host     host
@@ -101,6 +103,7 @@ func New(c Config, b Backend) *Server {
 	srv.gate = &srv.config.Gate
 	srv.gate.Log = logging.NewPort(c.Logger)
 	srv.slow.log = c.Logger
+	srv.requests = requestlog.New(&c.Member)
 	srv.host.log = c.Logger
 	srv.budget = serve.NewBudget(serve.BudgetConfig{
 		Host: &srv.host, Log: srv.gate.Log, Fits: c.MemoryFits, StallTimeout: c.stallTimeout,
@@ -161,6 +164,7 @@ func (srv *Server) Close(ctx context.Context) (finished bool) {
 	_ = srv.inside.Close() // never fails
 	srv.running.Wait()
 	srv.slow.flush()
+	srv.requests.Flush()
 	return finished
 }
 

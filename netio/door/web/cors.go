@@ -16,6 +16,7 @@ func (s *Server) withAccessControl(next http.Handler) http.Handler {
 		rewriteLegacyPath(r.URL)
 		if host := hostname(r.Host); r.TLS == nil && !anyHost && !slices.Contains(s.config.HostWhitelist, host) {
 			s.log.Warn("rejecting HTTP request to prevent DNS rebinding attacks")
+			s.logDenial(r, "the host is not in --host-whitelist")
 			http.Error(w, fmt.Sprintf("Request rejected to prevent DNS rebinding "+
 				"(CVE-2018-5702): host %q is not in --host-whitelist. Add the host, or use TLS.",
 				host), http.StatusMisdirectedRequest)
@@ -36,7 +37,7 @@ func (s *Server) withAccessControl(next http.Handler) http.Handler {
 		}
 		// CORS headers only hide the response. Browsers post plain text for any page, without a
 		// preflight.
-		if r.Method != http.MethodGet && r.Method != http.MethodHead && !s.trustsOrigin(r) {
+		if r.Method != http.MethodGet && r.Method != http.MethodHead && !s.admitOrigin(r) {
 			http.Error(w, fmt.Sprintf("Cross-origin request rejected: origin %q is not in "+
 				"--cors. Add the origin if its pages may access this cluster.",
 				r.Header.Get("Origin")), http.StatusForbidden)

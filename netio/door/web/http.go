@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc/peer"
 
 	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/node/call"
@@ -30,6 +31,7 @@ func newHTTPServer(h http.Handler) *http.Server {
 		Handler: withTLS(h), Protocols: protocols, ReadHeaderTimeout: headerTimeout, ErrorLog: log.New(io.Discard, "", 0),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			ctx = WithConn(ctx, c)
+			ctx = peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr()}) // as on HTTP/2
 			if tlsConn := listen.TLS(c); tlsConn != nil {
 				state := tlsConn.ConnectionState()
 				return context.WithValue(ctx, tlsKey{}, func(r *http.Request) { r.TLS = &state })
@@ -117,6 +119,7 @@ func (s *Server) rejectCertUsers(gateway http.Handler) http.Handler {
 			authEnabled, _ := view.Auth()
 			view.Release()
 			if authEnabled {
+				s.logDenial(r, "the JSON gateway does not accept certificate users")
 				http.Error(w, "CommonName of client sending a request against gateway will be ignored and not used as expected", http.StatusBadRequest)
 				return
 			}

@@ -56,6 +56,8 @@ func (s *spec) requiredFlag() string {
 		return "follow"
 	case strings.HasPrefix(s.name, "backup-") && s.name != "backup-to":
 		return "backup-to"
+	case s.name == "request-log-prefix":
+		return "request-log"
 	}
 	return ""
 }
@@ -102,6 +104,9 @@ func (o options) validateDetcdFlags() error {
 		case s.kind == kindList && slices.ContainsFunc(strings.Split(v, ","), blank):
 			return fmt.Errorf("--%s has an empty item: fill it in, or remove it", s.name)
 		}
+	}
+	if v := o.getString("request-log"); oneOf(v, "", "denials", "writes", "all") != nil {
+		return fmt.Errorf("--request-log is %q: use denials, writes, all or off", v)
 	}
 	if o.getBool("ui") && !o.getBool("enable-grpc-gateway") {
 		return errors.New("--ui needs --enable-grpc-gateway: enable that, or remove --ui")

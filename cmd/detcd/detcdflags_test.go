@@ -101,6 +101,9 @@ func ownRows(t *testing.T) map[string]ownRow {
 		"memory-budget-bytes": {"131072", "MemoryBudget", "131072", nil, []string{"half"}},
 		"retain-log":          {"1d,2kB", "RetainLog", "{24h0m0s 2000}", nil, []string{"", "30"}},
 
+		"request-log":        {"writes", "RequestLog", "writes", nil, []string{"true", "reads"}},
+		"request-log-prefix": {"/a/", "RequestLogPrefix", "/a/", values{"request-log": "all"}, nil},
+
 		"backup-to":   {dir, "BackupTo", dir, nil, []string{"", "bucket/prefix"}},
 		"backup-keep": {"30d", "BackupKeep", "720h0m0s", backups, []string{"", "30", "-1h"}},
 		"backup-recipient": {testRecipient, "BackupRecipients", "[" + testRecipient + "]", backups,

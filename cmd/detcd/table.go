@@ -342,6 +342,13 @@ var flagTable = []spec{
 		field: "AvoidLeadership",
 		help: "Campaign last, and as leader transfer leadership to a healthy member without this " +
 			"flag. For a member in a distant site. It still leads if no such member is healthy."},
+	{group: groupDetcd, name: "request-log", kind: kindString, def: "", field: "RequestLog",
+		help: "Write a JSON line per call to --log-outputs: 'denials', 'writes' (and denials) " +
+			"or 'all'. See docs/security.md."},
+	{group: groupDetcd, name: "request-log-prefix", kind: kindString, def: "",
+		field: "RequestLogPrefix",
+		help: "Omit calls from the request log if all their keys are outside this prefix. Calls " +
+			"without keys, such as auth and member changes, are still logged."},
 	{group: groupDetcd, name: "memory-limit", kind: kindSize, def: "0", field: "MemoryLimit",
 		help: "Memory limit, such as 2GiB. Requests in flight share up to three quarters. " +
 			"The member refuses to start if its data does not fit. 0 uses the cgroup limit or " +

@@ -49,6 +49,11 @@ func (s *spec) meansOff(v string) bool {
 	return s.isDetcdSpecific() && (strings.EqualFold(v, "off") || s.name == "retain-log" && v == "0")
 }
 
+// looksBoolean reports whether v was probably meant to switch a feature on or off.
+func looksBoolean(v string) bool {
+	return oneOf(strings.ToLower(v), "true", "false", "yes", "no", "on", "0", "1") == nil
+}
+
 // requiredFlag returns the setting without which this one has no effect, or "".
 func (s *spec) requiredFlag() string {
 	switch {
@@ -97,6 +102,9 @@ func (o options) validateDetcdFlags() error {
 			return fmt.Errorf("invalid --%s (%s): %w", s.name, environmentName(s.name), opt.parseErr)
 		case s.requiredFlag() != "" && o.getString(s.requiredFlag()) == "":
 			return fmt.Errorf("--%s needs --%s: set both, or neither", s.name, s.requiredFlag())
+		case (s.name == "backup-to" || s.name == "follow") && looksBoolean(v):
+			return fmt.Errorf("--%s (%s) is %q: set a URL, or off to disable it",
+				s.name, environmentName(s.name), v)
 		case !s.protectsData():
 		case blank(v):
 			return fmt.Errorf("--%s (%s) is given but empty: set a value, or off to disable it",

@@ -120,6 +120,9 @@ func (o *option) assign(v string, source valueSource) error {
 		v = offValues[o.kind]
 	}
 	v, err := o.kind.canonical(v)
+	if err != nil && o.isDetcdSpecific() && o.kind == kindBool {
+		err = errors.New("use true to enable it, and false or off to disable it")
+	}
 	if o.requiredFlag() == "backup-to" && source != fromCommandLine {
 		o.parseErr = err
 		err = nil

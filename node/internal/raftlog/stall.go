@@ -41,7 +41,9 @@ func (s *stallTask) Tick(port.Instant) {
 	}
 	s.ticks++
 	if s.ticks%s.env.Config().ElectionTicks == 0 {
-		s.env.Log(port.Warn, "WAL write is stalled; check the disk", "since", s.duration())
+		// Diagnostic scripts search for etcd's words.
+		s.env.Log(port.Warn, "slow fdatasync: WAL write is stalled; check the disk",
+			"since", s.duration())
 	}
 }
 

@@ -106,7 +106,8 @@ func (m *loggedMember) call(r route, token string) {
 	if r.path != "" {
 		text, _ := protojson.Marshal(request)
 		body := strings.NewReader(string(text))
-		post, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+m.address+r.path, body)
+		url := "http://" + m.address + r.path
+		post, _ := http.NewRequestWithContext(ctx, http.MethodPost, url, body)
 		post.Header.Set("Authorization", token)
 		post.Close = true
 		resp, err := http.DefaultClient.Do(post)
@@ -174,8 +175,8 @@ func checkLogged(t *testing.T, r route, name string, writes, hasKeys bool) {
 		t.Errorf("want keys: %v\n%s", hasKeys, text)
 	}
 	for _, s := range m.tokens { // the invalid token is the secret
-		b := []byte(s)
-		for _, form := range []string{s, hex.EncodeToString(b), base64.StdEncoding.EncodeToString(b)} {
+		inBase64 := base64.StdEncoding.EncodeToString([]byte(s))
+		for _, form := range []string{s, hex.EncodeToString([]byte(s)), inBase64} {
 			if strings.Contains(text, form) {
 				t.Errorf("%q is leaked:\n%s", form, text)
 			}

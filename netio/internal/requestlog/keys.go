@@ -53,7 +53,8 @@ func overlaps(prefix, key, end []byte) bool {
 	if bytes.HasPrefix(key, prefix) {
 		return true
 	}
-	return bytes.Compare(key, prefix) < 0 && (string(end) == "\x00" || bytes.Compare(end, prefix) > 0)
+	unbounded := string(end) == "\x00"
+	return bytes.Compare(key, prefix) < 0 && (unbounded || bytes.Compare(end, prefix) > 0)
 }
 
 // addPrefix adds all keys that begin with key.

@@ -60,7 +60,9 @@ func (f fields) bool(name string, b bool) fields { return strconv.AppendBool(f.n
 func (f fields) text(name, text string) fields   { return f.bytes(name, []byte(text)) }
 
 // id appends a member or lease id in hex, as etcd's tools show it.
-func (f fields) id(name string, id uint64) fields { return f.text(name, strconv.FormatUint(id, 16)) }
+func (f fields) id(name string, id uint64) fields {
+	return f.text(name, strconv.FormatUint(id, 16))
+}
 
 func (f fields) address(name string, a net.Addr) fields {
 	switch a := a.(type) {

@@ -86,7 +86,8 @@ func TestLog_Selects(t *testing.T) {
 func TestLine_IsBounded(t *testing.T) {
 	huge := strings.Repeat("\xff", 1<<20)
 	for size := range maxTextBytes + 2 {
-		line := lineOf("all", "", huge, nestedDeletes(huge[:size], huge), rpctypes.ErrGRPCAuthFailed)
+		txn := nestedDeletes(huge[:size], huge)
+		line := lineOf("all", "", huge, txn, rpctypes.ErrGRPCAuthFailed)
 		if len(line) > 8<<10 || !json.Valid([]byte(line)) || !strings.Contains(line, truncated) {
 			t.Fatalf("%d bytes: %s", len(line), line)
 		}
@@ -97,7 +98,8 @@ func TestLine_KeepsEveryByte(t *testing.T) {
 	for b := range 256 {
 		key := "é\u202e%41" + string([]byte{byte(b)})
 		var line struct{ Keys []struct{ Key string } }
-		if err := json.Unmarshal([]byte(lineOf("all", "", "", get(key, ""), nil)), &line); err != nil {
+		err := json.Unmarshal([]byte(lineOf("all", "", "", get(key, ""), nil)), &line)
+		if err != nil {
 			t.Fatal(err)
 		}
 		got, _ := url.PathUnescape(line.Keys[0].Key)

@@ -20,7 +20,7 @@ func TestHelp_HasExamplesThatAreRight(t *testing.T) {
 			look(child)
 		}
 		path := strings.TrimPrefix(c.CommandPath(), "detcdctl ")
-		if !c.Runnable() || slices.Contains([]string{"options", "version", "completion", "help"}, path) {
+		if c.HasSubCommands() || slices.Contains([]string{"options", "version", "completion", "help"}, path) {
 			return
 		}
 		seen[path] = true

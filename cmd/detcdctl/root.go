@@ -80,6 +80,15 @@ func parentCommand(use, short string, children ...*cobra.Command) *cobra.Command
 	return c
 }
 
+// strictParentCommand is parentCommand for the groups that etcdctl lacks. An unknown subcommand
+// fails. In etcdctl's groups it prints the help and succeeds, which hides a typo from a script.
+func strictParentCommand(use, short string, children ...*cobra.Command) *cobra.Command {
+	c := parentCommand(use, short, children...)
+	c.Args = cobra.NoArgs // cobra checks the arguments only of a command that can run
+	c.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	return c
+}
+
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",

@@ -17,3 +17,17 @@ func TestUpgrade_HoldsAndReleasesTheFormat(t *testing.T) {
 	}
 	awaitOutput(t, "the server is etcd", answering(t, nil), "upgrade", "begin")
 }
+
+func TestUnknownSubcommand_FailsInOwnGroups(t *testing.T) {
+	for command, want := range map[string]int{
+		"upgrade start": exitError, "follow stop": exitError,
+		"upgrade": exitSuccess, "follow --help": exitSuccess,
+		"member start": exitSuccess, // as in etcdctl
+	} {
+		a, stdout, stderr := inProcess("detcdctl")
+		got := a.run(strings.Fields(command))
+		if got != want || strings.Contains(stderr.String(), "unknown command") != (want != 0) {
+			t.Errorf("%s: exit %d, want %d: %s%s", command, got, want, stdout, stderr)
+		}
+	}
+}

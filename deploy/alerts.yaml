@@ -172,8 +172,9 @@ groups:
           summary: Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit.
           description: At 90% it rejects very large reads and new watches. Compact, delete keys, or raise the limit. See docs/sizing.md.
 
+      # Older builds lack the estimate. The size of their store is an upper bound.
       - alert: DetcdDiskLow
-        expr: detcd_disk_free_bytes{job="detcd"} < on (job, instance) group_left () (2 * etcd_mvcc_db_total_size_in_bytes{job="detcd"} + 268435456)
+        expr: detcd_disk_free_bytes{job="detcd"} < on (job, instance) group_left () (2 * (detcd_next_snapshot_bytes{job="detcd"} or etcd_mvcc_db_total_size_in_bytes{job="detcd"}) + 268435456)
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -53,6 +53,8 @@ type Status struct {
 	LeaseAnswers int
 	// SnapshotIndex is the log index of the newest snapshot on the disk.
 	SnapshotIndex uint64
+	// NextSnapshot estimates the size of the next snapshot, in bytes. It excludes value files.
+	NextSnapshot int64
 	// SnapshotsFailed counts failed local snapshots since Open. SnapshotOverdue reports that the
 	// last one failed, so the WAL grows until one succeeds.
 	SnapshotsFailed uint64
@@ -135,6 +137,7 @@ func (m *Member) Status() Status {
 		LeasesHeld:       m.leaseLeader.Len(),
 		LeaseAnswers:     m.leaseLeader.CachedResponses(),
 		SnapshotIndex:    m.log.Snapshot().Index,
+		NextSnapshot:     m.spaceMonitor.NextSnapshotBytes(),
 		SnapshotsFailed:  snapshotsFailed,
 		SnapshotOverdue:  overdue,
 		Memory:           m.machine.Memory(),

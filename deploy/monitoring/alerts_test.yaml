@@ -212,6 +212,17 @@ tests:
           - {labels: '{alertname="DetcdDiskLow", instance="b"}', value: 1}
           - {labels: '{alertname="DetcdCertificateEnds", instance="a"}', value: 1}
 
+  - name: a large store needs space for its snapshots, but not for its value files again
+    interval: 1m
+    input_series:
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="detcd", instance="a"}', values: 30000000000x10}
+      - {series: 'detcd_next_snapshot_bytes{job="detcd", instance="a"}', values: 400000000x10}
+      - {series: 'detcd_disk_free_bytes{job="detcd", instance="a", dir="data"}', values: 20000000000x10}
+      - {series: 'detcd_next_snapshot_bytes{job="detcd", instance="b"}', values: 400000000x10}
+      - {series: 'detcd_disk_free_bytes{job="detcd", instance="b", dir="data"}', values: 1000000000x10}
+    promql_expr_test:
+      - {expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{alertname="DetcdDiskLow", instance="b"}', value: 1}]}
+
   - name: files that went away, and a snapshot that can't be written
     interval: 1m
     input_series:

@@ -109,6 +109,8 @@ func (m *Member) collectStatus(s sampleSink) {
 		"1 if writes are rejected because data files were deleted or moved, else 0.")
 	s.boolGauge("detcd_snapshot_overdue", status.SnapshotOverdue,
 		"1 if the last Raft snapshot failed, so the WAL keeps growing, else 0.")
+	s.gauge("detcd_next_snapshot_bytes", status.NextSnapshot,
+		"Estimated size of the next Raft snapshot, which excludes the values in value files.")
 	s.counter("detcd_snapshots_failed_total", status.SnapshotsFailed,
 		"Total number of failed attempts to write a Raft snapshot.")
 	s.counter("etcd_server_proposals_failed_total", status.ProposalsFailed, "The total number of failed proposals seen.")

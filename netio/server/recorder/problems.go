@@ -22,7 +22,8 @@ const (
 	maxShadowLag                         = time.Minute
 	// These are fractions of the respective limit.
 	maxQuotaUsage, maxMemoryUsage, maxConnectionUsage = 0.85, 0.8, 0.8
-	// Free disk space must cover diskCopies times the data, plus diskHeadroomBytes.
+	// Free disk space must cover diskCopies snapshots, plus diskHeadroomBytes. That exceeds the
+	// level at which the member itself is low on space, so the warning comes first.
 	diskCopies, diskHeadroomBytes = 2, 256 << 20
 	certExpiryUrgent              = 7 * 24 * time.Hour
 	maxBackupLag                  = 5 * time.Minute
@@ -246,7 +247,8 @@ func (d *diagnosis) checkSpace() {
 			"history, or add memory.",
 			"This member uses %.0f %% of its memory limit.", 100*used/limit)
 	}
-	if free := d.latest(diskFree); free < diskCopies*data+diskHeadroomBytes {
+	need := diskCopies*d.status.NextSnapshot + diskHeadroomBytes
+	if free := d.latest(diskFree); free < float64(need) {
 		d.addUrgent("Free up disk space for two snapshots and the WAL. A member with a full disk "+
 			"serves no clients.",
 			"This member has %.0f MiB of free disk space.", free/(1<<20))

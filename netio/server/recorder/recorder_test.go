@@ -69,6 +69,19 @@ func well(now time.Time) *diagnosis {
 	}
 }
 
+func TestProblems_FreeSpaceMustCoverSnapshotsOnly(t *testing.T) {
+	for snapshot, want := range map[int64]int{400 << 20: 0, 10 << 30: 1} {
+		d := well(time.Now())
+		d.points[0].values[quotaBytes] = 64 << 30
+		d.points[0].values[dataBytes] = 30 << 30
+		d.points[0].values[diskFree] = 20 << 30
+		d.status.NextSnapshot = snapshot
+		if found := d.problems(); len(found) != want {
+			t.Errorf("with a snapshot of %d bytes: %v", snapshot, found)
+		}
+	}
+}
+
 func TestProblems(t *testing.T) {
 	now := time.Now()
 	if found := well(now).problems(); len(found) > 0 {

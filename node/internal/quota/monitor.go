@@ -82,6 +82,7 @@ type SpaceMonitor struct {
 	outOfSpace   bool   // see OutOfSpace
 	diskFull     bool   // see DiskFull
 	replayTarget int64  // see ReplayTarget
+	nextSnapshot int64  // see NextSnapshotBytes
 	proposing    bool   // a proposal to raise the alarm is in flight
 
 	// disks is the last measurement.
@@ -122,6 +123,9 @@ func (m *SpaceMonitor) LowOnMemory() bool { return m.lowOnMemory }
 
 // ReplayTarget returns the WAL growth at which writes should slow down, well before the alarm.
 func (m *SpaceMonitor) ReplayTarget() int64 { return cmp.Or(m.replayTarget, space.Unbounded) }
+
+// NextSnapshotBytes returns the size that the last check assumed for the next snapshot.
+func (m *SpaceMonitor) NextSnapshotBytes() int64 { return m.nextSnapshot }
 
 // shortage is the resources that a member lacks.
 type shortage struct{ memory, disk bool }
@@ -273,6 +277,8 @@ func (m *SpaceMonitor) check() {
 		Reserve:  m.disks.Reserve(limit),
 	}
 	use.Stored, _ = view.Sizes()
+	sizes := diskspace.Sizes{Snapshot: use.Snapshot, Replay: use.Log, Stored: use.Stored}
+	m.nextSnapshot = sizes.MaxSnapshot()
 	m.checkPins(use, limit)
 	wasLow := m.reason != ""
 	disk := m.disks.Shortage(&use, wasLow)

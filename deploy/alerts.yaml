@@ -57,8 +57,8 @@ groups:
         expr: max_over_time(detcd_foreign_peers{job="detcd"}[5m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: Member {{ $labels.instance }} has peers with a different history.
-          description: Clients may be using an empty or outdated cluster. Do not delete any data directory. See docs/disaster-recovery.md#members-have-different-histories.
+          summary: Member {{ $labels.instance }} has peers with a different history or cluster ID.
+          description: Clients may be using an empty or outdated cluster. After a recovery, stop the old members. Do not delete any data directory. See docs/disaster-recovery.md#members-have-different-histories.
 
       - alert: DetcdLeaderChanges
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total{job="detcd"}[15m])) > 3
@@ -69,7 +69,7 @@ groups:
           description: Members or the network stall for longer than the election timeout. Check CPU usage, fsync latency and peer round-trip time.
 
       - alert: DetcdPeerUnreachable
-        expr: etcd_network_active_peers{job="detcd"} == 0 and on (job) min by (job) (up{job="detcd"}) == 1
+        expr: etcd_network_active_peers{job="detcd"} == 0 and on (job) min by (job) (up{job="detcd"}) == 1 unless on (job) detcd_foreign_peers{job="detcd"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:

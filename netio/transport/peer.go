@@ -44,6 +44,8 @@ type peer struct {
 	scratch []byte
 	arena   arena
 	logged  logState
+	// otherCluster has the URLs at which the last dial met a member of another cluster.
+	otherCluster []string
 }
 
 func newPeer(t *Transport, q port.Peer) *peer {
@@ -222,6 +224,7 @@ func (p *peer) dialLoop() {
 // dialOnce dials, and reports the outcome to the link.
 func (p *peer) dialOnce(url string) {
 	conn, g, err := p.dial(url)
+	p.noteCluster(url, g.Cluster)
 	if err == nil {
 		c := newConnection(conn, g)
 		c.url = url
@@ -245,6 +248,16 @@ func (p *peer) dialOnce(url string) {
 	p.mu.Unlock()
 	p.stats.dialFailures.Add(1)
 	p.emit(event)
+}
+
+// noteCluster records the cluster that responded to a dial, or 0 for none.
+func (p *peer) noteCluster(url string, cluster uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.otherCluster = slices.DeleteFunc(p.otherCluster, func(u string) bool { return u == url })
+	if cluster != 0 && cluster != p.t.self.Cluster {
+		p.otherCluster = append(p.otherCluster, url)
+	}
 }
 
 // addConn adds c to the peer's connections. register reports it to the link.

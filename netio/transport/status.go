@@ -38,6 +38,9 @@ type PeerStatus struct {
 	// Borrows is set if messages use an inbound connection, because this member cannot dial the
 	// peer.
 	Borrows bool
+	// OtherCluster is set if the peer is not connected, and a member of another cluster responds at
+	// one of its URLs. Inbound connections do not count, as any process can dial a member.
+	OtherCluster bool
 	// RTT is the smoothed round-trip time, zero if none was measured yet.
 	RTT time.Duration
 	// SentBytes and ReceivedBytes include the framing.
@@ -98,6 +101,8 @@ func (p *peer) status() PeerStatus {
 	if since, ok := p.link.HeardSince(p.t.instant()); ok {
 		s.HeardSince = p.t.startedAt.Add(time.Duration(since))
 	}
+	isCurrent := func(url string) bool { return slices.Contains(s.URLs, url) }
+	s.OtherCluster = !s.Active() && slices.ContainsFunc(p.otherCluster, isCurrent)
 	for i := range p.queues {
 		s.QueuedMessages += p.queues[i].len()
 		s.QueuedBytes += p.queues[i].bytes

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -139,8 +140,8 @@ func (m *Member) collectStatus(s sampleSink) {
 	s.gauge("detcd_wal_unsynced_applied_entries", int64(status.Unsynced),
 		"Entries that this member has applied, and that are durable on a quorum but not yet in "+
 			"its own WAL. It grows with the latency of its disk.")
-	s.gauge("detcd_foreign_peers", int64(len(status.Foreign)),
-		"Number of peers whose messages are dropped because they have a different history.")
+	s.gauge("detcd_foreign_peers", m.countForeign(status.Foreign),
+		"Number of peers that are rejected because they have a different history or cluster ID.")
 	if status.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
 			status.Backup.Unshipped.Seconds(),
@@ -152,6 +153,18 @@ func (m *Member) collectStatus(s sampleSink) {
 		}
 	}
 	s.addShadow(status.Follow)
+}
+
+// countForeign adds the peers of another cluster, which never get past the handshake, to those
+// whose messages show another history.
+func (m *Member) countForeign(otherHistory []port.MemberID) int64 {
+	count := int64(len(otherHistory))
+	for _, p := range m.Peers() {
+		if p.OtherCluster && !slices.Contains(otherHistory, p.ID) {
+			count++
+		}
+	}
+	return count
 }
 
 // addShadow adds the shadow metrics, unless the cluster was never a shadow.

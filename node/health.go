@@ -1,6 +1,9 @@
 package node
 
-import "github.com/detcd/detcd/node/internal/health"
+import (
+	"github.com/detcd/detcd/node/internal/health"
+	"github.com/detcd/detcd/node/port"
+)
 
 type (
 	// Health is a member's verdict on itself: whether it can serve clients, and if not, why.
@@ -21,3 +24,7 @@ const (
 
 // HealthCauses lists the causes of an unhealthy verdict.
 var HealthCauses = []HealthCause{NoQuorum, WALStalled, DiskFull, Lagging, ReadStalled}
+
+// PeerHealth returns the members' verdicts on themselves, as far as recent heartbeats carried them.
+// Call it within a turn.
+func (m *Member) PeerHealth() map[port.MemberID]HealthCause { return m.health.PeerCauses() }

@@ -17,6 +17,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/netio/harmless"
+	"github.com/detcd/detcd/netio/verdict"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -135,14 +136,12 @@ func (m memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityRes
 		{Id: m.memberID(), Name: m.memberName(m.memberID()), Learner: s.IsLearner, Reached: true},
 	}
 	if foreign, _ := m.value("detcd_foreign_peers"); foreign > 0 {
-		a.Problems = append(a.Problems, &inspectpb.Problem{
-			Text: "A peer" + differentHistorySuffix, Advice: adviceSplitHistory, Urgent: true,
-		})
+		a.Problems = append(a.Problems, verdict.OtherHistory("A peer"))
 	}
 	for _, metric := range m["detcd_unhealthy"].GetMetric() {
 		if metric.GetGauge().GetValue() == 1 {
 			a.Problems = append(a.Problems, &inspectpb.Problem{
-				Text:   unhealthyPrefix + labelValue(metric, "cause") + ").",
+				Text:   verdict.UnhealthyPrefix + labelValue(metric, "cause") + ").",
 				Advice: "See docs/monitoring.md#health.", Urgent: true,
 			})
 		}

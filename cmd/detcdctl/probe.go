@@ -30,6 +30,9 @@ type prober struct {
 	// needsDiscovery is set if all members are to be queried, but no member list has arrived yet.
 	// Until then, members holds --endpoints.
 	needsDiscovery bool
+	// unlisted, if set, has the --endpoints that discovery dropped. Most are aliases of members, but
+	// one may belong to another cluster.
+	unlisted *prober
 	// timeout bounds each probe of a member.
 	timeout time.Duration
 	ctx     context.Context
@@ -75,6 +78,9 @@ func (a *app) newProber(cmd *cobra.Command, cluster bool) (*prober, error) {
 func (pr *prober) close() {
 	pr.cancel()
 	pr.disconnect()
+	if pr.unlisted != nil {
+		pr.unlisted.disconnect()
+	}
 }
 
 func (pr *prober) disconnect() {
@@ -134,9 +140,25 @@ func (pr *prober) discover() bool {
 		return false
 	}
 	pr.disconnect()
+	pr.unlisted = pr.without(all)
 	pr.members = all
 	pr.needsDiscovery = false
 	return true
+}
+
+// without returns a prober for the endpoints that a member list lacks, or nil if there are none.
+func (pr *prober) without(listed []*probedMember) *prober {
+	rest := &prober{app: pr.app, config: pr.config, timeout: pr.timeout, ctx: pr.ctx}
+	for _, member := range pr.members {
+		same := func(m *probedMember) bool { return hostOf(m.endpoint) == hostOf(member.endpoint) }
+		if !slices.ContainsFunc(listed, same) {
+			rest.members = append(rest.members, &probedMember{endpoint: member.endpoint})
+		}
+	}
+	if len(rest.members) == 0 || len(pr.members) == 1 { // a single endpoint has sent the list
+		return nil
+	}
+	return rest
 }
 
 // newestMemberList returns the member list of the member with the highest applied index.

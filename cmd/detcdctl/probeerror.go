@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/netio/verdict"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -115,11 +116,7 @@ func (pr *prober) problems(pending []uint64) (problems []show.TopProblem) {
 		}
 	}
 	if down > 0 && voters-down <= voters/2 {
-		problems = append(problems, show.TopProblem{
-			Text: fmt.Sprintf("No response from %d of %d voting members. If they are down, quorum is "+
-				"lost and writes fail.", down, voters),
-			Advice: adviceRestoreQuorum, Urgent: true,
-		})
+		problems = append(problems, toTopProblem(verdict.NoResponse(down, voters)))
 	}
 	for _, member := range pr.members {
 		if downgrade := member.status.GetDowngradeInfo(); downgrade.GetEnabled() {

@@ -73,6 +73,9 @@ func (a *app) report(cmd *cobra.Command, cluster bool, args []string) error {
 		return err
 	}
 	summary.Terminal = a.terminal
+	if summary.Verdict.Urgent || a.terminal {
+		fmt.Fprintln(a.stderr, show.Plain(summary.Verdict.Text))
+	}
 	for _, line := range summary.Troubles(a.width) {
 		fmt.Fprintln(a.stderr, line.Text)
 	}
@@ -108,8 +111,16 @@ func (pr *prober) report() (r show.Report, summary show.Top) {
 		{Name: "version", Value: build.Version}, {Name: "commit", Value: build.Commit()},
 		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH},
 	}
-	r.Members = queryAll(pr, pr.memberReport)
-	r.Problems = pr.problems(nil)
+	var responses []memberResponse
+	for _, result := range queryAll(pr, pr.fetchForReport) {
+		responses = append(responses, result.response)
+		r.Members = append(r.Members, result.section)
+	}
+	v, _ := pr.judge(responses)
+	r.State = string(v.State)
+	r.Verdict = v.Redacted
+	r.Problems = pr.problems(pendingVoters(responses))
+	correctAdvice(r.Problems, v)
 	summary.Problems = slices.Clone(r.Problems)
 	for i, member := range pr.members {
 		section := &r.Members[i]
@@ -122,13 +133,26 @@ func (pr *prober) report() (r show.Report, summary show.Top) {
 			row := topMember(memberResponse{endpoint: member.endpoint, err: member.err}, member.info)
 			summary.Members = append(summary.Members, row)
 		}
+		correctAdvice(section.Problems, v)
 		for _, p := range section.Problems {
 			if p.Urgent {
 				summary.Problems = addProblem(summary.Problems, p, cmp.Or(member.info.GetName(), section.ID))
 			}
 		}
 	}
+	setVerdict(&summary, v)
 	return r, summary
+}
+
+// reportResult is a member's section of the report, and its input to the verdict.
+type reportResult struct {
+	response memberResponse
+	section  show.ReportMember
+}
+
+func (pr *prober) fetchForReport(ctx context.Context, member *probedMember) reportResult {
+	response := pr.fetchActivity(ctx, member) // first, as memberReport may set member.err
+	return reportResult{response, pr.memberReport(ctx, member)}
 }
 
 // memberReport returns a member's section of the report. It records a failure in member.err.
@@ -167,7 +191,7 @@ func fetchMemberReport(
 	m.About, m.Settings, m.Log, m.Metrics = toSettings(r.GetAbout()), toSettings(r.GetSettings()), r.GetLog(), r.GetMetrics()
 	m.Turns = r.GetTurns()
 	for _, p := range r.GetProblems() {
-		m.Problems = append(m.Problems, show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()})
+		m.Problems = append(m.Problems, toTopProblem(p))
 	}
 	activity, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{})
 	for _, s := range activity.GetSeries() {

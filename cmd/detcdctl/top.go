@@ -14,6 +14,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/cmd/internal/parse"
+	"github.com/detcd/detcd/netio/verdict"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -23,7 +24,8 @@ Piped output is printed once.
 
 P50 and P99 are write latency, and SYNC P99 is fsync latency. With continuous backup, UNSHIPPED is
 the age of the oldest write that is not backed up. MEMORY excludes garbage and the binary, so it is
-below the RSS. VERSION is detcd's, and FORMAT is the data format.
+below the RSS. BEHIND counts the Raft entries by which a member trails the most advanced one.
+VERSION is detcd's, and FORMAT is the data format.
 
 It works without quorum. A member counts as down after 1.5 s, unless --command-timeout is set.`
 
@@ -94,9 +96,11 @@ const topSeconds = 1
 // top queries the members and merges their responses.
 func (pr *prober) top() (t show.Top) {
 	all := queryAll(pr, pr.fetchActivity)
+	v, problems := pr.judge(all)
 	var newest *inspectpb.ActivityResponse
 	for i, resp := range all {
 		t.Members = append(t.Members, topMember(resp, pr.members[i].info))
+		t.Members[i].LagEntries = lagOf(resp, all, v.State == verdict.Split)
 		if resp.err == nil && resp.activity.GetRevision() > newest.GetRevision() {
 			newest = resp.activity
 		}
@@ -104,18 +108,14 @@ func (pr *prober) top() (t show.Top) {
 			t.Shadow, t.ShadowBehindMs = true, max(t.ShadowBehindMs, a.GetShadowBehindMs())
 		}
 	}
-	t.Problems = append(pr.problems(pendingVoters(all)), collectProblems(all)...)
-	slices.SortStableFunc(t.Problems, func(a, count show.TopProblem) int {
-		return -cmp.Compare(urgency(a), urgency(count))
-	})
-	verdict, rest := verdictOf(all, t)
-	t.Verdict = verdict
+	t.Problems = problems
+	setVerdict(&t, v)
 	if pr.app.terminal && pr.app.printer.Simple() {
 		t.Terminal = true
-		t.Problems = rest
+		t.Problems = withoutRepeats(t.Problems, v)
 		for i, resp := range all {
 			// The verdict has the advice for a plain outage, but not for TLS errors.
-			if verdict.Advice != "" && resp.err != nil && resp.err.down && resp.err.detail == "" {
+			if v.Advice != "" && resp.err != nil && resp.err.down && resp.err.detail == "" {
 				t.Members[i].Advice = ""
 			}
 		}
@@ -207,8 +207,7 @@ func collectProblems(all []memberResponse) (problems []show.TopProblem) {
 			latest = resp
 		}
 		for _, p := range resp.activity.GetProblems() {
-			problem := show.TopProblem{Text: p.GetText(), Advice: p.GetAdvice(), Urgent: p.GetUrgent()}
-			problems = addProblem(problems, problem, resp.name())
+			problems = addProblem(problems, toTopProblem(p), resp.name())
 		}
 	}
 	if earliest != nil && latest.clockOffset-earliest.clockOffset > clockSkewThreshold {

@@ -1,89 +1,13 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/processtest"
-	"github.com/detcd/detcd/node/inspectpb"
 )
-
-func TestTop_Verdict(t *testing.T) {
-	// m1 responds. The others are up, down, down and not queried (?), or firewalled from the client.
-	// A pending one was added, and has not started.
-	for _, c := range []struct {
-		others string
-		leader uint64
-		want   string
-	}{
-		{"up up", 2, "Healthy: m2 is the leader"},
-		{"up down", 1, "Degraded: m3 is down"},
-		{"up down", 0, "No leader: m3 is down"},
-		{"down down", 0, "Quorum lost: m2 and m3 are down"},
-		{"up down down", 1, "Quorum lost: m3 and m4 are down"},
-		{"up down pending", 1, "Degraded: m3 and m4 are down"},
-		{"down pending", 0, "Quorum lost: m2 and m3 are down"},
-		{"? ?", 0, "Quorum lost: m2 and m3 are unreachable from m1"},
-		{"firewalled firewalled", 2, "Degraded: not all endpoints returned their status"},
-	} {
-		activity := &inspectpb.ActivityResponse{}
-		all := []memberResponse{{status: &pb.StatusResponse{Leader: c.leader}, activity: activity}}
-		top := show.Top{Members: []show.TopMember{{ID: 1, Name: "m1"}}}
-		for i, state := range strings.Fields("up " + c.others) {
-			id := uint64(i + 1)
-			activity.Members = append(activity.Members, &inspectpb.Peer{
-				Id: id, Name: fmt.Sprint("m", id), Reached: state == "up" || state == "firewalled",
-				Pending: state == "pending"})
-			if state == "down" || state == "firewalled" || state == "pending" {
-				all = append(all, memberResponse{err: &probeError{down: true}})
-				top.Members = append(top.Members, show.TopMember{ID: id})
-			}
-		}
-		if got, _ := verdictOf(all, top); got.Text != c.want {
-			t.Errorf("%s: got %q, want %q", c.others, got.Text, c.want)
-		}
-	}
-}
-
-// The side that has a leader looks healthy otherwise.
-func TestTop_VerdictOfDifferentHistories(t *testing.T) {
-	all := []memberResponse{{
-		status:   &pb.StatusResponse{Leader: 1},
-		activity: &inspectpb.ActivityResponse{Members: []*inspectpb.Peer{{Id: 1, Reached: true}}},
-	}}
-	got, rest := verdictOf(all, show.Top{
-		Members:  []show.TopMember{{ID: 1, Name: "m1"}},
-		Problems: []show.TopProblem{{Text: "Member m2" + differentHistorySuffix, Advice: adviceSplitHistory}},
-	})
-	if !strings.HasPrefix(got.Text, "Split") || !got.Urgent || got.Advice != adviceSplitHistory {
-		t.Errorf("the verdict is %+v", got)
-	}
-	if len(rest) != 1 || rest[0].Advice != "" {
-		t.Errorf("want the peer's name without the same advice again, got %+v", rest)
-	}
-}
-
-func TestTop_VerdictNamesUnhealthyMembers(t *testing.T) {
-	all := []memberResponse{{
-		status: &pb.StatusResponse{Header: &pb.ResponseHeader{MemberId: 1}, Leader: 1},
-		activity: &inspectpb.ActivityResponse{
-			Members:  []*inspectpb.Peer{{Id: 1, Name: "m1", Reached: true}},
-			Problems: []*inspectpb.Problem{{Text: unhealthyPrefix + "lagging): it is behind."}},
-		},
-	}}
-	got, rest := verdictOf(all, show.Top{
-		Members: []show.TopMember{{ID: 1, Name: "m1"}}, Problems: collectProblems(all),
-	})
-	if got.Text != "Degraded: m1 (lagging) is unhealthy" || !got.Urgent || len(rest) != 1 {
-		t.Errorf("the verdict is %+v, and the problems are %+v", got, rest)
-	}
-}
 
 // terminalOutput returns what a person sees of a command.
 func terminalOutput(endpoint string, args ...string) string {

@@ -19,6 +19,11 @@ type Recorder interface {
 	Report() *inspectpb.ReportResponse
 }
 
+// judge is a Recorder that can also sum up the cluster's health, from a response that has Others.
+type judge interface {
+	Verdict(*inspectpb.ActivityResponse) *inspectpb.Verdict
+}
+
 // errNoRecorder is returned by a member without a Recorder.
 var errNoRecorder = status.Error(codes.Unimplemented, "detcd: this member does not record activity")
 
@@ -51,6 +56,9 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 		}
 		if r.GetOthers() {
 			a.Others = o.Recorder.Others()
+			if j, ok := o.Recorder.(judge); ok {
+				a.Verdict = j.Verdict(a)
+			}
 		}
 		return a, nil
 	},

@@ -89,7 +89,7 @@ func (x ShadowCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ShadowCommand_Action.Descriptor instead.
 func (ShadowCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{26, 0}
+	return file_inspect_proto_rawDescGZIP(), []int{27, 0}
 }
 
 type UsageRequest struct {
@@ -1038,7 +1038,9 @@ type ActivityResponse struct {
 	// The replication lag, set only in a shadow. See ShadowStatus.behind_ms.
 	ShadowBehindMs *int64 `protobuf:"varint,9,opt,name=shadow_behind_ms,json=shadowBehindMs,proto3,oneof" json:"shadow_behind_ms,omitempty"`
 	// Unset if the serving member is older than 0.2.0.
-	Details       *MemberDetails `protobuf:"bytes,10,opt,name=details,proto3" json:"details,omitempty"`
+	Details *MemberDetails `protobuf:"bytes,10,opt,name=details,proto3" json:"details,omitempty"`
+	// The cluster's health as the serving member sees it, if the request set others.
+	Verdict       *Verdict `protobuf:"bytes,11,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1143,6 +1145,76 @@ func (x *ActivityResponse) GetDetails() *MemberDetails {
 	return nil
 }
 
+func (x *ActivityResponse) GetVerdict() *Verdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
+// Verdict sums up a cluster's health.
+type Verdict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of split, no_quorum, degraded, attention, unchecked or healthy.
+	State   string   `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	Summary *Problem `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	// The known problems of all members, except those that the summary states.
+	Problems      []*Problem `protobuf:"bytes,3,rep,name=problems,proto3" json:"problems,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Verdict) Reset() {
+	*x = Verdict{}
+	mi := &file_inspect_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Verdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Verdict) ProtoMessage() {}
+
+func (x *Verdict) ProtoReflect() protoreflect.Message {
+	mi := &file_inspect_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
+func (*Verdict) Descriptor() ([]byte, []int) {
+	return file_inspect_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Verdict) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Verdict) GetSummary() *Problem {
+	if x != nil {
+		return x.Summary
+	}
+	return nil
+}
+
+func (x *Verdict) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
 // MemberDetails has the facts about a member that etcd's Status lacks.
 type MemberDetails struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1160,7 +1232,7 @@ type MemberDetails struct {
 
 func (x *MemberDetails) Reset() {
 	*x = MemberDetails{}
-	mi := &file_inspect_proto_msgTypes[14]
+	mi := &file_inspect_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1172,7 +1244,7 @@ func (x *MemberDetails) String() string {
 func (*MemberDetails) ProtoMessage() {}
 
 func (x *MemberDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[14]
+	mi := &file_inspect_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1185,7 +1257,7 @@ func (x *MemberDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberDetails.ProtoReflect.Descriptor instead.
 func (*MemberDetails) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{14}
+	return file_inspect_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MemberDetails) GetVersion() string {
@@ -1230,7 +1302,7 @@ type Numbers struct {
 
 func (x *Numbers) Reset() {
 	*x = Numbers{}
-	mi := &file_inspect_proto_msgTypes[15]
+	mi := &file_inspect_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1314,7 @@ func (x *Numbers) String() string {
 func (*Numbers) ProtoMessage() {}
 
 func (x *Numbers) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[15]
+	mi := &file_inspect_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1327,7 @@ func (x *Numbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Numbers.ProtoReflect.Descriptor instead.
 func (*Numbers) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{15}
+	return file_inspect_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Numbers) GetMember() uint64 {
@@ -1298,7 +1370,7 @@ type Series struct {
 
 func (x *Series) Reset() {
 	*x = Series{}
-	mi := &file_inspect_proto_msgTypes[16]
+	mi := &file_inspect_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1310,7 +1382,7 @@ func (x *Series) String() string {
 func (*Series) ProtoMessage() {}
 
 func (x *Series) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[16]
+	mi := &file_inspect_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1323,7 +1395,7 @@ func (x *Series) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Series.ProtoReflect.Descriptor instead.
 func (*Series) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{16}
+	return file_inspect_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Series) GetName() string {
@@ -1353,7 +1425,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_inspect_proto_msgTypes[17]
+	mi := &file_inspect_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1437,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[17]
+	mi := &file_inspect_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1450,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{17}
+	return file_inspect_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Problem) GetText() string {
@@ -1412,7 +1484,7 @@ type Busy struct {
 
 func (x *Busy) Reset() {
 	*x = Busy{}
-	mi := &file_inspect_proto_msgTypes[18]
+	mi := &file_inspect_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1496,7 @@ func (x *Busy) String() string {
 func (*Busy) ProtoMessage() {}
 
 func (x *Busy) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[18]
+	mi := &file_inspect_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1509,7 @@ func (x *Busy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Busy.ProtoReflect.Descriptor instead.
 func (*Busy) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{18}
+	return file_inspect_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Busy) GetName() []byte {
@@ -1466,14 +1538,18 @@ type Peer struct {
 	// The peer's Raft match index, or 0 if unknown. Only the leader tracks it.
 	Match uint64 `protobuf:"varint,6,opt,name=match,proto3" json:"match,omitempty"`
 	// Set for a voter that does not count towards the quorum until it has caught up.
-	Pending       bool `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
+	Pending bool `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
+	// Its verdict on itself: healthy, or a cause such as lagging. Empty if unknown.
+	Health string `protobuf:"bytes,8,opt,name=health,proto3" json:"health,omitempty"`
+	// Set if a member of another cluster responds at its peer URL.
+	OtherCluster  bool `protobuf:"varint,9,opt,name=other_cluster,json=otherCluster,proto3" json:"other_cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_inspect_proto_msgTypes[19]
+	mi := &file_inspect_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1561,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[19]
+	mi := &file_inspect_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1574,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{19}
+	return file_inspect_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Peer) GetId() uint64 {
@@ -1550,6 +1626,20 @@ func (x *Peer) GetPending() bool {
 	return false
 }
 
+func (x *Peer) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
+func (x *Peer) GetOtherCluster() bool {
+	if x != nil {
+		return x.OtherCluster
+	}
+	return false
+}
+
 type ReportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1558,7 +1648,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_inspect_proto_msgTypes[20]
+	mi := &file_inspect_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1660,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[20]
+	mi := &file_inspect_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1673,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{20}
+	return file_inspect_proto_rawDescGZIP(), []int{21}
 }
 
 type ReportResponse struct {
@@ -1605,7 +1695,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_inspect_proto_msgTypes[21]
+	mi := &file_inspect_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +1707,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[21]
+	mi := &file_inspect_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +1720,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{21}
+	return file_inspect_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReportResponse) GetAbout() []*Setting {
@@ -1685,7 +1775,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_inspect_proto_msgTypes[22]
+	mi := &file_inspect_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1697,7 +1787,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[22]
+	mi := &file_inspect_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1710,7 +1800,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{22}
+	return file_inspect_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Setting) GetName() string {
@@ -1735,7 +1825,7 @@ type ShadowStatusRequest struct {
 
 func (x *ShadowStatusRequest) Reset() {
 	*x = ShadowStatusRequest{}
-	mi := &file_inspect_proto_msgTypes[23]
+	mi := &file_inspect_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1837,7 @@ func (x *ShadowStatusRequest) String() string {
 func (*ShadowStatusRequest) ProtoMessage() {}
 
 func (x *ShadowStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[23]
+	mi := &file_inspect_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1850,7 @@ func (x *ShadowStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStatusRequest.ProtoReflect.Descriptor instead.
 func (*ShadowStatusRequest) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{23}
+	return file_inspect_proto_rawDescGZIP(), []int{24}
 }
 
 type ShadowStatus struct {
@@ -1805,7 +1895,7 @@ type ShadowStatus struct {
 
 func (x *ShadowStatus) Reset() {
 	*x = ShadowStatus{}
-	mi := &file_inspect_proto_msgTypes[24]
+	mi := &file_inspect_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1907,7 @@ func (x *ShadowStatus) String() string {
 func (*ShadowStatus) ProtoMessage() {}
 
 func (x *ShadowStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[24]
+	mi := &file_inspect_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1920,7 @@ func (x *ShadowStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStatus.ProtoReflect.Descriptor instead.
 func (*ShadowStatus) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{24}
+	return file_inspect_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ShadowStatus) GetPhase() string {
@@ -1971,7 +2061,7 @@ type SourceMember struct {
 
 func (x *SourceMember) Reset() {
 	*x = SourceMember{}
-	mi := &file_inspect_proto_msgTypes[25]
+	mi := &file_inspect_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2073,7 @@ func (x *SourceMember) String() string {
 func (*SourceMember) ProtoMessage() {}
 
 func (x *SourceMember) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[25]
+	mi := &file_inspect_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2086,7 @@ func (x *SourceMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceMember.ProtoReflect.Descriptor instead.
 func (*SourceMember) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{25}
+	return file_inspect_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SourceMember) GetId() uint64 {
@@ -2038,7 +2128,7 @@ type ShadowCommand struct {
 
 func (x *ShadowCommand) Reset() {
 	*x = ShadowCommand{}
-	mi := &file_inspect_proto_msgTypes[26]
+	mi := &file_inspect_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2140,7 @@ func (x *ShadowCommand) String() string {
 func (*ShadowCommand) ProtoMessage() {}
 
 func (x *ShadowCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[26]
+	mi := &file_inspect_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2153,7 @@ func (x *ShadowCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowCommand.ProtoReflect.Descriptor instead.
 func (*ShadowCommand) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{26}
+	return file_inspect_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ShadowCommand) GetAction() ShadowCommand_Action {
@@ -2109,7 +2199,7 @@ type BackupStateRequest struct {
 
 func (x *BackupStateRequest) Reset() {
 	*x = BackupStateRequest{}
-	mi := &file_inspect_proto_msgTypes[27]
+	mi := &file_inspect_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2121,7 +2211,7 @@ func (x *BackupStateRequest) String() string {
 func (*BackupStateRequest) ProtoMessage() {}
 
 func (x *BackupStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[27]
+	mi := &file_inspect_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2134,7 +2224,7 @@ func (x *BackupStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStateRequest.ProtoReflect.Descriptor instead.
 func (*BackupStateRequest) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{27}
+	return file_inspect_proto_rawDescGZIP(), []int{28}
 }
 
 // The revision and the hashes are the same at every Raft index from written to applied.
@@ -2159,7 +2249,7 @@ type BackupState struct {
 
 func (x *BackupState) Reset() {
 	*x = BackupState{}
-	mi := &file_inspect_proto_msgTypes[28]
+	mi := &file_inspect_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2261,7 @@ func (x *BackupState) String() string {
 func (*BackupState) ProtoMessage() {}
 
 func (x *BackupState) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[28]
+	mi := &file_inspect_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2274,7 @@ func (x *BackupState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupState.ProtoReflect.Descriptor instead.
 func (*BackupState) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{28}
+	return file_inspect_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *BackupState) GetSeries() string {
@@ -2318,7 +2408,7 @@ const file_inspect_proto_rawDesc = "" +
 	"\aunix_ms\x18\x03 \x01(\x03R\x06unixMs\"C\n" +
 	"\x0fActivityRequest\x12\x18\n" +
 	"\aseconds\x18\x01 \x01(\x03R\aseconds\x12\x16\n" +
-	"\x06others\x18\x02 \x01(\bR\x06others\"\xbe\x03\n" +
+	"\x06others\x18\x02 \x01(\bR\x06others\"\xeb\x03\n" +
 	"\x10ActivityResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +
@@ -2330,8 +2420,13 @@ const file_inspect_proto_rawDesc = "" +
 	"\x06others\x18\b \x03(\v2\x11.detcd.v1.NumbersR\x06others\x12-\n" +
 	"\x10shadow_behind_ms\x18\t \x01(\x03H\x00R\x0eshadowBehindMs\x88\x01\x01\x121\n" +
 	"\adetails\x18\n" +
-	" \x01(\v2\x17.detcd.v1.MemberDetailsR\adetailsB\x13\n" +
-	"\x11_shadow_behind_ms\"\xc4\x01\n" +
+	" \x01(\v2\x17.detcd.v1.MemberDetailsR\adetails\x12+\n" +
+	"\averdict\x18\v \x01(\v2\x11.detcd.v1.VerdictR\averdictB\x13\n" +
+	"\x11_shadow_behind_ms\"{\n" +
+	"\aVerdict\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12+\n" +
+	"\asummary\x18\x02 \x01(\v2\x11.detcd.v1.ProblemR\asummary\x12-\n" +
+	"\bproblems\x18\x03 \x03(\v2\x11.detcd.v1.ProblemR\bproblems\"\xc4\x01\n" +
 	"\rMemberDetails\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\rR\x06format\x12;\n" +
@@ -2351,7 +2446,7 @@ const file_inspect_proto_rawDesc = "" +
 	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"2\n" +
 	"\x04Busy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x16\n" +
-	"\x06writes\x18\x02 \x01(\x03R\x06writes\"\xa6\x01\n" +
+	"\x06writes\x18\x02 \x01(\x03R\x06writes\"\xe3\x01\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -2359,7 +2454,9 @@ const file_inspect_proto_rawDesc = "" +
 	"\alearner\x18\x04 \x01(\bR\alearner\x12\x18\n" +
 	"\areached\x18\x05 \x01(\bR\areached\x12\x14\n" +
 	"\x05match\x18\x06 \x01(\x04R\x05match\x12\x18\n" +
-	"\apending\x18\a \x01(\bR\apending\"\x0f\n" +
+	"\apending\x18\a \x01(\bR\apending\x12\x16\n" +
+	"\x06health\x18\b \x01(\tR\x06health\x12#\n" +
+	"\rother_cluster\x18\t \x01(\bR\fotherCluster\"\x0f\n" +
 	"\rReportRequest\"\xd9\x01\n" +
 	"\x0eReportResponse\x12'\n" +
 	"\x05about\x18\x01 \x03(\v2\x11.detcd.v1.SettingR\x05about\x12-\n" +
@@ -2449,7 +2546,7 @@ func file_inspect_proto_rawDescGZIP() []byte {
 }
 
 var file_inspect_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_inspect_proto_goTypes = []any{
 	(ShadowCommand_Action)(0),   // 0: detcd.v1.ShadowCommand.Action
 	(*UsageRequest)(nil),        // 1: detcd.v1.UsageRequest
@@ -2466,21 +2563,22 @@ var file_inspect_proto_goTypes = []any{
 	(*Author)(nil),              // 12: detcd.v1.Author
 	(*ActivityRequest)(nil),     // 13: detcd.v1.ActivityRequest
 	(*ActivityResponse)(nil),    // 14: detcd.v1.ActivityResponse
-	(*MemberDetails)(nil),       // 15: detcd.v1.MemberDetails
-	(*Numbers)(nil),             // 16: detcd.v1.Numbers
-	(*Series)(nil),              // 17: detcd.v1.Series
-	(*Problem)(nil),             // 18: detcd.v1.Problem
-	(*Busy)(nil),                // 19: detcd.v1.Busy
-	(*Peer)(nil),                // 20: detcd.v1.Peer
-	(*ReportRequest)(nil),       // 21: detcd.v1.ReportRequest
-	(*ReportResponse)(nil),      // 22: detcd.v1.ReportResponse
-	(*Setting)(nil),             // 23: detcd.v1.Setting
-	(*ShadowStatusRequest)(nil), // 24: detcd.v1.ShadowStatusRequest
-	(*ShadowStatus)(nil),        // 25: detcd.v1.ShadowStatus
-	(*SourceMember)(nil),        // 26: detcd.v1.SourceMember
-	(*ShadowCommand)(nil),       // 27: detcd.v1.ShadowCommand
-	(*BackupStateRequest)(nil),  // 28: detcd.v1.BackupStateRequest
-	(*BackupState)(nil),         // 29: detcd.v1.BackupState
+	(*Verdict)(nil),             // 15: detcd.v1.Verdict
+	(*MemberDetails)(nil),       // 16: detcd.v1.MemberDetails
+	(*Numbers)(nil),             // 17: detcd.v1.Numbers
+	(*Series)(nil),              // 18: detcd.v1.Series
+	(*Problem)(nil),             // 19: detcd.v1.Problem
+	(*Busy)(nil),                // 20: detcd.v1.Busy
+	(*Peer)(nil),                // 21: detcd.v1.Peer
+	(*ReportRequest)(nil),       // 22: detcd.v1.ReportRequest
+	(*ReportResponse)(nil),      // 23: detcd.v1.ReportResponse
+	(*Setting)(nil),             // 24: detcd.v1.Setting
+	(*ShadowStatusRequest)(nil), // 25: detcd.v1.ShadowStatusRequest
+	(*ShadowStatus)(nil),        // 26: detcd.v1.ShadowStatus
+	(*SourceMember)(nil),        // 27: detcd.v1.SourceMember
+	(*ShadowCommand)(nil),       // 28: detcd.v1.ShadowCommand
+	(*BackupStateRequest)(nil),  // 29: detcd.v1.BackupStateRequest
+	(*BackupState)(nil),         // 30: detcd.v1.BackupState
 }
 var file_inspect_proto_depIdxs = []int32{
 	3,  // 0: detcd.v1.UsageResponse.total:type_name -> detcd.v1.Amount
@@ -2490,42 +2588,45 @@ var file_inspect_proto_depIdxs = []int32{
 	8,  // 4: detcd.v1.FindResponse.keys:type_name -> detcd.v1.FoundKey
 	11, // 5: detcd.v1.HistoryResponse.versions:type_name -> detcd.v1.KeyVersion
 	12, // 6: detcd.v1.KeyVersion.author:type_name -> detcd.v1.Author
-	17, // 7: detcd.v1.ActivityResponse.series:type_name -> detcd.v1.Series
-	18, // 8: detcd.v1.ActivityResponse.problems:type_name -> detcd.v1.Problem
-	19, // 9: detcd.v1.ActivityResponse.prefixes:type_name -> detcd.v1.Busy
-	19, // 10: detcd.v1.ActivityResponse.users:type_name -> detcd.v1.Busy
-	20, // 11: detcd.v1.ActivityResponse.members:type_name -> detcd.v1.Peer
-	16, // 12: detcd.v1.ActivityResponse.others:type_name -> detcd.v1.Numbers
-	15, // 13: detcd.v1.ActivityResponse.details:type_name -> detcd.v1.MemberDetails
-	18, // 14: detcd.v1.MemberDetails.certificate_problems:type_name -> detcd.v1.Problem
-	17, // 15: detcd.v1.Numbers.series:type_name -> detcd.v1.Series
-	15, // 16: detcd.v1.Numbers.details:type_name -> detcd.v1.MemberDetails
-	23, // 17: detcd.v1.ReportResponse.about:type_name -> detcd.v1.Setting
-	23, // 18: detcd.v1.ReportResponse.settings:type_name -> detcd.v1.Setting
-	18, // 19: detcd.v1.ReportResponse.problems:type_name -> detcd.v1.Problem
-	26, // 20: detcd.v1.ShadowStatus.source_members:type_name -> detcd.v1.SourceMember
-	0,  // 21: detcd.v1.ShadowCommand.action:type_name -> detcd.v1.ShadowCommand.Action
-	1,  // 22: detcd.v1.Inspect.Usage:input_type -> detcd.v1.UsageRequest
-	6,  // 23: detcd.v1.Inspect.Find:input_type -> detcd.v1.FindRequest
-	9,  // 24: detcd.v1.Inspect.History:input_type -> detcd.v1.HistoryRequest
-	13, // 25: detcd.v1.Inspect.Activity:input_type -> detcd.v1.ActivityRequest
-	21, // 26: detcd.v1.Inspect.Report:input_type -> detcd.v1.ReportRequest
-	24, // 27: detcd.v1.Shadow.Status:input_type -> detcd.v1.ShadowStatusRequest
-	27, // 28: detcd.v1.Shadow.Command:input_type -> detcd.v1.ShadowCommand
-	28, // 29: detcd.v1.Backup.State:input_type -> detcd.v1.BackupStateRequest
-	2,  // 30: detcd.v1.Inspect.Usage:output_type -> detcd.v1.UsageResponse
-	7,  // 31: detcd.v1.Inspect.Find:output_type -> detcd.v1.FindResponse
-	10, // 32: detcd.v1.Inspect.History:output_type -> detcd.v1.HistoryResponse
-	14, // 33: detcd.v1.Inspect.Activity:output_type -> detcd.v1.ActivityResponse
-	22, // 34: detcd.v1.Inspect.Report:output_type -> detcd.v1.ReportResponse
-	25, // 35: detcd.v1.Shadow.Status:output_type -> detcd.v1.ShadowStatus
-	25, // 36: detcd.v1.Shadow.Command:output_type -> detcd.v1.ShadowStatus
-	29, // 37: detcd.v1.Backup.State:output_type -> detcd.v1.BackupState
-	30, // [30:38] is the sub-list for method output_type
-	22, // [22:30] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	18, // 7: detcd.v1.ActivityResponse.series:type_name -> detcd.v1.Series
+	19, // 8: detcd.v1.ActivityResponse.problems:type_name -> detcd.v1.Problem
+	20, // 9: detcd.v1.ActivityResponse.prefixes:type_name -> detcd.v1.Busy
+	20, // 10: detcd.v1.ActivityResponse.users:type_name -> detcd.v1.Busy
+	21, // 11: detcd.v1.ActivityResponse.members:type_name -> detcd.v1.Peer
+	17, // 12: detcd.v1.ActivityResponse.others:type_name -> detcd.v1.Numbers
+	16, // 13: detcd.v1.ActivityResponse.details:type_name -> detcd.v1.MemberDetails
+	15, // 14: detcd.v1.ActivityResponse.verdict:type_name -> detcd.v1.Verdict
+	19, // 15: detcd.v1.Verdict.summary:type_name -> detcd.v1.Problem
+	19, // 16: detcd.v1.Verdict.problems:type_name -> detcd.v1.Problem
+	19, // 17: detcd.v1.MemberDetails.certificate_problems:type_name -> detcd.v1.Problem
+	18, // 18: detcd.v1.Numbers.series:type_name -> detcd.v1.Series
+	16, // 19: detcd.v1.Numbers.details:type_name -> detcd.v1.MemberDetails
+	24, // 20: detcd.v1.ReportResponse.about:type_name -> detcd.v1.Setting
+	24, // 21: detcd.v1.ReportResponse.settings:type_name -> detcd.v1.Setting
+	19, // 22: detcd.v1.ReportResponse.problems:type_name -> detcd.v1.Problem
+	27, // 23: detcd.v1.ShadowStatus.source_members:type_name -> detcd.v1.SourceMember
+	0,  // 24: detcd.v1.ShadowCommand.action:type_name -> detcd.v1.ShadowCommand.Action
+	1,  // 25: detcd.v1.Inspect.Usage:input_type -> detcd.v1.UsageRequest
+	6,  // 26: detcd.v1.Inspect.Find:input_type -> detcd.v1.FindRequest
+	9,  // 27: detcd.v1.Inspect.History:input_type -> detcd.v1.HistoryRequest
+	13, // 28: detcd.v1.Inspect.Activity:input_type -> detcd.v1.ActivityRequest
+	22, // 29: detcd.v1.Inspect.Report:input_type -> detcd.v1.ReportRequest
+	25, // 30: detcd.v1.Shadow.Status:input_type -> detcd.v1.ShadowStatusRequest
+	28, // 31: detcd.v1.Shadow.Command:input_type -> detcd.v1.ShadowCommand
+	29, // 32: detcd.v1.Backup.State:input_type -> detcd.v1.BackupStateRequest
+	2,  // 33: detcd.v1.Inspect.Usage:output_type -> detcd.v1.UsageResponse
+	7,  // 34: detcd.v1.Inspect.Find:output_type -> detcd.v1.FindResponse
+	10, // 35: detcd.v1.Inspect.History:output_type -> detcd.v1.HistoryResponse
+	14, // 36: detcd.v1.Inspect.Activity:output_type -> detcd.v1.ActivityResponse
+	23, // 37: detcd.v1.Inspect.Report:output_type -> detcd.v1.ReportResponse
+	26, // 38: detcd.v1.Shadow.Status:output_type -> detcd.v1.ShadowStatus
+	26, // 39: detcd.v1.Shadow.Command:output_type -> detcd.v1.ShadowStatus
+	30, // 40: detcd.v1.Backup.State:output_type -> detcd.v1.BackupState
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_inspect_proto_init() }
@@ -2534,14 +2635,14 @@ func file_inspect_proto_init() {
 		return
 	}
 	file_inspect_proto_msgTypes[13].OneofWrappers = []any{}
-	file_inspect_proto_msgTypes[24].OneofWrappers = []any{}
+	file_inspect_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inspect_proto_rawDesc), len(file_inspect_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -11,6 +11,9 @@ type Report struct {
 	Time    string         `json:"time"`
 	About   []Setting      `json:"about"` // detcdctl's build and platform
 	Members []ReportMember `json:"members"`
+	// State and Verdict are those of top, with members identified by ID.
+	State   string `json:"state,omitempty"`
+	Verdict string `json:"verdict,omitempty"`
 	// Problems are derived from probing the members.
 	Problems []TopProblem `json:"problems,omitempty"`
 }
@@ -57,6 +60,9 @@ func (r Report) simple(w *simpleWriter) {
 	}
 	w.printf("# Report of %s\n", r.Time)
 	settings("detcdctl", r.About)
+	if r.Verdict != "" {
+		lines("Verdict", []string{r.Verdict})
+	}
 	settings("Problems", numberProblems(r.Problems))
 	for i, m := range r.Members {
 		w.printf("\n# Member %d of %d: %s\n", i+1, len(r.Members), m.ID)

@@ -24,6 +24,8 @@ type Top struct {
 	// lag.
 	Shadow         bool  `json:"shadow,omitempty"`
 	ShadowBehindMs int64 `json:"shadow_behind_ms,omitempty"`
+	// State is the class of the verdict, such as "degraded".
+	State string `json:"state,omitempty"`
 	// Verdict sums up the cluster's health. Terminal selects the layout that opens with it.
 	Verdict  TopProblem `json:"-"`
 	Terminal bool       `json:"-"`
@@ -40,6 +42,8 @@ type TopMember struct {
 	Leader   bool   `json:"leader,omitempty"`
 	Learner  bool   `json:"learner,omitempty"`
 	Revision int64  `json:"revision,omitempty"`
+	// LagEntries is how far it trails the most advanced member, or nil if that is unknown.
+	LagEntries *uint64 `json:"lag_entries,omitempty"`
 	// Numbers maps series names to their newest values.
 	Numbers map[string]float64 `json:"numbers,omitempty"`
 	// DetcdVersion and DataFormat are zero for members before 0.2.0. Version is that of etcd's API.
@@ -95,6 +99,13 @@ func seriesValue(name string) func(*TopMember) float64 {
 	}
 }
 
+func lagEntries(m *TopMember) float64 {
+	if m.LagEntries == nil {
+		return math.NaN()
+	}
+	return float64(*m.LagEntries)
+}
+
 var topColumns = []topColumn{
 	{"WRITES/S", 0, func(m *TopMember) float64 { return seriesValue("puts")(m) + seriesValue("deletes")(m) }, formatCount},
 	{"READS/S", 1, seriesValue("ranges"), formatCount},
@@ -109,7 +120,7 @@ var topColumns = []topColumn{
 	{"WATCHERS", 5, seriesValue("watchers"), formatCount},
 	{"EVENTS/S", 5, seriesValue("events"), formatCount},
 	{"LEASES", 6, seriesValue("leases"), formatCount},
-	{"BEHIND", 4, seriesValue("behind_entries"), formatCount},
+	{"BEHIND", 4, lagEntries, formatCount},
 }
 
 // backupColumn is shown only with continuous backup.

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/netio/verdict"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
@@ -80,7 +81,8 @@ func (d *diagnosis) problems() []*inspectpb.Problem {
 	d.checkCluster()
 	d.checkTransfers()
 	d.checkHealth()
-	d.checkSpace()
+	d.checkQuota()
+	d.checkResources()
 	d.checkDisk()
 	d.checkCertificates()
 	d.checkClients()
@@ -110,9 +112,12 @@ func (d *diagnosis) addWarning(advice, format string, args ...any) {
 // missing leader.
 func (d *diagnosis) checkHistory() {
 	for _, id := range d.status.Foreign {
-		d.addUrgent("Do not delete any data directory: the side without a leader may have the only "+
-			"copy. See docs/disaster-recovery.md#members-have-different-histories.",
-			"%s has a different history than this member.", d.memberName(uint64(id)))
+		d.found = append(d.found, verdict.OtherHistory(d.memberName(uint64(id))))
+	}
+	for _, m := range d.members {
+		if m.GetOtherCluster() {
+			d.found = append(d.found, verdict.OtherCluster(d.memberName(m.GetId())))
+		}
 	}
 }
 
@@ -150,6 +155,9 @@ func (d *diagnosis) checkCluster() {
 			"%s is quarantined: its data differs from the majority.", d.memberName(a.GetMemberID()))
 	}
 	for _, m := range d.members {
+		if m.GetOtherCluster() {
+			continue // it must not be started, or waited for
+		}
 		// A member of another cluster history never catches up. checkHistory reports it.
 		if m.GetPending() && !slices.Contains(d.status.Foreign, port.MemberID(m.GetId())) {
 			d.addWarning("It counts once it has started and caught up with the leader. If it was added by "+
@@ -207,14 +215,14 @@ var healthAdvice = map[node.HealthCause]string{
 	node.ReadStalled: "Check the disk of the data directory, and competing I/O.",
 }
 
-// checkHealth reports the member's health, unless "No leader" already covers it. detcdctl top
+// checkHealth reports the member's health, unless "No leader" already covers it. Package verdict
 // parses the cause from the text.
 func (d *diagnosis) checkHealth() {
 	cause := d.status.Health.Cause
 	if cause == node.Healthy || cause == node.NoQuorum && d.leaderless() {
 		return
 	}
-	d.addUrgent(healthAdvice[cause], "This member is unhealthy (%s): %s.", cause, cause.Description())
+	d.addUrgent(healthAdvice[cause], verdict.UnhealthyPrefix+"%s): %s.", cause, cause.Description())
 }
 
 func (d *diagnosis) memberName(id uint64) string {
@@ -226,7 +234,7 @@ func (d *diagnosis) memberName(id uint64) string {
 	return fmt.Sprintf("Member %x", id)
 }
 
-func (d *diagnosis) checkSpace() {
+func (d *diagnosis) checkQuota() {
 	data, quota := d.latest(dataBytes), d.latest(quotaBytes)
 	switch {
 	case slices.ContainsFunc(d.alarms, func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_NOSPACE }):
@@ -242,6 +250,9 @@ func (d *diagnosis) checkSpace() {
 			"Defragmentation is not needed.",
 			"The data uses %.0f %% of the quota. At 100 %%, writes that add data are rejected.", 100*data/quota)
 	}
+}
+
+func (d *diagnosis) checkResources() {
 	if used, limit := d.latest(memoryBytes), d.latest(memoryLimit); used > maxMemoryUsage*limit {
 		d.addWarning("At 90 % it rejects very large reads and new watches. Delete keys, compact the "+
 			"history, or add memory.",

@@ -18,6 +18,7 @@ import (
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/netio/server/metrics"
+	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/inspectpb"
@@ -191,47 +192,59 @@ func toSeries(points []point) (times []int64, result []*inspectpb.Series) {
 
 // members returns the cluster's members, as this member sees them.
 func (r *Recorder) members() (members []*inspectpb.Peer) {
-	status, matches := r.source.Driver.Status(), r.matchIndexes()
-	reachable := map[port.MemberID]bool{status.ID: true}
+	status := r.source.Driver.Status()
+	progress := r.peerProgress()
+	links := map[port.MemberID]transport.PeerStatus{}
 	for _, p := range r.source.Peers() {
-		reachable[p.ID] = p.Active()
+		links[p.ID] = p
 	}
 	v := r.source.Driver.View()
 	defer v.Release()
 	for _, m := range v.Members() {
 		id := port.MemberID(m.ID)
-		members = append(members, &inspectpb.Peer{
-			Id:      m.ID,
-			Name:    m.Name,
-			Leader:  status.Leader == id,
-			Learner: m.Learner,
-			Pending: m.Pending,
-			Reached: reachable[id],
-			Match:   matches[id],
-		})
+		peer := &inspectpb.Peer{
+			Id:           m.ID,
+			Name:         m.Name,
+			Leader:       status.Leader == id,
+			Learner:      m.Learner,
+			Pending:      m.Pending,
+			Reached:      id == status.ID || links[id].Active(),
+			Match:        progress.matches[id],
+			OtherCluster: links[id].OtherCluster,
+		}
+		if cause, known := progress.health[id]; known {
+			peer.Health = cause.String()
+		}
+		members = append(members, peer)
 	}
 	return members
 }
 
-// matchIndexTimeout bounds the wait for a turn, so that a busy member delays no diagnosis.
-const matchIndexTimeout = 200 * time.Millisecond
+// turnTimeout bounds the wait for a turn, so that a busy member delays no diagnosis.
+const turnTimeout = 200 * time.Millisecond
 
-// matchIndexes returns the members' match indexes, or nil if the event loop does not respond.
-func (r *Recorder) matchIndexes() map[port.MemberID]uint64 {
-	result := make(chan map[port.MemberID]uint64, 1)
+// peerProgress is what only the event loop knows of the peers.
+type peerProgress struct {
+	matches map[port.MemberID]uint64
+	health  map[port.MemberID]node.HealthCause
+}
+
+// peerProgress returns empty maps if the event loop does not respond.
+func (r *Recorder) peerProgress() peerProgress {
+	result := make(chan peerProgress, 1)
 	queued := r.source.Driver.Turn(func(m call.Replica) {
 		if m, ok := m.(*node.Member); ok {
-			result <- m.Matches()
+			result <- peerProgress{m.Matches(), m.PeerHealth()}
 		}
 	})
 	if !queued {
-		return nil
+		return peerProgress{}
 	}
 	select {
-	case indexes := <-result:
-		return indexes
-	case <-time.After(matchIndexTimeout):
-		return nil
+	case progress := <-result:
+		return progress
+	case <-time.After(turnTimeout):
+		return peerProgress{}
 	}
 }
 

@@ -107,6 +107,10 @@ func TestProblems(t *testing.T) {
 			c.status.Foreign = []port.MemberID{2}
 			c.members[1].Pending = true
 		}},
+		{"Member m2 belongs to a different cluster", true, func(c *diagnosis) {
+			c.members[1].Reached = false
+			c.members[1].OtherCluster = true
+		}},
 		{"Member m2 is 20000 entries behind", false, func(c *diagnosis) { c.members[1].Match = 30_000 }},
 		{"apply backlog of 20000 entries", false, set(applyBacklog, 20_000)},
 		{"changed 4 times", false, func(c *diagnosis) {

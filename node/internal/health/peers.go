@@ -197,6 +197,23 @@ func (m *Monitor) IsFull(id port.MemberID) bool {
 	return p != nil && p.report.cause == DiskFull
 }
 
+// PeerCauses returns the members' current verdicts, including its own. A leader hears from all. A
+// follower hears only the leader's verdict, and which voters are full.
+func (m *Monitor) PeerCauses() map[port.MemberID]Cause {
+	known := map[port.MemberID]Cause{}
+	for id, p := range m.members {
+		switch {
+		case id == m.env.ID():
+			known[id] = m.verdict.Cause
+		case p.hasReport && m.isFresh(p) && int(p.report.cause) < len(causes):
+			known[id] = p.report.cause
+		case !m.env.IsLeader() && m.hearsLeader(m.env.Now()) && m.IsFull(id):
+			known[id] = DiskFull
+		}
+	}
+	return known
+}
+
 // WantingSnapshot yields the full followers that would regain space by this leader's state. That
 // replaces their uncompacted history, which they have no space to compact by the log.
 func (m *Monitor) WantingSnapshot(yield func(port.MemberID) bool) {

@@ -5,7 +5,12 @@ export interface Busy { name?: string; writes?: string }
 /** A peer, as the responding member sees it. */
 export interface Peer {
   id: string; name?: string; reached?: boolean; match?: string; pending?: boolean;
+  /** "healthy", or the cause of an unhealthy verdict. Absent if unknown. */
+  health?: string;
+  other_cluster?: boolean;
 }
+/** The cluster's health, by the rule of `detcdctl top`. Older members send none. */
+export interface Verdict { state: string; summary: Problem; problems?: Problem[] }
 /** A member's build and certificates. Members before 0.2.0 send none. */
 export interface Details {
   version?: string; format?: number;
@@ -21,6 +26,7 @@ export interface Activity extends Recorded {
   /** Set only in a shadow cluster. */
   shadow_behind_ms?: string;
   others?: (Recorded & { member: string })[];
+  verdict?: Verdict;
 }
 
 /** The values of a series; null if unknown. */

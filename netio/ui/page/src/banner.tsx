@@ -23,23 +23,29 @@ export function Banner({ outage }: { outage: Outage }) {
           {status.value && ' Showing the last known state.'} Reconnecting
           automatically.<Elsewhere /></p>
         : <p><strong>{who} has had no quorum for {time}. Writes are unavailable.</strong>{' '}
-          <Missing />{' '}
           {asksForLogin.value ? 'Logging in requires quorum.' : 'The data shown may be stale.'}{' '}
-          Restart the failed members, or check the network. If they are permanently lost, see{' '}
-          <code>docs/disaster-recovery.md#recover-from-quorum-loss</code>.<Elsewhere /></p>}
+          <Remedy /><Elsewhere /></p>}
     </div>
   );
 }
 
-/** The peers that the serving member reports as unreachable. */
-function Missing() {
+/** The cause and its remedy. Only quorum loss calls for restarts, which would worsen a split. */
+function Remedy() {
+  const body = { seconds: 1, others: true };
   const { data } = useAsked(
-    async (stop) => (asksForLogin.value ? null : own<Activity>('activity', { seconds: 1 }, stop)),
-    [], 1000);
+    async (stop) => (asksForLogin.value ? null : own<Activity>('activity', body, stop)), [], 1000);
+  if (data?.verdict && ['split', 'degraded'].includes(data.verdict.state)) {
+    return <>{data.verdict.summary.text}. {data.verdict.summary.advice}</>;
+  }
   const names = (data?.members ?? []).filter((m) => !m.reached && m.name).map((m) => m.name!);
-  if (names.length === 0) return null;
   const list = new Intl.ListFormat('en').format(names.sort());
-  return <>{list} {names.length === 1 ? 'is' : 'are'} unreachable.</>;
+  return (
+    <>
+      {names.length > 0 && `${list} ${names.length === 1 ? 'is' : 'are'} unreachable. `}
+      Restart the failed members, or check the network. If they are permanently lost, see{' '}
+      <code>docs/disaster-recovery.md#recover-from-quorum-loss</code>.
+    </>
+  );
 }
 
 /** Links to this view on the other members. `detcdctl ui` fails over by itself. */

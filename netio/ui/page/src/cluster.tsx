@@ -7,6 +7,7 @@ import * as health from './health';
 import { type Member, outage, type Status } from './health';
 import { Bar, Card, Command, KeyLink, Table, Trouble, useAsked } from './parts';
 import { link } from './state';
+import { Health } from './verdict';
 
 interface Alarm { memberID?: string; alarm?: string }
 
@@ -44,10 +45,11 @@ export function Cluster() {
   // The calls are independent, so that none waits for a slower one.
   const [status, members] = [health.status.value, health.members.value];
   const activity = useAsked((stop) => own<Activity>('activity', {}, stop), [null, !outage.value], 2000);
-  // A separate call, as it waits for unresponsive members.
-  const fetched = useAsked(
+  // A separate call, as it waits for unresponsive members. News in the first call repeats it early.
+  const news = [activity.data?.problems?.length, activity.data?.members?.map((p) => p.health)];
+  const { data: fetched, error: stale } = useAsked(
     async (stop) => activity.data && own<Activity>('activity', { others: true }, stop),
-    [null, !activity.data], 5000).data;
+    [null, !activity.data, news.join()], 5000);
   if (!status) return <><h1>Cluster</h1><Trouble error={health.refusal.value} /></>;
   const peers = activity.data?.members ?? [];
   const told = activity.data?.problems;
@@ -75,7 +77,7 @@ export function Cluster() {
         This is a shadow, at most {duration(Math.ceil(Number(behind) / 1000))} behind its source.
         It is read-only.
       </p>}
-      <Problems list={problems} members={members.length} sure={activity.data !== null} />
+      <Health verdict={stale ? undefined : fetched?.verdict} fallback={problems} />
       <dl class="tiles">
         <div><dt>Leader</dt><dd data-test="leader">{leader?.name ?? (Number(status.leader ?? 0) ? 'unknown' : 'none')}</dd><small>term {count(status.raftTerm ?? 0)}</small></div>
         <div><dt>Revision</dt><dd>{status.header.revision ?? 0}</dd><small>{keys === null ? 'increases with each write' : plural(keys, 'key')}</small></div>
@@ -109,19 +111,6 @@ export function Cluster() {
   );
 }
 
-function Problems({ list, members, sure }: { list: Problem[]; members: number; sure: boolean }) {
-  if (outage.value?.kind === 'silent') return null; // the banner reports it
-  if (list.length === 0) {
-    if (!health.confirmed.value) return null;
-    return <p class="note good" role="status">{sure ? 'The cluster is healthy.' : 'The cluster has a leader, and this member reports no problems.'}{members === 1 ? ' A single member has no fault tolerance.' : ''}</p>;
-  }
-  return (
-    <ul class="problems" role="status" aria-label="Problems">
-      {list.map((p) => <li key={p.text} class={'note ' + (p.urgent ? 'bad' : 'warn')}><strong>{p.text}</strong> {p.advice}</li>)}
-    </ul>
-  );
-}
-
 /** Another member's warnings, under its name: in the web UI, "this member" is the serving one. */
 function certificateProblems(member: Member, details?: Details): Problem[] {
   return (details?.certificate_problems ?? []).map((p) => (
@@ -144,6 +133,10 @@ function Role({ member, leader, peers }: { member: Member; leader?: string; peer
 
 function Progress({ member, peer, status }: { member: Member; peer?: Peer; status: Status }) {
   const last = Number(status.raftIndex ?? 0);
+  if (peer?.other_cluster) return <span class="badge bad">different cluster</span>;
+  if (peer?.reached && peer.health && peer.health !== 'healthy') {
+    return <span class="badge bad">unhealthy ({peer.health})</span>;
+  }
   if (member.ID === status.header.member_id) {
     if (outage.value) return <span class="dim">may be behind</span>;
     const behind = last - Number(status.raftAppliedIndex ?? 0);
@@ -155,7 +148,7 @@ function Progress({ member, peer, status }: { member: Member; peer?: Peer; statu
   if (outage.value) return <span class="dim">recently connected</span>;
   if (member.ID === status.leader) return <>up to date</>;
   if (!match) return <>connected <span class="dim">(see the leader for lag)</span></>;
-  return <>{last - match > 1000 ? `${count(last - match)} entries behind` : 'up to date'}</>;
+  return <>{last - match > 1000 ? `${count(last - match)} entries behind` : peer.health ? 'up to date' : 'connected'}</>;
 }
 
 function Written({ name }: { name: Bytes }) {

@@ -1,7 +1,7 @@
 # Deployment and release targets; included by the root Makefile. All output goes to ./dist, and is
 # reproducible for a given commit and Go version.
 
-.PHONY: e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test image release release-tag
+.PHONY: displays-test e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test image release release-tag
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
 ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
@@ -30,6 +30,11 @@ deploy-test: monitoring-test ## test the manifests, alerts, dashboards and relea
 # built without service discovery.
 monitoring-test: ## test the alerts and dashboards (the first run builds promtool)
 	cd deploy/monitoring && $(GO) vet . && $(GO) test -count=1 . && GOFLAGS="$(GOFLAGS) -tags=remove_all_sd" $(GO) tool promtool test rules alerts_test.yaml
+
+# `make unit` runs the same test without the alerts. The state with a full disk needs root.
+displays-test: ui-check ## test that top, report, the web UI and the alerts agree (builds promtool, or PROMTOOL=PATH)
+	[ -n "$(PROMTOOL)" ] || $(GO) -C deploy/monitoring build -tags=remove_all_sd -o $(abspath $(BIN))/ github.com/prometheus/prometheus/cmd/promtool
+	DETCD_PROMTOOL=$(abspath $(or $(PROMTOOL),$(BIN)/promtool)) $(GO) test $(VETTED) -count=1 -v -run TestDisplays_ ./netio/e2e
 
 # The kube-apiserver versions to build, each in its own module. A first build takes up to one CPU
 # hour.

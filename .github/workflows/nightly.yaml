@@ -75,6 +75,16 @@ jobs:
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2 # installs etcd 3.4
       - run: sudo -E env "PATH=$PATH" make runbooks # some tests mount disks
+  displays:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - uses: actions/setup-node@v5
+        with: {node-version: 22}
+      - run: sudo env "PATH=$PATH" CI=true GOFLAGS=-buildvcs=false make displays-test # mounts a small disk
   s3:
     runs-on: ubuntu-latest
     timeout-minutes: 90

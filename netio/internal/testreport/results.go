@@ -15,7 +15,7 @@ import (
 // fails CI, so a new one cannot hide.
 var deliberate = regexp.MustCompile(strings.Join([]string{
 	// Another target runs the test.
-	`make (runbooks|kube-test|s3-test|detcdtest-test|check)\b`, `DETCD_E2E(=full|_OLD|_PREVIOUS)`,
+	`make (runbooks|kube-test|s3-test|detcdtest-test|displays-test|check)\b`, `DETCD_E2E(=full|_OLD|_PREVIOUS)`,
 	// The test is a measurement or a demonstration.
 	`needs -cost`, `run it with -buggy`,
 	// The run cannot be judged.

@@ -3,7 +3,7 @@
 // DETCD_UI_STEPS=TEXT runs only the steps with that text in their names.
 import { mkdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { chromium } from 'playwright-core';
+import { launch } from './launch.mjs';
 
 const { browser: executablePath, members, local, m0Last, certified, root, alice, pictures } = JSON.parse(process.argv[2]);
 const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
@@ -19,10 +19,7 @@ async function ask(...words) {
 
 function check(right, what) { if (!right) throw new Error(what); }
 
-const browser = await chromium.launch({
-  executablePath,
-  args: ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'],
-});
+const browser = await launch(executablePath);
 const wrong = [];
 
 /** Opens a page of its own, whose errors fail the test. */
@@ -80,7 +77,7 @@ async function looksWithoutMajority(page) {
   await page.getByRole('alert').getByText('has had no quorum').waitFor();
   await view(page, 'Cluster');
   await page.getByRole('cell', { name: 'm2' }).first().waitFor();
-  check(await page.getByText('The cluster is healthy').count() === 0, 'all is said to be well');
+  check(await page.locator('.note.good').count() === 0, 'all is said to be well');
   await shows(page.locator('.command'), 'detcdctl top --cluster');
   check(await page.getByText('endpoint status').count() === 0, 'a command is named that needs a majority');
   await view(page, 'Keys');

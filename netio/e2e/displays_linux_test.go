@@ -26,12 +26,10 @@ type clusterState struct {
 	alerts      []string
 	// behind is the least BEHIND of m2.
 	behind uint64
-	// hidden means that m1, a follower, cannot know the state. Its web UI must say so.
-	hidden bool
 }
 
 var clusterStates = []clusterState{
-	{name: "healthy", produce: startWithStrayDialer, state: "healthy", hidden: true},
+	{name: "healthy", produce: startWithStrayDialer, state: "healthy"},
 	{
 		name: "member down", produce: startAndKill(2),
 		state: "degraded", text: `Degraded: m2 is (down|unreachable)`,
@@ -40,7 +38,7 @@ var clusterStates = []clusterState{
 	{
 		name: "lagging", produce: startLagging, // a slow link gives either cause
 		state: "degraded", text: `Degraded: m2 \((lagging|no_quorum)\) is unhealthy`,
-		alerts: []string{"MemberUnhealthy"}, behind: 1, hidden: true,
+		alerts: []string{"MemberUnhealthy"}, behind: 1,
 	},
 	{
 		name: "full", produce: startFull,
@@ -119,13 +117,9 @@ func (s clusterState) checkTool(t *testing.T, c *cluster, command string) error 
 // checkUI opens the web UI of each running member.
 func (s clusterState) checkUI(t *testing.T, c *cluster) {
 	var pages []map[string]string
-	for i, m := range c.members {
+	for _, m := range c.members {
 		url := "http://" + m.client + "/ui/"
 		page := map[string]string{"url": url, "state": s.state, "text": s.text}
-		if s.hidden && i == 1 || s.state == "healthy" && i == 2 {
-			page["state"] = "unchecked"
-			page["text"] = "the health of m[12] is unknown"
-		}
 		if m.process.Runs() {
 			pages = append(pages, page)
 		}

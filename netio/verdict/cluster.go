@@ -102,17 +102,22 @@ func (c *cluster) checkAlive(m *inspectpb.Peer, responses []Response) {
 }
 
 // checkThroughPeers judges a member that did not respond itself. It counts as checked only if a
-// peer has both its health and its time series.
+// peer has fetched its problems. Heartbeats can only show that it is unhealthy.
 func (c *cluster) checkThroughPeers(id uint64, responses []Response) {
-	isIts := func(n *inspectpb.Numbers) bool { return n.GetMember() == id }
 	checked := false
 	for _, r := range responses {
-		switch health := r.peer(id).GetHealth(); health {
-		case "":
-		case "healthy":
-			checked = checked || slices.ContainsFunc(r.Activity.GetOthers(), isIts)
-		default:
-			c.unhealthy[id] = health
+		causes := []string{r.peer(id).GetHealth()}
+		for _, n := range r.Activity.GetOthers() {
+			if n.GetMember() == id && n.GetHealth() != "" {
+				checked = true
+				causes = append(causes, n.GetHealth())
+			}
+			causes = append(causes, findPeer(n.GetMembers(), id).GetHealth())
+		}
+		for _, cause := range causes {
+			if cause != "" && cause != "healthy" {
+				c.unhealthy[id] = cause
+			}
 		}
 	}
 	if !checked {
@@ -121,8 +126,10 @@ func (c *cluster) checkThroughPeers(id uint64, responses []Response) {
 }
 
 // peer returns a member as the responding one sees it, or nil.
-func (r Response) peer(id uint64) *inspectpb.Peer {
-	for _, p := range r.Activity.GetMembers() {
+func (r Response) peer(id uint64) *inspectpb.Peer { return findPeer(r.Activity.GetMembers(), id) }
+
+func findPeer(peers []*inspectpb.Peer, id uint64) *inspectpb.Peer {
+	for _, p := range peers {
 		if p.GetId() == id {
 			return p
 		}

@@ -19,7 +19,7 @@ const (
 		"docs/disaster-recovery.md#recover-from-quorum-loss. Otherwise correct the endpoints or " +
 		"peer URLs."
 	adviceUnhealthy = "See docs/monitoring.md#health."
-	adviceUnchecked = "To check all members, use top with --cluster, or the leader's web UI."
+	adviceUnchecked = "To check all members, use top with --cluster."
 )
 
 // Problems have no codes, so they are recognized by their texts, which older members send too.

@@ -35,7 +35,7 @@ func withPeers(states string) []Response {
 		case "healthy", "lagging":
 			p.Reached = true
 			p.Health = state
-			a.Others = append(a.Others, &inspectpb.Numbers{Member: p.Id})
+			a.Others = append(a.Others, &inspectpb.Numbers{Member: p.Id, Health: state})
 		default:
 			p.Reached = state == "connected"
 			p.OtherCluster = state == "foreign"

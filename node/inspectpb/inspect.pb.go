@@ -1295,7 +1295,13 @@ type Numbers struct {
 	UnixMs []int64                `protobuf:"varint,2,rep,packed,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
 	Series []*Series              `protobuf:"bytes,3,rep,name=series,proto3" json:"series,omitempty"`
 	// Unset if the member is older than 0.2.0.
-	Details       *MemberDetails `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"`
+	Details *MemberDetails `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"`
+	// As Peer.health. Empty if the member is of version 0.2.0 or older, and so sends no problems.
+	Health string `protobuf:"bytes,5,opt,name=health,proto3" json:"health,omitempty"`
+	// Its problems, without the names of clients or buckets.
+	Problems []*Problem `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`
+	// The members as it sees them. A leader knows the health of one that responds too slowly.
+	Members       []*Peer `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1354,6 +1360,27 @@ func (x *Numbers) GetSeries() []*Series {
 func (x *Numbers) GetDetails() *MemberDetails {
 	if x != nil {
 		return x.Details
+	}
+	return nil
+}
+
+func (x *Numbers) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
+func (x *Numbers) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *Numbers) GetMembers() []*Peer {
+	if x != nil {
+		return x.Members
 	}
 	return nil
 }
@@ -2431,12 +2458,15 @@ const file_inspect_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\rR\x06format\x12;\n" +
 	"\x1acertificate_expiry_unix_ms\x18\x03 \x01(\x03R\x17certificateExpiryUnixMs\x12D\n" +
-	"\x14certificate_problems\x18\x04 \x03(\v2\x11.detcd.v1.ProblemR\x13certificateProblems\"\x97\x01\n" +
+	"\x14certificate_problems\x18\x04 \x03(\v2\x11.detcd.v1.ProblemR\x13certificateProblems\"\x88\x02\n" +
 	"\aNumbers\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +
 	"\x06series\x18\x03 \x03(\v2\x10.detcd.v1.SeriesR\x06series\x121\n" +
-	"\adetails\x18\x04 \x01(\v2\x17.detcd.v1.MemberDetailsR\adetails\"4\n" +
+	"\adetails\x18\x04 \x01(\v2\x17.detcd.v1.MemberDetailsR\adetails\x12\x16\n" +
+	"\x06health\x18\x05 \x01(\tR\x06health\x12-\n" +
+	"\bproblems\x18\x06 \x03(\v2\x11.detcd.v1.ProblemR\bproblems\x12(\n" +
+	"\amembers\x18\a \x03(\v2\x0e.detcd.v1.PeerR\amembers\"4\n" +
 	"\x06Series\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\x01R\x06values\"M\n" +
@@ -2601,32 +2631,34 @@ var file_inspect_proto_depIdxs = []int32{
 	19, // 17: detcd.v1.MemberDetails.certificate_problems:type_name -> detcd.v1.Problem
 	18, // 18: detcd.v1.Numbers.series:type_name -> detcd.v1.Series
 	16, // 19: detcd.v1.Numbers.details:type_name -> detcd.v1.MemberDetails
-	24, // 20: detcd.v1.ReportResponse.about:type_name -> detcd.v1.Setting
-	24, // 21: detcd.v1.ReportResponse.settings:type_name -> detcd.v1.Setting
-	19, // 22: detcd.v1.ReportResponse.problems:type_name -> detcd.v1.Problem
-	27, // 23: detcd.v1.ShadowStatus.source_members:type_name -> detcd.v1.SourceMember
-	0,  // 24: detcd.v1.ShadowCommand.action:type_name -> detcd.v1.ShadowCommand.Action
-	1,  // 25: detcd.v1.Inspect.Usage:input_type -> detcd.v1.UsageRequest
-	6,  // 26: detcd.v1.Inspect.Find:input_type -> detcd.v1.FindRequest
-	9,  // 27: detcd.v1.Inspect.History:input_type -> detcd.v1.HistoryRequest
-	13, // 28: detcd.v1.Inspect.Activity:input_type -> detcd.v1.ActivityRequest
-	22, // 29: detcd.v1.Inspect.Report:input_type -> detcd.v1.ReportRequest
-	25, // 30: detcd.v1.Shadow.Status:input_type -> detcd.v1.ShadowStatusRequest
-	28, // 31: detcd.v1.Shadow.Command:input_type -> detcd.v1.ShadowCommand
-	29, // 32: detcd.v1.Backup.State:input_type -> detcd.v1.BackupStateRequest
-	2,  // 33: detcd.v1.Inspect.Usage:output_type -> detcd.v1.UsageResponse
-	7,  // 34: detcd.v1.Inspect.Find:output_type -> detcd.v1.FindResponse
-	10, // 35: detcd.v1.Inspect.History:output_type -> detcd.v1.HistoryResponse
-	14, // 36: detcd.v1.Inspect.Activity:output_type -> detcd.v1.ActivityResponse
-	23, // 37: detcd.v1.Inspect.Report:output_type -> detcd.v1.ReportResponse
-	26, // 38: detcd.v1.Shadow.Status:output_type -> detcd.v1.ShadowStatus
-	26, // 39: detcd.v1.Shadow.Command:output_type -> detcd.v1.ShadowStatus
-	30, // 40: detcd.v1.Backup.State:output_type -> detcd.v1.BackupState
-	33, // [33:41] is the sub-list for method output_type
-	25, // [25:33] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	19, // 20: detcd.v1.Numbers.problems:type_name -> detcd.v1.Problem
+	21, // 21: detcd.v1.Numbers.members:type_name -> detcd.v1.Peer
+	24, // 22: detcd.v1.ReportResponse.about:type_name -> detcd.v1.Setting
+	24, // 23: detcd.v1.ReportResponse.settings:type_name -> detcd.v1.Setting
+	19, // 24: detcd.v1.ReportResponse.problems:type_name -> detcd.v1.Problem
+	27, // 25: detcd.v1.ShadowStatus.source_members:type_name -> detcd.v1.SourceMember
+	0,  // 26: detcd.v1.ShadowCommand.action:type_name -> detcd.v1.ShadowCommand.Action
+	1,  // 27: detcd.v1.Inspect.Usage:input_type -> detcd.v1.UsageRequest
+	6,  // 28: detcd.v1.Inspect.Find:input_type -> detcd.v1.FindRequest
+	9,  // 29: detcd.v1.Inspect.History:input_type -> detcd.v1.HistoryRequest
+	13, // 30: detcd.v1.Inspect.Activity:input_type -> detcd.v1.ActivityRequest
+	22, // 31: detcd.v1.Inspect.Report:input_type -> detcd.v1.ReportRequest
+	25, // 32: detcd.v1.Shadow.Status:input_type -> detcd.v1.ShadowStatusRequest
+	28, // 33: detcd.v1.Shadow.Command:input_type -> detcd.v1.ShadowCommand
+	29, // 34: detcd.v1.Backup.State:input_type -> detcd.v1.BackupStateRequest
+	2,  // 35: detcd.v1.Inspect.Usage:output_type -> detcd.v1.UsageResponse
+	7,  // 36: detcd.v1.Inspect.Find:output_type -> detcd.v1.FindResponse
+	10, // 37: detcd.v1.Inspect.History:output_type -> detcd.v1.HistoryResponse
+	14, // 38: detcd.v1.Inspect.Activity:output_type -> detcd.v1.ActivityResponse
+	23, // 39: detcd.v1.Inspect.Report:output_type -> detcd.v1.ReportResponse
+	26, // 40: detcd.v1.Shadow.Status:output_type -> detcd.v1.ShadowStatus
+	26, // 41: detcd.v1.Shadow.Command:output_type -> detcd.v1.ShadowStatus
+	30, // 42: detcd.v1.Backup.State:output_type -> detcd.v1.BackupState
+	35, // [35:43] is the sub-list for method output_type
+	27, // [27:35] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_inspect_proto_init() }

@@ -34,12 +34,15 @@ type peerCache struct {
 	responses []*inspectpb.Numbers
 }
 
-// Numbers returns this member's time series for the last hour, as served at Path. The same data is
-// public at /metrics.
+// Numbers returns this member's time series for the last hour and its problems, as served at Path.
+// The same facts are public at /metrics.
 func (r *Recorder) Numbers() *inspectpb.Numbers {
-	times, series := toSeries(r.recentPoints(time.Hour))
+	points := r.recentPoints(time.Hour)
+	times, series := toSeries(points)
+	d := r.newDiagnosis(points, r.members())
 	return &inspectpb.Numbers{
 		Member: uint64(r.source.ID), UnixMs: times, Series: series, Details: r.details(),
+		Health: d.status.Health.Cause.String(), Problems: d.problems(), Members: d.members,
 	}
 }
 

@@ -192,8 +192,8 @@ func toSeries(points []point) (times []int64, result []*inspectpb.Series) {
 
 // members returns the cluster's members, as this member sees them.
 func (r *Recorder) members() (members []*inspectpb.Peer) {
-	status := r.source.Driver.Status()
 	progress := r.peerProgress()
+	status := r.source.Driver.Status()
 	links := map[port.MemberID]transport.PeerStatus{}
 	for _, p := range r.source.Peers() {
 		links[p.ID] = p

@@ -258,3 +258,17 @@ func TestAlerts_HaveTheBoundsOfProblems(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAllProblems_NamesThePeer(t *testing.T) {
+	problems := []*inspectpb.Problem{{Text: "This member is slow."}, {Text: "Alarm."}, {Text: "Disk."}}
+	var got string
+	for _, p := range allProblems(&inspectpb.ActivityResponse{
+		Problems: problems[:2], Members: []*inspectpb.Peer{{Id: 2, Name: "m2"}},
+		Others: []*inspectpb.Numbers{{Member: 2, Health: "healthy", Problems: problems}},
+	}) {
+		got += p.GetText()
+	}
+	if got != "This member is slow.Alarm.Member m2 is slow.Member m2 reports: Disk." {
+		t.Error(got)
+	}
+}

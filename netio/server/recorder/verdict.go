@@ -7,7 +7,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/netio/verdict"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -15,10 +14,7 @@ import (
 // member's response, with Others.
 func (r *Recorder) Verdict(a *inspectpb.ActivityResponse) *inspectpb.Verdict {
 	status := r.source.Driver.Status()
-	problems := slices.Clone(a.GetProblems())
-	for _, peer := range a.GetOthers() {
-		problems = append(problems, peerProblems(peer, a.GetMembers(), status.NextSnapshot)...)
-	}
+	problems := allProblems(a)
 	self := verdict.Response{
 		ID: uint64(status.ID), Activity: a,
 		Status: &pb.StatusResponse{Leader: uint64(status.Leader)},
@@ -31,43 +27,25 @@ func (r *Recorder) Verdict(a *inspectpb.ActivityResponse) *inspectpb.Verdict {
 	}
 }
 
-// peerProblems repeats those checks of a peer that its time series allow, and words the results
-// with its name. Its snapshots are assumed to be as large as this member's.
-func peerProblems(
-	peer *inspectpb.Numbers, members []*inspectpb.Peer, nextSnapshot int64,
-) (problems []*inspectpb.Problem) {
-	d := diagnosis{
-		members: members, points: toPoints(peer), status: node.Status{NextSnapshot: nextSnapshot},
-	}
-	if len(d.points) > 0 {
-		d.checkResources()
-		d.checkDisk()
-	}
-	name := d.memberName(peer.GetMember())
-	rename := strings.NewReplacer("This member", name, "this member", "that member")
-	for _, p := range append(d.found, peer.GetDetails().GetCertificateProblems()...) {
-		problems = append(problems, &inspectpb.Problem{
-			Text: rename.Replace(p.GetText()), Advice: p.GetAdvice(), Urgent: p.GetUrgent(),
-		})
-	}
-	return problems
-}
-
-// toPoints reverses toSeries. Another build may lack some series.
-func toPoints(n *inspectpb.Numbers) []point {
-	byName := map[string][]float64{}
-	for _, s := range n.GetSeries() {
-		byName[s.GetName()] = s.GetValues()
-	}
-	points := make([]point, len(n.GetUnixMs()))
-	for i := range points {
-		points[i].unixMillis = n.GetUnixMs()[i]
-		for j := range series {
-			points[i].values[j] = float32(noValue)
-			if values := byName[series[j].name]; i < len(values) {
-				points[i].values[j] = float32(values[i])
+// allProblems returns this member's problems, and those that only its peers have found.
+func allProblems(a *inspectpb.ActivityResponse) []*inspectpb.Problem {
+	all := slices.Clone(a.GetProblems())
+	for _, peer := range a.GetOthers() {
+		name := (&diagnosis{members: a.GetMembers()}).memberName(peer.GetMember())
+		problems := peer.GetProblems()
+		if peer.GetHealth() == "" { // an older build
+			problems = peer.GetDetails().GetCertificateProblems()
+		}
+		for _, p := range problems {
+			text := name + " reports: " + p.GetText()
+			same := func(own *inspectpb.Problem) bool { return own.GetText() == p.GetText() }
+			if rest, found := strings.CutPrefix(p.GetText(), "This member"); found {
+				text = name + rest
+			} else if slices.ContainsFunc(a.GetProblems(), same) {
+				continue
 			}
+			all = append(all, &inspectpb.Problem{Text: text, Advice: p.GetAdvice(), Urgent: p.GetUrgent()})
 		}
 	}
-	return points
+	return all
 }

@@ -1,6 +1,6 @@
 // The cluster's verdict and problems. The serving member judges; the page only displays.
 import { type Problem, type Verdict } from './activity';
-import { confirmed, members, outage, status } from './health';
+import { confirmed, members, outage } from './health';
 
 const unchecked: Verdict = {
   state: 'unchecked',
@@ -34,16 +34,6 @@ function Summary({ verdict: { state, summary } }: { verdict: Verdict }) {
     <p class={'note ' + style} role="status" data-test="verdict" data-state={state}>
       <strong>{summary.text}.</strong> {summary.advice}
       {single && 'A single member has no fault tolerance.'}
-      {state === 'unchecked' && <LeaderLink />}
     </p>
   );
-}
-
-/** Only the leader hears the health of all members. */
-function LeaderLink() {
-  const leader = members.value.find((m) => m.ID === status.value?.leader);
-  const url = leader?.clientURLs?.find((u) => /^https?:\/\//.test(u));
-  const here = leader?.ID === status.value?.header.member_id;
-  if (!url || here || location.pathname !== '/ui/') return null;
-  return <> <a href={`${url}/ui/`}>Open {leader?.name}</a></>;
 }

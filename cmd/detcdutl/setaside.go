@@ -63,6 +63,15 @@ func setAside(out io.Writer, dataDir, walDir, minFree string) (err error) {
 		return err
 	}
 	data, wal := plan.Destinations()
+	if earlier, ok := plan.Earlier(); ok {
+		fmt.Fprintf(out, "The old data is in %s, from an earlier run.\n", earlier)
+		for _, dir := range []string{data, wal} {
+			if disk.System.Exists(dir) {
+				fmt.Fprintf(out, "Files that were written since are in %s.\n", dir)
+			}
+		}
+		return nil
+	}
 	if disk.System.Exists(data) {
 		fmt.Fprintf(out, "The old data is in %s.\n", data)
 	} else {
@@ -155,5 +164,5 @@ func requireFree(dir string, need int64) error {
 		return nil
 	}
 	return fmt.Errorf("%s has %d MiB free, and the new data needs about %d MiB. Free some space, "+
-		"such as that of earlier set-aside-* directories, or set --min-free", dir, free>>20, need>>20)
+		"or set --min-free", dir, free>>20, need>>20)
 }

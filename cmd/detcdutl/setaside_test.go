@@ -54,6 +54,7 @@ func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
 	})
 	prints(t, false, "add "+wal, "set-aside", data)
 	prints(t, false, "give that as --data-dir", "set-aside", "--data-dir="+root)
+	prints(t, false, "give that as --data-dir", "set-aside", data+"/default")
 	if _, err := disk.System.Disk(root).Room(); err == nil {
 		prints(t, false, "Free some space", "set-aside", data, wal, "--min-free=900000GiB")
 	}
@@ -66,6 +67,7 @@ func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
 	if _, err := server.Start(config); err == nil || !strings.Contains(err.Error(), "was set aside") {
 		t.Fatalf("the empty directory starts with %v", err)
 	}
+	prints(t, true, "set-aside-1, from an earlier run", "set-aside", data, wal)
 	prints(t, false, "missing.db", "snapshot", "restore", "missing.db", data, wal)
 	prints(t, true, "1 keys", "verify", data+"/set-aside-1", wal+"/set-aside-1")
 	prints(t, true, "Do not derive it from raftIndex", "s", "restore", backup, data, wal,
@@ -78,6 +80,30 @@ func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
 	if disk.System.Exists(filepath.Join(config.DataDir, "SET-ASIDE")) {
 		t.Error("the marker outlasts the restore")
 	}
+
+	// The data disk is replaced, and --wal-dir is forgotten.
+	config.DataDir += "2"
+	data += "2"
+	prints(t, true, "had no data", "set-aside", data)
+	prints(t, true, "", "snapshot", "restore", backup, data)
+	if _, err := server.Start(config); err == nil || !strings.Contains(err.Error(), "a WAL too") {
+		t.Fatalf("beside the old WAL it starts with %v", err)
+	}
+	prints(t, true, "The old WAL", "set-aside", data, wal)
+	prints(t, true, "", "snapshot", "restore", backup, data)
+	during(t, start(), func(context.Context, *clientv3.Client) error { return nil })
+	prints(t, true, "1 keys", "verify", data, wal)
+}
+
+// etcd would replay its old WAL over the restored data.
+func TestSetAside_NeedsEtcdsWAL(t *testing.T) {
+	etcd, wal := t.TempDir(), filepath.Join(t.TempDir(), "wal")
+	prints(t, true, "", "export", "--data-dir", stopped(t), "--to", etcd)
+	if err := os.Rename(filepath.Join(etcd, "member", "wal"), wal); err != nil {
+		t.Fatal(err)
+	}
+	prints(t, false, "add etcd's --wal-dir", "set-aside", "--data-dir", etcd)
+	prints(t, true, wal+".set-aside-1", "set-aside", "--data-dir", etcd, "--wal-dir", wal)
 }
 
 func TestSetAside_IsUndoneOrFollowedByABootstrap(t *testing.T) {

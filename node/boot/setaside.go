@@ -24,6 +24,20 @@ func (s *Start) enforceSetAside(ident Identity) error {
 		s.DataDir, s.setAsideMarker())
 }
 
+// checkOldWAL refuses restored data beside a --wal-dir that the set-aside was not given.
+func (s *Start) checkOldWAL() error {
+	if s.WALDir == "" || !s.wasSetAside() || datadir.WALDirOf(s.Machine, s.DataDir) != "" {
+		return nil
+	}
+	inside, hasInside := datadir.FindLog(s.Machine, s.defaultWALPath())
+	outside, hasOutside := datadir.FindLog(s.Machine, s.WALDir)
+	if !hasInside || !hasOutside || inside == outside {
+		return nil
+	}
+	return fmt.Errorf("the restored WAL is in %s, but %s has a WAL too. Set the data aside again, "+
+		"with --wal-dir, and repeat the restore (see docs/offline.md#set-data-aside)", inside, outside)
+}
+
 func (s *Start) clearSetAside() error {
 	if !s.wasSetAside() {
 		return nil

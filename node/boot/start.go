@@ -129,7 +129,7 @@ type Identity struct {
 // at the first start, from the flags or the cluster that it joins. damage is the error of the
 // previous start, or nil. Dir is set once the directory is open, even if Begin then fails.
 func (s *Start) Begin(damage error) (ident Identity, err error) {
-	if err := s.checkNested(); err != nil {
+	if err := cmp.Or(s.checkNested(), s.checkOldWAL()); err != nil {
 		return ident, err
 	}
 	err = s.open()

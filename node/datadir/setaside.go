@@ -25,7 +25,7 @@ const (
 	SetAsideName        = "SET-ASIDE"
 	partialSetAsideName = SetAsideName + ".part"
 	setAsidePrefix      = "set-aside-"
-	setAsideText        = "name %q\nwal-dir %q\netcd %t\n"
+	setAsideText        = "name %q\nwal-dir %q\netcd %t\nearlier %q\n"
 )
 
 // SetAside is a plan to move a member's data out of the way. The data may be etcd's.
@@ -34,6 +34,8 @@ type SetAside struct {
 	dir, walDir string
 	name        string // of the directories with the old data, or empty if there is none
 	etcdWAL     bool
+	// earlier is the name of the first run since a member last served, if that was another run.
+	earlier string
 }
 
 // PlanSetAside returns the plan of an interrupted set-aside, or a new one. It changes nothing.
@@ -47,7 +49,7 @@ func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 		return nil, fmt.Errorf("an interrupted set-aside had --wal-dir=%s: repeat it with that",
 			s.walDir)
 	}
-	if err := cmp.Or(s.checkWALDir(), s.checkSubdirectories()); err != nil {
+	if err := cmp.Or(s.checkWALDir(), s.checkNeighbors()); err != nil {
 		return nil, err
 	}
 	s.etcdWAL = walDir != "" && s.fsys.hasEtcdWAL(walDir)
@@ -55,10 +57,15 @@ func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(moves) == 0 {
-		if done := *s; done.readMarker(SetAsideName) == nil && done.walDir == walDir {
+	if done := *s; done.readMarker(SetAsideName) == nil {
+		if len(moves) == 0 && done.walDir == walDir {
 			return &done, nil // a repeated command reports the same directories
 		}
+		if !s.fsys.hasEtcdFiles(path) { // etcd never removes the marker
+			s.earlier = cmp.Or(done.earlier, done.name)
+		}
+	}
+	if len(moves) == 0 {
 		return s, nil
 	}
 	for n := 1; ; n++ {
@@ -72,7 +79,7 @@ func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 func (s *SetAside) readMarker(name string) error {
 	text, err := ReadNote(s.fsys, filepath.Join(s.dir, name))
 	if err == nil {
-		_, err = fmt.Sscanf(text, setAsideText, &s.name, &s.walDir, &s.etcdWAL)
+		_, err = fmt.Sscanf(text, setAsideText, &s.name, &s.walDir, &s.etcdWAL, &s.earlier)
 	}
 	return err
 }
@@ -89,6 +96,11 @@ func (s *SetAside) checkResumedWAL() error {
 // checkWALDir refuses to leave the member's WAL behind. The recorded path is no default: in a copy
 // of a data directory, it is that of the original.
 func (s *SetAside) checkWALDir() error {
+	if s.walDir == "" && s.fsys.hasEtcdFiles(s.dir) &&
+		!s.fsys.hasEtcdWAL(filepath.Join(s.dir, MemberName, LogName)) {
+		return fmt.Errorf("%s has etcd's data, but not its WAL: add etcd's --wal-dir. If there is "+
+			"no WAL, give an empty directory", s.dir)
+	}
 	for _, dir := range []string{s.dir, s.walDir} {
 		if _, found := FindLog(s.fsys, dir); dir != "" && found {
 			return nil
@@ -101,25 +113,34 @@ func (s *SetAside) checkWALDir() error {
 	return nil
 }
 
-// checkSubdirectories refuses the parent of a data directory, whose member would keep its data.
-func (s *SetAside) checkSubdirectories() error {
+// checkNeighbors refuses the parent or a child of a data directory, which would keep its data.
+func (s *SetAside) checkNeighbors() error {
 	if s.fsys.Exists(filepath.Join(s.dir, MemberName)) ||
 		s.fsys.Exists(filepath.Join(s.dir, SetAsideName)) {
 		return nil
 	}
-	// detcd-data is from deploy/systemd/prepare.sh.
-	known := []string{setAsidePrefix, "damaged-", "cluster-", etcdBackupName, "detcd-data",
-		MemberName, takeoverName}
+	known := []string{setAsidePrefix, "damaged-", "cluster-", etcdBackupName, MemberName, takeoverName}
+	neighbors := []string{filepath.Join(s.dir, "..")}
 	entries, _ := s.fsys.List(s.dir) // moves reports the error
 	for _, e := range entries {
-		sub := filepath.Join(s.dir, e.Name)
-		isKnown := slices.ContainsFunc(known, func(p string) bool { return strings.HasPrefix(e.Name, p) })
-		if !isKnown && s.fsys.Exists(filepath.Join(sub, MemberName, snapName)) {
+		if !slices.ContainsFunc(known, func(p string) bool { return strings.HasPrefix(e.Name, p) }) {
+			neighbors = append(neighbors, filepath.Join(s.dir, e.Name))
+		}
+	}
+	for _, other := range neighbors {
+		if s.fsys.Exists(filepath.Join(other, MemberName, snapName)) {
 			return fmt.Errorf("%s has no member, but %s has: give that as --data-dir, or move it "+
-				"away if it is an old copy", s.dir, sub)
+				"away if it is an old copy", s.dir, other)
 		}
 	}
 	return nil
+}
+
+// Earlier returns the directory of an earlier run, if no member has served since. This run then
+// finds only the remains of a failed restore or start.
+func (s *SetAside) Earlier() (data string, ok bool) {
+	data = filepath.Join(s.dir, s.earlier)
+	return data, s.earlier != "" && s.fsys.Exists(filepath.Join(data, MemberName))
 }
 
 // Destinations returns the directories for the old data and WAL. Either is empty if there is none.
@@ -197,7 +218,7 @@ func (s *SetAside) Run(checkStopped func() error) error {
 		return err
 	}
 	marker := filepath.Join(s.dir, partialSetAsideName)
-	text := fmt.Sprintf(setAsideText, s.name, s.walDir, s.etcdWAL)
+	text := fmt.Sprintf(setAsideText, s.name, s.walDir, s.etcdWAL, s.earlier)
 	if err := WriteNote(s.fsys, marker, text); err != nil {
 		return err
 	}

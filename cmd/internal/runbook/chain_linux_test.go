@@ -21,12 +21,12 @@ func TestChain_OnMountPoints(t *testing.T) {
 		s := bootstrapEtcdOnMountPoints(site)
 		s.chain()
 		for _, m := range s.machines {
-			m.Sh(`test /var/lib/detcd/member -ef /var/lib/etcd/default/detcd-data/member
-				test /var/lib/detcd-wal/wal -ef /srv/wal/detcd-wal/wal
+			m.Sh(`findmnt -no FSROOT /var/lib/detcd | grep etcd/default/detcd-data
+				findmnt -no FSROOT /var/lib/detcd-wal | grep srv/wal/detcd-wal
 				ls -d /var/lib/etcd/default/lost+found /srv/wal/lost+found /srv/wal/etcd.set-aside-1/*.wal
-				test ! -e /var/lib/detcd/SET-ASIDE
-				test $(grep -c bind /etc/fstab) = 2
-				grep KEY_FILE=/etc/detcd/etcd_key_file /etc/default/detcd`)
+				grep KEY_FILE=/etc/detcd/etcd_key_file /etc/default/detcd
+				rm -rf /var/lib/etcd /srv/wal/* || true # as when etcd's package is purged
+				ls /var/lib/detcd/member/snapshot/reach /var/lib/detcd-wal/wal/*.seg`)
 		}
 	})
 }

@@ -28,6 +28,9 @@ func (pr *prober) judge(all []memberResponse) (verdict.Verdict, []show.TopProble
 		if v.State == verdict.Split {
 			return v, problems
 		}
+		// They are aliases or down, and must not delay each refresh.
+		u.disconnect()
+		pr.unlisted = nil
 	}
 	return verdict.Of(responses, found), problems
 }
@@ -55,6 +58,7 @@ func setVerdict(t *show.Top, v verdict.Verdict) {
 		return
 	}
 	correctAdvice(t.Problems, v)
+	t.Problems = slices.Insert(t.Problems, 0, t.Verdict) // perhaps no member knows of it
 	for i := range t.Members {
 		if t.Members[i].Error == connectionRefused {
 			t.Members[i].Advice = ""

@@ -63,15 +63,6 @@ func setAside(out io.Writer, dataDir, walDir, minFree string) (err error) {
 		return err
 	}
 	data, wal := plan.Destinations()
-	if earlier, ok := plan.Earlier(); ok {
-		fmt.Fprintf(out, "The old data is in %s, from an earlier run.\n", earlier)
-		for _, dir := range []string{data, wal} {
-			if disk.System.Exists(dir) {
-				fmt.Fprintf(out, "Files that were written since are in %s.\n", dir)
-			}
-		}
-		return nil
-	}
 	if disk.System.Exists(data) {
 		fmt.Fprintf(out, "The old data is in %s.\n", data)
 	} else {

@@ -67,7 +67,6 @@ func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
 	if _, err := server.Start(config); err == nil || !strings.Contains(err.Error(), "was set aside") {
 		t.Fatalf("the empty directory starts with %v", err)
 	}
-	prints(t, true, "set-aside-1, from an earlier run", "set-aside", data, wal)
 	prints(t, false, "missing.db", "snapshot", "restore", "missing.db", data, wal)
 	prints(t, true, "1 keys", "verify", data+"/set-aside-1", wal+"/set-aside-1")
 	prints(t, true, "Do not derive it from raftIndex", "s", "restore", backup, data, wal,
@@ -91,6 +90,10 @@ func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
 	}
 	prints(t, true, "The old WAL", "set-aside", data, wal)
 	prints(t, true, "", "snapshot", "restore", backup, data)
+	// The first start crashes after it has copied the restored WAL.
+	if err := os.CopyFS(config.WALDir+"/wal", os.DirFS(config.DataDir+"/member/wal")); err != nil {
+		t.Fatal(err)
+	}
 	during(t, start(), func(context.Context, *clientv3.Client) error { return nil })
 	prints(t, true, "1 keys", "verify", data, wal)
 }
@@ -102,7 +105,9 @@ func TestSetAside_NeedsEtcdsWAL(t *testing.T) {
 	if err := os.Rename(filepath.Join(etcd, "member", "wal"), wal); err != nil {
 		t.Fatal(err)
 	}
-	prints(t, false, "add etcd's --wal-dir", "set-aside", "--data-dir", etcd)
+	for _, wrong := range []string{"", wal + "x", filepath.Dir(wal)} {
+		prints(t, false, "give etcd's --wal-dir", "set-aside", "--data-dir", etcd, "--wal-dir", wrong)
+	}
 	prints(t, true, wal+".set-aside-1", "set-aside", "--data-dir", etcd, "--wal-dir", wal)
 }
 

@@ -19,33 +19,27 @@ setting() {
 mount_of() { findmnt --noheadings --output=TARGET --target "$1" | tail -1; }
 
 # share_disk ETCD_DIR DIR NAME puts DIR on the disk of ETCD_DIR, unless it has a disk of its own.
-# Unlike a subdirectory, a bind mount needs no access to etcd's directories. A second mount hides its
-# source, as purging etcd's package deletes all of /var/lib/etcd. fstab cannot order the two.
 share_disk() {
-  local disk hidden mounts
+  local disk unit=/etc/systemd/system/$3.service
   disk=$(mount_of "$1")
-  hidden=${disk%/}/$3
-  mounts="mountpoint -q $2 || mount --bind $hidden/live $2"
-  mounts+="; mountpoint -q $hidden || mount -t tmpfs -o size=4k,mode=0 hidden $hidden"
   mkdir -p -m 700 "$2"
-  if ! mountpoint -q "$2" && [[ $(mount_of "$2") != "$disk" ]]; then
-    ! mountpoint -q "$hidden" || umount "$hidden"
-    install -d -m 700 "$hidden" "$hidden/live"
-    install -D -m 644 /dev/stdin "/etc/systemd/system/$3.service" <<EOF
+  if [[ -e $unit ]] || { ! mountpoint -q "$2" && [[ $(mount_of "$2") != "$disk" ]]; }; then
+    install -D "$(dirname "$0")/share-disk.sh" /etc/detcd/share-disk.sh
+    install -D -m 644 /dev/stdin "$unit" <<EOF
 [Unit]
-Description=Mount $hidden/live at $2
+Description=Mount $2 from the disk at $disk
 RequiresMountsFor=$disk $(dirname "$2")
 Before=detcd.service
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=/bin/sh -ec '$mounts'
+ExecStart=/bin/bash /etc/detcd/share-disk.sh $disk $3 $2
 [Install]
 WantedBy=multi-user.target
 RequiredBy=detcd.service
 EOF
     systemctl enable "$3"
-    sh -ec "$mounts"
+    bash /etc/detcd/share-disk.sh "$disk" "$3" "$2"
     echo "$2 is now on the disk at $disk. $3.service mounts it at each boot."
   fi
   chown -R detcd: "$2"
@@ -97,12 +91,13 @@ share_disk "$data" /var/lib/detcd detcd-data
 [[ ! $wal ]] || share_disk "$etcd_wal" "$wal" detcd-wal
 detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir="$wal" \
   --min-free="$(($(du -sm "$data/member/snap" | cut -f1) + 128))MiB" >/dev/null
-[[ ! -e /etc/default/detcd ]] || cp -p --backup=numbered /etc/default/detcd{,.before}
+install -m 600 /dev/null /etc/default/detcd.new
 {
   # The unit cannot write to etcd's log files.
-  grep -Ev '^ *ETCD_(DATA_DIR|WAL_DIR|LOG_OUTPUTS|ENABLE_LOG_ROTATION)=' /etc/default/etcd
+  awk '!/^ *ETCD_(DATA_DIR|WAL_DIR|LOG_OUTPUTS|ENABLE_LOG_ROTATION)=/' /etc/default/etcd
   [[ ! $wal ]] || echo "ETCD_WAL_DIR=$wal"
   key_settings
   echo ETCD_INITIAL_CLUSTER_STATE=existing
-} >/etc/default/detcd
+} >/etc/default/detcd.new
+mv --backup=numbered /etc/default/detcd{.new,}
 echo "detcd has etcd's settings, logs to the journal, and uses /var/lib/detcd${wal:+ and $wal}."

@@ -17,6 +17,8 @@ type cluster struct {
 	// member has found another cluster.
 	sides        map[uint64][]uint64
 	otherCluster []uint64
+	// histories are the distinct cluster histories of the responding members.
+	histories []uint64
 	// missing members do not respond, and no responding member is connected to them.
 	missing []uint64
 	// unqueried means that a missing member was not queried, so it may just be partitioned.
@@ -67,7 +69,14 @@ func (c *cluster) add(r Response) {
 		return
 	}
 	c.responding = append(c.responding, r.ID)
-	for _, p := range r.Activity.GetMembers() {
+	if h := r.Activity.GetDetails().GetHistory(); h != 0 && !slices.Contains(c.histories, h) {
+		c.histories = append(c.histories, h)
+	}
+	peers := slices.Clone(r.Activity.GetMembers())
+	for _, other := range r.Activity.GetOthers() {
+		peers = append(peers, other.GetMembers()...)
+	}
+	for _, p := range peers {
 		c.names[p.GetId()] = cmp.Or(p.GetName(), c.names[p.GetId()])
 		if p.GetOtherCluster() {
 			c.otherCluster = append(c.otherCluster, p.GetId())

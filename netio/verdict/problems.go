@@ -73,7 +73,7 @@ func unreachableMember(p *inspectpb.Problem) string {
 // outages, whose own advice is harmful then: a started member may give the wrong side a quorum.
 func (v Verdict) Covers(p *inspectpb.Problem) bool {
 	if v.State == Split {
-		return isNoLeader(p) || isNoResponse(p) || unreachableMember(p) != "" ||
+		return p.GetText() == v.Text || isNoLeader(p) || isNoResponse(p) || unreachableMember(p) != "" ||
 			strings.HasSuffix(p.GetText(), otherClusterSuffix)
 	}
 	return v.cluster.covers(p)

@@ -98,7 +98,7 @@ func (c *cluster) judge(problems []*inspectpb.Problem, n names) Verdict {
 	case len(c.sides) > 1 || len(c.otherCluster) > 0:
 		return urgent(Split, "Split: members belong to different clusters: "+c.sidesText(n),
 			adviceOtherCluster)
-	case slices.ContainsFunc(problems, isOtherHistory):
+	case len(c.histories) > 1 || slices.ContainsFunc(problems, isOtherHistory):
 		return urgent(Split, "Split: members have different histories", adviceOtherHistory)
 	case len(c.responding) == 0:
 		return urgent(Unchecked, "Unknown: no endpoint returned its status", "")

@@ -78,10 +78,15 @@ func TestOf_TwoClusters(t *testing.T) {
 	shadow.Activity.ShadowBehindMs = new(int64)
 	etcd := alone(3, 0xc)
 	etcd.Activity = nil
+	old, forced := alone(1, 0xa), alone(2, 0xa)
+	old.Activity.Details = &inspectpb.MemberDetails{History: 1}
+	forced.Activity.Details = &inspectpb.MemberDetails{History: 2}
 	for name, c := range map[string]struct {
 		responses []Response
 		want      State
 	}{
+		"a forced start beside a quorum": {[]Response{old, forced}, Split},
+		"a member of an older build":     {[]Response{old, alone(2, 0xa)}, Healthy},
 		"two writable clusters":          {[]Response{alone(1, 0xa), alone(2, 0xb)}, Split},
 		"a promoted shadow and its etcd": {[]Response{alone(2, 0xb), etcd}, Split},
 		"a shadow and its etcd":          {[]Response{shadow, etcd}, Unchecked},

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/internal/lineage"
 )
 
 func (s *Start) setAsideMarker() string { return filepath.Join(s.DataDir, datadir.SetAsideName) }
@@ -31,8 +32,12 @@ func (s *Start) checkOldWAL() error {
 	}
 	inside, hasInside := datadir.FindLog(s.Machine, s.defaultWALPath())
 	outside, hasOutside := datadir.FindLog(s.Machine, s.WALDir)
-	if !hasInside || !hasOutside || inside == outside {
+	if !hasInside || !hasOutside {
 		return nil
+	}
+	found, err := lineage.Read(s.Machine.Disk(inside), s.Machine.Disk(outside))
+	if err == nil && found.Exists && !found.Degraded {
+		return nil // moveRestoredWAL was interrupted after its copy
 	}
 	return fmt.Errorf("the restored WAL is in %s, but %s has a WAL too. Set the data aside again, "+
 		"with --wal-dir, and repeat the restore (see docs/offline.md#set-data-aside)", inside, outside)

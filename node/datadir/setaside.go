@@ -25,7 +25,7 @@ const (
 	SetAsideName        = "SET-ASIDE"
 	partialSetAsideName = SetAsideName + ".part"
 	setAsidePrefix      = "set-aside-"
-	setAsideText        = "name %q\nwal-dir %q\netcd %t\nearlier %q\n"
+	setAsideText        = "name %q\nwal-dir %q\netcd %t\n"
 )
 
 // SetAside is a plan to move a member's data out of the way. The data may be etcd's.
@@ -34,8 +34,6 @@ type SetAside struct {
 	dir, walDir string
 	name        string // of the directories with the old data, or empty if there is none
 	etcdWAL     bool
-	// earlier is the name of the first run since a member last served, if that was another run.
-	earlier string
 }
 
 // PlanSetAside returns the plan of an interrupted set-aside, or a new one. It changes nothing.
@@ -57,15 +55,10 @@ func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 	if err != nil {
 		return nil, err
 	}
-	if done := *s; done.readMarker(SetAsideName) == nil {
-		if len(moves) == 0 && done.walDir == walDir {
+	if len(moves) == 0 {
+		if done := *s; done.readMarker(SetAsideName) == nil && done.walDir == walDir {
 			return &done, nil // a repeated command reports the same directories
 		}
-		if !s.fsys.hasEtcdFiles(path) { // etcd never removes the marker
-			s.earlier = cmp.Or(done.earlier, done.name)
-		}
-	}
-	if len(moves) == 0 {
 		return s, nil
 	}
 	for n := 1; ; n++ {
@@ -79,7 +72,7 @@ func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 func (s *SetAside) readMarker(name string) error {
 	text, err := ReadNote(s.fsys, filepath.Join(s.dir, name))
 	if err == nil {
-		_, err = fmt.Sscanf(text, setAsideText, &s.name, &s.walDir, &s.etcdWAL, &s.earlier)
+		_, err = fmt.Sscanf(text, setAsideText, &s.name, &s.walDir, &s.etcdWAL)
 	}
 	return err
 }
@@ -96,10 +89,12 @@ func (s *SetAside) checkResumedWAL() error {
 // checkWALDir refuses to leave the member's WAL behind. The recorded path is no default: in a copy
 // of a data directory, it is that of the original.
 func (s *SetAside) checkWALDir() error {
-	if s.walDir == "" && s.fsys.hasEtcdFiles(s.dir) &&
-		!s.fsys.hasEtcdWAL(filepath.Join(s.dir, MemberName, LogName)) {
-		return fmt.Errorf("%s has etcd's data, but not its WAL: add etcd's --wal-dir. If there is "+
-			"no WAL, give an empty directory", s.dir)
+	if s.fsys.hasEtcdFiles(s.dir) && !s.fsys.hasEtcdWAL(filepath.Join(s.dir, MemberName, LogName)) {
+		entries, err := s.fsys.List(s.walDir)
+		if s.walDir == "" || err != nil || len(entries) > 0 && !s.fsys.hasEtcdWAL(s.walDir) {
+			return fmt.Errorf("%s has etcd's data, but its WAL was not found: give etcd's "+
+				"--wal-dir. If there is no WAL, give an empty directory", s.dir)
+		}
 	}
 	for _, dir := range []string{s.dir, s.walDir} {
 		if _, found := FindLog(s.fsys, dir); dir != "" && found {
@@ -134,13 +129,6 @@ func (s *SetAside) checkNeighbors() error {
 		}
 	}
 	return nil
-}
-
-// Earlier returns the directory of an earlier run, if no member has served since. This run then
-// finds only the remains of a failed restore or start.
-func (s *SetAside) Earlier() (data string, ok bool) {
-	data = filepath.Join(s.dir, s.earlier)
-	return data, s.earlier != "" && s.fsys.Exists(filepath.Join(data, MemberName))
 }
 
 // Destinations returns the directories for the old data and WAL. Either is empty if there is none.
@@ -218,7 +206,7 @@ func (s *SetAside) Run(checkStopped func() error) error {
 		return err
 	}
 	marker := filepath.Join(s.dir, partialSetAsideName)
-	text := fmt.Sprintf(setAsideText, s.name, s.walDir, s.etcdWAL, s.earlier)
+	text := fmt.Sprintf(setAsideText, s.name, s.walDir, s.etcdWAL)
 	if err := WriteNote(s.fsys, marker, text); err != nil {
 		return err
 	}

@@ -1226,8 +1226,10 @@ type MemberDetails struct {
 	CertificateExpiryUnixMs int64 `protobuf:"varint,3,opt,name=certificate_expiry_unix_ms,json=certificateExpiryUnixMs,proto3" json:"certificate_expiry_unix_ms,omitempty"`
 	// The problems that report an expiry.
 	CertificateProblems []*Problem `protobuf:"bytes,4,rep,name=certificate_problems,json=certificateProblems,proto3" json:"certificate_problems,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Its cluster history, or 0 if that is unknown. A forced start changes it, but not the cluster ID.
+	History       uint64 `protobuf:"varint,5,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MemberDetails) Reset() {
@@ -1286,6 +1288,13 @@ func (x *MemberDetails) GetCertificateProblems() []*Problem {
 		return x.CertificateProblems
 	}
 	return nil
+}
+
+func (x *MemberDetails) GetHistory() uint64 {
+	if x != nil {
+		return x.History
+	}
+	return 0
 }
 
 // Numbers holds the time series of one member, with timestamps from its own clock.
@@ -2453,12 +2462,13 @@ const file_inspect_proto_rawDesc = "" +
 	"\aVerdict\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12+\n" +
 	"\asummary\x18\x02 \x01(\v2\x11.detcd.v1.ProblemR\asummary\x12-\n" +
-	"\bproblems\x18\x03 \x03(\v2\x11.detcd.v1.ProblemR\bproblems\"\xc4\x01\n" +
+	"\bproblems\x18\x03 \x03(\v2\x11.detcd.v1.ProblemR\bproblems\"\xde\x01\n" +
 	"\rMemberDetails\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
 	"\x06format\x18\x02 \x01(\rR\x06format\x12;\n" +
 	"\x1acertificate_expiry_unix_ms\x18\x03 \x01(\x03R\x17certificateExpiryUnixMs\x12D\n" +
-	"\x14certificate_problems\x18\x04 \x03(\v2\x11.detcd.v1.ProblemR\x13certificateProblems\"\x88\x02\n" +
+	"\x14certificate_problems\x18\x04 \x03(\v2\x11.detcd.v1.ProblemR\x13certificateProblems\x12\x18\n" +
+	"\ahistory\x18\x05 \x01(\x04R\ahistory\"\x88\x02\n" +
 	"\aNumbers\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +

@@ -28,6 +28,11 @@ func TestChain_OnMountPoints(t *testing.T) {
 				rm -rf /var/lib/etcd /srv/wal/* || true # as when etcd's package is purged
 				ls /var/lib/detcd/member/snapshot/reach /var/lib/detcd-wal/wal/*.seg`)
 		}
+		// A reboot at which the unit fails, and a restore that misses the disk.
+		const unit = "$(sed -n s/^ExecStart=//p /etc/systemd/system/detcd-data.service)"
+		s.machines[0].Sh("systemctl stop detcd; umount /var/lib/detcd; mkdir /var/lib/detcd/member")
+		s.refuses(unit, "while its disk was not mounted")
+		s.machines[0].Sh("detcdutl set-aside --data-dir=/var/lib/detcd; " + unit + "; systemctl start detcd")
 	})
 }
 

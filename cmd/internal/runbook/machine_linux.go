@@ -50,7 +50,7 @@ func (s *Site) Machine(number int) *Machine {
 		m.Install(dir)
 	}
 	m.writeCredentials()
-	for _, name := range []string{"cutover.sh", "prepare.sh", "etcd-stub.conf"} {
+	for _, name := range []string{"cutover.sh", "prepare.sh", "share-disk.sh", "etcd-stub.conf"} {
 		m.installScript("deploy/systemd/" + name)
 	}
 	m.serveSystemctl()

@@ -169,8 +169,9 @@ func (r *Recorder) details() *inspectpb.MemberDetails {
 			earliest = expiry.UnixMilli()
 		}
 	}
+	status := r.source.Driver.Status()
 	return &inspectpb.MemberDetails{
-		Version: build.Version, Format: uint32(r.source.Driver.Status().Format),
+		Version: build.Version, Format: uint32(status.Format), History: status.HistoryID,
 		CertificateExpiryUnixMs: earliest, CertificateProblems: d.found,
 	}
 }

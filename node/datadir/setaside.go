@@ -47,7 +47,9 @@ func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 		return nil, fmt.Errorf("an interrupted set-aside had --wal-dir=%s: repeat it with that",
 			s.walDir)
 	}
-	if err := cmp.Or(s.checkWALDir(), s.checkNeighbors()); err != nil {
+	last := *s
+	repeated := last.readMarker(SetAsideName) == nil && last.walDir == walDir
+	if err := cmp.Or(s.checkWALDir(repeated), s.checkNeighbors()); err != nil {
 		return nil, err
 	}
 	s.etcdWAL = walDir != "" && s.fsys.hasEtcdWAL(walDir)
@@ -56,8 +58,8 @@ func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 		return nil, err
 	}
 	if len(moves) == 0 {
-		if done := *s; done.readMarker(SetAsideName) == nil && done.walDir == walDir {
-			return &done, nil // a repeated command reports the same directories
+		if repeated {
+			return &last, nil // it reports the same directories
 		}
 		return s, nil
 	}
@@ -87,9 +89,11 @@ func (s *SetAside) checkResumedWAL() error {
 }
 
 // checkWALDir refuses to leave the member's WAL behind. The recorded path is no default: in a copy
-// of a data directory, it is that of the original.
-func (s *SetAside) checkWALDir() error {
-	if s.fsys.hasEtcdFiles(s.dir) && !s.fsys.hasEtcdWAL(filepath.Join(s.dir, MemberName, LogName)) {
+// of a data directory, it is that of the original. After a first run, a failed start of etcd may
+// have left a database without any WAL.
+func (s *SetAside) checkWALDir(repeated bool) error {
+	if !repeated && s.fsys.hasEtcdFiles(s.dir) &&
+		!s.fsys.hasEtcdWAL(filepath.Join(s.dir, MemberName, LogName)) {
 		entries, err := s.fsys.List(s.walDir)
 		if s.walDir == "" || err != nil || len(entries) > 0 && !s.fsys.hasEtcdWAL(s.walDir) {
 			return fmt.Errorf("%s has etcd's data, but its WAL was not found: give etcd's "+

@@ -1,5 +1,5 @@
 // Package health decides whether a member can serve clients, and whether it should lead.
-// docs/concepts.md lists the rules.
+// node/DESIGN.md lists the rules.
 //
 // Members add a report to one heartbeat per tick, and to its response. A report echoes the
 // receiver's last timestamp, so it proves a round trip without a message of its own. From these and

@@ -1,6 +1,6 @@
 package verdict
 
-// This file has every exemption. A new one needs an entry in docs/limitations.md: if the product
+// This file has every exemption. A new one needs a limit that the manual states: if the product
 // has no such limitation, a failing seed is a bug in the product or in the simulator.
 
 // A member may exit, or refuse to start.

@@ -28,9 +28,6 @@ func (pr *prober) judge(all []memberResponse) (verdict.Verdict, []show.TopProble
 		if v.State == verdict.Split {
 			return v, problems
 		}
-		// They are aliases or down, and must not delay each refresh.
-		u.disconnect()
-		pr.unlisted = nil
 	}
 	return verdict.Of(responses, found), problems
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
@@ -70,6 +71,15 @@ func setAside(out io.Writer, dataDir, walDir, minFree string) (err error) {
 	}
 	if disk.System.Exists(wal) {
 		fmt.Fprintf(out, "The old WAL is in %s.\n", wal)
+	} else if walDir != "" {
+		fmt.Fprintf(out, "%s had no WAL.\n", walDir)
+	}
+	// A repeated step may have moved only the remains of a failed attempt.
+	all, _ := filepath.Glob(filepath.Join(dataDir, "set-aside-*")) // only for information
+	for _, dir := range all {
+		if info, err := os.Stat(dir); err == nil && dir != data {
+			fmt.Fprintf(out, "The run of %s left %s.\n", info.ModTime().Format(time.DateTime), dir)
+		}
 	}
 	return nil
 }

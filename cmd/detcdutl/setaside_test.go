@@ -127,7 +127,7 @@ func TestSetAside_IsUndoneOrFollowedByABootstrap(t *testing.T) {
 		})
 	}
 	hasKey(0)
-	prints(t, true, "set-aside-2", "set-aside", "--data-dir=.")
+	prints(t, true, "left set-aside-1", "set-aside", "--data-dir=.")
 	for _, name := range []string{"FORMAT", "member"} {
 		if err := os.Rename(filepath.Join("set-aside-1", name), name); err != nil {
 			t.Fatal(err)

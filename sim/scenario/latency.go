@@ -82,9 +82,10 @@ func (t *stopwatch) timeRequests() {
 	}
 	t.persist(c, &pb.RangeRequest{Key: key}, "a") // it connects, and logs in
 	var watched int64
-	created := false
+	created, refused := false, false
 	cancel, open := c.WatchKeyUntilEnd(key, func(w *pb.WatchResponse) {
 		created = true
+		refused = refused || w.GetCreated() && w.GetCanceled() // as before a login
 		for _, e := range w.GetEvents() {
 			watched = e.GetKv().GetModRevision()
 		}
@@ -92,7 +93,7 @@ func (t *stopwatch) timeRequests() {
 	defer cancel()
 	t.within("a watch's creation", 0, func() bool { return created || !open() })
 	for range 2 {
-		if t.timeCall("a put", writeSyncs, put()) {
+		if t.timeCall("a put", writeSyncs, put()) && !refused {
 			t.within("a watch event", 0, func() bool { return watched >= c.Seen || !open() })
 		}
 		t.timeCall("a linearizable read", 0, &pb.RangeRequest{Key: key})

@@ -159,7 +159,7 @@ func TestCatchUp_OneSnapshotIsEnough(t *testing.T) {
 	c.until("the follower is nearly level under load", func() bool {
 		x, _ := l.member.machine.Applied()
 		y, _ := f.member.machine.Applied()
-		return x-y < 20
+		return x-y < 20 || *sent > 1
 	})
 	if writes-before < 100 {
 		t.Fatalf("only %d writes came meanwhile: that proves nothing", writes-before)

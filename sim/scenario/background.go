@@ -87,6 +87,11 @@ func writeUntilSnapshotIsDue(r *Run, c *client.Client) {
 		value := fmt.Appendf(nil, "background %d.%d%60s", c.ID, i, "")
 		few = r.persist(c, &pb.PutRequest{Key: []byte(client.AuditKey), Value: value}, "a") && few
 	}
+	// A follower that lags would otherwise take its snapshot before these entries.
+	last := r.Checks.Next - 1
+	awaitEach(r, "the new entries", func(p *cluster.Process) bool {
+		return few || p.Member.Status().Applied >= last
+	})
 	for _, s := range r.Present() {
 		if p := s.Process; p != nil && !few {
 			s.Host.Do(r.Setup.Ticks(3), world.Request, p.Member.Tidy)

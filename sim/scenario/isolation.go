@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"errors"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -46,7 +47,9 @@ func (b *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Seat)
 		}
 	})
 	side.On.Failed.Add(func(member *cluster.Process, err error) {
-		if b.connected {
+		// A handshake has no history, so a released build exits at any peer's newer format.
+		// fault.olderBuildExcuse counts that, and checks its cause.
+		if b.connected && !errors.Is(err, node.ErrOutdated) {
 			b.Failf(invariantIsolation, "%s exits: %v", member.Seat.Name, err)
 		}
 	})

@@ -233,3 +233,22 @@ func TestMember_DropsAHeartbeatAnswerThatIsTooShort(t *testing.T) {
 	})
 	l.apply(put("a", 0))
 }
+
+// With only some of the initial members, a late one could elect itself.
+func TestBootstrap_ALateMemberAppliesAllOrNone(t *testing.T) {
+	c := newSeats(t, 3, func(c *Config) {
+		c.Limits.AppendBytes = 1
+		c.Limits.AppendsUnderWayBytes = 1
+	})
+	c.seat(2).open()
+	c.seat(3).open()
+	c.leader().apply(put("k", 0))
+	late := c.seat(1)
+	late.open()
+	c.until("the late member has caught up", func() bool {
+		if n := len(late.member.machine.Published().Members()); n != 0 && n != 3 {
+			t.Fatalf("it has a configuration of %d members", n)
+		}
+		return late.holds("k")
+	})
+}

@@ -554,3 +554,33 @@ func TestHandover_AnUnreadableSnapshotEndsALeaderThatIsNotNeeded(t *testing.T) {
 		}
 	}
 }
+
+// Without pre-votes, each campaign raises the term, and would later depose the leader.
+func TestElection_AHungMemberCampaignsOnce(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.DisablePreVote = true })
+	c.elect(1).raised()
+	c.run(time.Second)
+	f := c.seat(2)
+	term := f.member.Status().Term
+	f.stall(time.Hour)
+	f.cut = true
+	c.run(30 * time.Second)
+	if got := f.member.Status().Term; got > term+1 {
+		t.Errorf("the term has risen from %d to %d", term, got)
+	}
+}
+
+// Its vote would not follow, so the election would only raise the term.
+func TestElection_AHungMemberGrantsNoPreVote(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect(1).raised()
+	term := l.member.Status().Term
+	c.seat(2).stall(time.Hour)
+	l.apply(put("k", 0))
+	c.run(10 * time.Second)
+	l.kill()
+	c.run(30 * time.Second)
+	if got := c.seat(3).member.Status().Term; got != term {
+		t.Errorf("the term has risen from %d to %d", term, got)
+	}
+}

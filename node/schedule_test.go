@@ -21,7 +21,7 @@ import (
 func (s *seat) change(kind statemachine.MemberChangeKind, id port.MemberID) *outcome[Applied] {
 	o := &outcome[Applied]{}
 	change := statemachine.MemberChange{Kind: kind, Member: statemachine.MemberInfo{ID: uint64(id)}}
-	if kind == statemachine.AddLearner {
+	if kind == statemachine.AddLearner || kind == statemachine.AddVoter {
 		change.Member.PeerURLs = s.c.peer(id).PeerURLs
 	}
 	s.turn(func() { s.member.ChangeMembers(Change{MemberChange: change}, o.is(s.c)) })

@@ -411,3 +411,28 @@ func TestRangeStream_IsRetriedByGRPCAndOutlastsAStop(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise writes that wait for a quorum would block serializable reads.
+func TestBudget_AWaitingWriteHoldsNoMemoryOfReads(t *testing.T) {
+	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
+	b.Put("a", strings.Repeat("v", 8<<10))
+	b.Stuck = make(chan struct{})
+	srv, address := withLeastBudget(t, b)
+	done := make(chan error)
+	kv := pb.NewKVClient(bare(t, address))
+	go func() {
+		_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("a"), PrevKv: true})
+		done <- err
+	}()
+	var writes, small, large int64
+	doortest.Until(t, ctx, "the response is reserved", func() bool {
+		writes, _ = srv.budget.Usage(serve.Writes)
+		small, _ = srv.budget.Usage(serve.SmallReads)
+		large, _ = srv.budget.Usage(serve.LargeReads)
+		return writes+small+large >= 8<<10
+	})
+	close(b.Stuck)
+	if err := <-done; err != nil || small+large > 0 {
+		t.Errorf("the write held %d bytes of the reads' shares; error %v", small+large, err)
+	}
+}

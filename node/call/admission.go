@@ -52,6 +52,12 @@ func (p *Pending[Req, Resp]) admit(waited bool, v *statemachine.View) {
 		case checkQuota:
 			alarm, p.err = p.checkQuota(v)
 		}
+		if p.unhealthy && p.need.Kind == Linearize && !p.catchesUp && p.usuallyIgnoresLag() {
+			markHealthRechecked.Hit()
+			p.catchesUp = true
+			p.need = Need{}
+			p.stage = checkHealth - 1
+		}
 		if p.err != nil || p.need.Kind != Nothing {
 			return
 		}

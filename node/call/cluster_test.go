@@ -164,6 +164,7 @@ type fakeMember struct {
 	ends    []lessor.End
 	applied int
 	learner bool
+	health  node.Health
 	short   bool // of room to store more
 	// leaderless says that the member knows of no leader.
 	leaderless bool
@@ -239,6 +240,7 @@ func (m *fakeMember) Watch() *watch.Hub { return &m.hub }
 func (m *fakeMember) Status() node.Status {
 	s := node.Status{ID: m.id, ClusterID: 7, Standing: node.Standing{Term: 2, Leader: 1}, Applied: uint64(m.applied), Learner: m.learner, Corrupt: m.corrupt, Points: m.points, Unhashed: m.unhashed, Waiting: m.crowd}
 	s.Short = m.short
+	s.Health = m.health
 	if m.leaderless {
 		s.Leader, s.ExpectsLeader = 0, m.expects
 	}

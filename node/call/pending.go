@@ -189,6 +189,7 @@ type Pending[Req, Resp any] struct {
 	unpinned     bool // see Unpin
 	shadow       bool // the member was a shadow when the call arrived
 	unhealthy    bool // the member was redirecting calls when this one arrived
+	catchesUp    bool // admission needs a linearizable read, although the call itself does not
 	need         Need
 	repairWait   repairWait
 	outcome      Outcome

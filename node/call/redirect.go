@@ -19,6 +19,8 @@ type Timed interface {
 var (
 	markRedirected = mark.New("an unhealthy member redirects a call")
 	markRecovered  = mark.Rare("a member recovers while it delays a redirect")
+
+	markHealthRechecked = mark.Staged("stale auth state makes a call wait for an unhealthy member")
 )
 
 // checkHealth sends a call to another member if it would be slow here. The call has had no effect
@@ -68,11 +70,17 @@ func (p *Pending[Req, Resp]) timeLeft() time.Duration {
 	return 0
 }
 
+// usuallyIgnoresLag reports whether the call needs no current state, and another member could serve
+// it too. If its token or permissions are newer than the state, its health check is repeated.
+func (p *Pending[Req, Resp]) usuallyIgnoresLag() bool {
+	return (p.step.Kind == Renew || p.step.Kind == Work) && p.method.scopeOf(p.request) == scopeData
+}
+
 // affectedBy reports whether cause would delay or mislead the call.
 func (p *Pending[Req, Resp]) affectedBy(cause node.HealthCause) bool {
 	kind := p.step.Kind
 	switch {
-	case kind == Renew:
+	case kind == Renew && !p.catchesUp:
 		return cause == node.NoQuorum // it needs only the leader
 	case p.caller.nested:
 		return false // an earlier part of the call may have had an effect
@@ -83,5 +91,6 @@ func (p *Pending[Req, Resp]) affectedBy(cause node.HealthCause) bool {
 		hasWeight := p.method.Weigh != nil && (kind != Propose || p.step.loadsManyValues)
 		return p.step.loadsValues || hasWeight && p.estimateEffort() != Brief
 	}
-	return kind == Propose || kind == Linearize || kind == TimeToLive || kind == ChangeMembers
+	return p.catchesUp ||
+		kind == Propose || kind == Linearize || kind == TimeToLive || kind == ChangeMembers
 }

@@ -1,0 +1,76 @@
+package call_test
+
+import (
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/internal/health"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// newerTokens treats the token "newer" as issued after the member's state.
+type newerTokens struct{ names }
+
+func (n newerTokens) Read(v *statemachine.View, token string) (statemachine.Caller, error) {
+	if token == "newer" {
+		return statemachine.Caller{}, call.ErrBehind
+	}
+	return n.names.Read(v, token)
+}
+
+// starter begins a call. It returns its first need other than a backoff, or Nothing and its error.
+type starter func(*call.Gate, *fakeMember, call.Caller) (call.Kind, error)
+
+func starterOf[Req, Resp any](u *call.Unary[Req, Resp], r Req) starter {
+	return func(g *call.Gate, m *fakeMember, who call.Caller) (call.Kind, error) {
+		var p call.Pending[Req, Resp]
+		defer p.Release()
+		p.Begin(g, m, who, u, r)
+		if p.Next().Kind == call.Backoff {
+			p.Resume(call.Result{})
+		}
+		_, _, err := p.Answer()
+		return p.Next().Kind, err
+	}
+}
+
+func TestRedirect_CoversCallsThatWaitForAuthState(t *testing.T) {
+	mark.Named("stale auth state makes a call wait for an unhealthy member").Expect(t)
+	g, c := withPasswords(t)
+	g.Tokens = newerTokens{}
+	renew := starterOf(&call.LeaseKeepAlive, &pb.LeaseKeepAliveRequest{ID: 1})
+	read := starterOf(&call.Range, &pb.RangeRequest{Key: []byte("k"), Serializable: true})
+	status := starterOf(&call.Status, &pb.StatusRequest{})
+	const redirected = call.Nothing
+	for _, test := range []struct {
+		name    string
+		start   starter
+		token   string
+		retries bool
+		lag     time.Duration
+		want    call.Kind
+	}{
+		{"a renewal with a known token", renew, "root", true, health.Forever, call.Renew},
+		{"a renewal with a newer token", renew, "newer", true, health.Forever, redirected},
+		{"a renewal that the state denies", renew, "", true, health.Forever, redirected},
+		{"a renewal at a slight lag", renew, "newer", true, time.Second, call.Linearize},
+		{"a renewal without retries", renew, "newer", false, health.Forever, call.Linearize},
+		{"a read with a known token", read, "root", true, health.Forever, call.Work},
+		{"a read with a newer token", read, "newer", true, health.Forever, redirected},
+		{"a read at a slight lag", read, "newer", true, time.Second, call.Linearize},
+		{"a read without retries", read, "newer", false, health.Forever, call.Linearize},
+		{"a call about this member", status, "newer", true, health.Forever, call.Linearize},
+	} {
+		m := c.members[0]
+		m.health = node.Health{Cause: node.Lagging, Wait: test.lag}
+		got, err := test.start(g, m, call.Caller{Token: test.token, Retries: test.retries})
+		if got != test.want || (err == node.ErrElsewhere) != (test.want == redirected) {
+			t.Errorf("%s: got need %d and error %v, want need %d", test.name, got, err, test.want)
+		}
+	}
+}

@@ -131,7 +131,7 @@ var dataChecks = []Part{
 
 // disasters exceed a cluster's fault tolerance. Each has its own outcome. A seed ends with one.
 var disasters = []Part{
-	weightedPart(8, "lost value", Strikes, scenario.LosesValue),
+	weightedPart(40, "lost value", Strikes, scenario.LosesValue),
 	weightedPart(3, "stretches", Strikes, scenario.LosesStretches),
 	weightedPart(3, "second history", Strikes, scenario.SecondHistory),
 	weightedPart(4, "first member", Strikes, scenario.FirstMember),

@@ -21,7 +21,7 @@ const sickMember = 0
 // grayFault is a row of the gray-failure table.
 type grayFault struct {
 	name     string // in -gray-faults
-	label    string // in docs/benchmarks.md
+	label    string // in bench/README.md
 	onLeader bool   // the sick member is the leader
 	inject   injector
 	// before is an earlier fault, or nil. The streams are open meanwhile, but no requests count.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// docs/benchmarks.md states these values: change both together.
+// bench/README.md states these values: change both together.
 const (
 	grayMeasure        = 15 * time.Second // requests that are due in this time count
 	grayRequestTimeout = 5 * time.Second  // of a request

@@ -38,8 +38,8 @@ func grayPageJobs(opts options) ([]job, error) {
 	return o.grayJobs()
 }
 
-// writeGrayPages writes the gray-failure table into docs/benchmarks.md, and its headline into the
-// README.
+// writeGrayPages writes the gray-failure results into bench/README.md, their totals into
+// docs/benchmarks.md, and the headline into the README.
 func writeGrayPages(root string, env environment, rows []grayRow) error {
 	columns := grayResult{}.figures()
 	table := "| detcd / etcd |"
@@ -66,14 +66,27 @@ func writeGrayPages(root string, env environment, rows []grayRow) error {
 		}
 	}
 	machine, _, _ := strings.Cut(env.markdown(), "- **Disk**") // the members use tmpfs
-	section := machine + "\n" + headlinesHeader + headline + "\n" + table + "\n" + graySummary(rows)
+	summary := graySummary(rows)
+	results := machine + "\n" + table + "\n" + summary
+	section := machine + grayTotals(summary) + "\n" + headlinesHeader + headline
 	others, _, err := readHeadlines(root)
 	if err != nil {
 		return err
 	}
 	return errors.Join(
+		replaceSections(filepath.Join(root, "bench", "README.md"), map[string]string{opGray: results}),
 		replaceSections(filepath.Join(root, "docs", "benchmarks.md"), map[string]string{opGray: section}),
 		replaceSections(filepath.Join(root, "README.md"), map[string]string{"headlines": others + headline}))
+}
+
+// grayTotals returns a graySummary without its indented lists of cells.
+func grayTotals(summary string) (totals string) {
+	for line := range strings.Lines(summary) {
+		if !strings.HasPrefix(line, " ") {
+			totals += line
+		}
+	}
+	return totals
 }
 
 // outcome returns a contender's first run, or the zero outcome if it has none.

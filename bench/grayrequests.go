@@ -14,7 +14,7 @@ type grayPace struct {
 	valueBytes    int
 }
 
-// paceOf gives clientv3 the load that docs/benchmarks.md states. The other clients send less, so
+// paceOf gives clientv3 the load that bench/README.md states. The other clients send less, so
 // that trials can run in parallel.
 func paceOf(client string) grayPace {
 	if client == nameClientV3 {

@@ -71,7 +71,7 @@ func (c *grayCounts) add(s *graySample) {
 
 func (c grayCounts) failed() int { return c.FailedGets + c.FailedPuts }
 
-// figures returns the columns of the table in docs/benchmarks.md, which shows clientv3.
+// figures returns the columns of the table in bench/README.md, which shows clientv3.
 func (r grayResult) figures() []figure {
 	c := r.Cells[nameClientV3]
 	return []figure{

@@ -21,11 +21,12 @@ func madeUp(j job, contender string, value float64) outcome {
 
 // The real pages have a place for all that is measured, and none for anything else.
 func TestWritePages_RenewsAllFigures(t *testing.T) {
-	root, pages := t.TempDir(), []string{"README.md", "docs/benchmarks.md", "docs/sizing.md"}
-	if err := os.Mkdir(filepath.Join(root, "docs"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	root := t.TempDir()
+	pages := []string{"README.md", "docs/benchmarks.md", "docs/sizing.md", "bench/README.md"}
 	for _, page := range pages {
+		if err := os.MkdirAll(filepath.Join(root, filepath.Dir(page)), 0o755); err != nil {
+			t.Fatal(err)
+		}
 		text := strings.ReplaceAll(read(t, "..", page), "<!-- end -->", "STALE\n<!-- end -->")
 		if err := os.WriteFile(filepath.Join(root, page), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -65,11 +66,12 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 		{"| member memory, 1,000,000 keys | 330,000,000 | 110 |\n", "\n## Documentation\n",
 			grayHeadlinePrefix + " 6 | not run |\n"},
 		{
-			grayHeadlinePrefix + " 6 | not run |\n", "| no fault | 6 / not run | 0 / not run | 2 ms /",
+			grayHeadlinePrefix + " 6 | not run |\n",
 			"commit abc1234", "a good one", "| puts/s, 100 clients | 330,000,000 | 110 | 18% / 18% |\n",
 			"| snapshot, 10,000,000 keys | 330,000,000 | not run |", "fsync` | 330,000,000 | failed |",
 		},
 		{"| 10,000 | 330,000,000 | 1 GiB | 330,000,000 | 330,000,000 |\n", "\n## Tuning\n"},
+		{"| no fault | 6 / not run | 0 / not run | 2 ms /"},
 	} {
 		text := read(t, root, pages[i])
 		if strings.Contains(text, "STALE") {
@@ -80,6 +82,13 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 				t.Errorf("%s lacks %q", pages[i], want)
 			}
 		}
+	}
+}
+
+func TestGrayTotals_OmitCells(t *testing.T) {
+	got := grayTotals("- first pair\n  - a cell\n- second pair\n")
+	if got != "- first pair\n- second pair\n" {
+		t.Errorf("got %q", got)
 	}
 }
 

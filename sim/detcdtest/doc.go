@@ -20,6 +20,17 @@
 //	DETCDTEST_SEEDS     run this many seeds, in place of Config.Seeds; from DETCDTEST_SEED, if set
 //	DETCDTEST_WATCHDOG  real time after which a stopped clock fails Run (default 10s; 0 disables)
 //
+// As in etcd, a leader change fails pending reads with "leader changed", and pending writes time
+// out with an unknown outcome. A restarted member rejects older authentication tokens.
+// [ServerErrors] adds other transient errors, such as "too many requests". An [Outage] lasts up to
+// about 16 s. Outside [Cluster.InjectFaults], a packet takes 0.5 ms.
+//
+// Goroutines that outlive a test are tolerated, and -v lists them. Under "detcd-sim replay", Start
+// uses virtual time too. Its builds are cached in detcd/replay under the user's cache directory.
+//
+// In a test binary, the package sets one private variable of clientv3 by go:linkname. Otherwise
+// every watch would stop the clock.
+//
 // docs/detcdtest.md in the repository has a tutorial and the limits.
 //
 // Concurrency: any goroutine may call the methods. They report misuse by t.Fatal.

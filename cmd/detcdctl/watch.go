@@ -64,7 +64,7 @@ func (a *app) watchOne(cmd *cobra.Command, w *request.Watch) error {
 		return err
 	}
 	events := c.Watch(clientv3.WithRequireLeader(context.Background()), string(req.GetKey()), watchOptions(req)...)
-	if err := a.printWatchEvents(events, w.Command); err != nil {
+	if err := a.printWatchEvents(events, w.Command, req.GetProgressNotify()); err != nil {
 		return err
 	}
 	if err := c.Close(); err != nil {
@@ -74,14 +74,20 @@ func (a *app) watchOne(cmd *cobra.Command, w *request.Watch) error {
 }
 
 // printWatchEvents prints responses until the watch ends, and runs command for each event. A failed
-// command is a fatal error.
-func (a *app) printWatchEvents(responses clientv3.WatchChan, command []string) error {
+// command is a fatal error. Progress notifications are printed only if the user can have requested
+// them: a member also sends one before a redirect, which a script would not expect.
+func (a *app) printWatchEvents(
+	responses clientv3.WatchChan, command []string, withProgress bool,
+) error {
 	for r := range responses {
 		if r.Canceled {
 			fmt.Fprintf(a.stderr, "watch was canceled (%v)\n", r.Err())
 			a.printHint(r.Err())
 		}
 		if r.IsProgressNotify() {
+			if !withProgress {
+				continue
+			}
 			_ = a.printer.Printf("progress notify: %d\n", r.Header.GetRevision())
 		}
 		if err := a.print(showWatch(&r)); err != nil {
@@ -162,7 +168,7 @@ func (a *app) watchLines(c *clientv3.Client, env request.WatchKeys, failed chan<
 			}
 			responses := c.Watch(clientv3.WithRequireLeader(context.Background()), string(req.GetKey()), watchOptions(req)...)
 			go func() {
-				if err := a.printWatchEvents(responses, w.Command); err != nil {
+				if err := a.printWatchEvents(responses, w.Command, true); err != nil {
 					select {
 					case failed <- err:
 					default: // the process is about to end

@@ -1,0 +1,25 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+)
+
+func TestWatch_PrintsOnlyRequestedProgress(t *testing.T) {
+	for requested, want := range map[bool]string{false: "", true: "progress notify: 2\n"} {
+		var out strings.Builder
+		printer, _ := show.New(&out, show.Options{Format: "simple"})
+		responses := make(chan clientv3.WatchResponse, 1)
+		responses <- clientv3.WatchResponse{Header: &pb.ResponseHeader{Revision: 2}}
+		close(responses)
+		err := (&app{printer: printer}).printWatchEvents(responses, nil, requested)
+		if err != nil || out.String() != want {
+			t.Errorf("requested %t: got %q and error %v", requested, out.String(), err)
+		}
+	}
+}

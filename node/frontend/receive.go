@@ -61,6 +61,7 @@ func (l *Link) nextMessage(m proto.Message) (_ []byte, ok bool, err error) {
 		msg, ok, err = s.receiveRaw()
 	} else {
 		msg.data, ok, err = l.stream.Receive()
+		msg.data = bytes.Clone(msg.data) // the request refers to it, and a stream may reuse it
 	}
 	if !ok {
 		return nil, false, err

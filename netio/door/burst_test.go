@@ -2,6 +2,7 @@ package door
 
 import (
 	"io"
+	"math"
 	"net/http"
 	"strings"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/serve"
 )
 
@@ -148,4 +150,27 @@ func postStatus(client *http.Client, url string, body io.Reader) string {
 	}
 	_ = r.Body.Close()
 	return r.Status
+}
+
+// Behind a proxy, the connection carries the renewals and pending writes of other clients.
+func TestGateway_AStuckMemberKeepsAnHTTP2Connection(t *testing.T) {
+	b := doortest.NewSingle()
+	url := "http://" + opened(t, b, nil) + "/v3/kv/put"
+	for _, test := range []struct {
+		name     string
+		client   *http.Client
+		cause    node.HealthCause
+		responds bool
+	}{
+		{"stuck, HTTP/2", http2Client(t), node.Lagging, true},
+		{"stuck, HTTP/1", &http.Client{}, node.Lagging, false},
+		{"full, HTTP/2", http2Client(t), node.DiskFull, false},
+	} {
+		health := node.Health{Cause: test.cause, Wait: math.MaxInt64, Stuck: true}
+		b.InTurn(func() { b.State.Health = health })
+		got := postStatus(test.client, url, strings.NewReader(`{"key":"YQ=="}`))
+		if got == "200 OK" || (got == "503 Service Unavailable") != test.responds {
+			t.Errorf("%s: got %s", test.name, got)
+		}
+	}
 }

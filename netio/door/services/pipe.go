@@ -17,6 +17,7 @@ import (
 
 	"github.com/detcd/detcd/netio/door/internal/delivery"
 	"github.com/detcd/detcd/netio/door/rpcserver"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend"
 	"github.com/detcd/detcd/node/frontend/encode"
@@ -163,9 +164,13 @@ func (p *pipe) Finish(s *status.Status) {
 	p.cleanup()
 }
 
-// Disconnect implements frontend.Disconnecter.
+// Disconnect implements frontend.Disconnecter. An HTTP/2 connection may carry other calls, so only
+// a full member closes it.
 func (p *pipe) Disconnect() {
-	if p.delivery != nil {
+	if p.delivery == nil {
+		return
+	}
+	if !p.delivery.Multiplexed || p.srv.backend.Status().Health.Cause == node.DiskFull {
 		p.delivery.Disconnect()
 	}
 }

@@ -75,6 +75,7 @@ func (s *Server) newDelivery(
 		size: limit, declared: r.ContentLength >= 0,
 	}
 	if r.ProtoMajor > 1 {
+		d.Multiplexed = true
 		m.window = int64(frontend.Windows().InitialWindow)
 	}
 	m.socket, _ = r.Body.(*io.PipeReader)

@@ -28,6 +28,8 @@ type Delivery struct {
 	StreamProgress func() int64
 	// Conn, unless nil, is the connection that Disconnect closes. Closing it must not block.
 	Conn io.Closer
+	// Multiplexed is set if Conn is shared with other requests.
+	Multiplexed bool
 
 	ctx    context.Context
 	cancel context.CancelFunc

@@ -56,6 +56,7 @@ func (c Caller) forNestedCalls() Caller {
 	c.authenticated = true
 	c.authErr = nil
 	c.nested = true
+	c.Pace = nil // nested calls run on the event loop, and it belongs to the outer call's runner
 	return c
 }
 

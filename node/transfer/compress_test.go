@@ -188,3 +188,15 @@ func FuzzUnpack(f *testing.F) {
 		}
 	})
 }
+
+// A window of stored forms takes thousands of disk reads, and outlasts the timeouts on a slow disk.
+func TestSource_ReadsStoredFormsByTheChunk(t *testing.T) {
+	options := SenderOptions{ChunkBytes: 4 << 10, Window: 16}
+	state := io.NopCloser(rand.NewChaCha8([32]byte{}))
+	s := newSource(Snapshot{State: state, Compress: true, Stored: true}, options)
+	for job := range 2 * passedChunks {
+		if result := s.read(options.Window); result.err != nil || len(result.data) != 1 {
+			t.Fatalf("job %d read %d chunks, want 1; error: %v", job, len(result.data), result.err)
+		}
+	}
+}

@@ -31,6 +31,11 @@ type readResult struct {
 
 func newSource(snapshot Snapshot, o SenderOptions) *source {
 	s := &source{state: snapshot.State, chunkBytes: o.ChunkBytes, readBytes: o.Window * o.ChunkBytes}
+	if snapshot.Stored {
+		// Each value takes a disk read, however small its stored form. A window of them can outlast
+		// the follower's timeout, and the lane would count as hung.
+		s.readBytes = 1 // one chunk
+	}
 	if snapshot.Compress {
 		s.compressor = newCompressor(o.ChunkBytes)
 		s.mayPass = snapshot.Stored && o.ChunkBytes > uncompressedHeaderBytes

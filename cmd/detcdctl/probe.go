@@ -32,7 +32,7 @@ type prober struct {
 	needsDiscovery bool
 	// unlisted, if set, has the --endpoints that discovery dropped. Most are aliases of members, but
 	// one may belong to another cluster.
-	unlisted *prober
+	unlisted *unlistedProber
 	// timeout bounds each probe of a member.
 	timeout time.Duration
 	ctx     context.Context
@@ -79,7 +79,7 @@ func (pr *prober) close() {
 	pr.cancel()
 	pr.disconnect()
 	if pr.unlisted != nil {
-		pr.unlisted.disconnect()
+		pr.unlisted.close()
 	}
 }
 
@@ -97,6 +97,9 @@ func queryAll[T any](pr *prober, query func(context.Context, *probedMember) T) [
 	probed := false
 	if pr.needsDiscovery {
 		probed = !pr.discover()
+	}
+	if pr.unlisted != nil {
+		pr.unlisted.start()
 	}
 	results := make([]T, len(pr.members))
 	var wg sync.WaitGroup
@@ -147,7 +150,7 @@ func (pr *prober) discover() bool {
 }
 
 // without returns a prober for the endpoints that a member list lacks, or nil if there are none.
-func (pr *prober) without(listed []*probedMember) *prober {
+func (pr *prober) without(listed []*probedMember) *unlistedProber {
 	rest := &prober{app: pr.app, config: pr.config, timeout: pr.timeout, ctx: pr.ctx}
 	for _, member := range pr.members {
 		same := func(m *probedMember) bool { return hostOf(m.endpoint) == hostOf(member.endpoint) }
@@ -158,7 +161,7 @@ func (pr *prober) without(listed []*probedMember) *prober {
 	if len(rest.members) == 0 || len(pr.members) == 1 { // a single endpoint has sent the list
 		return nil
 	}
-	return rest
+	return &unlistedProber{prober: rest}
 }
 
 // newestMemberList returns the member list of the member with the highest applied index.

@@ -24,7 +24,7 @@ func (pr *prober) judge(all []memberResponse) (verdict.Verdict, []show.TopProble
 	}
 	responses := pr.evidence(all)
 	if u := pr.unlisted; u != nil {
-		v := verdict.Of(append(u.evidence(queryAll(u, u.fetchActivity)), responses...), found)
+		v := verdict.Of(slices.Concat(u.responses(), responses), found)
 		if v.State == verdict.Split {
 			return v, problems
 		}

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"context"
+	"net"
 	"strings"
 	"testing"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/processtest"
@@ -75,5 +79,32 @@ func TestTop_NamesMembersWithoutQuorumForALogin(t *testing.T) {
 		left, "top", "--user=root:pw")
 	if !strings.Contains(got, "Only /metrics") || !strings.Contains(got, " "+build.Version+" ") {
 		t.Errorf("want the version from /metrics:\n%s", got)
+	}
+}
+
+func TestTop_AHungUnlistedEndpointDelaysNoRefresh(t *testing.T) {
+	servers, _ := startServers(t)
+	hung, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hung.Close()
+	a, _, _ := inProcess("detcdctl")
+	a.global.commandTimeout = time.Minute
+	pr := &prober{app: a, config: &clientv3.Config{}, timeout: defaultProbeTimeout}
+	pr.ctx, pr.cancel = context.WithCancel(t.Context())
+	defer pr.close()
+	pr.members = []*probedMember{
+		{endpoint: servers[0].ClientAddr().String()}, {endpoint: hung.Addr().String()},
+	}
+	pr.unlisted = pr.without(pr.members[:1])
+	pr.members = pr.members[:1]
+	refreshesAtOnce := func() bool {
+		start := time.Now()
+		pr.top()
+		return time.Since(start) < pr.timeout/2
+	}
+	if !processtest.Poll(10*time.Second, time.Millisecond, refreshesAtOnce) {
+		t.Error("each refresh waits for the hung endpoint")
 	}
 }

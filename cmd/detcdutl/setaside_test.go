@@ -111,6 +111,23 @@ func TestSetAside_NeedsEtcdsWAL(t *testing.T) {
 	prints(t, true, wal+".set-aside-1", "set-aside", "--data-dir", etcd, "--wal-dir", wal)
 }
 
+func TestSetAside_NeedsEtcdsWALDespiteAnOldMarker(t *testing.T) {
+	etcd := t.TempDir()
+	prints(t, true, "had no data", "set-aside", "--data-dir", etcd)
+	prints(t, true, "", "export", "--data-dir", stopped(t), "--to", etcd)
+	if err := os.Rename(etcd+"/member/wal", t.TempDir()+"/wal"); err != nil {
+		t.Fatal(err)
+	}
+	prints(t, false, "give etcd's --wal-dir", "set-aside", "--data-dir", etcd)
+
+	// A failed start leaves only a database.
+	snapshots, _ := filepath.Glob(etcd + "/member/snap/*.snap") // the pattern is well-formed
+	if err := os.Remove(snapshots[0]); err != nil {
+		t.Fatal(err)
+	}
+	prints(t, true, "The old data", "set-aside", "--data-dir", etcd)
+}
+
 func TestSetAside_IsUndoneOrFollowedByABootstrap(t *testing.T) {
 	t.Chdir(stopped(t))
 	prints(t, true, "set-aside-1", "set-aside", "--data-dir=.")

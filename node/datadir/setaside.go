@@ -90,9 +90,12 @@ func (s *SetAside) checkResumedWAL() error {
 
 // checkWALDir refuses to leave the member's WAL behind. The recorded path is no default: in a copy
 // of a data directory, it is that of the original. After a first run, a failed start of etcd may
-// have left a database without any WAL.
+// have left a database without any WAL. etcd never removes the marker, but a restore, an export or
+// a received snapshot leaves a .snap file.
 func (s *SetAside) checkWALDir(repeated bool) error {
-	if !repeated && s.fsys.hasEtcdFiles(s.dir) &&
+	failedStart := repeated && !s.fsys.containsMatch(filepath.Join(s.dir, MemberName, snapName),
+		func(name string) bool { return strings.HasSuffix(name, ".snap") })
+	if !failedStart && s.fsys.hasEtcdFiles(s.dir) &&
 		!s.fsys.hasEtcdWAL(filepath.Join(s.dir, MemberName, LogName)) {
 		entries, err := s.fsys.List(s.walDir)
 		if s.walDir == "" || err != nil || len(entries) > 0 && !s.fsys.hasEtcdWAL(s.walDir) {

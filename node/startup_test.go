@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -57,4 +58,26 @@ func TestJoining_ALearnerClaimsItsVoteUntilItHasIt(t *testing.T) {
 	if c.run(5 * time.Second); l.member.Status().Applied != last {
 		t.Error("it goes on asking")
 	}
+}
+
+func TestJoining_DoesNotWarnDuringASnapshotTransfer(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) {
+		keepLittle(c)
+		c.ChunkBytes = 64
+	})
+	l, f := c.elect(1), c.seat(3)
+	f.cut = true
+	l.outpace()
+	f.stall(time.Second)
+	f.cut = false
+	installing := f.member.storage.Transfers().Installing
+	c.until("the transfer begins", installing)
+	joined := f.join()
+	c.run(30 * time.Second)
+	warnings := f.lines[port.Warn]
+	if !installing() || slices.Contains(warnings, "failed to publish local member to cluster") {
+		t.Errorf("installing: %t, warnings: %q", installing(), warnings)
+	}
+	f.stall(0)
+	c.until("it has joined", func() bool { return *joined > 0 })
 }

@@ -226,7 +226,8 @@ func (m *Member) wireMembership(env *core.Env) {
 	m.removal = membership.NewRemoval(env, m.admission, m.retire)
 	m.departures = membership.NewDepartures(env, ports, m.log, m.proposals, m.departed)
 	m.promotions = membership.NewPromotions(env, ports, m.changes)
-	m.startup = membership.NewStartup(env, ports, m.proposals, m.changes)
+	m.startup = membership.NewStartup(env, ports, m.proposals, m.changes,
+		m.storage.Transfers().Installing)
 	m.noQuorum = membership.NewQuorumWarning(env, ports, func() bool { return m.bootstrap == nil })
 	m.tokenKeys = membership.NewTokenKeys(env, ports, m.log, m.proposals)
 }

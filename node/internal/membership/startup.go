@@ -25,6 +25,7 @@ type Startup struct {
 	ports         *Ports
 	propose       func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
 	requestChange func(Change, func(core.Applied, error))
+	installing    func() bool // a snapshot is being received
 
 	inflight bool // a request is in flight
 
@@ -38,8 +39,12 @@ type Startup struct {
 }
 
 // NewStartup returns the task that makes a member ready for clients.
-func NewStartup(env *core.Env, ports *Ports, p core.Proposer, ch *Changes) *Startup {
-	return &Startup{env: env, ports: ports, propose: p.Propose, requestChange: ch.Request}
+func NewStartup(
+	env *core.Env, ports *Ports, p core.Proposer, ch *Changes, installing func() bool,
+) *Startup {
+	return &Startup{
+		env: env, ports: ports, propose: p.Propose, requestChange: ch.Request, installing: installing,
+	}
 }
 
 // Published reports whether the member has published itself in this run, so that its state is
@@ -97,6 +102,9 @@ func (s *Startup) maybePublish() {
 		case err != nil:
 			markPublishFailed.Hit()
 			s.inflight = false
+			if s.installing() {
+				return // expected: no entry is applied during a transfer
+			}
 			s.env.Log(port.Warn, "failed to publish local member to cluster",
 				"local-member-id", s.env.ID(), "error", err)
 		default:

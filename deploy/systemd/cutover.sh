@@ -10,6 +10,7 @@ set -euo pipefail
 
 hosts=("$@")
 dropin=/etc/systemd/system/etcd.service.d/zz-migrated.conf # the last drop-in wins
+stub=/usr/share/doc/detcd/deploy/systemd/etcd-stub.conf
 
 fail() {
   echo "Error: $*" >&2
@@ -46,6 +47,7 @@ inspect() {
   for host in "${hosts[@]}"; do
     pid=$(on "$host" 'test -w /etc/default/detcd && systemctl show --value -pMainPID etcd') ||
       fail "cannot edit /etc/default/detcd on $host. Check that ssh logs in there as root."
+    on "$host" "test -s $stub" || fail "$host lacks $stub. Copy it there from this release."
     if [[ $pid != 0 ]]; then etcd_runs=yes; fi
     if on "$host" "test -e $dropin"; then
       advice=$'\n'"etcd cannot start. To return to it, see docs/migration.md#abort-a-cut-over."
@@ -78,7 +80,7 @@ inspect() {
 
 # block_etcd makes every later start of etcd run a stub.
 block_etcd() {
-  local host stub=/usr/share/doc/detcd/deploy/systemd/etcd-stub.conf
+  local host
   for host in "${hosts[@]}"; do
     on "$host" "install -D -m 644 $stub $dropin && systemctl daemon-reload"
   done

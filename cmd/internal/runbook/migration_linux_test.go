@@ -46,6 +46,10 @@ func (s *migration) withShadow(interrupted bool) {
 		m[1].Sh("sed -i 's/^# end/#end/' /etc/default/detcd")
 		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "lacks the two comments")
 		m[1].Sh("sed -i 's/^#end/# end/' /etc/default/detcd")
+		const stub = "/usr/share/doc/detcd/deploy/systemd/etcd-stub.conf"
+		m[1].Sh("mv " + stub + "{,.away}")
+		s.refuses(cutOver+"10.0.0.1 10.0.0.2 10.0.0.3", "Copy it there")
+		m[1].Sh("mv " + stub + "{.away,}")
 		s.interruptCutOver(r.Step(4), "*SIGKILL*")
 		s.etcd.Kill()
 		s.abortCutOver()

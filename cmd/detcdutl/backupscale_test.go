@@ -209,6 +209,21 @@ func TestBackup_WorksAroundAnUnreadableObject(t *testing.T) {
 	hasK(t, made, 7, "7")
 }
 
+// Members need no permission to read, so their credentials may only list the objects.
+func TestBackup_VerifyStopsAtAnUnreadableObject(t *testing.T) {
+	url, proxy := behindProxy(t, trickle{"a", 9, 5, time.Second})
+	proxy.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
+		if strings.HasSuffix(r.URL.Path, ".zst") {
+			return buckettest.Deny
+		}
+		return buckettest.None
+	})
+	why := refuses(t, "backup verify", url)
+	if strings.Count(why, "may be intact") != 1 || strings.Contains(why, repairAdvice) {
+		t.Errorf("want one unreadable object, and no advice to repair the bucket: %s", why)
+	}
+}
+
 func TestBackup_AnOutageIsNoUnreadableObject(t *testing.T) {
 	url, proxy := behindProxy(t, trickle{"a", 9, 0, time.Second})
 	var down atomic.Bool

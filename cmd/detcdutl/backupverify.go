@@ -102,15 +102,14 @@ func newVerifyResult(c *archive.Catalog, replayed offline.Replayed, readErr erro
 	v := verifyResult{seriesListing: listingOf(cmp.Or(replayed.Catalog, c), replayed.Spans),
 		Hashes: replayed.Hashes, Bad: []badObject{}}
 	for _, bad := range replayed.Bad {
-		if bad.Unreadable() {
-			readErr = errors.Join(readErr, fmt.Errorf("%w. It is unreadable now, and may be intact. "+
-				"If the storage server has lost it, treat it as corrupt", bad))
-			continue
-		}
 		v.Bad = append(v.Bad, badObject{bad.Object.Name(), bad.Err.Error()})
 	}
 	if readErr != nil {
 		v.Unread = readErr.Error()
+	}
+	if bad, ok := errors.AsType[*offline.ObjectError](readErr); ok && bad.Unreadable() {
+		v.Unread += ". It is unreadable now, and may be intact. If the storage server has lost " +
+			"it, treat it as corrupt"
 	}
 	return v
 }
@@ -120,7 +119,7 @@ func (v *verifyResult) problems() (lines []string) {
 	for _, bad := range v.Bad {
 		lines = append(lines, "BAD: "+bad.Name+": "+bad.Reason)
 	}
-	if v.Beyond != nil && len(v.Bad) == 0 && v.Unread == "" {
+	if v.Beyond != nil && len(v.Bad) == 0 {
 		lines = append(lines, "MISSING: "+v.Beyond.Missing)
 	}
 	if v.Unread != "" {

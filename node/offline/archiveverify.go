@@ -21,7 +21,7 @@ import (
 type Replayed struct {
 	// Hashes counts the replayed state hashes that matched the leader's.
 	Hashes int
-	// Bad are the objects that are damaged, missing or unreadable, or yield the wrong state.
+	// Bad are the objects that are damaged or missing, or yield the wrong state.
 	Bad []*ObjectError
 	// Spans are the intervals that can be restored without them.
 	Spans []archive.Span
@@ -104,10 +104,11 @@ type verifier struct {
 	reached node.StateMark
 }
 
-// recordIfBad records an ObjectError, and returns any other error.
+// recordIfBad records a damaged or missing object, and returns any other error. If one object is
+// unreadable then usually all are, and each may cost minutes of retries.
 func (v *verifier) recordIfBad(err error) error {
 	var bad *ObjectError
-	if !errors.As(err, &bad) {
+	if !errors.As(err, &bad) || bad.Unreadable() {
 		return err
 	}
 	v.Bad, v.valid, v.visited[bad.Object] = append(v.Bad, bad), v.valid.Without(bad.Object), true

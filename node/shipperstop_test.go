@@ -82,3 +82,26 @@ func TestShipper_ARollingRestartKeepsTheHistory(t *testing.T) {
 	c.run(time.Minute)
 	c.wantSpans(1)
 }
+
+// The note may still commit. A second copy can have another size, which would look like damage.
+func TestShipper_AFormerLeaderDoesNotRepeatItsLastUpload(t *testing.T) {
+	c, l := newShippingCluster(t, 3)
+	c.run(time.Minute)
+	history := l.member.machine.Shipping().History
+	want := len(c.catalog().Logs) + 1
+	wantUploads := func() {
+		t.Helper()
+		found, err := archive.ListFrom(c.bucket, history, 0)
+		if err != nil || len(found.Logs) != want {
+			t.Fatalf("the bucket has %v, error %v; want %d segments", found, err, want)
+		}
+	}
+	l.overwrites(1)
+	for _, s := range c.seats {
+		s.cut = true
+	}
+	c.until("it steps down", func() bool { return !l.member.env.IsLeader() })
+	wantUploads()
+	c.stopCleanly(l)
+	wantUploads()
+}

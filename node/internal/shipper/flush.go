@@ -23,6 +23,9 @@ type leadership struct {
 	// endUnixMs is when the member stepped down, or 0. It dates a later upload: with the current
 	// time, old entries would look to a restore like a clock that was set back.
 	endUnixMs int64
+	// uploaded is the last restorable entry at that time. Its note may still commit, and an audit
+	// would take a second copy of its segment, with another size, for damage.
+	uploaded uint64
 }
 
 // trackLeadership records the start or the end of this member's leadership.
@@ -30,6 +33,9 @@ func (s *Shipper) trackLeadership(term uint64) {
 	last := len(s.leaderships) - 1
 	if last >= 0 && s.leaderships[last].endUnixMs == 0 {
 		s.leaderships[last].endUnixMs = s.ports.unixMs()
+		if s.run != nil {
+			s.leaderships[last].uploaded = s.run.tip.Index
+		}
 	}
 	_, applied := s.env.Machine().Applied()
 	s.leaderships = slices.DeleteFunc(s.leaderships,
@@ -72,7 +78,7 @@ func (s *Shipper) Flush(done func()) {
 		s.endFlush()
 	case machine.Shipping().History == "":
 		s.failFlush("backups have not started yet")
-	case !machine.Shipping().Behind():
+	case !machine.Shipping().Behind(), s.leaderships[i].uploaded >= machine.Shipping().Written:
 		s.endFlush()
 	default:
 		s.flush.leadership = s.leaderships[i]

@@ -256,3 +256,20 @@ func TestHealth_ALargeDeleteIsNoFault(t *testing.T) {
 		}
 	}
 }
+
+// A member announces that it is ready before the reports of its first leader show a round trip.
+func TestHealth_AMemberThatHasWaitedForItsFirstLeaderIsHealthy(t *testing.T) {
+	c := newSeats(t, 3, nil)
+	early := c.seat(3)
+	early.open()
+	c.run(5 * time.Second)
+	c.seat(1).open()
+	c.seat(2).open()
+	c.until("it knows a leader", func() bool { return early.member.Status().Leader != 0 })
+	for range 20 {
+		if h := early.health(); h.Cause != Healthy || early.leads() {
+			t.Fatalf("want a healthy follower, got %+v", h)
+		}
+		c.run(tick / 4)
+	}
+}

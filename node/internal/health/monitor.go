@@ -154,11 +154,12 @@ func (m *Monitor) BeginTerm(term uint64) {
 		return
 	}
 	now := m.env.Now()
-	m.term = term
-	m.termAt = now
-	if m.env.IsLeader() || m.verdict.Cause != NoQuorum {
+	starting := m.term == 0 // it serves no client until the leader has heard it
+	if starting || m.env.IsLeader() || m.verdict.Cause != NoQuorum {
 		m.contactAt = now
 	}
+	m.term = term
+	m.termAt = now
 	m.survey = survey{}
 	if m.ticked {
 		m.judge(now)

@@ -105,6 +105,26 @@ func TestShipper_AListThatHangsKeepsNothingFromBeingShipped(t *testing.T) {
 	}
 }
 
+func TestShipper_AnOldCopyLeavesAfterASlowListing(t *testing.T) {
+	c, l := newShippingCluster(t, 1)
+	c.run(time.Minute)
+	old := l.disk.Clone()
+	l.overwrites(10)
+	c.run(2 * time.Minute)
+	series := l.member.machine.Shipping().History
+	l.kill()
+	c.bucket.Changed = func(name string, _ int64, _ bool) {
+		if strings.Contains(name, series) {
+			t.Errorf("the copy has changed %s", name)
+		}
+	}
+	l.disk = old
+	l.open()
+	l.member.ports.Backup.ListLane = l.host.LaneApart("slow", 2*time.Second, 2*time.Second)
+	c.leader().overwrites(1)
+	c.run(time.Minute)
+}
+
 // A bucket that is full, and slow to say so, gets room only by pruning.
 func TestShipper_PrunesWhileUploadsAreSlow(t *testing.T) {
 	c, l := newShippingCluster(t, 1)

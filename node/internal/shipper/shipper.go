@@ -253,7 +253,7 @@ func (s *Shipper) startRun(state statemachine.Shipping, now port.Instant) {
 		start:   archive.Point{Index: s.log.LastTermStart(), UnixMs: s.ports.unixMs()},
 		ownFrom: s.log.LastTermStart(),
 		// The first probe gets a head start, so that a clone usually leaves before it uploads.
-		shipAt:    now.Add(s.env.Config().Limits.ShipInterval / 5),
+		shipAt:    now.Add(s.env.Config().Limits.ShipInterval * 3 / 5),
 		routineAt: now.Add(probeInterval(s.env)),
 		probeAt:   now,
 		surveyAt:  now,

@@ -53,6 +53,7 @@ func Sequel(r *Run) {
 	if !r.begin(selected) || !awaitStableLeader(r) {
 		return
 	}
+	defer r.AwaitConvergence() // its clients have gone on, and are judged at the end
 	defer func() { r.destroyed = true }()
 	verdict.SuccessorCluster.If(&r.Counts, true)
 	defer func(saved io.Reader) { rand.Reader = saved }(rand.Reader)

@@ -119,8 +119,8 @@ func LeftoverFiles(p *cluster.Process) string {
 // maxHandles allows a file to be open for writes and for reads.
 const maxHandles = 2
 
-// excessSegments applies the retention rule of docs/sizing.md: before the latest snapshot, the WAL
-// keeps at most four times RetainBytes or the state's size.
+// excessSegments applies the retention rule: before the latest snapshot, the WAL keeps
+// at most four times RetainBytes or the state's size.
 func excessSegments(p *cluster.Process) string {
 	books, config := p.Member.Books(), &p.Seat.Cluster.Setup.Node
 	limit := 4 * max(cmp.Or(config.RetainBytes, 64<<20), books.SnapshotBytes+books.ValuesInFiles)

@@ -51,6 +51,7 @@ type compressor struct {
 	encoder    *zstd.Encoder
 	raw        []byte       // input buffer
 	compressed bytes.Buffer // the chunk so far
+	mayRead    func() bool  // unless nil, it ends a chunk early by returning false
 }
 
 func newCompressor(chunkBytes int) *compressor {
@@ -72,12 +73,13 @@ func newCompressor(chunkBytes int) *compressor {
 func (c *compressor) next(state io.Reader) (data []byte, n int, err error) {
 	c.compressed.Reset()
 	c.encoder.Reset(&c.compressed)
-	for more := true; more && err == nil; more = c.hasSpace(n) {
+	for more := true; more && err == nil; {
 		var k int
 		k, err = fill(state, c.raw)
 		n += k
 		_, _ = c.encoder.Write(c.raw[:k]) // writes to a bytes.Buffer cannot fail
 		_ = c.encoder.Flush()
+		more = c.hasSpace(n) && (c.mayRead == nil || c.mayRead())
 	}
 	_ = c.encoder.Close()
 	return bytes.Clone(c.compressed.Bytes()), n, err

@@ -189,14 +189,36 @@ func FuzzUnpack(f *testing.F) {
 	})
 }
 
+// smallForms is a state with one disk read per 200 bytes.
+type smallForms struct {
+	io.ReadCloser
+	bytes int
+}
+
+func (s *smallForms) Read(b []byte) (int, error) {
+	n, err := s.ReadCloser.Read(b)
+	s.bytes += n
+	return n, err
+}
+
+func (s *smallForms) DiskReads() int { return s.bytes / 200 }
+
 // A window of stored forms takes thousands of disk reads, and outlasts the timeouts on a slow disk.
-func TestSource_ReadsStoredFormsByTheChunk(t *testing.T) {
-	options := SenderOptions{ChunkBytes: 4 << 10, Window: 16}
-	state := io.NopCloser(rand.NewChaCha8([32]byte{}))
-	s := newSource(Snapshot{State: state, Compress: true, Stored: true}, options)
-	for job := range 2 * passedChunks {
-		if result := s.read(options.Window); result.err != nil || len(result.data) != 1 {
-			t.Fatalf("job %d read %d chunks, want 1; error: %v", job, len(result.data), result.err)
+func TestSource_BoundsTheDiskReadsOfAJob(t *testing.T) {
+	options := SenderOptions{ChunkBytes: 32 << 10, Window: 16}
+	for name, content := range map[string]io.Reader{
+		"dense":        rand.NewChaCha8([32]byte{}),
+		"compressible": bytes.NewReader(make([]byte, 4<<20)),
+	} {
+		state := &smallForms{ReadCloser: io.NopCloser(content)}
+		s := newSource(Snapshot{State: state, Compress: true, Stored: true}, options)
+		for job := range 2 * passedChunks {
+			before := state.DiskReads()
+			err := s.read(options.Window).err
+			reads := state.DiskReads() - before
+			if err != nil || reads < maxJobReads || reads > 2*maxJobReads {
+				t.Fatalf("%s: job %d has %d reads, and error %v", name, job, reads, err)
+			}
 		}
 	}
 }

@@ -14,6 +14,21 @@ type source struct {
 	// come.
 	mayPass bool
 	passing int
+	// counter is nil if the state does not count its reads. readLimit is the count that ends a job.
+	counter   readCounter
+	readLimit int
+}
+
+// readCounter is a state whose size does not bound its disk reads: each value takes one, however
+// small its stored form.
+type readCounter interface{ DiskReads() int }
+
+// maxJobReads keeps a job on a slow disk within the follower's timeout, and the leader's limit for
+// hung reads.
+const maxJobReads = 256
+
+func (s *source) hasReadsLeft() bool {
+	return s.counter == nil || s.counter.DiskReads() < s.readLimit
 }
 
 // After a chunk that compression has not shrunk by 1/minSavingDivisor, passedChunks are sent as
@@ -31,13 +46,10 @@ type readResult struct {
 
 func newSource(snapshot Snapshot, o SenderOptions) *source {
 	s := &source{state: snapshot.State, chunkBytes: o.ChunkBytes, readBytes: o.Window * o.ChunkBytes}
-	if snapshot.Stored {
-		// Each value takes a disk read, however small its stored form. A window of them can outlast
-		// the follower's timeout, and the lane would count as hung.
-		s.readBytes = 1 // one chunk
-	}
+	s.counter, _ = snapshot.State.(readCounter)
 	if snapshot.Compress {
 		s.compressor = newCompressor(o.ChunkBytes)
+		s.compressor.mayRead = s.hasReadsLeft
 		s.mayPass = snapshot.Stored && o.ChunkBytes > uncompressedHeaderBytes
 	}
 	return s
@@ -45,6 +57,9 @@ func newSource(snapshot Snapshot, o SenderOptions) *source {
 
 // read returns the data of 1 to maxChunks chunks.
 func (s *source) read(maxChunks int) (result readResult) {
+	if s.counter != nil {
+		s.readLimit = s.counter.DiskReads() + maxJobReads
+	}
 	for bytesRead := 0; len(result.data) < maxChunks && bytesRead < s.readBytes && !result.last; {
 		data, n, err := s.next()
 		if err != nil && err != io.EOF {
@@ -53,6 +68,9 @@ func (s *source) read(maxChunks int) (result readResult) {
 		result.data = append(result.data, data)
 		result.last = err == io.EOF
 		bytesRead += n
+		if !s.hasReadsLeft() {
+			break
+		}
 	}
 	if state, ok := s.state.(interface{ Permille() int }); ok {
 		result.permille = state.Permille()

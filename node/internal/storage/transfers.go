@@ -109,12 +109,16 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 		panic("node: snapshot message can't be encoded: " + err.Error())
 	}
 	t.ports.Observer.CatchingUp(to, true)
-	state := t.env.Config().Limits.SnapshotOf(view)
+	state := &countedSnapshot{SnapshotReader: t.env.Config().Limits.SnapshotOf(view)}
 	stored := view.Format() >= format.StoredValues && !t.sender.WantsWhole(to)
 	if stored {
 		// The budget is at most half of the memory.
 		fitInCache := t.values.machine.ValuesInFiles()/2 < t.values.outside.Budget
-		state.ReadStored = t.values.files.StoredReader(fitInCache)
+		read := t.values.files.StoredReader(fitInCache)
+		state.ReadStored = func(p statemachine.Piece) ([]byte, error) {
+			state.reads++
+			return read(p)
+		}
 	}
 	t.sender.Start(to, t.env.Incarnation(), transfer.Snapshot{
 		Index:    index,
@@ -124,6 +128,15 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 		Compress: t.allowsValueFiles(to),
 	})
 }
+
+// countedSnapshot counts the reads of stored forms, so that the sender can bound its jobs by them.
+type countedSnapshot struct {
+	*statemachine.SnapshotReader
+	reads int
+}
+
+// DiskReads is called on the lane that reads the snapshot.
+func (s *countedSnapshot) DiskReads() int { return s.reads }
 
 var markUnrequested = mark.Staged("a full follower is sent a snapshot that frees its disk")
 

@@ -109,7 +109,7 @@ func newVerifyResult(c *archive.Catalog, replayed offline.Replayed, readErr erro
 	}
 	if bad, ok := errors.AsType[*offline.ObjectError](readErr); ok && bad.Unreadable() {
 		v.Unread += ". It is unreadable now, and may be intact. If the storage server has lost " +
-			"it, treat it as corrupt"
+			"it, treat it as corrupt. Later objects were not checked"
 	}
 	return v
 }

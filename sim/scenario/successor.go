@@ -53,8 +53,12 @@ func Sequel(r *Run) {
 	if !r.begin(selected) || !awaitStableLeader(r) {
 		return
 	}
-	defer r.AwaitConvergence() // its clients have gone on, and are judged at the end
-	defer func() { r.destroyed = true }()
+	defer func() {
+		r.destroyed = true
+		if r.Leader() != nil { // an export stops all members
+			r.AwaitConvergence() // the clients have gone on, and are judged at the end
+		}
+	}()
 	verdict.SuccessorCluster.If(&r.Counts, true)
 	defer func(saved io.Reader) { rand.Reader = saved }(rand.Reader)
 	sc := &successor{rng: rng}

@@ -16,8 +16,8 @@ fail() {
 mountpoint -q "$disk" || fail "mount the disk at $disk."
 if ! mountpoint -q "$dir"; then
   [ ! -e "$dir/member" ] && [ ! -e "$dir/wal" ] ||
-    fail "$dir was written while its disk was not mounted. Set that data aside, start $2.service," \
-      "and repeat the runbook."
+    fail "$dir was written while its disk was not mounted. Set that data aside, and start" \
+      "$2.service. If a restore had written it, repeat the restore."
   ! mountpoint -q "$hidden" || umount "$hidden"
   install -d -m 700 "$hidden" "$hidden/live"
   chown detcd: "$hidden/live"

@@ -42,7 +42,7 @@ const (
 )
 
 // DiskIDs is the first released build with format version 13. Its data is like that of LogNames.
-// So is that of later releases, which have no constant: COMMIT and COMMIT-buckets.
+// So is that of later releases, which have no constant: NAME and NAME-buckets.
 const (
 	DiskIDs        = "9e61b694"
 	DiskIDsBuckets = "9e61b694-buckets"

@@ -119,9 +119,7 @@ func (d *bucketDamage) uploadAsClone(m *statemachine.Machine, prev, end uint64) 
 	for index := applied + 1; index <= end; index++ {
 		origin := statemachine.Origin{Proposer: m.Members()[0].ID, Incarnation: math.MaxUint64,
 			Sequence: uint64(len(d.cloneStates) + 1)}
-		put := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("clone")}}
-		statemachine.Itself.Sign(put) // a denied put would leave the clone with the original's data
-		e := statemachine.NewBatch(origin, []*pb.InternalRaftRequest{put})
+		e := statemachine.NewBatch(origin, clonePut(m))
 		entries = append(entries,
 			&raftpb.Entry{Index: new(index), Term: &term, Data: e.Encode(m.Format())})
 		m.Apply(index, term, e, false)
@@ -140,6 +138,20 @@ func (d *bucketDamage) uploadAsClone(m *statemachine.Machine, prev, end uint64) 
 	_ = w.End(m.StateHash())
 	d.set(o, content.Bytes())
 	return o.ID
+}
+
+// clonePut returns requests that change the data. A put that is denied, or refused for an alarm,
+// would leave the clone with the original's data, and a drill would rightly pass.
+func clonePut(m *statemachine.Machine) (batch []*pb.InternalRaftRequest) {
+	for _, a := range m.Publish().Alarms() {
+		batch = append(batch, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
+			Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID(), Alarm: a.GetAlarm()}})
+	}
+	batch = append(batch, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("clone")}})
+	for _, r := range batch {
+		statemachine.Itself.Sign(r)
+	}
+	return batch
 }
 
 // damageObject loses or truncates the newest full backup, or a recent segment.

@@ -215,19 +215,20 @@ var markNoInitializedQuorum = mark.Rare(
 // checkInitializedQuorum rejects the removal of a voter if the initialized voters would not form a
 // quorum after it, even without Change.Strict. In etcd it suffices to start the other voters. Here
 // a leader must admit them, and none could be elected. Two voters are exempt: one admits the other.
+//
+// Only the remaining voters count, as a lagging member may not know that the removed one has run.
 func (ch *Changes) checkInitializedQuorum(c *statemachine.MemberChange) error {
 	initialized := func(id uint64) bool {
 		return port.MemberID(id) == ch.env.ID() || ch.hasStarted(port.MemberID(id))
 	}
 	voters := ch.env.ConfState().GetVoters()
-	if c.Kind != statemachine.Remove || !slices.Contains(voters, c.Member.ID) ||
-		!initialized(c.Member.ID) {
+	if c.Kind != statemachine.Remove || !slices.Contains(voters, c.Member.ID) {
 		return nil
 	}
 	remaining := len(voters) - 1
 	uninitialized := 0
 	for _, id := range voters {
-		if !initialized(id) {
+		if id != c.Member.ID && !initialized(id) {
 			uninitialized++
 		}
 	}

@@ -311,6 +311,22 @@ func TestRestart_EndsBeforeHealReturns(t *testing.T) {
 	}
 }
 
+// A follower names its leader until its election timer fires, which may be just after a heal.
+func TestHeal_WaitsUntilAFollowerHearsItsLeader(t *testing.T) {
+	run(t, func(t *testing.T, c *detcdtest.Cluster) {
+		member := follower(c)
+		client := c.Host("app").Client(member)
+		for d := 950 * time.Millisecond; d < 1150*time.Millisecond; d += time.Millisecond {
+			member.Partition()
+			time.Sleep(d)
+			c.Heal()
+			if _, err := client.Put(t.Context(), "k", ""); err != nil {
+				t.Fatalf("after a partition of %v: %v", d, err)
+			}
+		}
+	})
+}
+
 func TestKill_InvalidatesTheMembersTokens(t *testing.T) {
 	run(t, func(t *testing.T, c *detcdtest.Cluster) {
 		ctx, host := t.Context(), c.Host("app")

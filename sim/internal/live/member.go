@@ -56,8 +56,17 @@ func (c *Cluster) Leader(ctx context.Context) (index int, err error) {
 	return index, err
 }
 
+// awaitHealthy checks again after a round of heartbeats. Until then, a member that was just cut off
+// may still name its leader, and yet be about to campaign.
 func (c *Cluster) awaitHealthy(ctx context.Context) error {
-	return c.await(ctx, "all members to follow one leader", c.healthy)
+	const condition = "all members to follow one leader"
+	if err := c.await(ctx, condition, c.healthy); err != nil {
+		return err
+	}
+	if err := c.sleep(ctx, 2*heartbeatInterval); err != nil {
+		return err
+	}
+	return c.await(ctx, condition, c.healthy)
 }
 
 func (c *Cluster) healthy() bool {

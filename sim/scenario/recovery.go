@@ -165,9 +165,9 @@ func compareStates(r *Run, when string) {
 	for _, s := range present {
 		st := s.Process.Member.Status()
 		r.Violated(r.Checks.Durability.Recovered(uint64(s.Peer.ID), st.Committed))
-		// Views may be pinned by a local snapshot, a transfer to each peer, and two compaction
-		// hashes, one running and one queued.
-		if limit := len(r.Seats) + 2; st.PinnedViews > limit {
+		// Views may be pinned by a local snapshot, a transfer to each peer, a scrub, and two
+		// compaction hashes, one running and one queued.
+		if limit := len(r.Seats) + 3; st.PinnedViews > limit {
 			r.Failf("views are released", "%s: %s holds %d views, the oldest of entry %d; at most %d are in use",
 				when, s.Name, st.PinnedViews, st.OldestView, limit)
 			return

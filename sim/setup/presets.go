@@ -124,7 +124,7 @@ func (p preset) draw(seed uint64, kind string) Setup {
 	if kind != KindBackup {
 		s.Backups = s.Backups && rng.Permille(300)
 	}
-	if kind != KindDisk && kind != KindCatchUp {
+	if kind != KindDisk && kind != KindCatchUp || prng.New(seed, "backpressure").Permille(600) {
 		s.Node.Limits.SwampedBytes = 0 // a tiny limit would excuse slow requests
 	}
 	s.Seed = seed

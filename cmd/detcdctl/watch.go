@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -64,7 +65,7 @@ func (a *app) watchOne(cmd *cobra.Command, w *request.Watch) error {
 		return err
 	}
 	events := c.Watch(clientv3.WithRequireLeader(context.Background()), string(req.GetKey()), watchOptions(req)...)
-	if err := a.printWatchEvents(events, w.Command, req.GetProgressNotify()); err != nil {
+	if err := a.printWatchEvents(events, w.Command, req.GetProgressNotify); err != nil {
 		return err
 	}
 	if err := c.Close(); err != nil {
@@ -77,7 +78,7 @@ func (a *app) watchOne(cmd *cobra.Command, w *request.Watch) error {
 // command is a fatal error. Progress notifications are printed only if the user can have requested
 // them: a member also sends one before a redirect, which a script would not expect.
 func (a *app) printWatchEvents(
-	responses clientv3.WatchChan, command []string, withProgress bool,
+	responses clientv3.WatchChan, command []string, wantsProgress func() bool,
 ) error {
 	for r := range responses {
 		if r.Canceled {
@@ -85,7 +86,7 @@ func (a *app) printWatchEvents(
 			a.printHint(r.Err())
 		}
 		if r.IsProgressNotify() {
-			if !withProgress {
+			if !wantsProgress() {
 				continue
 			}
 			_ = a.printer.Printf("progress notify: %d\n", r.Header.GetRevision())
@@ -135,6 +136,7 @@ func (a *app) watchInteractive(cmd *cobra.Command, env request.WatchKeys) error 
 
 func (a *app) watchLines(c *clientv3.Client, env request.WatchKeys, failed chan<- error) error {
 	in := bufio.NewReader(a.stdin)
+	var progressRequested atomic.Bool
 	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
@@ -149,6 +151,7 @@ func (a *app) watchLines(c *clientv3.Client, env request.WatchKeys, failed chan<
 		case len(args) == 0:
 			fmt.Fprintf(a.stderr, "Invalid command: %s (watch and progress supported)\n", line)
 		case args[0] == "progress":
+			progressRequested.Store(true)
 			if err := c.RequestProgress(clientv3.WithRequireLeader(context.Background())); err != nil {
 				return failure{exitError, err}
 			}
@@ -167,8 +170,9 @@ func (a *app) watchLines(c *clientv3.Client, env request.WatchKeys, failed chan<
 				continue
 			}
 			responses := c.Watch(clientv3.WithRequireLeader(context.Background()), string(req.GetKey()), watchOptions(req)...)
+			wantsProgress := func() bool { return req.GetProgressNotify() || progressRequested.Load() }
 			go func() {
-				if err := a.printWatchEvents(responses, w.Command, true); err != nil {
+				if err := a.printWatchEvents(responses, w.Command, wantsProgress); err != nil {
 					select {
 					case failed <- err:
 					default: // the process is about to end

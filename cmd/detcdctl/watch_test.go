@@ -17,7 +17,8 @@ func TestWatch_PrintsOnlyRequestedProgress(t *testing.T) {
 		responses := make(chan clientv3.WatchResponse, 1)
 		responses <- clientv3.WatchResponse{Header: &pb.ResponseHeader{Revision: 2}}
 		close(responses)
-		err := (&app{printer: printer}).printWatchEvents(responses, nil, requested)
+		wantsProgress := func() bool { return requested }
+		err := (&app{printer: printer}).printWatchEvents(responses, nil, wantsProgress)
 		if err != nil || out.String() != want {
 			t.Errorf("requested %t: got %q and error %v", requested, out.String(), err)
 		}

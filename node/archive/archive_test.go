@@ -91,9 +91,18 @@ func TestCatalog_TrunkFollowsLinks(t *testing.T) {
 }
 
 func TestPrune_KeepsAFullBackupThatTheLogContinues(t *testing.T) {
-	b := bucketOf("b5:0>1 l6-7:1>2 b7:0>2 l8-8:2>3 l6-99:1>4")
-	if n, err := archive.Prune(b, "h", time.Unix(99, 0), time.Minute, 99); n > 0 || err != nil {
-		t.Errorf("%v is left, %v", names(b), err)
+	for kept, expired := range map[string]string{
+		"b5:0>1 l6-7:1>2 b7:0>2 l8-8:2>3 l6-99:1>4": "",
+		"b5:0>1 l6-7:1>2 b7:0>3 l8-99:2>4":          "", // b7 is on another path to entry 7
+		"b7:0>2 b7:0>3 l8-99:2>4":                   "b5:0>1 l6-7:1>2",
+		"b7:0>3 l8-99:3>4":                          "b5:0>1 l6-7:1>2 b7:0>2",
+		"b7 l8-99:0>1":                              "b5 l6-7", // a format upgrade
+	} {
+		b := bucketOf(kept + " " + expired)
+		_, err := archive.Prune(b, "h", time.Unix(99, 0), time.Minute, 99)
+		if err != nil || !slices.Equal(names(b), names(bucketOf(kept))) {
+			t.Errorf("got %v and error %v, want %s", names(b), err, kept)
+		}
 	}
 }
 

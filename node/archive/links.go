@@ -22,6 +22,10 @@ func LinkID(prev uint64, p Point, stateHash uint64) uint64 {
 	return max(1, binary.BigEndian.Uint64(sum[:]))
 }
 
+// continues reports whether the segment o links to prev. Adjacent entries are not enough: a full
+// backup after a gap starts a new path, even if another path ends at the same entry.
+func (o Object) continues(prev Object) bool { return o.First == prev.Index+1 && o.Prev == prev.ID }
+
 // WriterName makes a host name fit for an object name. A dot could look like a file type.
 func WriterName(host string) string {
 	const maxLength = 63

@@ -52,10 +52,10 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 		return objects, err
 	}
 	// The last expired object is kept, as the start of the retention window. So it must be usable.
-	bypassed := map[uint64]bool{} // the entries of full backups on side branches
+	bypassed := map[Object]bool{} // the full backups that may be on side branches
 	trimUnusable := func(objects []Object) []Object {
 		for i, o := range slices.Backward(objects) {
-			if !o.Time().After(now) && o.Stored > 0 && !bypassed[o.Index] {
+			if !o.Time().After(now) && o.Stored > 0 && !bypassed[o] {
 				return objects[:i+1]
 			}
 		}
@@ -69,8 +69,12 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 			if isRecent(o) {
 				end = min(end, o.Index-1)
 			}
-			for _, base := range upTo(bases, o.Index-1)[len(upTo(bases, o.First-1)):] {
-				bypassed[base.Index] = bypassed[base.Index] || o.ID != 0
+			for _, base := range slices.Backward(upTo(bases, o.Index-1)) {
+				if base.Index+1 < o.First {
+					break
+				}
+				// The segment has the entry after the backup.
+				bypassed[base] = bypassed[base] || o.ID != 0 && !o.continues(base)
 			}
 			if o.Index > end {
 				beyond++

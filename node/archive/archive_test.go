@@ -106,6 +106,17 @@ func TestPrune_KeepsAFullBackupThatTheLogContinues(t *testing.T) {
 	}
 }
 
+// After a gap, no upload is recorded until the full backup is complete, which can take hours.
+func TestPrune_LooksPastALongSideBranch(t *testing.T) {
+	b := bucketOf("b5:0>1 l6-9000:1>2 b7:0>7")
+	for i := 8; i < 5000; i++ {
+		b.Set(object(fmt.Sprintf("l%d-%d:%d>%d", i, i, i-1, i)).Name(), []byte("x"))
+	}
+	if n, err := archive.Prune(b, "h", time.Unix(9000, 0), time.Minute, 99); n > 0 || err != nil {
+		t.Errorf("removed %d objects, with error %v", n, err)
+	}
+}
+
 func TestCatalog_OffersNoTimeOfADeposedLeader(t *testing.T) {
 	// Entry 8 was there at second 8. An hour's difference is that of a clock, and is not hidden.
 	for dated, want := range map[int64]int64{12_000: 8000, 3600_000: 3600_000} {

@@ -24,8 +24,8 @@ func backupListCommand(p *printer) *cobra.Command {
 		Long: `Show what can be restored from a bucket, and the gaps.
 
 URL is the members' --backup-to. A cluster starts a new backup series when it is bootstrapped,
-restored or force-started. The most recent series is listed last. Any point within a span can be
-restored, and none within a gap. A base is a full backup.
+restored, recovered or force-started. The most recent series is listed last. Any point within a span
+can be restored, and none within a gap. A base is a full backup.
 
 Only object names are read, so this needs no key and detects no corruption or fork.
 Output formats: simple, json.`,

@@ -25,8 +25,8 @@ type Retention struct {
 
 // pruneLookahead is how many segments are listed after the oldest full backup to keep. If that is
 // on a side branch, the trunk's segment follows those of the branch. A branch grows until its full
-// backup is uploaded, and this allows over a day for that. It costs as much as an audit; listing a
-// long retention window in full would delay the audits.
+// backup is uploaded, and this allows over a day for that. Listing a long retention window in full
+// would delay the audits.
 const pruneLookahead = 20_000
 
 // Prune removes the objects of a backup series that precede the last full backup older than

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"io"
 	"slices"
 	"time"
@@ -20,15 +19,15 @@ type backupState struct {
 	// owners maps each backup series to the cluster that wrote it. Recovery from quorum loss starts
 	// a new cluster.
 	owners map[string]uint64
-	// firstNoted has the first entry of each series that a committed note has called restorable.
-	firstNoted map[string]uint64
+	// noted has the entries of each series that committed notes have called restorable.
+	noted map[string][]uint64
 }
 
 func (c *Checks) addBucketChecks() {
 	if c.Bucket == nil {
 		return
 	}
-	c.backups = backupState{map[string]*archive.Catalog{}, map[string]uint64{}, map[string]uint64{}}
+	c.backups = backupState{map[string]*archive.Catalog{}, map[string]uint64{}, map[string][]uint64{}}
 	c.Bucket.Changed = c.handleBucketChange
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Seat, c.Counts.LastOnes}
@@ -45,9 +44,17 @@ func (c *Checks) Restorable(history string) (index uint64) {
 
 // Noted reports whether an entry, or an earlier one, has ever counted as backed up in a series.
 // Until then each leader begins with a full backup of its own.
-func (c *Checks) Noted(history string, index uint64) bool {
-	first := c.backups.firstNoted[history]
-	return 0 < first && first <= index
+func (c *Checks) Noted(history string, index uint64) bool { return c.LastNoted(history, index) > 0 }
+
+// LastNoted returns the last entry up to index that has counted as backed up in a series, or 0.
+// A new leader needs the log from there on, whatever its predecessor has uploaded since.
+func (c *Checks) LastNoted(history string, index uint64) (last uint64) {
+	for _, noted := range c.backups.noted[history] {
+		if noted <= index {
+			last = max(last, noted)
+		}
+	}
+	return last
 }
 
 // isRestorable reports whether an entry of a backup series can be restored, or could until it was
@@ -87,7 +94,7 @@ func (c *Checks) checkShipNote(n *statemachine.ShipNote) {
 	if n == nil || n.Shipped == 0 {
 		return
 	}
-	c.backups.firstNoted[n.History] = cmp.Or(c.backups.firstNoted[n.History], n.Shipped)
+	c.backups.noted[n.History] = append(c.backups.noted[n.History], n.Shipped)
 	if !c.isRestorable(n.History, n.Shipped) {
 		c.Failf("what counts as shipped can be restored", "%v, but the bucket offers %v", n,
 			c.catalog(n.History).Spans())

@@ -125,7 +125,7 @@ func ShippedLeads(r *Run) {
 		spans := catalog.Spans()
 		for i, s := range spans {
 			if i > 0 && r.Checks.Noted(catalog.History, spans[i-1].To.Index) &&
-				!mayLoseLog(r, spans[i-1].To.Index, s.From.Index) {
+				!mayLoseLog(r, r.Checks.LastNoted(catalog.History, spans[i-1].To.Index), s.From.Index) {
 				r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
 			}
 			checkRestoreAt(r, from, offline.Moment{Index: s.To.Index})

@@ -71,7 +71,7 @@ func Open(config Config, ports Ports) (*Member, error) {
 		m.bootstrap = membership.NewBootstrap(&m.env.Env, &m.layers.membership, m.log, m.history,
 			lineage.Record, base, m.logInitialized)
 	} else {
-		m.history.Set(lineage.Genesis)
+		m.history.Set(lineage.Record)
 	}
 	m.views.Publish()
 	applied, _ := m.machine.Applied()

@@ -308,9 +308,10 @@ func (b *Bootstrap) initLog(
 	g identity.Genesis, hs *raftpb.HardState, entries []*raftpb.Entry, incarnation uint64,
 ) {
 	b.writing = true
+	final := lineage.Record{Disk: b.record.Disk, Genesis: g, Final: true}
 	write := func() {
 		b.log.Bootstrap(hs, entries, incarnation, func() {
-			b.history.Set(g)
+			b.history.Set(final)
 			b.initialized(max(incarnation, b.env.Incarnation()), entries)
 		})
 	}
@@ -318,7 +319,6 @@ func (b *Bootstrap) initLog(
 		write()
 		return
 	}
-	final := lineage.Record{Disk: b.record.Disk, Genesis: g, Final: true}
 	b.log.SaveLineage(final, func() {
 		if !b.log.Closing() {
 			write()

@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/identity"
+	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
@@ -30,6 +31,7 @@ type History struct {
 	env *core.Env
 	log *raftlog.Log
 
+	disk    identity.DiskID
 	genesis identity.Genesis
 	id      identity.HistoryID
 	// origin is 0 until Set.
@@ -55,8 +57,10 @@ func NewHistory(env *core.Env, log *raftlog.Log) *History {
 	}
 }
 
-// Set records the history to which the member's log belongs.
-func (h *History) Set(g identity.Genesis) {
+// Set records the member's disk id, and the history to which its log belongs.
+func (h *History) Set(r lineage.Record) {
+	g := r.Genesis
+	h.disk = r.Disk
 	h.genesis = g
 	h.id = g.History()
 	if !isLegacyBuild(h.env) {
@@ -155,11 +159,7 @@ var markYield = mark.Rare(
 func (h *History) maybeYield(from port.MemberID, message []byte) {
 	// During WAL replay, the first member of any grown cluster is the sole voter for a moment.
 	sole := h.env.SoleVoter() && h.env.IsLeader() && h.env.AppliedOwnTerm()
-	if !sole || !h.genesis.BeganAlone(h.env.ID()) || wire.Kind(message) != wire.KindRaft {
-		return
-	}
-	msg, err := wire.DecodeRaft(message[1:])
-	if err != nil || msg.GetType() != raftpb.MsgHeartbeat {
+	if !sole || !h.genesis.BeganAlone(h.env.ID()) || !isRaft(message, raftpb.MsgHeartbeat) {
 		return
 	}
 	markYield.Hit()
@@ -168,6 +168,15 @@ func (h *History) maybeYield(from port.MemberID, message []byte) {
 		"to revision %d) stay in this data directory, and that cluster lacks them. To keep them "+
 		"instead, stop that cluster for good, and start once with --force-new-cluster. %s",
 		core.ErrStaleData, uint64(from), h.env.Machine().Revision(), core.StaleDataAdvice))
+}
+
+// isRaft reports whether an unsealed message is a Raft message of this type.
+func isRaft(message []byte, t raftpb.MessageType) bool {
+	if wire.Kind(message) != wire.KindRaft {
+		return false
+	}
+	msg, err := wire.DecodeRaft(message[1:])
+	return err == nil && msg.GetType() == t
 }
 
 func (h *History) recordForeign(from port.MemberID) {

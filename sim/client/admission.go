@@ -19,6 +19,8 @@ type leaderState struct {
 	leader  port.MemberID
 	since   port.Instant // when it started, lost its leader, or found one again
 	changes int          // how often it has learned of a new leader
+	// previous is the value of since before its last change.
+	previous port.Instant
 }
 
 func (s *leaderState) update(leader port.MemberID, now port.Instant) {
@@ -26,6 +28,7 @@ func (s *leaderState) update(leader port.MemberID, now port.Instant) {
 		return
 	}
 	if s.leader == 0 || leader == 0 {
+		s.previous = s.since
 		s.since = now
 	}
 	s.leader = leader
@@ -46,6 +49,8 @@ type admissionChecker struct {
 	// When the member reported ErrGRPCNoLeader, if it did, and its state then.
 	refusedAt       port.Instant
 	leaderAtRefusal leaderState
+	// refusalTurn is when that turn began. A tick decides, and the result follows at the turn's end.
+	refusalTurn port.Instant
 }
 
 // observeRequest is called when the member receives the request.
@@ -57,6 +62,7 @@ func (c *admissionChecker) observeRequest(msg proto.Message) {
 func (c *admissionChecker) observeError(err error) {
 	if errors.Is(err, rpctypes.ErrGRPCNoLeader) {
 		c.refusedAt, c.leaderAtRefusal = c.process.Seat.Host.Clock().Now(), stateOf(c.process).leader
+		c.refusalTurn = c.process.Seat.Host.TurnBegan()
 	}
 }
 
@@ -85,12 +91,16 @@ func (c *admissionChecker) checkRequireLeader(a Answer) string {
 		}
 		return ""
 	}
+	if state.leader != 0 && state.since >= c.refusalTurn {
+		// The leader was found in the same turn, so the time before it must justify the refusal.
+		state = leaderState{since: state.previous}
+	}
 	switch leaderless := now.Sub(state.since); {
 	case !c.requiresLeader || c.learnerMustRefuse:
 		return "It had to be served, or refused for another reason"
-	case state.leader != 0 && state.since < now:
+	case state.leader != 0:
 		return "The member knows of a leader"
-	case state.leader == 0 && leaderless < electionTimeout:
+	case leaderless < electionTimeout:
 		return fmt.Sprintf("The member has been without a leader for %v, and an election timeout is %v", leaderless, electionTimeout)
 	}
 	return ""

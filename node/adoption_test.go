@@ -4,7 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -27,7 +30,7 @@ func strand(c *cluster, build format.Version) *seat {
 	return s
 }
 
-func TestAdoption_JoinsDespiteACrashAtAnyStep(t *testing.T) {
+func TestAdoption_JoinsDespiteARestart(t *testing.T) {
 	for _, build := range []format.Version{format.Shadows, 0} {
 		for _, noPreVote := range []bool{false, true} {
 			for crashAt := time.Duration(0); crashAt < 400*time.Millisecond; crashAt += 5 * work {
@@ -65,5 +68,33 @@ func TestAdoption_AMemberWithDataKeepsItsHistory(t *testing.T) {
 	status := s.member.Status()
 	if s.failed != nil || status.HistoryID != 0 || len(status.Foreign) == 0 || s.holds("second") {
 		t.Errorf("history %x, foreign peers %v, error %v", status.HistoryID, status.Foreign, s.failed)
+	}
+}
+
+// The member's own vote is still being written when it is admitted, and would complete a quorum.
+func TestAdoption_AVoteCountsOnlyInItsHistory(t *testing.T) {
+	for delay := range 5 {
+		c := newSeats(t, 3, func(c *Config) { c.DisablePreVote = true })
+		s := strand(c, format.Shadows)
+		s.open()
+		c.until("it is admitted", func() bool {
+			m, _ := c.seat(1).member.machine.Member(3)
+			return m.Disk != 0
+		})
+		c.run(time.Duration(delay) * hop / 2)
+		s.stall(5 * hop)
+		s.turn(func() { s.member.raft.StartElection(s) })
+		s.receive(2, wire.EncodeRaft(&raftpb.Message{ // late, from a disk that is lost since
+			Type: raftpb.MsgVoteResp.Enum(),
+			From: new(uint64(2)),
+			To:   new(uint64(3)),
+			Term: new(s.member.raft.BasicStatus().GetTerm()),
+		}))
+		c.run(10 * time.Second)
+		for _, peer := range c.seats[:2] {
+			if peer.failed != nil || !peer.holds("before") {
+				t.Errorf("delay %d: member %d has lost a write, or failed: %v", delay, peer.id, peer.failed)
+			}
+		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Adoption lets a member whose bootstrap came to nothing join the history that its peers began.
+// Adoption lets a member that has bootstrapped, but has no data, join its peers' history.
 //
 // A bootstrap by the rules before data format 13 binds no peer, so the others may still begin a
 // history without that member. Its log then has only the entries that add the initial members.
@@ -36,6 +36,8 @@ type Adoption struct {
 	// disk id, as an admission that it cannot use would block the member id.
 	requested identity.HistoryID
 	writing   bool // the lineage is being written
+	// votedIn is the last term in which a vote has arrived. It must not count in another history.
+	votedIn uint64
 }
 
 // NewAdoption returns the component. It calls adopted when the member's history has changed.
@@ -57,6 +59,8 @@ func (a *Adoption) possible() bool {
 func (a *Adoption) Intercept(from port.MemberID, message []byte, id identity.HistoryID) bool {
 	switch {
 	case a.writing || !a.possible():
+	case id == 0 && isRaft(message, raftpb.MsgVoteResp):
+		a.votedIn = a.env.Raft().BasicStatus().GetTerm()
 	case id == 0:
 		a.ruledOut = wire.Kind(message) == wire.KindChunk || isRaft(message, raftpb.MsgApp)
 	case isRaft(message, raftpb.MsgHeartbeat):
@@ -83,7 +87,9 @@ func (a *Adoption) ReceiveProbeResp(from port.MemberID, payload []byte) error {
 	}
 	answer := resp.answer(from)
 	g := answer.Genesis
+	status := a.env.Raft().BasicStatus()
 	switch {
+	case status.RaftState == raft.StateCandidate && status.GetTerm() == a.votedIn:
 	case resp.Life != a.env.Config().Life || g.History() != a.led:
 	case !g.MayAdopt(a.env.ID(), int(a.log.LastIndex())):
 	case answer.Verdict == identity.Admitted:

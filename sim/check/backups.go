@@ -19,7 +19,7 @@ type backupState struct {
 	// owners maps each backup series to the cluster that wrote it. Recovery from quorum loss starts
 	// a new cluster.
 	owners map[string]uint64
-	// noted has the entries of each series that committed notes have called restorable.
+	// noted has the entries of each series that committed notes have called restorable or uploaded.
 	noted map[string][]uint64
 }
 
@@ -94,7 +94,8 @@ func (c *Checks) checkShipNote(n *statemachine.ShipNote) {
 	if n == nil || n.Shipped == 0 {
 		return
 	}
-	c.backups.noted[n.History] = append(c.backups.noted[n.History], n.Shipped)
+	c.backups.noted[n.History] = append(c.backups.noted[n.History],
+		n.Shipped, max(n.Shipped, n.Uploads.Last))
 	if !c.isRestorable(n.History, n.Shipped) {
 		c.Failf("what counts as shipped can be restored", "%v, but the bucket offers %v", n,
 			c.catalog(n.History).Spans())

@@ -125,7 +125,7 @@ func ShippedLeads(r *Run) {
 		spans := catalog.Spans()
 		for i, s := range spans {
 			if i > 0 && r.Checks.Noted(catalog.History, spans[i-1].To.Index) &&
-				!mayLoseLog(r, r.Checks.LastNoted(catalog.History, spans[i-1].To.Index), s.From.Index) {
+				!mayLoseLog(r, catalog.History, spans[i-1].To.Index, s.From.Index) {
 				r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
 			}
 			checkRestoreAt(r, from, offline.Moment{Index: s.To.Index})
@@ -242,7 +242,11 @@ func (sc *successor) restoreFromBucket(r *Run) {
 
 // mayLoseLog reports whether a leader may have lost the entries between two indexes before it could
 // upload them. That needs a cause at a member that has led since the first of them.
-func mayLoseLog(r *Run, from, to uint64) bool {
+func mayLoseLog(r *Run, series string, from, to uint64) bool {
+	noted := r.Checks.LastNoted(series, from)
+	if r.Checks.CommittedTerm(noted) != r.Checks.CommittedTerm(to) {
+		from = noted // where a new leader resumes
+	}
 	size := 0
 	for _, a := range r.Checks.Log {
 		if from < a.Index && a.Index <= to {

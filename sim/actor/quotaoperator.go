@@ -24,6 +24,20 @@ type quotaOperator struct {
 	*client.Client
 	writer *kubeWriter
 	actors *Actors
+	// failures counts the requests that have failed since the faults ended.
+	failures int
+}
+
+// failuresBeforeFailover is the number of failures after which the operator tries the other voters.
+const failuresBeforeFailover = 3
+
+// chooseMember picks an endpoint. The few that the clients know may all stay cut from the leader.
+func (o *quotaOperator) chooseMember() {
+	o.Move()
+	voters := slices.DeleteFunc(o.Run.Voters(), func(s *cluster.Seat) bool { return s.Absent })
+	if o.Run.Setup.Asked > 0 && o.failures >= failuresBeforeFailover && len(voters) > 0 {
+		o.At = voters[o.failures%len(voters)]
+	}
 }
 
 func addQuotaOperator(a *Actors) {
@@ -54,7 +68,7 @@ func (o *quotaOperator) scheduleAlarmCheck(maxDelay time.Duration) {
 			o.scheduleAlarmCheck(maxDelay)
 			return
 		}
-		o.Move()
+		o.chooseMember()
 		o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_GET}, "", func(resp proto.Message) {
 			alarms := resp.(*pb.AlarmResponse).GetAlarms()
 			if len(alarms) == 0 {
@@ -84,6 +98,9 @@ func (o *quotaOperator) try(m proto.Message, group string, done func(resp proto.
 		if ok || errors.Is(result.Err, rpctypes.ErrGRPCCompacted) {
 			done(result.Response)
 			return
+		}
+		if o.Run.Healed {
+			o.failures++
 		}
 		o.scheduleAlarmCheck(time.Second)
 	}

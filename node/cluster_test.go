@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/node/internal/request"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -54,6 +55,8 @@ type seat struct {
 	valuesMost int64
 	// walFree, unless 0, is the free space that the WAL sees, as if it had a disk of its own.
 	walFree int64
+	// memoryLimit, unless nil, lets its next member monitor its space.
+	memoryLimit func() space.Limit
 	// size is how many bytes the disk has room for in all; 0: any. Only the log may go beyond it.
 	size    int64
 	member  *Member        // nil: it is down
@@ -166,6 +169,9 @@ func (s *seat) tryOpen() error {
 	s.c.lives++
 	config.Life = s.c.lives
 	ports := s.ports()
+	if s.memoryLimit != nil {
+		ports.Space = &SpacePorts{Lane: ports.ReachLane, MemoryLimit: s.memoryLimit}
+	}
 	if s.walFree > 0 {
 		ports.WALDisk = smallDisk{ports.WALDisk, s.walFree}
 	}

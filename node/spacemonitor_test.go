@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
 )
 
@@ -39,5 +40,40 @@ func TestShortage_CountsTheLogFromTheSnapshotThatIsThere(t *testing.T) {
 	c.run(time.Second)
 	if after := l.member.storage.ReplayBytes(); during/10_000 != 2 || after/10_000 != 1 {
 		t.Errorf("%d bytes while a snapshot is written, and %d after it", during, after)
+	}
+}
+
+// The member lags by more than the request timeout, so it never learns that it has been published.
+// It does make progress, so the leader leaves its alarm to it.
+func TestShortage_AMemberThatIsTooSlowToJoinClearsItsAlarm(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) {
+		c.AlarmQuota = 1 << 30
+		c.RequestTimeout = 2 * time.Second
+	})
+	l := c.elect(1).raised()
+	l.apply(large("a"))
+	f, limit := c.seat(2), space.Limit{Bytes: 20_000}
+	f.kill()
+	f.memoryLimit = func() space.Limit { return limit }
+	f.open()
+	c.until("the alarm is raised", func() bool { return len(l.alarms()) == 1 })
+	f.kill()
+	f.open()
+	joined := f.join()
+	c.lose = func(from, to port.MemberID, payload []byte) bool {
+		delayed := to == f.id && isAppend(payload)
+		if delayed {
+			l.host.Clock().After(4*time.Second, func() { c.deliver(from, to, payload) })
+		}
+		return delayed
+	}
+	c.run(30 * time.Second)
+	if len(l.alarms()) != 1 {
+		t.Fatal("the alarm is cleared although the member is short of memory")
+	}
+	limit.Bytes = 1 << 30
+	c.run(30 * time.Second)
+	if *joined != 0 || len(l.alarms()) != 0 {
+		t.Errorf("it has joined %d times, and the alarms are %v", *joined, l.alarms())
 	}
 }

@@ -293,6 +293,11 @@ func (m *SpaceMonitor) check() {
 	if m.hooks.Joining() {
 		// It cannot raise the alarm yet, but catching up must not use up its reserve.
 		m.setShortage(view, "", disk)
+		// A slow member may never finish joining, and must still clear an earlier run's alarm. Its
+		// state is recent enough for that once it has a request of this run.
+		if m.env.Machine().LastIncarnation(uint64(m.env.ID())) == m.env.Incarnation() {
+			m.lowOnSpace = disk != "" || limit.Shortage(&use, true) != ""
+		}
 		return
 	}
 	m.setShortage(view, limit.Shortage(&use, wasLow), disk)

@@ -67,13 +67,11 @@ func TestShortage_AMemberThatIsTooSlowToJoinClearsItsAlarm(t *testing.T) {
 		}
 		return delayed
 	}
-	c.run(30 * time.Second)
-	if len(l.alarms()) != 1 {
-		t.Fatal("the alarm is cleared although the member is short of memory")
-	}
-	limit.Bytes = 1 << 30
-	c.run(30 * time.Second)
-	if *joined != 0 || len(l.alarms()) != 0 {
-		t.Errorf("it has joined %d times, and the alarms are %v", *joined, l.alarms())
+	for _, limit.Bytes = range []int64{20_000, 1 << 30, 20_000} {
+		c.run(30 * time.Second)
+		short := limit.Bytes < 1<<30
+		if *joined != 0 || (len(l.alarms()) == 1) != short {
+			t.Errorf("with %d bytes: joined %d times, alarms %v", limit.Bytes, *joined, l.alarms())
+		}
 	}
 }

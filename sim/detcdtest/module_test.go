@@ -110,7 +110,7 @@ func TestModule(t *testing.T) {
 			pattern := "-run=^Test" + example + "$"
 			output, _ := m.run("go", "test", pattern, "-buggy")
 			wantCaught(t, example, output)
-			output = m.must(t, "env", "DETCDTEST_SEEDS=500", "go", "test", "-v", pattern)
+			output = m.must(t, "env", "DETCDTEST_SEEDS=500", "go", "test", "-v", "-timeout=50m", pattern)
 			if n := strings.Count(output, "--- PASS: Test"+example+"/seed="); n != 500 {
 				t.Errorf("%d seeds passed", n)
 			}

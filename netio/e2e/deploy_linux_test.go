@@ -157,5 +157,9 @@ mount --bind hosts /etc/hosts
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	runInNetworkOfItsOwn(t, file, "", []string{"PATH=" + filepath.Dir(ourEtcdctl(t)) + ":/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin", "ETCDCTL_COMMAND_TIMEOUT=60s"})
+	runInNetworkOfItsOwn(t, file, "", []string{
+		"PATH=" + filepath.Dir(ourEtcdctl(t)) + ":/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin",
+		"ETCDCTL_COMMAND_TIMEOUT=60s",
+		"ETCDCTL_DIAL_TIMEOUT=20s", // it bounds the login, whose bcrypt is slow on a busy machine
+	})
 }

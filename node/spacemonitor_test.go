@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
 )
@@ -60,18 +62,54 @@ func TestShortage_AMemberThatIsTooSlowToJoinClearsItsAlarm(t *testing.T) {
 	f.kill()
 	f.open()
 	joined := f.join()
+	c.delayAppends(f.id, 4*time.Second)
+	c.run(30 * time.Second)
+	if len(l.alarms()) != 1 {
+		t.Fatal("the alarm is cleared although the member is short of memory")
+	}
+	limit.Bytes = 1 << 30
+	c.run(30 * time.Second)
+	if *joined != 0 || len(l.alarms()) != 0 {
+		t.Errorf("it has joined %d times, and the alarms are %v", *joined, l.alarms())
+	}
+}
+
+// A member that catches up passes through states that the cluster has left behind.
+func TestShortage_AJoiningMemberRaisesNoAlarmForAPastPeak(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) {
+		c.AlarmQuota = 1 << 30
+		c.RequestTimeout = 2 * time.Second
+	})
+	l := c.elect(1).raised()
+	f := c.seat(2)
+	f.kill()
+	f.memoryLimit = func() space.Limit { return space.Limit{Bytes: 20_000} }
+	f.open()
+	joined := f.join()
+	c.delayAppends(f.id, 10*time.Second)
+	c.run(25 * time.Second)
+	if len(l.alarms()) != 0 {
+		t.Fatal("the empty store does not fit")
+	}
+	l.apply(large("a"))
+	c.run(2 * time.Second)
+	l.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("a")}})
+	l.apply(compact(3, true))
+	for range 30 {
+		c.run(time.Second)
+		if *joined != 0 || len(l.alarms()) != 0 {
+			t.Fatalf("it has joined %d times, and the alarms are %v", *joined, l.alarms())
+		}
+	}
+}
+
+// delayAppends makes a member lag, while it answers heartbeats in time.
+func (c *cluster) delayAppends(id port.MemberID, delay time.Duration) {
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
-		delayed := to == f.id && isAppend(payload)
+		delayed := to == id && isAppend(payload)
 		if delayed {
-			l.host.Clock().After(4*time.Second, func() { c.deliver(from, to, payload) })
+			c.seat(from).host.Clock().After(delay, func() { c.deliver(from, to, payload) })
 		}
 		return delayed
-	}
-	for _, limit.Bytes = range []int64{20_000, 1 << 30, 20_000} {
-		c.run(30 * time.Second)
-		short := limit.Bytes < 1<<30
-		if *joined != 0 || (len(l.alarms()) == 1) != short {
-			t.Errorf("with %d bytes: joined %d times, alarms %v", limit.Bytes, *joined, l.alarms())
-		}
 	}
 }

@@ -290,11 +290,14 @@ func (m *SpaceMonitor) check() {
 	if m.outOfSpace && !wasOut && diskspace.Disks(m.disks).GainsByOwnSnapshot() {
 		m.hooks.TakeSnapshot()
 	}
-	// A slow member may never finish joining. Its state is recent once it has a request of this run.
-	recent := m.env.Machine().LastIncarnation(uint64(m.env.ID())) == m.env.Incarnation()
-	if m.hooks.Joining() && !recent {
+	if m.hooks.Joining() {
 		// It cannot raise the alarm yet, but catching up must not use up its reserve.
 		m.setShortage(view, "", disk)
+		// A slow member may never finish joining, and must still clear an earlier run's alarm. Its
+		// state is recent enough for that once it has a request of this run.
+		if m.env.Machine().LastIncarnation(uint64(m.env.ID())) == m.env.Incarnation() {
+			m.lowOnSpace = disk != "" || limit.Shortage(&use, true) != ""
+		}
 		return
 	}
 	m.setShortage(view, limit.Shortage(&use, wasLow), disk)

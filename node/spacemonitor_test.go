@@ -63,6 +63,12 @@ func TestShortage_AMemberThatIsTooSlowToJoinClearsItsAlarm(t *testing.T) {
 	f.open()
 	joined := f.join()
 	c.delayAppends(f.id, 4*time.Second)
+	limit.Bytes = 1 << 30
+	c.run(3 * time.Second)
+	if !f.member.spaceMonitor.KeepsAlarm() {
+		t.Fatal("it judges its space by the state of an earlier run")
+	}
+	limit.Bytes = 20_000
 	c.run(30 * time.Second)
 	if len(l.alarms()) != 1 {
 		t.Fatal("the alarm is cleared although the member is short of memory")

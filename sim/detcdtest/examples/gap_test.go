@@ -59,6 +59,7 @@ func TestListAndWatch(t *testing.T) {
 			}
 		}()
 		c.InjectFaults(2 * time.Minute)
+		time.Sleep(recoveryTime) // the faults may have failed every write so far
 		stopWriting()
 		time.Sleep(recoveryTime)
 

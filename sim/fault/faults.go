@@ -43,6 +43,7 @@ func New(c *client.Clients) *Injector {
 	in.On.Sending.Add(func(m cluster.Message) bool { return in.midChange.shouldDrop(m) })
 	addEvidenceChecks(in)
 	addStaleDiskChecks(in)
+	in.On.Removed.Add(listCurrentPeers)
 	trackMissedOlderBuilds(in)
 	addDamageChecks(in)
 	enableAddressing(in)

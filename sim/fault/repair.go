@@ -38,6 +38,9 @@ func (in *Injector) damageExcuse(
 // lastRepair is when a member was last started with --repair-from-peers.
 type lastRepair struct{ at time.Duration }
 
+// lostMarker records that a member has lost the file that marks its disks as stale.
+type lostMarker bool
+
 // restartPause is how long a supervisor waits before it repeats a start that has failed at once.
 const restartPause = 200 * time.Millisecond
 
@@ -77,6 +80,15 @@ func (in *Injector) repair(s *cluster.Seat, refusal error) {
 		in.Story.Say("%s starts with --repair-from-peers", s.Name)
 		s.Repair(refusal)
 	})
+}
+
+// listCurrentPeers gives a removed member the current member list, if its repair was interrupted
+// and no marker calls the operator back. All its initial peers may be gone, and it would then wait
+// for them at its successor's address.
+func listCurrentPeers(s *cluster.Seat) {
+	if *cluster.Local[lostMarker](s) && cluster.Local[lastRepair](s).at != 0 {
+		s.Flags.JoinExisting = true
+	}
 }
 
 // replaceDisk gives a member an empty disk, and the flag that forbids a bootstrap.
@@ -124,4 +136,5 @@ func removeStaleMarker(s *cluster.Seat) {
 	path := filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.StaleName)
 	_ = s.Host.Tree().Remove(path) // it may be gone already
 	DisksOf(s).foundStale = false
+	*cluster.Local[lostMarker](s) = true
 }

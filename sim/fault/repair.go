@@ -82,9 +82,10 @@ func (in *Injector) repair(s *cluster.Seat, refusal error) {
 	})
 }
 
-// listCurrentPeers gives a removed member the current member list, if its repair was interrupted
-// and no marker calls the operator back. All its initial peers may be gone, and it would then wait
-// for them at its successor's address.
+// listCurrentPeers gives a removed member the current member list and
+// --initial-cluster-state=existing, as the runbook does, if its repair was interrupted and no
+// marker calls the operator back. It needs both: all its initial peers may be gone, and without the
+// flag it waits under its removed id.
 func listCurrentPeers(s *cluster.Seat) {
 	if *cluster.Local[lostMarker](s) && cluster.Local[lastRepair](s).at != 0 {
 		s.Flags.JoinExisting = true

@@ -126,7 +126,10 @@ func TestBudget_RequestsWaitBeforeTheyGrow(t *testing.T) {
 
 func TestBudget_OnlyARequestThatCannotFitIsRefused(t *testing.T) {
 	srv, address := withSmallPool(t, doortest.NewSingle())
-	kv, ctx := pb.NewKVClient(bare(t, address)), doortest.Bounded(t)
+	kv := pb.NewKVClient(bare(t, address))
+	// Under the race detector, these transactions take nine CPU-seconds.
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
 	_, err := kv.Txn(ctx, nest(nestedCompares(40), 4))
 	if status.Code(err) != codes.ResourceExhausted || srv.frontend.Codec.Received.Load() > 0 {
 		t.Errorf("a transaction above the pool's size: %v", err)

@@ -234,7 +234,7 @@ func TestWays_HaveTheSameRules(t *testing.T) {
 				defer leave()
 				answer := make(chan string, 1)
 				go func() { answer <- told([]byte("k")) }()
-				if k.name != "a backup" { // which is answered while lists have all their places
+				if k.name != "a backup" && k.route != "watch" { // these have their own permits
 					doortest.Until(t, doortest.Bounded(t), "it waits for its turn", func() bool {
 						return measured(t, registry, "detcd_waiting_requests") == 1
 					})

@@ -268,8 +268,59 @@ func nest(r *pb.TxnRequest, n int) *pb.TxnRequest {
 	return &pb.TxnRequest{Success: slices.Repeat([]*pb.RequestOp{op}, n)}
 }
 
+// Lists hold all their permits throughout.
+func TestLong_WatchesDoNotWaitForLists(t *testing.T) {
+	_, address, leave := openedLong(t)
+	defer leave()
+	stream, err := pb.NewWatchClient(bare(t, address)).Watch(doortest.Bounded(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const burst = 500
+	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("x")}}
+	for range burst {
+		if err := stream.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w := watcher{stream, t}
+	for range burst {
+		w.next()
+	}
+	w.create(&pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l"), StartRevision: 1})
+	for events := 0; events < longKeys; {
+		events += len(w.next().Events)
+	}
+}
+
+// takeWatchPermits is takePlaces for the permits of watches. It must precede all other watches.
+func takeWatchPermits(t *testing.T, d *Server) (leave func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(doortest.Bounded(t))
+	var held atomic.Int64
+	permits := int64(d.frontend.Places)
+	d.frontend.WatchStepped = func(_ *watch.Stream, out []watch.Response, _ bool) {
+		if len(out) > 0 && out[0].EventCount > 0 && held.Add(1) <= permits {
+			<-ctx.Done()
+		}
+	}
+	for range permits {
+		stream, err := pb.NewWatchClient(d.Inside()).Watch(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all := &pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l"), StartRevision: 1}
+		watcher{stream, t}.create(all)
+		go stream.Recv()
+	}
+	doortest.Until(t, ctx, "watches have all permits", func() bool { return held.Load() == permits })
+	return cancel
+}
+
 func TestLong_WatchesThatCatchUpWaitForTheirTurn(t *testing.T) {
 	d, address, leave := openedLong(t)
+	leave()
+	leave = takeWatchPermits(t, d)
 	defer leave()
 	c, ctx := doortest.Dial(t, address), doortest.Bounded(t)
 	live := clientv3.NewWatcher(c).Watch(ctx, "x", clientv3.WithCreatedNotify())
@@ -319,10 +370,11 @@ func holdsNoPlace(t *testing.T, d *Server, end func()) {
 	t.Helper()
 	ctx, now := doortest.Bounded(t), &d.frontend.Watches
 	doortest.Until(t, ctx, "events wait", func() bool { return now.Pending.Load() > 0 })
-	takePlaces(t, d)()
+	free := func() bool { return d.frontend.PlacesTaken() == 0 }
+	doortest.Until(t, ctx, "the waiting stream holds no permit", free)
 	end()
 	doortest.Until(t, ctx, "the stream ends", func() bool { return now.Streams.Load() == 0 })
-	takePlaces(t, d)()
+	doortest.Until(t, ctx, "the ended stream holds no permit", free)
 }
 
 func TestLong_AWatchOfTheGatewayHoldsNoPlaceWhileItWaits(t *testing.T) {

@@ -23,6 +23,10 @@ var (
 // without a start revision starts after it.
 func (s *Stream) create(r *pb.WatchCreateRequest) {
 	head, auth, authErr := s.authorize(r)
+	if authErr == ErrReauthenticate {
+		s.halted = true
+		return
+	}
 	resp := Response{WatchID: EveryWatch, Revision: head, Created: true}
 	key, end := r.GetKey(), r.GetRangeEnd()
 	if len(key) == 0 {

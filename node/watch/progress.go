@@ -51,27 +51,6 @@ func (s *Stream) NotifyProgress() {
 	}
 }
 
-// NotifyUnresumable schedules a progress notification for each watcher whose client would resume
-// at a compacted revision, and so lose its watch. A watcher that has requested notifications gets
-// one for any old revision, as this member may have missed a compaction. The others get none: their
-// programs may expect events in every response. Nor does a watcher with events at the head, as
-// clientv3 3.4 and early 3.5 resume there, and would get them twice.
-func (s *Stream) NotifyUnresumable() {
-	v := s.port.AcquireView()
-	defer v.Release()
-	s.forEachCohort(func(c *cohort) {
-		for _, w := range c.watchers {
-			atRisk := w.sentUpTo < v.CompactRevision() ||
-				w.progressNotify && w.sentUpTo < v.Revision()
-			if atRisk && !w.progressDue {
-				w.progressDue = true
-				s.progress.due++
-				s.progress.raiseTarget(v.Revision())
-			}
-		}
-	})
-}
-
 func (s *Stream) forEachCohort(f func(*cohort)) {
 	for _, t := range s.topics {
 		t.forEachCohort(f)

@@ -59,7 +59,7 @@ type Options struct {
 	// May authorizes the stream's client to read a key range, given in the API's form, in v. It is
 	// called for each new watch, with creating set, and for all watches when users or roles change.
 	// Denied watches are cancelled before the stream sends any event of that view. It runs only
-	// within the stream's methods. Nil allows everything.
+	// within the stream's methods. Nil allows everything. See also ErrReauthenticate.
 	May func(v *statemachine.View, key, end []byte, creating bool) error
 	// Await starts the repair of a damaged value from peers. It calls done in a turn, once the
 	// value is repaired or no peer has it. If Await is nil, a watch that needs such a value is
@@ -119,7 +119,8 @@ type Stream struct {
 	// starved is the cohort that was postponed for lack of memory, or nil.
 	starved        *cohort
 	abandonedSeeks int
-	closed         bool
+	// halted is set by ErrReauthenticate and End.
+	halted, closed bool
 }
 
 // NewStream returns a stream without watchers.
@@ -149,7 +150,7 @@ func (s *Stream) Behind() (n int) { return s.live.watchers() + s.behind.watchers
 // Handle processes a client request. Call Step next, which returns the response. To bound the
 // stream's memory, the caller must not accept requests while it cannot send responses.
 func (s *Stream) Handle(r *pb.WatchRequest) {
-	if s.closed {
+	if s.halted || s.closed {
 		return
 	}
 	switch u := r.GetRequestUnion().(type) {

@@ -1,0 +1,53 @@
+package watch
+
+import (
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// This file ends a stream whose client will resume its watches on a new one.
+
+// ErrReauthenticate, as a result of Options.May, halts the whole stream instead of cancelling one
+// watch. The stream then takes no request and sends no event, and its owner calls End. clientv3
+// retries this code: it logs in again, and resumes.
+var ErrReauthenticate = status.Error(codes.Unavailable,
+	"detcd: the watch stream's token or permissions have changed; log in again, and resume")
+
+// End halts the stream, and returns its last responses, including those of NotifyUnresumable.
+func (s *Stream) End() []Response {
+	s.halted = true
+	s.NotifyUnresumable()
+	last := s.controlResponses
+	s.controlResponses = nil
+	return last
+}
+
+// NotifyUnresumable queues a progress notification for each watcher whose client would resume at a
+// compacted revision, and so lose its watch. It scans no event, and stops before the first unsent one.
+//
+// A watcher that has requested notifications gets one for any old revision, as this member may have
+// missed a compaction. The others get none: their programs may expect events in every response. Nor
+// is the revision of a watcher's last events reported, as clientv3 3.4 and early 3.5 resume there,
+// and would get them twice.
+func (s *Stream) NotifyUnresumable() {
+	for _, t := range s.topics {
+		t.markedRev = t.interest.markedRev() // before the marks, as in a step
+	}
+	s.takeMarks()
+	v := s.port.AcquireView()
+	defer v.Release()
+	s.forEachCohort(func(c *cohort) {
+		scannedRev := c.next - 1
+		if c.live && !c.queued {
+			scannedRev = max(scannedRev, c.topic.markedRev)
+		}
+		for _, w := range c.watchers {
+			syncedRev := max(scannedRev, w.next-1)
+			if w.sentUpTo < syncedRev && (w.progressNotify || w.sentUpTo < v.CompactRevision()) {
+				s.progress.sentRev = max(s.progress.sentRev, syncedRev)
+				progress := Response{WatchID: w.id, Revision: syncedRev}
+				s.controlResponses = append(s.controlResponses, progress)
+			}
+		}
+	})
+}

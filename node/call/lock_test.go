@@ -25,8 +25,12 @@ type locking struct {
 }
 
 func lock(m call.Replica, name string, lease int64) *locking {
+	return lockAs(call.Caller{}, m, name, lease)
+}
+
+func lockAs(caller call.Caller, m call.Replica, name string, lease int64) *locking {
 	l := &locking{}
-	l.cancel = call.Lock(newGate(), m, call.Caller{}, &v3lockpb.LockRequest{Name: []byte(name), Lease: lease}, func(resp *v3lockpb.LockResponse, err error) {
+	l.cancel = call.Lock(newGate(), m, caller, &v3lockpb.LockRequest{Name: []byte(name), Lease: lease}, func(resp *v3lockpb.LockResponse, err error) {
 		l.resp, l.err = resp, err
 		l.answers++
 	})
@@ -137,6 +141,54 @@ func TestLock_WhoMayNotEnterAnyMoreIsNotToldThatItHolds(t *testing.T) {
 	c.settle()
 	wantUnknown(t, second.err, rpctypes.ErrGRPCUserEmpty)
 	wantKeys(t, c) // its place is free for others
+}
+
+func TestLock_ACancelDeletesTheKeyAfterAccessHasLapsed(t *testing.T) {
+	c := newCluster(t, 1)
+	c.grant(1, 60)
+	c.grant(2, 60)
+	lock(c.members[0], "n", 1)
+	second := lock(c.members[0], "n", 2)
+	c.settle()
+	wantKeys(t, c, "n/1", "n/2")
+	c.users(newGate())
+	second.cancel()
+	c.settle()
+	wantKeys(t, c, "n/1")
+}
+
+// drainable is a client that waits for its result at a member that may drain.
+type drainable struct{ err error }
+
+func (*drainable) Ended() error      { return nil }
+func (d *drainable) Draining() error { return d.err }
+
+func TestLock_ADrainEndsOnlyWaits(t *testing.T) {
+	c, drain := newCluster(t, 1), new(drainable)
+	start := func(name string, lease int64) *locking {
+		return lockAs(call.Caller{Patience: drain}, c.members[0], name, lease)
+	}
+	for lease := range int64(4) {
+		c.grant(lease+1, 60)
+	}
+	start("n", 1)
+	waiting, retried := start("n", 2), start("n", 3)
+	retry := lock(c.members[0], "n", 3)
+	c.settle()
+	enqueuing, holder, free := start("n", 4), start("n", 1), start("free", 4)
+
+	drain.err = node.ErrStopped
+	for _, l := range []*locking{waiting, retried, enqueuing, holder, free} {
+		l.cancel()
+	}
+	c.settle()
+	for _, l := range []*locking{waiting, retried, enqueuing} {
+		wantState(t, l, "etcdserver: server stopped")
+	}
+	wantState(t, holder, "n/1 at 7")
+	wantState(t, free, "free/4 at 8")
+	wantState(t, retry, "waits")
+	wantKeys(t, c, "n/1", "n/3")
 }
 
 func TestLock_RequestsThatAreRefusedAtOnce(t *testing.T) {

@@ -32,12 +32,13 @@ import (
 // written it since (cleanUp). A call at the front rewrites the key if another call has written it
 // since (takeOver).
 //
-// A contender belongs to the event loop. A stopping member does not end the wait: its driver must
-// respond to the waiting clients.
+// A contender belongs to the event loop. A stopping member does not end the wait: the call must be
+// drained before that (Drainable), while its key can still be deleted.
 type contender struct {
 	gate       *Gate
 	member     Replica
 	caller     Caller
+	drainable  Drainable // may be nil
 	prefix     []byte
 	lease      int64
 	value      []byte
@@ -67,6 +68,21 @@ type contender struct {
 	attemptsLeft int
 }
 
+// Drainable is an optional interface of Caller.Patience, for Lock and Campaign.
+type Drainable interface {
+	// Draining returns an error if the call must not wait for other clients, although its own still
+	// awaits the result. The call then leaves the queue and fails with that error, unless it gets
+	// the lock at once. Its cancel function ends only such a wait. Any goroutine may call Draining.
+	Draining() error
+}
+
+func (c *contender) drainErr() error {
+	if c.drainable == nil {
+		return nil
+	}
+	return c.drainable.Draining()
+}
+
 // sessionTTL is the TTL, in seconds, of the lease granted to a call without one, as in clientv3.
 const sessionTTL = 60
 
@@ -76,6 +92,7 @@ const cleanupAttempts = 3
 // start begins the call, on the event loop.
 func (c *contender) start(method string) (cancel func()) {
 	c.attemptsLeft = cleanupAttempts
+	c.drainable, _ = c.caller.Patience.(Drainable)
 	c.gate.admit(c.caller, c.member, method, nil, func(caller Caller, err error) {
 		c.caller = caller
 		c.caller.Patience = nil // a proposal's outcome is needed to undo it: see cancel
@@ -95,9 +112,15 @@ func (c *contender) start(method string) (cancel func()) {
 var markCancelEnqueuing = mark.Rare("a lock or campaign is cancelled during a proposal")
 
 // cancel leaves the queue, and then ends the call with ErrGRPCCanceled. It does nothing if the call
-// has finished.
+// has finished. A draining call that is not waiting continues: see checkPosition.
 func (c *contender) cancel() {
 	if c.finished || c.canceled {
+		return
+	}
+	if err := c.drainErr(); err != nil {
+		if c.predecessorWatch != nil && !c.proposing {
+			c.fail(err)
+		}
 		return
 	}
 	c.canceled = true
@@ -144,6 +167,12 @@ func doWithRetryOn[Req, Resp any](member Replica, c *contender, u *Unary[Req, Re
 func isTimeout(err error) bool {
 	return errors.Is(err, node.ErrNotProposed) || errors.Is(err, rpctypes.ErrGRPCTimeout) || errors.Is(err, rpctypes.ErrGRPCTimeoutDueToLeaderFail) ||
 		errors.Is(err, rpctypes.ErrGRPCTimeoutDueToConnectionLost)
+}
+
+// isDenial reports whether err is one of statemachine.Access.
+func isDenial(err error) bool {
+	return errors.Is(err, rpctypes.ErrGRPCPermissionDenied) ||
+		errors.Is(err, rpctypes.ErrGRPCInvalidAuthToken) || errors.Is(err, rpctypes.ErrGRPCUserEmpty)
 }
 
 // grantLease gets a lease for a call that has none.
@@ -257,12 +286,13 @@ func (c *contender) checkPosition(linearized bool) {
 	})
 	// A caller that has lost its permission must not get the lock.
 	authErr := v.Access(c.caller.Caller).Txn(c.enqueueTxn())
+	drainErr := c.drainErr()
 	switch {
 	case linearized && authErr != nil:
 		markPermissionRevoked.Hit()
-		// The caller may not even delete its key, so the member does.
-		c.caller = Caller{Caller: statemachine.Itself}.forNestedCalls()
 		c.fail(authErr)
+	case predecessor != nil && drainErr != nil:
+		c.fail(drainErr)
 	case predecessor != nil:
 		markPredecessorGone.HitIf(c.predecessorWatch != nil && c.predecessorKey != string(predecessor.GetKey()))
 		c.watchKeys(string(predecessor.GetKey()), v.Revision())
@@ -346,9 +376,15 @@ var markCleanupRetried = mark.Rare("a lock or campaign retries its cleanup after
 
 // cleanUpWithRetry makes a cleanup request, and retries while its outcome is unknown and attempts
 // are left. An overloaded member does not refuse it, as the key would block the queue until its
-// lease expires.
+// lease expires. For the same reason, the member repeats it in its own name if the caller's token
+// or permission has lapsed during the wait.
 func cleanUpWithRetry[Req, Resp any](c *contender, u *Unary[Req, Resp], newRequest func() Req, done func()) {
 	Do(c.gate, exemptReplica{c.member}, c.caller, u, newRequest(), func(_ Resp, o *Outcome, err error) {
+		if isDenial(err) && c.caller.Caller != statemachine.Itself {
+			c.caller = Caller{Caller: statemachine.Itself}.forNestedCalls()
+			cleanUpWithRetry(c, u, newRequest, done)
+			return
+		}
 		c.attemptsLeft--
 		if err != nil && o.Applied.Index == 0 && isTimeout(err) && c.attemptsLeft > 0 {
 			markCleanupRetried.Hit()

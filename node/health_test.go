@@ -91,6 +91,31 @@ func TestReads_SucceedOverASlowLink(t *testing.T) {
 	}
 }
 
+func TestHealth_RenewalsStayOnASlowLinkAndLeaveADeadOne(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(1).raised()
+	f, redirectsCalls := c.seat(2), false
+	for rtt := 400 * time.Millisecond; rtt <= 4*time.Second; rtt += 400 * time.Millisecond {
+		c.delay(f.id, rtt)
+		for end := c.now() + time.Second; c.world.Step(end); {
+			redirectsCalls = redirectsCalls || f.health().Redirects(0)
+			if h := f.health(); h.RedirectsRenewal(0) {
+				t.Fatalf("round trip of %v: it has %+v", rtt, h)
+			}
+		}
+	}
+	if !redirectsCalls {
+		t.Error("the link was never slow enough to redirect other calls")
+	}
+	c.delay(f.id, 0)
+	c.run(10 * time.Second)
+	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == f.id }
+	c.run(2 * time.Second)
+	if h := f.health(); !h.RedirectsRenewal(0) {
+		t.Errorf("a member that only hears its leader has %+v", h)
+	}
+}
+
 func TestReads_OnlyThoseThatAreRetriedFailAtAStalledMember(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l, f := c.elect(1).raised(), c.seat(2)

@@ -34,7 +34,7 @@ func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	}
 	h := p.member.Status().Health
 	sheds := h.Cause == node.DiskFull || h.Stuck && !p.caller.Retries && p.step.Kind != Renew
-	if h.Wait == 0 || !p.caller.Retries && !sheds || !p.affectedBy(h.Cause) {
+	if h.Wait == 0 || !p.caller.Retries && !sheds || !p.affectedBy(h) {
 		markRecovered.HitIf(waited && h.Wait == 0)
 		return nil
 	}
@@ -76,12 +76,12 @@ func (p *Pending[Req, Resp]) usuallyIgnoresLag() bool {
 	return (p.step.Kind == Renew || p.step.Kind == Work) && p.method.scopeOf(p.request) == scopeData
 }
 
-// affectedBy reports whether cause would delay or mislead the call.
-func (p *Pending[Req, Resp]) affectedBy(cause node.HealthCause) bool {
-	kind := p.step.Kind
+// affectedBy reports whether the member's health would delay or mislead the call.
+func (p *Pending[Req, Resp]) affectedBy(h node.Health) bool {
+	kind, cause := p.step.Kind, h.Cause
 	switch {
 	case kind == Renew && !p.catchesUp:
-		return cause == node.NoQuorum // it needs only the leader
+		return h.RedirectsRenewal(p.timeLeft())
 	case p.caller.nested:
 		return false // an earlier part of the call may have had an effect
 	case cause == node.DiskFull && kind == Work:

@@ -50,7 +50,8 @@ type Monitor struct {
 	// led is set while this member leads.
 	led bool
 	// contactAt is when the last round trip to a quorum began: directly, or through the leader.
-	contactAt port.Instant
+	// slowContactAt is the same for one to the leader that took over an election timeout, or 0.
+	contactAt, slowContactAt port.Instant
 	// The member has applied all that was committed at currentAt. targets will advance that.
 	currentAt port.Instant
 	targets   []target
@@ -233,6 +234,9 @@ func (m *Monitor) lead(now port.Instant) {
 // followLeader takes the leader's report.
 func (m *Monitor) followLeader(r *report) {
 	now := m.env.Now()
+	if r.echo > m.contactAt && now.Sub(r.echo) > m.env.ElectionTimeout() {
+		m.slowContactAt = r.echo
+	}
 	if r.echo <= now {
 		m.contactAt = max(m.contactAt, min(r.echo, now.Add(-r.silence)))
 	}
@@ -273,6 +277,9 @@ func (m *Monitor) maxLag() time.Duration {
 	return timeout + max(timeout/2, 3*max(m.env.Config().TickInterval, m.summary.interval))
 }
 
+// maxWait is the longest delay at which calls are still expected to finish.
+func (m *Monitor) maxWait() time.Duration { return m.env.Config().RequestTimeout / 4 * 3 }
+
 // delay is the measure by which members are compared: how long a call may have to wait here.
 func (m *Monitor) delay(lag time.Duration) time.Duration { return max(lag, m.diskLatency.value) }
 
@@ -293,6 +300,9 @@ func (m *Monitor) judge(now port.Instant) {
 		m.hopeless = 0
 	}
 	v.Stuck = m.hopeless > patience && m.delay(v.Lag) > patience
+	if m.slowContactAt != 0 && now.Sub(m.slowContactAt) < m.maxWait() {
+		v.slowRTT = m.maxWait()
+	}
 	if now.Sub(m.samples[1].at) >= m.env.ElectionTimeout() {
 		m.samples = [2]sample{m.samples[1], {v.Lag, now}}
 	}
@@ -351,8 +361,7 @@ func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 	}
 	earlier := m.samples[0]
 	steady := v.Lag-earlier.lag < now.Sub(earlier.at)/4
-	if steady && (v.Cause == NoQuorum || v.Cause == Lagging) &&
-		v.Lag < m.env.Config().RequestTimeout/4*3 {
+	if steady && (v.Cause == NoQuorum || v.Cause == Lagging) && v.Lag < m.maxWait() {
 		return v.Lag
 	}
 	return Forever

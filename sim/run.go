@@ -225,7 +225,7 @@ func (r *run) runLiveness() {
 	fault.StartFounders(r.Faults)
 	r.Faults.Freeze()
 	r.Clients.Part = setup.KindLiveness
-	liveness.CheckShort(r.Clients)
+	liveness.CheckShort(r.Clients, r.Faults.Stop)
 	r.Clients.Part = ""
 	r.endFocused()
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // Drain stops accepting requests, and waits until unary calls have finished or ctx is done. It ends
-// no call or stream. Metrics listeners still serve HTTP/1. Close must follow.
+// only lock waits. Metrics listeners still serve HTTP/1. Close must follow.
 func (d *Door) Drain(ctx context.Context) {
 	d.closeListeners(All, GRPC, HTTP)
 	d.services.Drain(ctx, d.web.Drain())

@@ -62,7 +62,7 @@ func TestDrain_ASilentIdleClientDoesNotDelayTheClose(t *testing.T) {
 	}
 }
 
-func TestDrain_LeavesStreamsAndLockWaitsAlone(t *testing.T) {
+func TestDrain_EndsLockWaitsAndLeavesStreamsAlone(t *testing.T) {
 	b, ctx := doortest.NewSingle(), doortest.Bounded(t)
 	d, address := openedDoor(t, b, nil)
 	client := doortest.Dial(t, address)
@@ -84,6 +84,11 @@ func TestDrain_LeavesStreamsAndLockWaitsAlone(t *testing.T) {
 	})
 
 	d.Drain(ctx)
+	deleted := b.Apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{
+		Key: []byte("l/"), RangeEnd: []byte("l0")}}).Response.(*pb.DeleteRangeResponse).Deleted
+	if deleted != 1 {
+		t.Errorf("the queue had %d keys, want only the holder's", deleted)
+	}
 	_ = renewals.Send(&pb.LeaseKeepAliveRequest{ID: holder}) // Recv has the error
 	if renewed, err := renewals.Recv(); err != nil || renewed.TTL <= 0 {
 		t.Errorf("a renewal after the drain: %v, error %v", renewed, err)

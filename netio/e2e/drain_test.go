@@ -1,11 +1,13 @@
 package e2e
 
 import (
-	"fmt"
+	"context"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -33,47 +35,61 @@ func TestTerminated_RollingRestartsFailNoPut(t *testing.T) {
 	s.check(c)
 }
 
-func TestTerminated_ALockWaitCanBeRepeated(t *testing.T) {
-	c := startCluster(t, 3)
-	stopping, other := newClient(t, c.members[0]), newClient(t, c.members[1])
-	lock := func(at *clientv3.Client, lease clientv3.LeaseID) error {
-		request := &v3lockpb.LockRequest{Name: []byte("lock"), Lease: int64(lease)}
-		_, err := v3lockpb.NewLockClient(at.ActiveConnection()).Lock(t.Context(), request)
-		return err
-	}
-	var leases []clientv3.LeaseID
-	for range 2 {
-		granted, err := other.Grant(t.Context(), 600)
-		if err != nil {
-			t.Fatal(err)
-		}
-		leases = append(leases, granted.ID)
-	}
-	if err := lock(other, leases[0]); err != nil {
-		t.Fatal(err)
-	}
-	result := make(chan error, 1)
-	go func() { result <- lock(stopping, leases[1]) }()
-	bothQueued := func() error {
-		got, err := other.Get(t.Context(), "lock/", clientv3.WithPrefix())
-		if err == nil && got.Count != 2 {
-			err = fmt.Errorf("the queue has %d keys", got.Count)
-		}
-		return err
-	}
-	eventually(t, "the second call waits", bothQueued)
+// waitInQueues has one lease hold a lock and an election under q/, and another wait for both through
+// conn. It returns the leases, and the waits.
+func waitInQueues(
+	s services, conn *grpc.ClientConn,
+) (holder, waiter clientv3.LeaseID, waits []*attempt[any]) {
+	holder, waiter = grant(s.t, s.kv, 600), grant(s.t, s.kv, 600)
+	locked(s.t, s.beginLock("q/lock", holder))
+	locked(s.t, s.beginLock("q/election", holder))
+	waits = append(waits, begin(s.t, "lock", func(ctx context.Context) (any, error) {
+		request := &v3lockpb.LockRequest{Name: []byte("q/lock"), Lease: int64(waiter)}
+		return v3lockpb.NewLockClient(conn).Lock(ctx, request)
+	}), begin(s.t, "campaign", func(ctx context.Context) (any, error) {
+		request := &v3electionpb.CampaignRequest{Name: []byte("q/election"), Lease: int64(waiter)}
+		return v3electionpb.NewElectionClient(conn).Campaign(ctx, request)
+	}))
+	s.queued("q", 4)
+	return holder, waiter, waits
+}
 
-	c.members[0].stop()
-	if err := <-result; status.Code(err) != codes.Unavailable {
-		t.Errorf("the wait ends with %v, want Unavailable", err)
+func TestTerminated_AFailedLockWaitLeavesNoKey(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	leader := c.leader()
+	followers := c.others(leader)
+	s := servicesOf(t, followers[1])
+	for _, m := range []*member{followers[0], leader} {
+		holder, _, waits := waitInQueues(s, dialRaw(t, m))
+		m.stop()
+		for _, wait := range waits {
+			if _, err := wait.result(); status.Code(err) != codes.Unavailable {
+				t.Errorf("%s at %s: got %v, want Unavailable", wait.what, m.name, err)
+			}
+		}
+		noError(t, errorOf(s.kv.Revoke(t.Context(), holder)))
+		s.queued("q", 0)
+		m.start()
+		m.awaitServing()
 	}
-	if err := bothQueued(); err != nil {
-		t.Error(err)
+}
+
+func TestTerminated_Clientv3KeepsItsLockWaitsAndQuietWatch(t *testing.T) {
+	t.Parallel()
+	ownFiles(t) // etcd fails both
+	c := startCluster(t, 3)
+	stopping, s := c.members[0], servicesOf(t, c.members[1])
+	client := servicesOf(t, stopping).kv
+	watch := client.Watch(t.Context(), "quiet")
+	holder, _, waits := waitInQueues(s, client.ActiveConnection())
+	noError(t, errorOf(client.Compact(t.Context(), put(t, client, "busy", ""))))
+	client.SetEndpoints(endpoints(c.members)...) // the calls stay where they are
+
+	stopping.stop()
+	noError(t, errorOf(s.kv.Revoke(t.Context(), holder)))
+	for _, wait := range waits {
+		noError(t, errorOf(wait.result()))
 	}
-	if _, err := other.Revoke(t.Context(), leases[0]); err != nil {
-		t.Fatal(err)
-	}
-	if err := lock(other, leases[1]); err != nil {
-		t.Error(err)
-	}
+	wantEvent(t, watch, put(t, s.kv, "quiet", ""))
 }

@@ -18,11 +18,13 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
+	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -217,6 +219,24 @@ func clientsLeave(t *testing.T, scheme string) {
 	}
 	c.removeMember(all[1], m)
 	putSome(t, c, "after", 5)
+}
+
+// The member still renews the waiter's lease, so a wait that hung would block the queue for ever.
+func TestDiskFull_LockWaitsEnd(t *testing.T) {
+	c := newClusterOnDisks(t, smallDisk, smallDisk, smallDisk).startAll()
+	leader := c.leader()
+	m, s := c.others(leader)[0], servicesOf(t, leader)
+	holder, waiter, waits := waitInQueues(s, dialPlain(t, "pick_first", m))
+	m.leaveFree(fullDisk)
+	awaitLine(t, m, `"cause":"disk_full"`)
+	for _, wait := range waits {
+		if _, err := wait.result(); status.Code(err) != codes.Unavailable {
+			t.Errorf("%s: got %v, want Unavailable", wait.what, err)
+		}
+	}
+	retry := s.beginLock("q/lock", waiter)
+	noError(t, errorOf(s.kv.Revoke(t.Context(), holder)))
+	locked(t, retry)
 }
 
 // The size decides whether a WAL segment or a value file takes the last free space.

@@ -78,19 +78,9 @@ func TestStalledFsync_AQuietWatchSurvivesAnEarlierCompaction(t *testing.T) {
 	// A shorter stall does not always end the stream.
 	time.Sleep(2500 * time.Millisecond)
 	restore()
-	put(t, writer, "quiet", "")
+	revision := put(t, writer, "quiet", "")
 	for name, watch := range watches {
-		_, err := begin(t, name, func(context.Context) (any, error) {
-			for r := range watch {
-				if r.Err() != nil || len(r.Events) > 0 {
-					return nil, r.Err()
-				}
-			}
-			return nil, errors.New("the watch ended")
-		}).result()
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) { wantEvent(t, watch, revision) })
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"syscall"
 	"testing"
 	"time"
@@ -11,6 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 func tryGrantWithID(t testing.TB, m *member, id int64) (*pb.LeaseGrantResponse, error) {
@@ -168,4 +171,31 @@ func TestLease_LeaderPaused(t *testing.T) {
 			t.Errorf("%s says of the lease that is kept alive: %v", m.name, ttlAt)
 		}
 	}
+}
+
+// The follower hears its leader only in bursts, as behind large entries on a narrow link. It is
+// unhealthy in each pause, but its client has no other endpoint.
+func TestLease_IsRenewedOverASlowLink(t *testing.T) {
+	t.Parallel()
+	ownFiles(t)
+	c := newCluster(t, 3)
+	slow := c.members[2]
+	proxy, address := processtest.ProxyTo(t, slow.peer)
+	slow.advertised = "http://" + address
+	slow.flags = append(slow.flags, "--initial-advertise-peer-urls", slow.advertised,
+		"--avoid-leadership")
+	for _, m := range c.members {
+		m.flags = append(m.flags, "--initial-cluster", initialCluster(c.members))
+	}
+	c.startAll()
+	lease := keepAlive(t, newClient(t, slow), "leased", 10)
+	began := time.Now()
+	proxy.Set(processtest.Fault{Delay: 1200 * time.Millisecond, Hold: func(net.Conn, bool) bool {
+		return time.Since(began)%(2200*time.Millisecond) > 200*time.Millisecond
+	}})
+	awaitLine(t, slow, `"cause":"no_quorum"`)
+	time.Sleep(12 * time.Second) // longer than the TTL
+	lease.client = newClient(t, c.members[0])
+	lease.lives(t)
+	lease.renewals.stop()
 }

@@ -47,12 +47,11 @@ type Link struct {
 	responseBytes uint32
 	requestBytes  int32
 	methodIndex   uint8
+	kind          callKind
 	// buffered reports that messages are compressed or converted one by one.
 	buffered, requiresLeader bool
 	// retries is set if the client is clientv3.
 	retries bool
-	// resumable is set if the client reopens the stream at its next endpoint after ErrElsewhere.
-	resumable, isKeepAlive, isHealthWatch bool
 	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
 	redirected bool
 }

@@ -20,6 +20,7 @@ type Method struct {
 	Index int
 	// Endless marks a long-lived stream, which runs until its client ends it.
 	Endless bool
+	kind    callKind
 	handler *serve.Method
 	request *shape
 }
@@ -39,7 +40,8 @@ func buildMethods(handlers []*serve.Method) (all []*Method, byPath map[string]*M
 		m.Method = rpc.Method{Path: h.Path, Owner: m,
 			Single: !m.Descriptor.IsStreamingClient(), Unary: !m.Descriptor.IsStreamingServer()}
 		m.request = shapeOf(m.Descriptor.Input(), map[protoreflect.FullName]*shape{})
-		m.Endless = !m.Unary && h != serve.RangeStream && h != serve.Snapshot
+		m.kind = longLivedKinds[h.Path]
+		m.Endless = !m.Unary && m.kind != finiteCall
 		all, byPath[h.Path] = append(all, m), m
 	}
 	return all, byPath

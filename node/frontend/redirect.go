@@ -15,33 +15,30 @@ var (
 	markGoAway           = mark.Rare("an unhealthy member asks a client to reconnect")
 )
 
-// shouldRedirect reports whether a stream should move to another member. Keep-alives need only the
-// leader. A watch that requires no leader stays, as it may be replaying history that this member
-// has. Only a full disk, on which etcd would exit, ends the watches of all clients.
+// shouldRedirect reports whether a long-lived call should move to another member. Keep-alives need
+// only the leader. A watch that requires no leader stays, as it may be replaying history that this
+// member has. Only a full disk, on which etcd would exit, ends all watches, observers and lock waits.
 func (l *Link) shouldRedirect(h node.Health) bool {
 	switch {
 	case h.Cause == node.DiskFull:
-		return !l.isKeepAlive && !l.isHealthWatch
-	case !l.resumable || !h.Redirects(0):
+		return l.kind != keepAliveCall && l.kind != healthWatchCall
+	case !l.resumable() || !h.Redirects(0):
 		return false
-	case l.isKeepAlive:
-		return h.Cause == node.NoQuorum
+	case l.kind == keepAliveCall:
+		return h.RedirectsRenewal(0)
 	}
 	return l.requiresLeader && h.Cause != node.ReadStalled
 }
 
-// redirect ends a stream with ErrElsewhere, after a pause. In it, clientv3's watchers learn where to
-// resume. Also, some of its versions reopen a stream at once. The caller holds the host's lock.
+// redirect ends a call with ErrElsewhere, after a pause, as some versions of clientv3 reopen a
+// stream at once. The caller holds the host's lock.
 func (s *Server) redirect(l *Link) {
 	markStreamRedirected.Hit()
-	if l.resumable && !l.redirected {
-		l.Call.ReportProgress()
-	}
 	s.Host.After(s.ElectionTimeout/10, func() {
 		s.Host.Lock()
 		defer s.Host.Unlock()
 		if l.element != nil {
-			l.Call.End(node.ErrElsewhere)
+			l.end(node.ErrElsewhere)
 		}
 	})
 }

@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/detcd/detcd/interleave/atomic"
 	"github.com/detcd/detcd/node/call"
@@ -49,9 +48,9 @@ type Server struct {
 	goAwayAt atomic.Int64
 
 	// The host's lock guards the rest.
-	longLived     list.List // Links of Endless methods
+	longLived     list.List // the Links of longLivedKinds
 	noLeaderTicks int
-	stopped       bool
+	phase         phase
 	// reconnects counts, by client address, the connections that a full member has closed since the
 	// last Tick, and in the interval before.
 	reconnects [2]map[string]int
@@ -73,47 +72,9 @@ func NewServer(c serve.Config, newPool func() serve.Pool) *Server {
 func (s *Server) SetServing(serving bool) {
 	s.Host.Lock()
 	defer s.Host.Unlock()
-	s.Serving.Store(serving && !s.stopped)
+	s.Serving.Store(serving && s.phase == running)
 	for l := range s.links {
 		l.Call.Wake()
-	}
-}
-
-// Tick must be called once per election timeout.
-func (s *Server) Tick() {
-	status := s.Member.Status()
-	s.Host.Lock()
-	defer s.Host.Unlock()
-	s.noLeaderTicks++
-	if status.Leader != 0 || status.ExpectsLeader {
-		s.noLeaderTicks = 0
-	}
-	s.reconnects = [2]map[string]int{nil, s.reconnects[0]}
-	for l := range s.links {
-		switch {
-		case l.requiresLeader && s.noLeaderTicks >= maxNoLeaderTicks:
-			l.Call.End(rpctypes.ErrGRPCNoLeader)
-		case l.shouldRedirect(status.Health):
-			s.redirect(l)
-		case l.isHealthWatch:
-			l.Call.Wake() // it may have sent a status that no Tick has seen
-		}
-	}
-}
-
-// Stop ends all current and future long-lived streams. Range streams and snapshots may finish.
-func (s *Server) Stop() {
-	s.Host.Lock()
-	defer s.Host.Unlock()
-	s.stopped = true
-	s.Serving.Store(false)
-	for l := range s.links {
-		l.Call.End(rpctypes.ErrGRPCStopped)
-	}
-}
-
-func (s *Server) links(yield func(*Link) bool) {
-	for e := s.longLived.Front(); e != nil && yield(e.Value.(*Link)); e = e.Next() {
 	}
 }
 
@@ -124,13 +85,11 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	l.stream = b
 	l.methodIndex = uint8(m.Index)
 	l.buffered = caller.Copies > 0
-	l.requiresLeader = caller.RequiresLeader
-	l.isKeepAlive = m.handler == serve.KeepAlive
+	l.kind = m.kind
+	l.requiresLeader = caller.RequiresLeader && m.Endless // a lock wait outlasts a lost leader
 	l.address = caller.Address
 	l.retries = caller.Retries
-	l.resumable = caller.Retries && (l.isKeepAlive || m.handler == serve.Watch)
-	l.isHealthWatch = m.Path == healthpb.Health_Watch_FullMethodName
-	caller.Retries = caller.Retries && m.Unary || l.resumable // clientv3 retries no other stream
+	caller.Retries = caller.Retries && m.Unary || l.resumable() // clientv3 retries no other stream
 	redirect := m.Endless && l.shouldRedirect(s.Member.Status().Health) && s.expectsRecovery()
 	if redirect {
 		// "No leader" would end the watches of a client that was just redirected.
@@ -139,12 +98,10 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	}
 	s.Carrier.Open(&l.Call, &s.handlers[m.Index], caller, interceptor)
 	b.Own(&l.Call)
-	if m.Endless {
+	if l.kind != finiteCall {
 		s.Host.Lock()
 		l.element = s.longLived.PushBack(l)
-		if s.stopped {
-			l.Call.End(rpctypes.ErrGRPCStopped)
-		}
+		l.follow(s.phase)
 		if redirect {
 			s.redirect(l)
 		}

@@ -89,6 +89,8 @@ func (l *loopCall[M, Req]) abort(c *Call) {
 type blockingJob[M any, Req messagePtr[M], Resp any] struct {
 	loopCall[M, Req]
 	start Starter[Req, Resp]
+	// draining is set once the event loop was told of Call.Drain.
+	draining bool
 	// The event loop writes these before the wait ends.
 	resp Resp
 	err  error
@@ -97,6 +99,14 @@ type blockingJob[M any, Req messagePtr[M], Resp any] struct {
 func (j *blockingJob[M, Req, Resp]) step(c *Call) (stepResult, error) {
 	if ready, err := j.prepare(c); !ready {
 		return stepPause, err
+	}
+	if !j.draining && j.wait.pending() && c.Draining() != nil {
+		j.draining = true
+		c.carrier.Member.Turn(func(call.Replica) {
+			if j.cancel != nil { // otherwise it finds out when it has to wait
+				j.cancel()
+			}
+		})
 	}
 	result, ok := j.wait.await(c, call.Need{Kind: call.InTurns, Begin: func(m call.Replica, done func()) {
 		if j.finished { // aborted before it started

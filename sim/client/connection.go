@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/sim/cluster"
@@ -106,6 +107,7 @@ type Call struct {
 	runIfAbandoned bool
 	// waitsForClients exempts the call from latency bounds, as it waits for other clients.
 	waitsForClients bool
+	lock            *locks.Record // nil except for Lock and Campaign
 	// Hasty marks a call whose timeout is too short to expect a response.
 	Hasty bool
 	// Hears, unless nil, is called with each response message as the member sends it.
@@ -192,6 +194,10 @@ func (c *Call) Open(path string, caller call.Caller) *Link {
 	l.deadline = c
 	l.Quit = c.GiveUp
 	l.clientPresent = func() bool { return c.Over != nil }
+	if rt := l.runtime; c.lock != nil {
+		l.lock = &lockWait{record: c.lock, excusedAt: rt.runTime}
+		rt.lockWaits = append(rt.lockWaits, l)
+	}
 	if c.wire != nil && c.wire.renewals == nil {
 		l.Sent = c.sendMessage
 		c.wire.stream.attach(l)

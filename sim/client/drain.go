@@ -21,10 +21,7 @@ func (cl *Clients) Drain(p *cluster.Process, stop func()) {
 		return
 	}
 	rt, deadline := stateOf(p).runtime, cl.World.Now()+node.DrainTimeout
-	isUnary := func(l *Link) bool {
-		name := l.method.Descriptor.Name()
-		return l.method.Unary && name != "Lock" && name != "Campaign"
-	}
+	isUnary := func(l *Link) bool { return l.method.Unary }
 	var poll func()
 	poll = func() {
 		if cl.World.Now() < deadline && slices.ContainsFunc(rt.activeCalls(), isUnary) {
@@ -37,6 +34,7 @@ func (cl *Clients) Drain(p *cluster.Process, stop func()) {
 	p.Seat.Host.Do(0, world.Fault, func() {
 		rt.draining = true
 		rt.PrepareStop()
+		rt.api.Drain()
 		poll()
 	})
 }
@@ -48,7 +46,11 @@ func (l *Link) checkDrain(err error) {
 		return
 	}
 	markDrained.HitIf(err == nil)
-	if p := rt.process; errors.Is(err, node.ErrStopped) && !p.Failed && !p.Seat.Removed {
+	switch p := rt.process; {
+	case p.Failed || p.Seat.Removed:
+	case l.lock != nil:
+		l.checkLeftQueue(err)
+	case errors.Is(err, node.ErrStopped):
 		rt.fail(l, invariantDrain, "it ended with: %v", err)
 	}
 }

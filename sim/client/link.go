@@ -31,6 +31,7 @@ type Link struct {
 	caller  call.Caller
 	seq     int
 	watches *watchStream // nil except for watch streams
+	lock    *lockWait    // nil except for Lock and Campaign
 	wire    *http2Stream // applies flow control; nil without HTTP/2
 
 	// deadline, if not nil, may expire before the member learns that the client has gone.

@@ -89,6 +89,7 @@ func (p *planCalls) openWatcher(e *plan.Event) *planWatcher {
 		followsPlan: true,
 		workload:    workload.New(r.Setup.Mix, r.World.Stream("watches "+name)),
 	}}
+	w.Retries = r.Setup.WatchersRetry
 	r.ActAs(&w.Connection, "watcher "+name, StaffUser, RootUser)
 	w.Stream = NewWatchStream(w.Watcher)
 	r.Watchers = append(r.Watchers, w.Watcher)

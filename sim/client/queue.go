@@ -87,6 +87,7 @@ func (s *Session) logAcquire(rec *locks.Record) {
 func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.Message, done func(Reply)) {
 	call := s.Calls.Prepare(timeout, q, done)
 	call.waitsForClients = true
+	call.lock = rec
 	call.onCancel = func() {
 		s.logf(rec.Lease, "stops waiting for %s, requested at %s, and %s sees the cancellation", rec.Name, linearizability.Clock(rec.Call), call.To.Name)
 	}

@@ -31,6 +31,7 @@ type callRuntime struct {
 
 	waitTracker
 	links     map[*serve.Call]*Link // unfinished calls
+	lockWaits []*Link               // finished ones are dropped at the next check
 	callCount int
 	// runnable are the calls that were woken and have not run since. Those in immediate run right
 	// after this turn.

@@ -84,6 +84,7 @@ func (rt *callRuntime) checkPendingWaits() {
 	}
 	rt.nextCheck = rt.runTime + tick
 	rt.checkBudget()
+	rt.checkLockWaits()
 	for _, wait := range rt.unanswered() {
 		// The extra second allows for ticks and a slow clock.
 		if waited := rt.runTime - wait.startedAt; wait.timeout > 0 && waited > wait.timeout+time.Second {

@@ -41,6 +41,7 @@ func (cl *Clients) AddWatchers() {
 		name := string(rune('A' + id))
 		w := &Watcher{Connection: Connection{Run: cl, ID: WatcherIDs + id, Chance: cl.World.Stream("watcher " + name)},
 			Packs: cl.World.Stream("packs " + name), workload: workload.New(cl.Setup.Mix, cl.World.Stream("watches "+name))}
+		w.Retries = cl.Setup.WatchersRetry
 		cl.ActAs(&w.Connection, "watcher "+name, append([]string{StaffUser, RootUser}, Guests...)...)
 		cl.Watchers = append(cl.Watchers, w)
 		w.At = cl.Seats[w.Chance.Intn(len(cl.Seats))]
@@ -302,7 +303,7 @@ func (w *Watcher) handleInvalidToken(s *watchStream, resp *pb.WatchResponse) {
 // memory, or because a lagging member enabled authentication and the stream's token is newer than
 // its state.
 func (w *Watcher) maybeResumeElsewhere(s *watchStream, rec *watches.Record, reason string) {
-	damaged := s.To.ValuesDamaged && strings.Contains(reason, "can't be read")
+	damaged := s.To.ValuesDamaged && strings.Contains(reason, unreadableReason)
 	memberBehind := reason == watches.Behind && s.credential.Token != ""
 	// watchStream.onStepped checks that a cancellation for lack of memory is justified.
 	if !damaged && !memberBehind && !strings.Contains(reason, noMemoryReason) {

@@ -138,6 +138,9 @@ func (s *watchStream) onHandled(w *watch.Stream, r *pb.WatchRequest) {
 // noMemoryReason is part of the cancel reason when a watch's next revision is too large.
 const noMemoryReason = "has no memory for such a message"
 
+// unreadableReason is part of the cancel reason when a watch needs a lost value.
+const unreadableReason = "can't be read"
+
 // onStepped checks the responses of a step.
 func (s *watchStream) onStepped(w *watch.Stream, out []watch.Response, more bool) {
 	run, before := s.watcher.Run, s.server.updateCursors(w)
@@ -163,6 +166,10 @@ func (s *watchStream) onStepped(w *watch.Stream, out []watch.Response, more bool
 // sendResponse sends a response to the client.
 func (s *watchStream) sendResponse(m proto.Message) {
 	resp, from, applied := m.(*pb.WatchResponse), s.applied, s.applied
+	if s.link.caller.Retries && resp.GetCancelReason() != "" && !resp.GetCreated() {
+		s.link.runtime.fail(s.link, "no watch of clientv3 ends silently",
+			"it cancels watch %d: %s", resp.GetWatchId(), resp.GetCancelReason())
+	}
 	if resp.GetCreated() && len(s.appliedAtCreate) > 0 {
 		from = s.appliedAtCreate[0]
 		s.appliedAtCreate = s.appliedAtCreate[1:]
@@ -185,10 +192,20 @@ func (s *watchStream) onFinished(err error) {
 		strings.Contains(status.Convert(err).Message(), "cannot finish sending revision")
 	redirected := errors.Is(err, node.ErrElsewhere) && s.link.runtime.wasUnhealthy ||
 		errors.Is(err, rpctypes.ErrGRPCNoLeader) && s.watcher.WatchRequiresLeader
-	if !s.link.cancelled && !refused && !aborted && !evicted && !redirected {
+	failed := errors.Is(err, node.ErrStopped) && st.Failed != nil
+	justified := refused || aborted || evicted || redirected || failed || s.replacesCancel(err)
+	if !s.link.cancelled && !justified {
 		run.Failf("a stream of watches goes on, and a response that has begun is sent to its end", "%s ends the stream of watcher %d: %v", s.To.Name, s.watcher.ID, err)
 	}
 	s.Finish(err, func() {})
+}
+
+// replacesCancel reports whether the stream of a clientv3 ends where others would lose a watch.
+func (s *watchStream) replacesCancel(err error) bool {
+	reason := status.Convert(err).Message()
+	return s.link.caller.Retries && (err == watch.ErrReauthenticate && s.watcher.Run.Setup.Users ||
+		s.To.ValuesDamaged && strings.Contains(reason, unreadableReason) ||
+		strings.Contains(reason, noMemoryReason)) // see onStepped
 }
 
 // send sends a request to the member.

@@ -76,5 +76,9 @@ func drawLiveness(seed uint64) Setup {
 		n.Limits.ValueMemory = 4 << 10
 		n.Limits.ValueFileBytes = 16 << 10
 	}
+	if rng.Permille(500) {
+		s.Lockers = s.Members + 1
+		s.Drains = rng.Permille(300)
+	}
 	return s
 }

@@ -65,6 +65,8 @@ type Setup struct {
 	Echoes bool
 	// Drains lets calls finish before a graceful stop. Otherwise the drain has no time.
 	Drains bool
+	// WatchersRetry makes the watchers identify as clientv3.
+	WatchersRetry bool
 	// Publishing makes members publish their client URLs.
 	Publishing bool
 	// Users adds users and roles, and enables authentication at times. TokenTTL is a token's
@@ -187,6 +189,7 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	c.pickCorruptionAlarms()
 	c.pickReadAfterWrite()
 	c.Drains = prng.New(c.Seed, "drains").Permille(600)
+	c.WatchersRetry = prng.New(c.Seed, "watchers retry").Permille(500)
 	c.pickMembershipChanges()
 	c.pickUsers()
 	c.pickDialing()

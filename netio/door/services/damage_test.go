@@ -6,10 +6,12 @@ import (
 	"errors"
 	"io"
 	"math"
+	"strings"
 	"sync"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -70,6 +72,17 @@ func drain[M any](stream grpc.ServerStreamingClient[M], err error) (all []*M, _ 
 		err = nil
 	}
 	return all, err
+}
+
+func TestWatch_Clientv3ReportsALostValue(t *testing.T) {
+	client := doortest.Dial(t, opened(t, newMendingStore(t), nil))
+	var err error
+	for r := range client.Watch(doortest.Bounded(t), "k", clientv3.WithPrefix(), clientv3.WithRev(1)) {
+		err = r.Err()
+	}
+	if status.Code(err) != codes.Aborted || !strings.Contains(err.Error(), "damaged") {
+		t.Errorf("the watch ends with %v, want the cause", err)
+	}
 }
 
 func TestStreams_WaitForDamagedValues(t *testing.T) {

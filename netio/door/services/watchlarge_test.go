@@ -52,7 +52,7 @@ func TestWatch_ALargeRevision(t *testing.T) {
 					}
 				})
 				t.Cleanup(func() { closed(srv, doortest.Bounded(t)) })
-				client, options := pb.NewWatchClient(doortest.Dial(t, address).ActiveConnection()), []grpc.CallOption(nil)
+				client, options := pb.NewWatchClient(bare(t, address)), []grpc.CallOption(nil)
 				switch door {
 				case "gzip":
 					options = append(options, grpc.UseCompressor("gzip"))

@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -37,8 +38,8 @@ func MonitorDisks(c *cluster.Cluster) {
 }
 
 // CheckShort loads a new cluster, and gives one member, several or all a fault. A few runs let
-// revision history fill a disk instead.
-func CheckShort(clients *client.Clients) {
+// revision history fill a disk instead. With Setup.Drains, the fault is a graceful stop.
+func CheckShort(clients *client.Clients, stop func(s *cluster.Seat, done func())) {
 	defer Steady(clients.Cluster)()
 	serving := func() bool {
 		return clients.Checks.Serving() && clients.Leader() != nil &&
@@ -50,6 +51,7 @@ func CheckShort(clients *client.Clients) {
 	}
 	chance := clients.World.Stream("core")
 	clients.AddLoad()
+	queueLockers(clients)
 	clients.Advance(clients.World.Now()+chance.Duration(time.Second, 2*time.Second), nil)
 	c := newCore(clients, chance, 600)
 	c.startBalancer()
@@ -73,9 +75,28 @@ func CheckShort(clients *client.Clients) {
 		c.add(s)
 	}
 	for _, s := range c.outsiders() {
-		c.breakMember(s, chance)
+		if c.Setup.Drains {
+			stop(s, func() {})
+		} else {
+			c.breakMember(s, chance)
+		}
 	}
 	c.judgeNewFaults()
+}
+
+// queueLockers makes calls wait at all members for a lock that is never released, so that each
+// fault meets one.
+func queueLockers(clients *client.Clients) {
+	for i := range clients.Setup.Lockers {
+		s := clients.AddSession(fmt.Sprint("locker ", i), client.SessionIDs+100+i)
+		s.Calls.At = clients.Seats[i%len(clients.Seats)]
+		s.Calls.Retries = s.Retries
+		s.Grant(&pb.LeaseGrantRequest{TTL: 3600}, func(ok bool) {
+			if ok {
+				s.AwaitLock(s.QueueUp(client.LockName), 8*time.Second, func() {})
+			}
+		})
+	}
 }
 
 // checkCompactionFreesDisk fills a member's disk with old versions of one key, and compacts them.

@@ -1,0 +1,98 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+)
+
+// nextEvents returns the next events of a watch, or the error that ends it.
+func nextEvents(t testing.TB, watch clientv3.WatchChan) ([]*clientv3.Event, error) {
+	t.Helper()
+	return begin(t, "a watch", func(context.Context) ([]*clientv3.Event, error) {
+		for r := range watch {
+			if r.Err() != nil || len(r.Events) > 0 {
+				return r.Events, r.Err()
+			}
+		}
+		return nil, errors.New("the channel closed with no error")
+	}).result()
+}
+
+func wantEvent(t testing.TB, watch clientv3.WatchChan, revision int64) {
+	t.Helper()
+	if events, err := nextEvents(t, watch); err != nil || events[0].Kv.ModRevision != revision {
+		t.Fatalf("got %v and error %v, want the event of revision %d", events, err, revision)
+	}
+}
+
+// clientWith returns a client of a whole cluster, with the credentials of config.
+func clientWith(t *testing.T, c *cluster, config clientv3.Config) *clientv3.Client {
+	config.Endpoints = endpoints(c.members)
+	config.Logger = zap.NewNop()
+	client := must[*clientv3.Client](t)(clientv3.New(config))
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+var (
+	rootLogin  = clientv3.Config{Username: "root", Password: "root-word"}
+	aliceLogin = clientv3.Config{Username: "alice", Password: "alice-word"}
+)
+
+func TestAuth_AdministrationKeepsWatches(t *testing.T) {
+	t.Parallel()
+	c, ctx := startCluster(t, 3, "--bcrypt-cost=4"), t.Context()
+	root, alice := clientWith(t, c, rootLogin), clientWith(t, c, aliceLogin)
+	quiet, busy := alice.Watch(ctx, "app/quiet"), alice.Watch(ctx, "app/busy")
+	wantEvent(t, busy, put(t, root, "app/busy", ""))
+	last := put(t, root, "app/busy", "")
+	wantEvent(t, busy, last)
+	noError(t, errorOf(root.Compact(ctx, last)))
+
+	enableAuth(t, root, aliceLogin.Password)
+	wantEvent(t, busy, put(t, root, "app/busy", ""))
+	for range 20 {
+		for range 3 { // a change may also come between the login and the new watch
+			noError(t, errorOf(root.UserChangePassword(ctx, "alice", aliceLogin.Password)))
+		}
+		wantEvent(t, busy, put(t, root, "app/busy", ""))
+	}
+	wantEvent(t, quiet, put(t, root, "app/quiet", ""))
+}
+
+func TestAuth_AWatchThatLosesAccessGetsAnError(t *testing.T) {
+	t.Parallel()
+	ownFiles(t) // etcd's watches continue
+	c, ctx := startCluster(t, 3, "--bcrypt-cost=4"), t.Context()
+	root, alice := clientWith(t, c, rootLogin), clientWith(t, c, aliceLogin)
+	wantError := func(watch clientv3.WatchChan, want string) {
+		t.Helper()
+		put(t, root, "app/k", "")
+		put(t, root, "other", "")
+		if events, err := nextEvents(t, watch); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v and error %v, want %q", events, err, want)
+		}
+	}
+	watch := func(client *clientv3.Client, key string) clientv3.WatchChan {
+		w := client.Watch(ctx, key, clientv3.WithRev(put(t, root, "start", "")))
+		wantEvent(t, w, put(t, root, key, ""))
+		return w
+	}
+	anonymous := watch(newClient(t, c.members...), "app/k")
+	denied, allowed := watch(alice, "other"), watch(alice, "app/allowed")
+	enableAuth(t, root, aliceLogin.Password)
+	wantError(anonymous, "user name is empty")
+	wantError(denied, "permission denied")
+	wantEvent(t, allowed, put(t, root, "app/allowed", ""))
+
+	token := tokenOf(t, c.members[0], "alice", aliceLogin.Password)
+	fixedToken := watch(clientWith(t, c, clientv3.Config{Token: token}), "app/k")
+	noError(t, errorOf(root.UserChangePassword(ctx, "alice", "new")))
+	wantError(allowed, "authentication failed")
+	wantError(fixedToken, "invalid auth token")
+}

@@ -1,0 +1,65 @@
+package serve
+
+import (
+	"hash/crc32"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// clientv3 drops the reason for which a running watch is cancelled, unless that is a compaction,
+// and closes the channel with no error. So this file ends clientv3's whole stream instead.
+
+var markReauthenticates = mark.Rare("a watch stream ends, so that its client logs in again")
+
+// authorizer returns the stream's watch.Options.May. A client that has really lost access is
+// refused when it resumes, and clientv3 does report that.
+func (w *watchJob) authorizer(c *Call) func(*statemachine.View, []byte, []byte, bool) error {
+	may := c.carrier.Gate.MayWatch(c.caller)
+	if !c.caller.Retries {
+		return may
+	}
+	return func(v *statemachine.View, key, end []byte, creating bool) error {
+		err := may(v, key, end, creating)
+		// The second check ignores an expiry, which the stream's running watches outlive.
+		if err == nil || creating && !w.loginMayHelp(c, may(v, key, end, false)) {
+			return err
+		}
+		markReauthenticates.Hit()
+		c.Drain(watch.ErrReauthenticate)
+		return watch.ErrReauthenticate
+	}
+}
+
+// loginMayHelp reports whether a new watch should be retried on a new stream, as its identity has
+// lapsed since the login. A client with a fixed token would retry for ever, so a stream without
+// watches gets one retry per token.
+func (w *watchJob) loginMayHelp(c *Call, denial error) bool {
+	switch {
+	case denial == nil || denial == rpctypes.ErrGRPCPermissionDenied:
+		return false
+	case w.stream.Watchers() > 0:
+		return true
+	case c.caller.Token == "":
+		return false
+	}
+	_, first := c.backoff(call.Need{Digest: crc32.ChecksumIEEE([]byte(c.caller.Token))})
+	return first != nil
+}
+
+// failInsteadOfCancel ends the stream where a step would cancel a watch that cannot continue, as
+// for an unreadable value. clientv3 does not retry the code, and reports it to all of its watches.
+func (w *watchJob) failInsteadOfCancel(c *Call) {
+	for i := 0; c.caller.Retries && i < len(w.out); i++ {
+		if r := &w.out[i]; r.CancelReason != "" && !r.Created {
+			w.endErr = status.Error(codes.Aborted, r.CancelReason)
+			w.out = w.out[:i]
+		}
+	}
+}

@@ -54,6 +54,8 @@ type Stream struct {
 	headerSet, headerSent bool
 	// index is the position in Conn.streams.
 	index int
+	// meter is nil until a response has had to wait: see bufferingTransport.
+	meter func(buffered int64) int64
 }
 
 // inboundMessage is a request message.
@@ -172,7 +174,14 @@ func (s *Stream) Progress() (sent int64, blocked bool) {
 	if s.request == nil {
 		return s.sent, true
 	}
-	return s.conn.RPC.Progress(s.request.Stream), true
+	sent = s.conn.RPC.Progress(s.request.Stream)
+	if transport, ok := s.conn.transport.(bufferingTransport); ok {
+		if s.meter == nil {
+			s.meter = transport.NewProgressMeter()
+		}
+		sent = s.meter(sent)
+	}
+	return sent, true
 }
 
 func (s *Stream) dequeue() (msg inboundMessage, ok bool, _ error) {

@@ -36,6 +36,7 @@ type httpExchange struct {
 	preconsumed, bytesRead int
 	// large is set if the body exceeds the initial window, or has no declared length.
 	large bool
+	meter func(buffered int64) int64 // see ResponseProgress; guarded by the connection's lock
 }
 
 // newExchange is called under the connection's lock. ended is set if the request has no body.
@@ -251,7 +252,7 @@ func (b *requestBody) Read(p []byte) (int, error) {
 // distinguish a stalled client from one that is busy with other streams. It takes no lock.
 func (b *requestBody) UploadProgress() int64 { return b.exchange.conn.uploadProgress.Load() }
 
-// ResponseProgress is http2.Conn.Progress for the request, or 0 once that has ended.
+// ResponseProgress is the reading of the request's progressMeter, or 0 once that has ended.
 func (b *requestBody) ResponseProgress() int64 {
 	h := b.exchange
 	h.conn.mu.Lock()
@@ -259,7 +260,10 @@ func (b *requestBody) ResponseProgress() int64 {
 	if h.request == nil {
 		return 0
 	}
-	return h.conn.rpc.Progress(h.request.Stream)
+	if h.meter == nil {
+		h.meter = h.conn.NewProgressMeter()
+	}
+	return h.meter(h.conn.rpc.Progress(h.request.Stream))
 }
 
 // copyTrailers copies the declared trailers to http.Request.Trailer.

@@ -21,6 +21,7 @@ const lingerTimeout = time.Second
 type socket struct {
 	net.Conn
 	raw        syscall.RawConn // nil with TLS, or if unsupported
+	bare       syscall.Conn    // the socket below all wrappers and TLS, or nil
 	eager      *listen.Eager   // with TLS; if nil, writes block
 	halfCloser halfCloser      // nil if half-close is unsupported
 	fd         rawSocket
@@ -42,12 +43,14 @@ func newSocket(c net.Conn) *socket {
 	s := &socket{Conn: c}
 	if tlsConn := listen.TLS(c); tlsConn != nil {
 		s.halfCloser = tlsConn
+		_, s.bare = listen.Bare(tlsConn.NetConn()) // the handshake has consumed the prefix
 		s.eager = listen.EagerBelow(c)
 		if s.eager != nil {
 			s.eager.Begin()
 		}
 	}
 	if prefix, inner := listen.Bare(c); inner != nil && canPoll {
+		s.bare = inner
 		s.halfCloser, _ = inner.(halfCloser)
 		if raw, err := inner.SyscallConn(); err == nil {
 			s.raw = raw

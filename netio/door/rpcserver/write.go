@@ -45,6 +45,7 @@ func (c *conn) writeLoop(mayBlock bool) {
 		}
 		b := c.front.Output(c.nextOutput)
 		c.nextOutput = nil
+		c.inWrite = len(b)
 		c.drained.Broadcast()
 		c.mu.Unlock()
 		done, err := c.socket.write(b)
@@ -68,6 +69,7 @@ func (c *conn) writeLoop(mayBlock bool) {
 
 // finishWrite recycles the buffer, or closes the connection after an error.
 func (c *conn) finishWrite(b []byte, err error) {
+	c.inWrite = 0
 	if err != nil {
 		c.broken = true
 		c.front.Close()

@@ -102,3 +102,40 @@ func TestPaced_EveryLongReadCanBeCancelled(t *testing.T) {
 		}
 	}
 }
+
+// peakMemory records the most memory that a read has reported before a poll.
+type peakMemory struct{ reported, polled int64 }
+
+func (p *peakMemory) Holds(bytes int64) { p.reported = max(p.reported, bytes) }
+
+func (p *peakMemory) Continue() bool {
+	p.polled = p.reported
+	return true
+}
+
+// Lists that a transaction has dropped do not count.
+func TestPaced_AReadReportsItsLists(t *testing.T) {
+	const keys, listBytes = 5000, 5000 * 8
+	var writes []*pb.InternalRaftRequest
+	for i := range keys {
+		put := &pb.PutRequest{Key: fmt.Append(nil, "k", i)}
+		writes = append(writes, &pb.InternalRaftRequest{Put: put})
+	}
+	m := New()
+	m.Apply(1, 1, NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
+	view := m.Publish()
+	const ranges = 5
+	for by, lists := range map[pb.RangeRequest_SortTarget]int64{
+		pb.RangeRequest_MOD: 1, pb.RangeRequest_VALUE: ranges + 2,
+	} {
+		r := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), Limit: 2,
+			SortTarget: by, SortOrder: pb.RangeRequest_DESCEND}
+		op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
+		txn := &pb.TxnRequest{Success: slices.Repeat([]*pb.RequestOp{op}, ranges)}
+		var peak peakMemory
+		_, err := view.Paced(&Pacer{Poller: &peak}).Txn(txn, func(int64) error { return nil })
+		if err != nil || peak.polled/listBytes != lists {
+			t.Errorf("sorts by %v report %d bytes, want %d lists; error %v", by, peak.polled, lists, err)
+		}
+	}
+}

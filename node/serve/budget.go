@@ -64,6 +64,8 @@ type Budget struct {
 	waiting atomic.Int64
 	// throttled is the sum of claimQueue.throttled.
 	throttled atomic.Int64
+	// suspended is the memory of suspended reads: see Call.trySuspend.
+	suspended atomic.Int64
 	// wakeLevel is the highest value of used at which a waiting claim may fit. Above it, the end of
 	// a small call need not visit the queues. It is unlimited while dispatch runs.
 	wakeLevel atomic.Int64

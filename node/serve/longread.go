@@ -20,6 +20,10 @@ type longRead struct {
 	suspend   func(struct{}) bool
 	resumedAt port.Instant
 	err       error // ErrBug after a panic
+	// scratchBytes is the peak size of its version lists and sort keys. memory covers them while
+	// the read is suspended.
+	scratchBytes int64
+	memory       Reservation
 }
 
 // startRead runs read, for which the call holds a Long permit. Unless it is done, the step must
@@ -84,8 +88,41 @@ func (p *callPace) Continue() bool {
 	r := c.permit.read
 	if r != nil && c.carrier.long.waiting.Load() > 0 && c.Ended() == nil &&
 		c.carrier.Host.Now().Sub(r.resumedAt) >= readSlice {
-		r.suspend(struct{}{})
+		c.trySuspend(r)
 	}
 	c.readCanceled = c.Ended() != nil
 	return !c.readCanceled
+}
+
+// Holds records the memory that the read uses besides its response. The pacer calls it.
+func (p *callPace) Holds(bytes int64) {
+	if r := p.permit.read; r != nil {
+		r.scratchBytes = max(r.scratchBytes, bytes)
+	}
+}
+
+// readStateFactor is the memory of a read's stack and short lists, in multiples of
+// BudgetConfig.Small. It also bounds the number of views that suspended reads pin.
+const readStateFactor = 4
+
+// trySuspend suspends the read until its next turn, if the pool has memory for that. Otherwise the
+// read keeps its permit: finishing it frees memory, and starting another would take more.
+func (c *Call) trySuspend(r *longRead) {
+	if b := c.carrier.Budget; b != nil {
+		bytes := readStateFactor*b.config.Small + r.scratchBytes
+		// The response is charged already, but other calls may wait for its memory. One read counts
+		// for at most half of the limit, so that two of any size can take turns.
+		limit := b.sixteenths(maxSuspendedFraction)
+		counted := min(bytes+c.memory.response.Bytes(), limit/2)
+		total := b.suspended.Add(counted)
+		defer b.suspended.Add(-counted)
+		level := min(b.sixteenths(suspendedLevel), b.maxLevel())
+		held := total <= limit && b.tryCharge(resident, LargeReads, bytes, level)
+		if !held {
+			return
+		}
+		r.memory = Reservation{budget: b, bytes: bytes, share: LargeReads, stage: resident}
+		defer r.memory.Release()
+	}
+	r.suspend(struct{}{})
 }

@@ -120,6 +120,9 @@ func (c *Call) Memory() CallMemory {
 	if m.backlog != nil {
 		usage.Total += m.backlog.Bytes()
 	}
+	if read := c.permit.read; read != nil {
+		usage.Total += read.memory.Bytes()
+	}
 	for _, r := range []*Reservation{m.decoded, m.backlog, &m.response} {
 		if r != nil && r.Waits() {
 			usage.Waits = true

@@ -52,6 +52,9 @@ const (
 	// that has some gets no more. They would not arrive sooner, and slow but steady readers would
 	// keep other clients waiting for minutes.
 	maxThrottledFraction = 8
+	// maxSuspendedFraction bounds the memory of suspended reads. Their level is above that of all
+	// claims that can wait, so that slow readers and uploads do not prevent a suspension.
+	maxSuspendedFraction, suspendedLevel = 4, 13
 )
 
 func (c *Claim) stage() stage {

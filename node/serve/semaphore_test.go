@@ -95,7 +95,7 @@ type patient struct{ Link }
 
 func (patient) Ended() error { return nil }
 
-// Two reads run until all others have finished. Few are ever begun and not finished.
+// Two reads run until all others have finished. Few of a client are begun and not finished.
 func TestPlaces_SuspendedReadsAreFewAndStarveNone(t *testing.T) {
 	const endless = 2
 	for seed := range uint64(50) {
@@ -104,7 +104,7 @@ func TestPlaces_SuspendedReadsAreFewAndStarveNone(t *testing.T) {
 		calls := make([]Call, 60)
 		begun, left := 0, len(calls)
 		for round := 0; left > 0; round++ {
-			if round == 10_000 || begun > min(maxSuspended, clients*maxSuspendedPerClient) {
+			if round == 10_000 || begun > clients*maxSuspendedPerClient {
 				t.Fatalf("seed %d, round %d: %d reads are begun, %d left", seed, round, begun, left)
 			}
 			for i := range calls {
@@ -135,6 +135,106 @@ func TestPlaces_SuspendedReadsAreFewAndStarveNone(t *testing.T) {
 					c.permit.release()
 				}
 			}
+		}
+	}
+}
+
+// crowd is a carrier with one permit, and reads of different clients.
+type crowd struct {
+	*Carrier
+	clock *stopwatch
+	calls []*Call
+	reads []func()
+	// begun counts the reads in progress, and peak is its maximum.
+	begun, peak, finished int
+}
+
+func newCrowd(pool int64) *crowd {
+	h := new(stopwatch)
+	budget := NewBudget(BudgetConfig{Host: h, Bytes: pool})
+	return &crowd{Carrier: New(Config{Host: h, Places: 1, Budget: budget}), clock: h}
+}
+
+// add queues a read that takes some read slices, and this much memory.
+func (k *crowd) add(slices int, scratch, response int64) *Call {
+	c := &Call{carrier: k.Carrier, link: patient{}, offloaded: true}
+	c.client = strconv.Itoa(len(k.calls))
+	c.tryStart(call.Long)
+	k.calls = append(k.calls, c)
+	k.reads = append(k.reads, func() {
+		k.begun++
+		k.peak = max(k.peak, k.begun)
+		(*callPace)(c).Holds(scratch)
+		k.Budget.Reserve(&c.memory.response, c.responseClaim(response, Wait))
+		for range slices {
+			k.clock.now = k.clock.now.Add(readSlice)
+			(*callPace)(c).Continue()
+		}
+		c.memory.response.Release()
+		k.begun--
+		k.finished++
+	})
+	return c
+}
+
+// round runs each read that has the permit.
+func (k *crowd) round() {
+	for i, c := range k.calls {
+		switch {
+		case c.jobDone || !c.tryStart(call.Long):
+		case c.permit.read != nil:
+			c.jobDone, _ = c.runRead()
+		default:
+			c.jobDone, _ = c.startRead(k.reads[i])
+		}
+		if c.jobDone {
+			c.permit.release()
+		}
+	}
+}
+
+func TestPlaces_APageWaitsOneSliceForEachOtherClient(t *testing.T) {
+	const clients = 30
+	k := newCrowd(256 << 20)
+	for range clients {
+		k.add(100, 1<<20, 0)
+	}
+	page, arrived := k.add(0, 0, 0), k.clock.now
+	k.reads[clients] = func() {
+		if waited := k.clock.now.Sub(arrived); waited > clients*readSlice {
+			t.Errorf("the page has waited %v, and for %d whole reads", waited, k.finished)
+		}
+	}
+	for k.finished < clients || !page.jobDone {
+		k.round()
+	}
+}
+
+func TestPlaces_SuspendedReadsHoldBoundedMemory(t *testing.T) {
+	const pool, clients = 64 << 20, 100
+	for name, c := range map[string]struct {
+		scratch, response int64
+		suspended         int
+	}{
+		"scans":      {0, 0, 64},
+		"sorts":      {3 << 20, 0, 4},
+		"lists":      {0, 3 << 20, 4},
+		"huge sorts": {20 << 20, 0, 2},
+		"oversized":  {pool, 0, 0},
+	} {
+		k := newCrowd(pool)
+		for range clients {
+			k.add(10, c.scratch, c.response)
+		}
+		for k.finished < clients {
+			k.round()
+			if used, _ := k.Budget.Usage(LargeReads); used < int64(k.begun)*c.scratch {
+				t.Fatalf("%s: %d reads are suspended, and %d bytes charged", name, k.begun, used)
+			}
+		}
+		if k.peak != c.suspended+1 || k.Budget.used.Load() != 0 || k.Budget.suspended.Load() != 0 {
+			t.Errorf("%s: %d reads were suspended, want %d; %d bytes stay charged, and %d counted",
+				name, k.peak-1, c.suspended, k.Budget.used.Load(), k.Budget.suspended.Load())
 		}
 	}
 }

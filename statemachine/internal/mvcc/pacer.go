@@ -15,6 +15,12 @@ type Poller interface {
 	Continue() bool
 }
 
+// memoryObserver is implemented by a Poller that accounts for the memory of a suspended read.
+type memoryObserver interface {
+	// Holds reports how much the read's version lists and sort keys take now.
+	Holds(bytes int64)
+}
+
 // Pacer counts the work of one call's reads, and polls at intervals. Every loop whose length
 // depends on the data reports to it. A nil Pacer never cancels, and a Keyspace's reader has none:
 // all members must apply an entry in full.
@@ -24,6 +30,7 @@ type Pacer struct {
 	Interval int64
 
 	work int64
+	kept int64 // see keep
 	err  error
 }
 
@@ -54,6 +61,24 @@ func (p *Pacer) poll() bool {
 	}
 	p.err = errCanceled
 	return false
+}
+
+// hold reports the memory of the range that is being collected or sorted.
+func (p *Pacer) hold(bytes int) {
+	if p == nil {
+		return
+	}
+	if observer, ok := p.Poller.(memoryObserver); ok {
+		observer.Holds(p.kept + int64(bytes))
+	}
+}
+
+// keep reports memory that a transaction retains while it reads further ranges.
+func (p *Pacer) keep(bytes int) {
+	if p != nil {
+		p.kept += int64(bytes)
+		p.hold(0)
+	}
 }
 
 // spendValue is spend for reading a version's value.

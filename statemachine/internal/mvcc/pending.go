@@ -80,7 +80,10 @@ type PendingReads struct {
 func (r *PendingReads) Len() int { return len(r.queue) }
 
 // Add queues a read.
-func (r *PendingReads) Add(p PendingRead) { r.queue = append(r.queue, p) }
+func (r *PendingReads) Add(p PendingRead) {
+	p.result.pacer.keep(cap(p.result.versions) * pointerBytes)
+	r.queue = append(r.queue, p)
+}
 
 // LoadOrAdd completes a read now if all its values are in memory. It queues the read if they are
 // not, or if it fails.

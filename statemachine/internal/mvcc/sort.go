@@ -114,6 +114,8 @@ const (
 	// only if there are so many values that prefixes would be shorter than minPrefixLen.
 	prefixBudget = 8 << 20
 	minPrefixLen = 32
+	// prefixOverhead is the memory of an entry in valueComparer.prefixes, without its bytes.
+	prefixOverhead = 64
 )
 
 // valueComparer compares versions by value. The values may not fit into memory, so it keeps only a
@@ -136,10 +138,14 @@ type cachedValue struct {
 func newValueComparer(s *store.Store, versions []*store.Version, p *Pacer) *valueComparer {
 	c := &valueComparer{store: s, pacer: p, prefixes: map[*store.Version][]byte{}}
 	prefixLen := max(prefixBudget/len(versions), minPrefixLen)
+	held := (cap(versions) + len(versions)) * pointerBytes // the sort works on a copy
+	p.hold(held)
 	for _, v := range versions {
 		if p.Err() == nil && !s.InMemory(v) {
 			value := c.value(v)
 			c.prefixes[v] = bytes.Clone(value[:min(len(value), prefixLen)])
+			held += min(len(value), prefixLen) + prefixOverhead
+			p.hold(held + len(c.recent)*len(value))
 		}
 	}
 	return c

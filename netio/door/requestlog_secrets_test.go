@@ -39,9 +39,9 @@ var logCases = []struct {
 		Cluster/MemberRemove Cluster/MemberUpdate Cluster/MemberPromote Auth/AuthEnable
 		Auth/AuthDisable Auth/UserAdd Auth/UserDelete Auth/UserChangePassword Auth/UserGrantRole
 		Auth/UserRevokeRole Auth/RoleAdd Auth/RoleDelete Auth/RoleGrantPermission
-		Auth/RoleRevokePermission Shadow/Command`},
+		Auth/RoleRevokePermission Shadow/Command Maintenance/Snapshot`},
 	{false, false, `Lease/LeaseKeepAlive Lease/LeaseTimeToLive Lease/LeaseLeases Maintenance/Status
-		Maintenance/Hash Maintenance/HashKV Maintenance/Snapshot Cluster/MemberList Auth/AuthStatus
+		Maintenance/Hash Maintenance/HashKV Cluster/MemberList Auth/AuthStatus
 		Auth/Authenticate Auth/UserGet Auth/UserList Auth/RoleGet Auth/RoleList Inspect/Activity
 		Inspect/Report Shadow/Status Backup/State Health/Check Health/List Health/Watch
 		ServerReflection/ServerReflectionInfo`},

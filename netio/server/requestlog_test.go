@@ -4,7 +4,9 @@ import (
 	"context"
 	cryptotls "crypto/tls"
 	"fmt"
+	"net/http"
 	"regexp"
+	"strings"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -39,13 +41,25 @@ func TestRequestLog_NamesTheCertificatesUser(t *testing.T) {
 	if _, err := client.Put(bounded(t), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	_ = s.Close(context.Background()) // flushes the line
+	for _, http2 := range []bool{false, true} {
+		gateway := http.Client{Transport: &http.Transport{
+			TLSClientConfig:   &cryptotls.Config{RootCAs: a.Pool(), Certificates: shown},
+			ForceAttemptHTTP2: http2, DisableKeepAlives: true,
+		}}
+		body := strings.NewReader(`{"key":"aw==","value":"dg=="}`)
+		resp, err := gateway.Post(client.Endpoints()[0]+"/v3/kv/put", "", body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+	}
+	_ = s.Close(context.Background()) // flushes the lines
 	text := ""
 	for _, e := range logged.FilterMessage("request").All() {
-		text += fmt.Sprintf("%s", e.ContextMap()["call"])
+		text += fmt.Sprintf("%s\n", e.ContextMap()["call"])
 	}
-	const want = `"user":"app".*"OK","revision":2,"request-bytes":6,"response-bytes":[1-9]`
-	if !regexp.MustCompile(want).MatchString(text) {
+	const want = `"user":"app".*"OK","revision":[234],"request-bytes":6,"response-bytes":[1-9]`
+	if len(regexp.MustCompile(want).FindAllString(text, -1)) != 3 {
 		t.Errorf("the request log has %q", text)
 	}
 }

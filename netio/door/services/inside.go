@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
@@ -85,7 +86,7 @@ func (in *Inside) newPipe(ctx context.Context, path string) (*pipe, error) {
 	header, _ := metadata.FromOutgoingContext(ctx)
 	return &pipe{
 		srv: in.srv, method: m, ctx: ctx, header: header, delivery: delivery.From(ctx),
-		peer:     rpcserver.Peer{Addr: remoteOf(ctx), Host: forwardedFor(header)},
+		peer:     rpcserver.Peer{Addr: remoteOf(ctx), Host: forwardedFor(header), TLS: tlsOf(ctx)},
 		requests: make(chan request, 1), responses: make(chan response, 1),
 		started: make(chan struct{}), done: make(chan struct{}),
 	}, rpcserver.Validate(header)
@@ -139,6 +140,16 @@ func remoteOf(ctx context.Context) net.Addr {
 		return p.Addr
 	}
 	return pipeAddress{}
+}
+
+// tlsOf returns the TLS state of a gateway request's connection, or nil.
+func tlsOf(ctx context.Context) *credentials.TLSInfo {
+	if p, ok := peer.FromContext(ctx); ok {
+		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok {
+			return new(info)
+		}
+	}
+	return nil
 }
 
 // pipeAddress is the remote address of calls without a connection.

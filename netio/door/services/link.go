@@ -35,16 +35,19 @@ type link struct {
 var _ serve.Meter = (*link)(nil)
 
 // openCall creates the call of a stream. Without a token, the user is the client certificate's
-// common name.
+// common name. As in etcd, that does not authenticate a call of the gateway; it is only logged.
 func (srv *Server) openCall(b frontend.ByteStream, peer *rpcserver.Peer, m *methodMetrics) *serve.Call {
 	l := &link{srv: srv, peer: peer, method: m, start: time.Now()}
 	caller := frontend.Caller(b, peer.Host)
+	certName := ""
 	if caller.Token == "" && srv.config.ClientTLS.ClientCertAuth && peer.TLS != nil {
-		chains := peer.TLS.State.VerifiedChains
-		if len(chains) > 0 && chains[0][0].Subject.CommonName != "" {
-			caller.User = chains[0][0].Subject.CommonName
-			caller.AuthRevision = statemachine.Certified
+		if chains := peer.TLS.State.VerifiedChains; len(chains) > 0 {
+			certName = chains[0][0].Subject.CommonName
 		}
+	}
+	if _, isGateway := b.(*pipe); certName != "" && !isGateway {
+		caller.User = certName
+		caller.AuthRevision = statemachine.Certified
 	}
 	srv.recordStart(m, b.Field(rpctypes.MetadataClientAPIVersionKey))
 	if srv.config.Tracer != nil && m.kind == unaryKind && m.service != healthService {
@@ -54,7 +57,7 @@ func (srv *Server) openCall(b frontend.ByteStream, peer *rpcserver.Peer, m *meth
 	}
 	var interceptor serve.Link = l
 	if srv.requests != nil {
-		logged := srv.requests.Begin(m.api.Path, peer.Addr, caller.User, l.start)
+		logged := srv.requests.Begin(m.api.Path, peer.Addr, certName, l.start)
 		interceptor = &loggedLink{l, logged}
 	}
 	srv.frontend.Open(&l.Link, interceptor, b, m.api, caller)

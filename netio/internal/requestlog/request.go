@@ -11,7 +11,7 @@ import (
 // request is the part of a request that is safe to log.
 type request struct {
 	fields fields
-	// writes is set if it may change keys or the cluster.
+	// writes is set if it may change keys or the cluster, or copies all data.
 	writes bool
 	// outsidePrefix is set if it has key ranges, and none overlaps the prefix.
 	outsidePrefix bool
@@ -60,7 +60,7 @@ func describe(message any, prefix []byte) request {
 // as a URL can contain a password.
 func describeKeyless(message any) (f fields, writes bool) {
 	switch r := message.(type) {
-	case *pb.LeaseGrantRequest, *pb.MemberAddRequest, *pb.DefragmentRequest:
+	case *pb.LeaseGrantRequest, *pb.MemberAddRequest, *pb.DefragmentRequest, *pb.SnapshotRequest:
 		return f, true
 	case *pb.CompactionRequest:
 		return f.int("compact-revision", r.GetRevision()), true

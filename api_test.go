@@ -178,6 +178,7 @@ func TestAPI_TellsBreaksFromCompatibleChanges(t *testing.T) {
 	const before = typeT + `
 		func F(t *T, more ...byte) (r result)
 		type result struct{ N int }
+		type Opaque struct{ hidden int }
 		type I interface{ Do() }
 		var V []string
 		const Newest, Limit = 9, 5`
@@ -196,6 +197,7 @@ func TestAPI_TellsBreaksFromCompatibleChanges(t *testing.T) {
 		{old: "A int", new: "A int64", broken: "T.A"},
 		{old: "{ A int }", new: "{ E }; type E struct{ A int }", broken: "T.A"},
 		{old: "A int", new: "A int; B []int", broken: "T"},
+		{old: "hidden int", new: "hidden func()", broken: "Opaque"},
 		{old: "(T) M", new: "(*T) M", broken: "T.M"},
 		{old: "Do()", new: "Do(); More()", broken: "I"},
 		{old: "[]string", new: "string", broken: "V"},

@@ -138,10 +138,8 @@ func (a *api) addType(name string, t *types.Named) {
 	if s, ok := t.Underlying().(*types.Struct); ok {
 		a.add(name, kind+" struct")
 		a.addFields(name, t, s, map[*types.Struct]bool{})
-		private := func(f *types.Var) bool { return !f.Exported() }
-		if types.Comparable(t) { // promised for plain data only
-			a.facts[name+" comparable"] = !a.repeating &&
-				!slices.ContainsFunc(slices.Collect(s.Fields()), private)
+		if types.Comparable(t) {
+			a.add(name, "comparable")
 		}
 	} else {
 		a.add(name, kind+" "+a.text(t.Underlying()))

@@ -58,8 +58,9 @@ type Member struct {
 	client      *clientv3.Client
 	tempDir     string // removed by Close
 	stopTimeout time.Duration
-	stopWatch   context.CancelFunc // ends watchBackup; nil if that does not run
-	watching    sync.WaitGroup
+	// stopWatch ends watchBackup, if that runs. It is a pointer, so that Member stays comparable.
+	stopWatch *context.CancelFunc
+	watching  sync.WaitGroup
 }
 
 const (
@@ -127,7 +128,7 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	}
 	if cfg.BackupTo != "" && silent { // the server log reports failing backups
 		watchCtx, cancel := context.WithCancel(context.Background())
-		m.stopWatch = cancel
+		m.stopWatch = &cancel
 		m.watching.Go(func() { m.watchBackup(watchCtx) })
 	}
 	m.client, err = clientv3.New(clientv3.Config{
@@ -182,7 +183,7 @@ func (m *Member) Close() error {
 		errs = append(errs, m.server.Close(ctx), m.unusableBackup())
 	}
 	if m.stopWatch != nil {
-		m.stopWatch()
+		(*m.stopWatch)()
 		m.watching.Wait()
 	}
 	if m.tempDir != "" {

@@ -77,6 +77,7 @@ func New(config Config) (*Cluster, error) {
 		c.Members = append(c.Members, &Member{
 			Name: name, Dir: filepath.Join(config.Dir, name), cluster: c, Program: config.Program,
 			Client: addresses[3*i], peer: addresses[3*i+1], proxy: addresses[3*i+2],
+			process: new(processtest.Member),
 		})
 	}
 	c.Network, err = newNetwork(c.Members)

@@ -26,13 +26,16 @@ type Member struct {
 	mayExit       bool
 	damaged       atomic.Bool
 	race          atomic.Bool // Program.Race at the latest start
-	process       processtest.Member
+	process       *processtest.Member
 }
 
 // Unmanaged returns a member that the caller configures and starts with StartCommand. It may exit
 // by itself, as after its removal; fail is called only for panics and other bugs.
 func Unmanaged(name, dir string, fail func(error)) *Member {
-	return &Member{Name: name, Dir: dir, mayExit: true, cluster: &Cluster{config: Config{Fail: fail}}}
+	return &Member{
+		Name: name, Dir: dir, mayExit: true, cluster: &Cluster{config: Config{Fail: fail}},
+		process: new(processtest.Member),
+	}
 }
 
 // PeerURL returns the URL at which peers reach the member.
@@ -127,7 +130,7 @@ var corruptionPattern = regexp.MustCompile("corrupt|damaged|is missing|IDENTITY|
 func Kill(members ...*Member) {
 	var processes []*processtest.Member
 	for _, m := range members {
-		processes = append(processes, &m.process)
+		processes = append(processes, m.process)
 	}
 	processtest.Kill(processes...)
 }

@@ -135,7 +135,8 @@ func TestPaced_AReadReportsItsLists(t *testing.T) {
 		var peak peakMemory
 		_, err := view.Paced(&Pacer{Poller: &peak}).Txn(txn, func(int64) error { return nil })
 		if err != nil || peak.polled/listBytes != lists {
-			t.Errorf("sorts by %v report %d bytes, want %d lists; error %v", by, peak.polled, lists, err)
+			t.Errorf("sorts by %v report %d bytes, want %d lists; error %v",
+				by, peak.polled, lists, err)
 		}
 	}
 }

@@ -26,7 +26,8 @@ func TestBudget_AListDoesNotWaitForOthersToReadTheirPages(t *testing.T) {
 	encoded, _ := proto.Marshal(page)
 	bystander := pb.NewKVClient(bare(t, address))
 	for i := range clients {
-		idle := frametest.Dial(t, address, http2.Setting{ID: http2.SettingInitialWindowSize, Val: window})
+		large := http2.Setting{ID: http2.SettingInitialWindowSize, Val: window}
+		idle := frametest.Dial(t, address, large)
 		idle.WriteWindowUpdate(0, window)
 		idle.Call(1, pb.KV_Range_FullMethodName, string(encoded))
 		idle.Flush()

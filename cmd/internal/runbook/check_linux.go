@@ -21,7 +21,7 @@ var (
 	errLost    = acktest.ErrLost
 	errHashes  = errors.New("the hashes differ")
 	errAuthOff = errors.New("authentication is off")
-	violations = []error{errSplit, errLost, errHashes, errAuthOff}
+	violations = []error{errSplit, errLost, errHashes, errAuthOff, errStale, errStuck}
 )
 
 // addedPort is the client port of the member that the final check adds.

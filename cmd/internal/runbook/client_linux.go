@@ -27,20 +27,25 @@ func (se *Service) dial(user string, timeout time.Duration) (*clientv3.Client, e
 	if !se.Runs() {
 		return nil, fmt.Errorf("%v is not running", se)
 	}
+	config, err := se.clientConfig(user, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return clientv3.New(config)
+}
+
+func (se *Service) clientConfig(user string, timeout time.Duration) (clientv3.Config, error) {
 	dir := se.Machine.Path("/etc/detcd/")
 	files := transport.TLSInfo{TrustedCAFile: dir + "ca.pem", CertFile: dir + "client.pem",
 		KeyFile: dir + "client.key"}
 	tls, err := files.ClientConfig()
-	if err != nil {
-		return nil, err
-	}
 	config := clientv3.Config{Endpoints: []string{se.ClientURL()}, TLS: tls, DialTimeout: timeout,
 		Context: se.Machine.site.ctx, Logger: zap.NewNop()}
 	if user != "" {
 		config.Username = user
 		config.Password = password
 	}
-	return clientv3.New(config)
+	return config, err
 }
 
 // call makes requests on a new connection.

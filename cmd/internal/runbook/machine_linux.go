@@ -69,12 +69,19 @@ func (m *Machine) writeCredentials() {
 	s := m.site
 	tlstest.Copy(s.T, s.ca.File, m.Path("/etc/detcd/ca.pem"))
 	for _, name := range []string{"member", "client", "root"} {
-		pair := s.ca.Issue(name, func(c *x509.Certificate) {
-			c.IPAddresses = append(c.IPAddresses, net.ParseIP(m.IP))
-		})
-		tlstest.Copy(s.T, pair.CertFile, m.Path("/etc/detcd/"+name+".pem"))
-		tlstest.Copy(s.T, pair.KeyFile, m.Path("/etc/detcd/"+name+".key"))
+		m.issue(name)
 	}
+}
+
+// issue writes a new certificate and key to /etc/detcd.
+func (m *Machine) issue(name string) *x509.Certificate {
+	s := m.site
+	pair := s.ca.Issue(name, func(c *x509.Certificate) {
+		c.IPAddresses = append(c.IPAddresses, net.ParseIP(m.IP))
+	})
+	tlstest.Copy(s.T, pair.CertFile, m.Path("/etc/detcd/"+name+".pem"))
+	tlstest.Copy(s.T, pair.KeyFile, m.Path("/etc/detcd/"+name+".key"))
+	return pair.Cert
 }
 
 // installScript puts a script of the repository where the package does, with its paths mapped.

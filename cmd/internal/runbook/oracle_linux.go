@@ -15,30 +15,43 @@ import (
 // the members that an operator of etcd expects to serve must do so, and etcd's procedures must lead
 // to one cluster in the end. If not, the same actions run on etcd. If etcd does better, the test
 // fails, unless a documented refusal was the cause and its advice recovers the cluster.
+//
+// Applications run meanwhile: caches, registrations, mutexes and elections. A silently stale cache,
+// or a lock that is stuck or has two holders, fails the test. If an application loses a watch,
+// lease or held lock, the actions run again. A loss that repeats fails the test, unless etcd has it
+// too or docs/differences.md lists it. So does the key of a wait that a graceful stop has failed.
+// A restore or a forced start restarts the applications.
 type Oracle struct {
 	// Previous is a directory with the release from which machines are upgraded. If it is empty, an
 	// upgrade is a restart.
 	Previous string
-	// Strict fails a run that gets stuck, even if etcd does too.
+	// Strict fails a run that gets stuck or repeats a loss, even if etcd does too.
 	Strict bool
 }
 
 // Run runs a sequence, such as one of DrawSequence. It returns the documented refusals that
 // occurred. It skips the test if both servers get stuck, as that proves nothing.
 func (or Oracle) Run(t *testing.T, actions string) (seen []string) {
-	todo := parseSequence(actions)
-	o := newOperator(t, "detcd")
+	o, seen := or.runOnce(t, actions)
+	or.judgeLosses(t, actions, o)
+	return seen
+}
+
+func (or Oracle) runOnce(t *testing.T, actions string) (o *operator, seen []string) {
+	o = newOperator(t, "detcd")
+	o.runsApps = true
+	todo := o.mountDisks(parseSequence(actions))
 	for _, a := range todo {
 		if a.verb == "upgrade" && or.Previous != "" {
 			o.Machine(a.machine).Install(or.Previous)
+			o.services[a.machine].outdated = true
 		}
 	}
-	var done sequence
-	defer func() { t.Logf("sequence: %v", done) }()
+	defer func() { t.Logf("sequence: %v", o.done) }()
 	for ; len(todo) > 0; todo = o.remainingOrCleanup(todo) {
 		a := todo[0]
 		todo = todo[1:]
-		done = append(done, a)
+		o.done = append(o.done, a)
 		before := o.expected
 		err := o.do(a)
 		if err == nil {
@@ -56,16 +69,21 @@ func (or Oracle) Run(t *testing.T, actions string) (seen []string) {
 			}
 			continue
 		}
-		errEtcd := RunOnEtcd(t, done.String())
+		// Without applications, so that their failure on etcd excuses no outage of detcd.
+		_, errEtcd := runOnEtcd(t, o.done, false)
 		if errEtcd == nil || or.Strict || len(seen) > 0 || o.ledger.err() != nil {
 			t.Fatalf("%v: %v\netcd's error: %v", a, errors.Join(err, o.ledger.err()), errEtcd)
 		}
+		for _, l := range o.losses {
+			t.Logf("not judged: %v", l)
+		}
 		t.Skipf("%v: %v\netcd does no better: %v", a, err, errEtcd)
 	}
-	if err := o.checkOneCluster(); err != nil {
+	if err := errors.Join(o.stopApplications(), o.checkOneCluster()); err != nil {
 		t.Fatalf("final check: %v", err)
 	}
-	return seen
+	o.stopAll()
+	return o, seen
 }
 
 func (o *operator) remainingOrCleanup(todo sequence) sequence {
@@ -76,9 +94,22 @@ func (o *operator) remainingOrCleanup(todo sequence) sequence {
 }
 
 // RunOnEtcd runs a sequence on stock etcd, and returns the error of the first action that fails.
-func RunOnEtcd(t *testing.T, actions string) (err error) {
-	t.Run("etcd", func(t *testing.T) { err = newOperator(t, "etcd").doAll(parseSequence(actions)...) })
+func RunOnEtcd(t *testing.T, actions string) error {
+	_, err := runOnEtcd(t, parseSequence(actions), true)
 	return err
+}
+
+func runOnEtcd(t *testing.T, actions sequence, runsApps bool) (losses []loss, err error) {
+	t.Run("etcd", func(t *testing.T) {
+		o := newOperator(t, "etcd")
+		o.runsApps = runsApps
+		err = o.doAll(o.mountDisks(actions)...)
+		if err == nil {
+			err = o.stopApplications()
+		}
+		losses = o.losses
+	})
+	return losses, err
 }
 
 func (o *operator) doAll(actions ...action) error {
@@ -125,14 +156,19 @@ func (o *operator) findRefusal(a action) *refusal {
 		if !slices.Contains(r.verbs, a.verb) || o.refusingService(r.message, r.advice) == nil {
 			continue
 		}
-		page, err := os.ReadFile("../../../docs/differences.md")
-		o.must(err)
-		if !strings.Contains(string(page), "| `"+r.message+"`") {
-			o.T.Errorf("docs/differences.md has no row for the refusal %q", r.message)
-		}
+		o.requireDocumented("| `" + r.message + "`")
 		return &r
 	}
 	return nil
+}
+
+// requireDocumented keeps the oracle from accepting a difference that users are not told about.
+func (o *operator) requireDocumented(text string) {
+	page, err := os.ReadFile("../../../docs/differences.md")
+	o.must(err)
+	if !strings.Contains(string(page), text) {
+		o.T.Errorf("docs/differences.md lacks %q", text)
+	}
 }
 
 func (o *operator) refusingService(message, advice string) *supervised {

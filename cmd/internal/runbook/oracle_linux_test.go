@@ -3,7 +3,9 @@ package runbook_test
 import (
 	"flag"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -59,6 +61,7 @@ func TestOracle_Seeds(t *testing.T) {
 
 func TestOracle_Cases(t *testing.T) {
 	const replaceM1 = "bootstrap static; wipe m1 .; remove m1; add m1 voter"
+	const rollingRestart = "; restart m1; restart m2; restart m3"
 	tests := newSubtests(t)
 	defer tests.Wait()
 	for _, c := range []struct {
@@ -66,6 +69,7 @@ func TestOracle_Cases(t *testing.T) {
 		refusals      []string
 		// onEtcd also runs the actions on etcd, to show that its operators can rely on them.
 		onEtcd bool
+		long   bool
 	}{
 		{name: "first node is wiped", actions: runbook.Grown + "; wipe m1 ."},
 		// etcd usually joins here too, but not in every run.
@@ -87,9 +91,23 @@ func TestOracle_Cases(t *testing.T) {
 		{name: "replaced beside its snapshots",
 			actions:  "bootstrap static; snapshot; restore second; wipe m3 member/wal",
 			refusals: []string{"its snapshots are in the way"}},
+		{name: "watches outlive their tokens", onEtcd: true,
+			actions: "bootstrap static; auth; password"},
+		{name: "locks pass a full member", onEtcd: true, actions: "bootstrap static; fill m2"},
+		{name: "a stop leaves no ghost lock", actions: "bootstrap static; stop m2"},
+		{name: "quiet watches survive restarts",
+			actions: "bootstrap static; compact" + rollingRestart},
+		{name: "routine administration", long: true, onEtcd: true,
+			actions: "bootstrap static; auth; compact; password; grant; regrant role; " +
+				"regrant permission; snapshot; defrag m1; move-leader m2; rotate m3; restart m1"},
+		{name: "ten rolling restarts", long: true,
+			actions: "bootstrap static; auth" + strings.Repeat("; compact"+rollingRestart, 10)},
 	} {
 		tests.start(c.name, func(t *testing.T) {
-			if c.refusals != nil {
+			if strings.Contains(c.actions, "fill") && os.Geteuid() != 0 {
+				t.Skip("needs root for mount points")
+			}
+			if c.long || c.refusals != nil {
 				runbook.Long(t)
 			}
 			met := runbook.Oracle{Strict: true}.Run(t, c.actions)

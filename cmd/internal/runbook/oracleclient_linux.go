@@ -1,45 +1,20 @@
 package runbook
 
 import (
-	"bytes"
 	"fmt"
-	"io"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
-// jsonClient uses no proxy and, unlike clientv3, hides no failure by a retry.
-var jsonClient = &http.Client{Transport: &http.Transport{}, Timeout: 3 * time.Second}
-
-// post makes one call of the JSON API.
-func (se *Service) post(path string, request, response proto.Message) error {
-	body, err := protojson.Marshal(request)
-	if err != nil {
-		return err
-	}
-	r, err := jsonClient.Post(se.ClientURL()+"/v3/"+path, "application/json", bytes.NewReader(body))
-	if err != nil {
-		return fmt.Errorf("%v: %w", se, err)
-	}
-	defer r.Body.Close()
-	body, err = io.ReadAll(r.Body)
-	if err != nil || r.StatusCode != http.StatusOK {
-		return fmt.Errorf("%v: %s: %s %v", se, path, body, err)
-	}
-	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(body, response)
-}
-
 // ledger has the acknowledged writes that every linearizable read must see, at any machine.
 type ledger struct {
+	client *jsonClient
 	// requestMu is read-locked during each request, so that its write lock excludes requests.
 	requestMu sync.RWMutex
 	acked     acktest.Ledger
@@ -58,7 +33,8 @@ func (l *ledger) put(svc *Service) error {
 	l.attempts++
 	key := fmt.Sprintf("%s%06d", prefix, l.attempts)
 	l.mu.Unlock()
-	if err := svc.post("kv/put", &pb.PutRequest{Key: []byte(key)}, &pb.PutResponse{}); err != nil {
+	err := l.client.post(svc, "kv/put", &pb.PutRequest{Key: []byte(key)}, &pb.PutResponse{})
+	if err != nil {
 		return err
 	}
 	l.acked.Add(acktest.Write{Key: key})
@@ -79,8 +55,8 @@ func (l *ledger) read(svc *Service, n int) error {
 		from = min(from, w.Key)
 	}
 	var response pb.RangeResponse
-	err := svc.post("kv/range", &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(end)},
-		&response)
+	request := &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(end)}
+	err := l.client.post(svc, "kv/range", request, &response)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/snapshot"
 	"go.uber.org/zap"
 
@@ -38,7 +37,8 @@ type supervised struct {
 	enabled   bool
 	restarts  atomic.Int64
 	killedAt  time.Time
-	logOffset int // the length of the log before the current action
+	logOffset int  // the length of the log before the current action
+	outdated  bool // it has the previous release
 }
 
 func (s *supervised) peerURL() string { return s.Get("ETCD_LISTEN_PEER_URLS") }
@@ -51,10 +51,23 @@ type operator struct {
 	expected   expectation
 	ledger     ledger
 	snapshotAt time.Time
+	root       *jsonClient
+	step       int      // the number of the current action
+	done       sequence // without the actions that follow a refusal's advice
+
+	runsApps bool
+	apps     *applications // nil until a new cluster history serves
+	losses   []loss
+	// unchecked has the actions since the applications were last checked. outageSince is the start
+	// of the first one that left no quorum, if any.
+	unchecked   sequence
+	outageSince time.Time
 }
 
 func newOperator(t *testing.T, program string) *operator {
 	o := &operator{Site: newSite(t), program: program}
+	o.root = o.newJSONClient("root")
+	o.ledger.client = o.root
 	o.ledger.lastRead = map[*Service]time.Time{}
 	for i := 1; i <= oracleMachines; i++ {
 		m := o.Machine(i)
@@ -64,11 +77,9 @@ func newOperator(t *testing.T, program string) *operator {
 			m.Install(o.Etcd())
 			svc.member.MayPanic = true
 		}
-		client := "=http://" + m.IP + ":2379"
-		peer := "=http://" + m.IP + ":2380"
-		svc.Set("ETCD_NAME="+m.Name,
-			"ETCD_LISTEN_CLIENT_URLS"+client, "ETCD_ADVERTISE_CLIENT_URLS"+client,
-			"ETCD_LISTEN_PEER_URLS"+peer, "ETCD_INITIAL_ADVERTISE_PEER_URLS"+peer)
+		svc.configure(m.Name, 2379)
+		// Clients use passwords, as the JSON API refuses a certificate with a name.
+		svc.Set("ETCD_CLIENT_CERT_AUTH=false", "ETCD_TRUSTED_CA_FILE=")
 		o.every(restartDelay, func() { o.supervise(svc) })
 		o.every(2*pollInterval, func() {
 			_ = o.ledger.read(svc.Service, oracleMachines) // the ledger records any violation
@@ -76,6 +87,14 @@ func newOperator(t *testing.T, program string) *operator {
 		})
 	}
 	return o
+}
+
+// cluster returns the services of the matching machines.
+func (o *operator) cluster(match func(expectedMachine) bool) (c Cluster) {
+	for _, i := range o.expected.where(match) {
+		c = append(c, o.services[i].Service)
+	}
+	return c
 }
 
 func (o *operator) every(interval time.Duration, do func()) {
@@ -116,10 +135,87 @@ func (o *operator) stopAll() {
 	for _, svc := range o.services[1:] {
 		o.setEnabled(svc, false)
 	}
+	o.root.token.Store("") // a restored etcd would wait for the token's Raft index
 }
 
-// do carries out an action, and waits for its expected outcome.
+// stopGracefully also looks for ghost locks, if the member can clean up.
+func (o *operator) stopGracefully(machine int, before *expectation) error {
+	svc := o.services[machine]
+	stop := func() { o.setEnabled(svc, false) }
+	rest := before.after(action{verb: "stop", machine: machine})
+	if o.apps == nil || svc.outdated || !before.machines[machine].serves() || !rest.hasQuorum() {
+		stop()
+		return nil
+	}
+	return o.apps.checkStop(svc.Service, stop)
+}
+
+// do carries out an action, and checks the cluster and the applications.
 func (o *operator) do(a action) error {
+	if a.verb == "restore" || a.verb == "force" { // revisions and leases may go back
+		if err := o.stopApplications(); err != nil {
+			return err
+		}
+	}
+	o.step++
+	o.unchecked = append(o.unchecked, a)
+	start := time.Now()
+	err := o.actAndSettle(a)
+	if err != nil || !o.expected.hasQuorum() {
+		o.outageSince = cmp.Or(o.outageSince, start)
+		return err
+	}
+	if slices.Contains([]string{"bootstrap", "restore", "force"}, a.verb) {
+		err = o.asRoot(0, o.provision)
+	}
+	if err != nil || !o.runsApps {
+		return err
+	}
+	return o.checkApplications(a)
+}
+
+// checkApplications checks them after an action, and prepares them for the next one.
+func (o *operator) checkApplications(a action) (err error) {
+	voters := o.cluster(expectedMachine.isVoterWithData)
+	if o.apps == nil {
+		o.outageSince = time.Time{}
+		o.apps, err = startApplications(o.Site, voters)
+		if err != nil {
+			return err
+		}
+	}
+	o.apps.setVoters(voters)
+	switch {
+	case o.hadLongOutage():
+		err = o.apps.checkFully()
+	case a.machine == 0: // the same waiters meet the next action, perhaps with a lapsed token
+		err = o.apps.check()
+	default:
+		err = o.apps.check(&o.apps.short)
+	}
+	if err == nil {
+		err = o.apps.fillQueues(o.cluster(expectedMachine.serves))
+	}
+	o.recordLosses()
+	return err
+}
+
+// stopApplications checks them a last time, if the cluster serves.
+func (o *operator) stopApplications() (err error) {
+	if o.apps == nil {
+		return nil
+	}
+	if o.outageSince.IsZero() {
+		err = o.apps.checkFully()
+	}
+	o.apps.stop()
+	o.recordLosses()
+	o.apps = nil
+	return err
+}
+
+// actAndSettle carries out an action, and waits for its expected outcome.
+func (o *operator) actAndSettle(a action) error {
 	for _, svc := range o.services[1:] {
 		svc.logOffset = len(svc.Log())
 	}
@@ -161,7 +257,10 @@ func (o *operator) checkServing() error {
 		case !o.expected.hasQuorum():
 		case o.expected.machines[i].learner:
 			request := &pb.RangeRequest{Key: []byte(prefix), Serializable: true}
-			err = svc.post("kv/range", request, &pb.RangeResponse{})
+			if o.expected.auth { // a learner refuses logins
+				err = o.root.login(o.cluster(expectedMachine.serves)[0])
+			}
+			err = errors.Join(err, o.root.post(svc, "kv/range", request, &pb.RangeResponse{}))
 		default:
 			err = errors.Join(o.ledger.read(svc, math.MaxInt), o.ledger.put(svc), o.checkListed(svc))
 		}
@@ -174,7 +273,7 @@ func (o *operator) checkServing() error {
 
 func (o *operator) checkListed(svc *Service) error {
 	var list pb.MemberListResponse
-	err := svc.post("cluster/member/list", &pb.MemberListRequest{}, &list)
+	err := o.root.post(svc, "cluster/member/list", &pb.MemberListRequest{}, &list)
 	if want := o.expected.count(expectedMachine.isMember); err == nil && len(list.Members) != want {
 		return fmt.Errorf("%v lists %v, not %d members", svc, list.Members, want)
 	}
@@ -183,10 +282,7 @@ func (o *operator) checkListed(svc *Service) error {
 
 // checkOneCluster ends a run.
 func (o *operator) checkOneCluster() error {
-	var c Cluster
-	for _, i := range o.expected.where(expectedMachine.isMember) {
-		c = append(c, o.services[i].Service)
-	}
+	c := o.cluster(expectedMachine.isMember)
 	return o.await(func() error { return errors.Join(checkMembers(c), checkHashes(c)) })
 }
 
@@ -198,6 +294,12 @@ func (o *operator) act(a action, before *expectation) error {
 		return nil
 	case "snapshot":
 		return o.await(o.saveSnapshot)
+	case "move-leader":
+		return o.await(func() error { return o.moveLeader(svc.Service) })
+	case "rotate":
+		return o.rotateCertificate(svc.Service)
+	case "fill":
+		return o.fillDisk(svc.Service)
 	case "restore":
 		o.stopAll()
 		o.ledger.mayLoseAfter(o.snapshotAt)
@@ -222,12 +324,15 @@ func (o *operator) act(a action, before *expectation) error {
 	case "kill", "wipe":
 		o.killAndWipe(svc, a.arg)
 	case "stop", "restart", "upgrade":
-		o.setEnabled(svc, false)
+		if err := o.stopGracefully(a.machine, before); err != nil {
+			return err
+		}
 		if a.verb == "upgrade" {
+			svc.outdated = false
 			svc.Machine.Install(o.Detcd())
 		}
 	default:
-		o.T.Fatalf("unknown action %q", a)
+		return o.administer(a)
 	}
 	if a.verb == "add" || before.machines[a.machine].disk == unused {
 		svc.Set("ETCD_INITIAL_CLUSTER_STATE=existing", "ETCD_INITIAL_CLUSTER="+o.initialCluster())
@@ -290,8 +395,9 @@ func (o *operator) saveSnapshot() error {
 	}
 	ctx, cancel := context.WithTimeout(o.ctx, requestTimeout)
 	defer cancel()
-	config := clientv3.Config{Endpoints: []string{svc.ClientURL()}, Logger: zap.NewNop()}
-	_, err := snapshot.SaveWithVersion(ctx, zap.NewNop(), config, svc.Machine.Path(snapshotPath))
+	config, err := svc.clientConfig("root", requestTimeout)
+	o.must(err)
+	_, err = snapshot.SaveWithVersion(ctx, zap.NewNop(), config, svc.Machine.Path(snapshotPath))
 	return err
 }
 
@@ -299,10 +405,10 @@ func (o *operator) saveSnapshot() error {
 func (o *operator) changeMembers(a action, before *expectation) error {
 	others := slices.DeleteFunc(before.where(expectedMachine.serves),
 		func(i int) bool { return i == a.machine })
-	via := o.services[others[0]]
+	via := o.services[others[0]].Service
 	urls := []string{o.services[a.machine].peerURL()}
 	var list pb.MemberListResponse
-	if err := via.post("cluster/member/list", &pb.MemberListRequest{}, &list); err != nil {
+	if err := o.root.post(via, "cluster/member/list", &pb.MemberListRequest{}, &list); err != nil {
 		return err
 	}
 	var listed *pb.Member
@@ -314,12 +420,12 @@ func (o *operator) changeMembers(a action, before *expectation) error {
 	path := "cluster/member/" + a.verb
 	switch {
 	case a.verb == "add" && listed == nil:
-		return via.post(path, &pb.MemberAddRequest{PeerURLs: urls, IsLearner: a.arg == "learner"},
-			&list)
+		request := &pb.MemberAddRequest{PeerURLs: urls, IsLearner: a.arg == "learner"}
+		return o.root.post(via, path, request, &list)
 	case a.verb == "remove" && listed != nil:
-		return via.post(path, &pb.MemberRemoveRequest{ID: listed.ID}, &list)
+		return o.root.post(via, path, &pb.MemberRemoveRequest{ID: listed.ID}, &list)
 	case a.verb == "promote" && listed.GetIsLearner():
-		return via.post(path, &pb.MemberPromoteRequest{ID: listed.ID}, &list)
+		return o.root.post(via, path, &pb.MemberPromoteRequest{ID: listed.ID}, &list)
 	}
 	return nil
 }

@@ -18,6 +18,17 @@ import (
 //	snapshot
 //	restore [mN] TOKEN        all members but mN, which stays stopped with its old data
 //	force mN                  starts with --force-new-cluster, then unsets it without a restart
+//
+// Routine administration leaves the members as they are:
+//
+//	auth                      enables authentication; clients already have their credentials
+//	password                  sets the password that the applications already have
+//	grant                     gives the applications another role
+//	regrant role|permission   revokes their access, and grants it again at once
+//	compact
+//	defrag, move-leader mN
+//	rotate mN                 replaces the member's certificate
+//	fill mN                   its disk is full until the applications have been checked
 type action struct {
 	verb    string
 	machine int // 0: none
@@ -94,6 +105,7 @@ func (m expectedMachine) isMember() bool        { return m.member }
 type expectation struct {
 	machines    [1 + oracleMachines]expectedMachine // by number
 	hasSnapshot bool
+	auth        bool
 }
 
 // where returns the numbers of the matching machines.
@@ -142,6 +154,8 @@ func (e expectation) after(a action) expectation {
 		m.learner = false
 	case "snapshot":
 		e.hasSnapshot = true
+	case "auth":
+		e.auth = true
 	case "restore":
 		for i := range e.machines {
 			e.machines[i].enabled = false
@@ -198,8 +212,13 @@ func (e *expectation) allows(a action) bool {
 		return !m.member && m.disk != foreign && allServe && learners <= 1
 	case "promote":
 		return m.learner && m.healthy() && e.hasQuorum()
-	case "snapshot":
+	case "snapshot", "auth", "password", "grant", "regrant", "compact":
 		return e.hasQuorum()
+	case "defrag", "move-leader", "rotate":
+		return m.serves() && e.hasQuorum()
+	case "fill":
+		rest := e.after(action{verb: "stop", machine: a.machine})
+		return m.serves() && rest.hasQuorum()
 	case "restore":
 		canBeLeftOut := m.isVoterWithData() && e.count(expectedMachine.isVoterWithData) >= 3
 		return e.hasSnapshot && (a.machine == 0 || canBeLeftOut)
@@ -253,7 +272,8 @@ func (e expectation) cleanup() (s sequence) {
 // Grown is the sequence that grows one member to three, as kubeadm does.
 const Grown = "bootstrap grown; add m2 learner; promote m2; add m3 learner; promote m3"
 
-// DrawSequence returns a seed's random bootstrap and at least ten actions.
+// DrawSequence returns a seed's random bootstrap and at least ten actions, with routine
+// administration between them.
 func DrawSequence(seed uint64) string {
 	random := rand.New(rand.NewPCG(seed, 0))
 	pick := func(all ...string) string { return all[random.IntN(len(all))] }
@@ -291,5 +311,31 @@ func DrawSequence(seed uint64) string {
 			e = e.after(a)
 		}
 	}
-	return s.String()
+	return s.withAdministration(rand.New(rand.NewPCG(seed, 1))).String()
+}
+
+// withAdministration inserts up to two routine actions after each one, from the last upgrade on.
+func (s sequence) withAdministration(random *rand.Rand) (all sequence) {
+	routine := parseSequence("password; password; grant; regrant role; regrant permission; " +
+		"compact; compact; snapshot; defrag m1; move-leader m1; rotate m1; fill m1; fill m1")
+	var e expectation
+	for i, a := range s {
+		all = append(all, a)
+		e = e.after(a)
+		if slices.ContainsFunc(s[i+1:], func(a action) bool { return a.verb == "upgrade" }) {
+			continue
+		}
+		for range random.IntN(3) {
+			a := routine[random.IntN(len(routine))]
+			a.machine *= 1 + random.IntN(oracleMachines)
+			if !e.auth && slices.Contains([]string{"password", "grant", "regrant"}, a.verb) {
+				a = action{verb: "auth"}
+			}
+			if e.allows(a) && a != all[len(all)-1] {
+				all = append(all, a)
+				e = e.after(a)
+			}
+		}
+	}
+	return all
 }

@@ -27,10 +27,14 @@ jobs:
           go -C "$RUNNER_TEMP/etcd" mod init stock
           go -C "$RUNNER_TEMP/etcd" get go.etcd.io/etcd/server/v3@v3.7.3
           go -C "$RUNNER_TEMP/etcd" build -o "$PWD/bin/etcd" go.etcd.io/etcd/server/v3
-          git worktree add "$RUNNER_TEMP/old" 126c0001
+          git worktree add "$RUNNER_TEMP/old" e0b3f8e9
           go -C "$RUNNER_TEMP/old" build -o "$PWD/bin/old" ./cmd/detcd
       - if: contains(matrix.with, 'OLD=')
-        run: DETCD_E2E_PREVIOUS=$PWD/bin/old go test ./netio/e2e -run FromThePreviousRelease
+        name: upgrade from the last release, and from one with an older data format
+        run: |
+          git worktree add "$RUNNER_TEMP/older" 126c0001
+          go -C "$RUNNER_TEMP/older" build -o "$PWD/bin/older" ./cmd/detcd
+          DETCD_E2E_PREVIOUS=$PWD/bin/old DETCD_E2E_OLD=$PWD/bin/older go test ./netio/e2e -run Upgrade_From
       - run: sudo sysctl kernel.yama.ptrace_scope=0 # for the slow disk
       - run: make torture ${{ matrix.with }} SEED=${{ github.run_number }}${{ matrix.from }}
       - uses: actions/upload-artifact@v4

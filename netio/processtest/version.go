@@ -27,7 +27,7 @@ const (
 	StockEtcd Version = "stock"
 )
 
-const previousCommit = "126c0001"
+const previousCommit = "e0b3f8e9"
 
 var (
 	binaryDir string   // created and removed by Main

@@ -20,9 +20,6 @@ var (
 	oracleSequence = flag.String("oracle.sequence", "", "run these actions instead of seeds")
 )
 
-// previousFormat is the newest data format of processtest.PreviousRelease.
-const previousFormat = 13
-
 // subtests runs more tests at a time than t.Parallel would, since they mostly wait.
 type subtests struct {
 	sync.WaitGroup

@@ -12,6 +12,13 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
+const (
+	// previousFormat is the newest data format of processtest.PreviousRelease.
+	previousFormat = 14
+	// lastWithFormat13 is release 0.2.0.
+	lastWithFormat13 = "126c0001"
+)
+
 // olderDetcd returns a directory with the server that DETCD_E2E_OLD names, or else with a build
 // that lacks the newest data format.
 func olderDetcd(t *testing.T) string {
@@ -43,15 +50,19 @@ func TestRollingUpgrade(t *testing.T) {
 func TestRollingUpgrade_FromThePreviousRelease(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	previous := runbook.Programs(t, processtest.PreviousRelease, "detcd")
+	previous := runbook.Programs(t, processtest.PreviousRelease, "detcd", "detcdutl")
 	rollingUpgrade(t, previous, previousFormat < format.Newest, true)
 }
 
+// The previous release may have this build's format, so this test keeps a real format upgrade.
+func TestRollingUpgrade_FromAnOlderFormat(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	rollingUpgrade(t, runbook.Programs(t, lastWithFormat13, "detcd", "detcdutl"), true, true)
+}
+
+// rollingUpgrade starts with the programs in the directory old. Backups need its detcdutl.
 func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
-	var oldTools string
-	if backups {
-		oldTools = runbook.Programs(t, processtest.PreviousRelease, "detcdutl")
-	}
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		s.Install(old)
 		var settings []string
@@ -91,7 +102,7 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 		}
 		upgrade()
 		if backups { // the held format keeps the bucket readable for the old tools
-			m[0].Setenv("OLD_TOOLS", oldTools)
+			m[0].Setenv("OLD_TOOLS", old)
 			m[0].Sh("$OLD_TOOLS/detcdutl backup verify s3://backups/prod")
 		}
 

@@ -148,9 +148,10 @@ runbooks: stock-etcd ## test the runbooks in docs/ on three members, with etcd 3
 	DETCD_RUNBOOKS=all STOCK_ETCD="$(abspath $(STOCK_ETCD))" ETCD_VERSIONS="$(ETCD_VERSIONS)" \
 		$(GO) test $(VETTED) -count=1 -timeout 60m -run '$(RUNBOOK)' ./cmd/internal/runbook
 
-oracle: ## run random operator actions, with etcd as the judge (FROM=1 SEEDS=200, or SEQUENCE='...')
+oracle: ## run random operator actions, with etcd as the judge (FROM=1 SEEDS=200 CLUSTERS=6, or SEQUENCE='...')
 	DETCD_RUNBOOKS=all $(GO) test $(VETTED) -count=1 -v -timeout 3h -run '^TestOracle_Seeds$$' ./cmd/internal/runbook \
-		-oracle.from=$(or $(FROM),1) -oracle.seeds=$(if $(filter file,$(origin SEEDS)),200,$(SEEDS)) -oracle.sequence='$(SEQUENCE)'
+		-oracle.from=$(or $(FROM),1) -oracle.seeds=$(if $(filter file,$(origin SEEDS)),200,$(SEEDS)) \
+		-oracle.jobs=$(or $(CLUSTERS),6) -oracle.sequence='$(SEQUENCE)'
 
 # The directory of kube-apiserver, kube-controller-manager and kube-scheduler, and their conda-forge
 # package.

@@ -106,7 +106,7 @@ jobs:
         with: {fetch-depth: 0} # upgrades begin with the previous release
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
-      - run: make oracle FROM=${{ github.run_number }}000
+      - run: sudo -E env "PATH=$PATH" make oracle FROM=${{ github.run_number }}000 # mounts disks
   # Each night runs one seventh of the mutants, so a week covers all.
   mutants:
     runs-on: ubuntu-latest

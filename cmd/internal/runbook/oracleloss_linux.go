@@ -29,6 +29,8 @@ type loss struct {
 	cause error
 	step  int
 	after sequence // the actions since the previous check
+	// inOutage is set if one of those left no quorum.
+	inOutage bool
 }
 
 func (l loss) String() string {
@@ -71,6 +73,7 @@ func (o *operator) recordLosses() {
 	for _, l := range o.apps.losses.take() {
 		l.step = o.step
 		l.after = o.unchecked
+		l.inOutage = !o.outageSince.IsZero()
 		if !o.excuses(l) && !slices.ContainsFunc(o.losses, l.matches) {
 			o.T.Log(l)
 			o.losses = append(o.losses, l)
@@ -100,41 +103,58 @@ func (o *operator) hadLongOutage() bool {
 	return !o.outageSince.IsZero() && time.Since(o.outageSince) > sessionTTL/3
 }
 
-// repeats is how many more runs may confirm a loss. Clients select their members at random.
+// repeats is how many runs may try to reproduce a loss. Clients select their members at random.
 const repeats = 2
+
+// reproduce splits losses by whether another run has them too.
+func reproduce(losses []loss, same func(a, b loss) bool,
+	run func() []loss) (reproduced, others []loss) {
+	others = losses
+	for i := 0; i < repeats && len(others) > 0; i++ {
+		again := run()
+		var rest []loss
+		for _, l := range others {
+			if slices.ContainsFunc(again, func(other loss) bool { return same(l, other) }) {
+				reproduced = append(reproduced, l)
+			} else {
+				rest = append(rest, l)
+			}
+		}
+		others = rest
+	}
+	return reproduced, others
+}
 
 // judgeLosses fails the test for each loss of a run that repeats, and that etcd avoids.
 func (or Oracle) judgeLosses(t *testing.T, actions string, first *operator) {
-	var repeated []loss
-	unconfirmed := first.losses
-	for i := 0; i < repeats && len(unconfirmed) > 0; i++ {
+	same := loss.matches
+	if or.Strict { // among many restarts, a race seldom hits the same one twice
+		same = func(a, b loss) bool { return a.kind == b.kind && a.inOutage == b.inOutage }
+	}
+	repeated, _ := reproduce(first.losses, same, func() (losses []loss) {
 		t.Run("again", func(t *testing.T) {
-			again, _ := or.runOnce(t, actions)
-			unconfirmed = slices.DeleteFunc(unconfirmed, func(l loss) bool {
-				confirmed := slices.ContainsFunc(again.losses, l.matches)
-				if confirmed {
-					repeated = append(repeated, l)
-				}
-				return confirmed
-			})
+			o, _ := or.runOnce(t, actions)
+			losses = o.losses
 		})
+		return losses
+	})
+	var disputed []loss
+	for _, l := range repeated {
+		// etcd too leaves some keys at a stop, which must not excuse all of them.
+		if l.kind == ghostLock || or.Strict && !l.inOutage {
+			t.Errorf("repeated: %v", l)
+		} else {
+			disputed = append(disputed, l)
+		}
 	}
-	for _, l := range unconfirmed {
-		t.Logf("not repeated: %v", l)
-	}
-	etcdLosses := sync.OnceValue(func() []loss {
+	_, differences := reproduce(disputed, loss.matches, func() []loss {
 		losses, err := runOnEtcd(t, first.done, true)
 		if err != nil {
 			t.Logf("etcd excuses no loss after its error: %v", err)
 		}
 		return losses
 	})
-	for _, l := range repeated {
-		// etcd too leaves some keys at a stop, which must not excuse all of them.
-		if or.Strict || l.kind == ghostLock || !slices.ContainsFunc(etcdLosses(), l.matches) {
-			t.Errorf("repeated: %v", l)
-		} else {
-			t.Logf("etcd does no better: %v", l)
-		}
+	for _, l := range differences {
+		t.Errorf("repeated, but not on etcd: %v", l)
 	}
 }

@@ -99,17 +99,17 @@ func RunOnEtcd(t *testing.T, actions string) error {
 	return err
 }
 
-func runOnEtcd(t *testing.T, actions sequence, runsApps bool) (losses []loss, err error) {
+func runOnEtcd(t *testing.T, actions sequence, runsApps bool) (o *operator, err error) {
+	o = &operator{} // in case -run excludes the subtest
 	t.Run("etcd", func(t *testing.T) {
-		o := newOperator(t, "etcd")
+		o = newOperator(t, "etcd")
 		o.runsApps = runsApps
 		err = o.doAll(o.mountDisks(actions)...)
 		if err == nil {
 			err = o.stopApplications()
 		}
-		losses = o.losses
 	})
-	return losses, err
+	return o, err
 }
 
 func (o *operator) doAll(actions ...action) error {

@@ -148,13 +148,26 @@ func (or Oracle) judgeLosses(t *testing.T, actions string, first *operator) {
 		}
 	}
 	_, differences := reproduce(disputed, loss.matches, func() []loss {
-		losses, err := runOnEtcd(t, first.done, true)
-		if err != nil {
-			t.Logf("etcd excuses no loss after its error: %v", err)
-		}
-		return losses
+		return lossesOnEtcd(t, first.done, disputed)
 	})
 	for _, l := range differences {
 		t.Errorf("repeated, but not on etcd: %v", l)
 	}
+}
+
+// lossesOnEtcd runs the actions up to the last disputed loss.
+func lossesOnEtcd(t *testing.T, actions sequence, disputed []loss) []loss {
+	last := slices.MaxFunc(disputed, func(a, b loss) int { return a.step - b.step })
+	o, err := runOnEtcd(t, actions[:min(last.step, len(actions))], true)
+	if err == nil {
+		return o.losses
+	}
+	// Without a verdict, only the losses despite a quorum count.
+	t.Logf("etcd fails at step %d: %v", o.step, err)
+	for _, l := range disputed {
+		if l.inOutage && l.step >= o.step {
+			o.losses = append(o.losses, l)
+		}
+	}
+	return o.losses
 }

@@ -212,13 +212,11 @@ func (e *expectation) allows(a action) bool {
 		return !m.member && m.disk != foreign && allServe && learners <= 1
 	case "promote":
 		return m.learner && m.healthy() && e.hasQuorum()
-	case "snapshot", "auth", "password", "grant", "regrant", "compact":
+	case "snapshot":
 		return e.hasQuorum()
-	case "defrag", "move-leader", "rotate":
-		return m.serves() && e.hasQuorum()
 	case "fill":
 		rest := e.after(action{verb: "stop", machine: a.machine})
-		return m.serves() && rest.hasQuorum()
+		return rest.hasQuorum()
 	case "restore":
 		canBeLeftOut := m.isVoterWithData() && e.count(expectedMachine.isVoterWithData) >= 3
 		return e.hasSnapshot && (a.machine == 0 || canBeLeftOut)
@@ -317,17 +315,21 @@ func DrawSequence(seed uint64) string {
 // withAdministration inserts up to two routine actions after each one, from the last upgrade on.
 func (s sequence) withAdministration(random *rand.Rand) (all sequence) {
 	routine := parseSequence("password; password; grant; regrant role; regrant permission; " +
-		"compact; compact; snapshot; defrag m1; move-leader m1; rotate m1; fill m1; fill m1")
+		"compact; compact; defrag m1; move-leader m1; rotate m1; fill m1; fill m1; fill m1")
 	var e expectation
 	for i, a := range s {
 		all = append(all, a)
 		e = e.after(a)
-		if slices.ContainsFunc(s[i+1:], func(a action) bool { return a.verb == "upgrade" }) {
+		mixed := slices.ContainsFunc(s[i+1:], func(a action) bool { return a.verb == "upgrade" })
+		if mixed || !e.hasQuorum() {
 			continue
 		}
+		serving := e.where(expectedMachine.serves)
 		for range random.IntN(3) {
 			a := routine[random.IntN(len(routine))]
-			a.machine *= 1 + random.IntN(oracleMachines)
+			if a.machine != 0 {
+				a.machine = serving[random.IntN(len(serving))]
+			}
 			if !e.auth && slices.Contains([]string{"password", "grant", "regrant"}, a.verb) {
 				a = action{verb: "auth"}
 			}

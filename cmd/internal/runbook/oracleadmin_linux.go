@@ -2,11 +2,9 @@ package runbook
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -105,16 +103,15 @@ func (o *operator) moveLeader(to *Service) error {
 // rotateCertificate replaces a member's files, and waits until it serves the new certificate.
 func (o *operator) rotateCertificate(svc *Service) error {
 	issued := svc.Machine.issue("member")
-	dialer := tls.Dialer{Config: &tls.Config{RootCAs: o.ca.Pool()}}
 	return o.await(func() error {
-		ctx, cancel := context.WithTimeout(o.ctx, attemptTimeout)
-		defer cancel()
-		conn, err := dialer.DialContext(ctx, "tcp", strings.TrimPrefix(svc.ClientURL(), "https://"))
+		client := o.newJSONClient("").http // for a new handshake
+		client.Timeout = attemptTimeout
+		response, err := client.Get(svc.ClientURL() + "/version")
 		if err != nil {
 			return err
 		}
-		defer conn.Close()
-		if !conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Equal(issued) {
+		defer response.Body.Close()
+		if !response.TLS.PeerCertificates[0].Equal(issued) {
 			return fmt.Errorf("%v serves its old certificate", svc)
 		}
 		return nil

@@ -3,7 +3,6 @@ package runbook
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 )
@@ -28,8 +28,10 @@ type jsonClient struct {
 }
 
 func (s *Site) newJSONClient(user string) *jsonClient {
+	tls, err := transport.TLSInfo{TrustedCAFile: s.ca.File}.ClientConfig()
+	s.must(err)
 	c := &jsonClient{user: user}
-	c.http.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: s.ca.Pool()}}
+	c.http.Transport = &http.Transport{TLSClientConfig: tls}
 	c.token.Store("")
 	s.T.Cleanup(c.http.CloseIdleConnections)
 	return c

@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"go.etcd.io/etcd/server/v3/etcdmain"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/encoding/proto"
 )
 
 const usage = `detcd-proxy contains etcd's proxies. detcd runs it for these commands.
@@ -30,5 +32,6 @@ func main() {
 		fmt.Fprint(os.Stderr, usage)
 		os.Exit(2)
 	}
+	encoding.RegisterCodecV2(cancelCodec{encoding.GetCodecV2(proto.Name)})
 	etcdmain.Main(os.Args)
 }

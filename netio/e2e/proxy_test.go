@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -66,4 +67,26 @@ func TestProxy_BothAreCommandsOfTheServer(t *testing.T) {
 			t.Errorf("%s ends with %v at SIGTERM", command[0], p.State)
 		}
 	}
+}
+
+func TestProxy_AWatchWhoseTokenLapsesGetsAnError(t *testing.T) {
+	t.Parallel()
+	ownFiles(t) // etcd's watch continues
+	needsProxy(t)
+	c, ctx := startCluster(t, 1, "--bcrypt-cost=4"), t.Context()
+	root, address := clientWith(t, c, rootLogin), freeAddress(t)
+	enableAuth(t, root, aliceLogin.Password)
+	proxy := processtest.NewMember(t, "proxy", filepath.Join(t.TempDir(), "log"))
+	noError(t, proxy.Start(exec.Command(serverBinary, "grpc-proxy", "start",
+		"--endpoints", c.members[0].client, "--listen-addr", address, "--advertise-client-url", "")))
+	alice := clientWith(t, &cluster{members: []*member{{client: address}}}, aliceLogin)
+	watch := alice.Watch(ctx, "app/k")
+	wantEvent(t, watch, put(t, root, "app/k", ""))
+
+	noError(t, errorOf(root.UserChangePassword(ctx, "alice", aliceLogin.Password)))
+	missed := put(t, root, "app/k", "")
+	if events, err := nextEvents(t, watch); err != rpctypes.ErrCompacted {
+		t.Fatalf("got %v and error %v, want a compaction", events, err)
+	}
+	wantEvent(t, clientv3.NewWatcher(alice).Watch(ctx, "app/k", clientv3.WithRev(missed)), missed)
 }

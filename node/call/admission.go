@@ -4,6 +4,9 @@ import (
 	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
@@ -71,7 +74,7 @@ func (p *Pending[Req, Resp]) resumeAdmission(r Result) {
 	if r.View != nil {
 		defer r.View.Release()
 	}
-	p.err = Impatient(p.asNotProposed(r.Err), Linearize)
+	p.err = Impatient(p.asNotProposed(p.asRetryableLogin(r.Err)), Linearize)
 	if p.err == nil {
 		p.admit(true, r.View)
 	}
@@ -218,6 +221,17 @@ func (p *Pending[Req, Resp]) authorizeEarly(v *statemachine.View) error {
 		return a.Admin()
 	}
 	return p.method.May(a, p.request)
+}
+
+// asRetryableLogin rewords a passing failure of clientv3's login. It logs in before it resumes a
+// watch, and gives the watch up after any of etcd's own errors, even one with code Unavailable.
+func (p *Pending[Req, Resp]) asRetryableLogin(err error) error {
+	isLogin := p.method.Method == pb.Auth_Authenticate_FullMethodName
+	if err == nil || !isLogin || !p.caller.Retries || status.Code(err) != codes.Unavailable ||
+		errors.Is(err, node.ErrElsewhere) || errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+		return err
+	}
+	return status.Error(codes.Unavailable, rpctypes.ErrorDesc(err)+"; retry the login")
 }
 
 // asNotProposed converts the error of a read that preceded a write into an error that guarantees

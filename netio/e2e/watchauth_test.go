@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -48,21 +49,42 @@ func TestAuth_AdministrationKeepsWatches(t *testing.T) {
 	t.Parallel()
 	c, ctx := startCluster(t, 3, "--bcrypt-cost=4"), t.Context()
 	root, alice := clientWith(t, c, rootLogin), clientWith(t, c, aliceLogin)
-	quiet, busy := alice.Watch(ctx, "app/quiet"), alice.Watch(ctx, "app/busy")
-	wantEvent(t, busy, put(t, root, "app/busy", ""))
-	last := put(t, root, "app/busy", "")
-	wantEvent(t, busy, last)
-	noError(t, errorOf(root.Compact(ctx, last)))
+	quiet := alice.Watch(ctx, "app/quiet")
+	put(t, root, "other", "")
+	noError(t, errorOf(root.Compact(ctx, put(t, root, "app/busy", "before the watches"))))
+	for _, m := range c.members { // none may create a watch before it has applied that
+		noError(t, errorOf(newClient(t, m).Get(ctx, "other")))
+	}
+	busy := []clientv3.WatchChan{alice.Watch(ctx, "app/busy")}
+	for range 7 {
+		busy = append(busy, clientWith(t, c, aliceLogin).Watch(ctx, "app/busy"))
+	}
 
 	enableAuth(t, root, aliceLogin.Password)
-	wantEvent(t, busy, put(t, root, "app/busy", ""))
 	for range 20 {
 		for range 3 { // a change may also come between the login and the new watch
 			noError(t, errorOf(root.UserChangePassword(ctx, "alice", aliceLogin.Password)))
 		}
-		wantEvent(t, busy, put(t, root, "app/busy", ""))
+		revision := put(t, root, "app/busy", "")
+		for _, watch := range busy {
+			wantEvent(t, watch, revision)
+		}
 	}
 	wantEvent(t, quiet, put(t, root, "app/quiet", ""))
+}
+
+func TestAuth_AWatchOutlastsALoginWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	ownFiles(t) // etcd's watch fails
+	c := startCluster(t, 2)
+	client := clientWith(t, &cluster{members: c.members[:1]}, aliceLogin)
+	watch := client.Watch(t.Context(), "k")
+	client.SetEndpoints(endpoints(c.members)...) // the stream stays
+	c.members[0].kill()
+	time.Sleep(300 * time.Millisecond)
+	c.members[1].stop() // with the new stream's login in flight
+	c.startAll()
+	wantEvent(t, watch, put(t, newClient(t, c.members...), "k", ""))
 }
 
 func TestAuth_AWatchThatLosesAccessGetsAnError(t *testing.T) {

@@ -43,9 +43,7 @@ func (c *Call) backoff(need call.Need) (time.Duration, error) {
 	}
 	carrier.Host.Lock()
 	defer carrier.Host.Unlock()
-	if carrier.redirects == nil || len(carrier.redirects) >= maxRedirects {
-		carrier.redirects = map[uint32]redirect{}
-	}
+	carrier.trimRedirects()
 	// A retry keeps its deadline. That of a new call with an equal request advances with the time.
 	// Calls with distant deadlines get their own keys, or each would make the other's retries new.
 	key := need.Digest + uint32(time.Duration(deadline)/carrier.ElectionTimeout)
@@ -64,4 +62,23 @@ func (c *Call) backoff(need call.Need) (time.Duration, error) {
 		return 0, nil
 	}
 	return delay, nil
+}
+
+// sinceFirstRefusal records a refusal, and returns the time since the first with the same digest.
+func (ca *Carrier) sinceFirstRefusal(digest uint32) time.Duration {
+	now := ca.Host.Now()
+	ca.Host.Lock()
+	defer ca.Host.Unlock()
+	ca.trimRedirects()
+	if _, known := ca.redirects[digest]; !known {
+		ca.redirects[digest] = redirect{at: now}
+	}
+	return now.Sub(ca.redirects[digest].at)
+}
+
+// trimRedirects makes space for one more entry. The caller holds the host's lock.
+func (ca *Carrier) trimRedirects() {
+	if ca.redirects == nil || len(ca.redirects) >= maxRedirects {
+		ca.redirects = map[uint32]redirect{}
+	}
 }

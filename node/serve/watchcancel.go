@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -38,8 +37,8 @@ func (w *watchJob) authorizer(c *Call) func(*statemachine.View, []byte, []byte, 
 }
 
 // loginMayHelp reports whether a new watch should be retried on a new stream, as its identity has
-// lapsed since the login. A client with a fixed token would retry for ever, so a stream without
-// watches gets one retry per token.
+// lapsed since the login. A client with a fixed token would retry for ever, so streams without
+// watches are retried only briefly. Once is too few, as concurrent logins can get the same token.
 func (w *watchJob) loginMayHelp(c *Call, denial error) bool {
 	switch {
 	case denial == nil || denial == rpctypes.ErrGRPCPermissionDenied:
@@ -49,8 +48,8 @@ func (w *watchJob) loginMayHelp(c *Call, denial error) bool {
 	case c.caller.Token == "":
 		return false
 	}
-	_, first := c.backoff(call.Need{Digest: crc32.ChecksumIEEE([]byte(c.caller.Token))})
-	return first != nil
+	digest := crc32.ChecksumIEEE([]byte(c.caller.Token))
+	return c.carrier.sinceFirstRefusal(digest) < c.carrier.ElectionTimeout
 }
 
 // failInsteadOfCancel ends the stream where a step would cancel a watch that cannot continue, as

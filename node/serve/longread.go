@@ -16,6 +16,10 @@ const readSlice = 10 * time.Millisecond
 // longRead is Long work on a view. It is a coroutine, as a sort or a nested transaction cannot be
 // cut into steps. It runs only while the call's runner waits for it, so it is deterministic.
 type longRead struct {
+	permit    *permit
+	startedAt port.Instant
+	gaveTurn  bool // guarded by the host's lock; see semaphore.maybeGiveTurn
+
 	resume    func() (_ struct{}, suspended bool)
 	suspend   func(struct{}) bool
 	resumedAt port.Instant
@@ -29,7 +33,7 @@ type longRead struct {
 // startRead runs read, for which the call holds a Long permit. Unless it is done, the step must
 // pause. The job's next step follows once the read has returned, even if the call is interrupted.
 func (c *Call) startRead(read func()) (done bool, _ error) {
-	r := new(longRead)
+	r := &longRead{permit: &c.permit, startedAt: c.carrier.Host.Now()}
 	r.resume, _ = iter.Pull(func(suspend func(struct{}) bool) {
 		defer func() {
 			if value := recover(); value != nil {

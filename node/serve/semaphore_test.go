@@ -210,6 +210,23 @@ func TestPlaces_APageWaitsOneSliceForEachOtherClient(t *testing.T) {
 	}
 }
 
+func TestPlaces_ManyReadsDoNotAllFinishLast(t *testing.T) {
+	const clients, slices = 40, 20
+	k, early := newCrowd(256<<20), 0
+	for range clients {
+		k.add(slices, 0, 0)
+	}
+	for k.finished < clients {
+		k.round()
+		if time.Duration(k.clock.now) <= clients*slices*readSlice/2 {
+			early = k.finished
+		}
+	}
+	if early < clients/4 {
+		t.Errorf("%d of %d reads have finished in half of the time", early, clients)
+	}
+}
+
 func TestPlaces_SuspendedReadsHoldBoundedMemory(t *testing.T) {
 	const pool, clients = 64 << 20, 100
 	for name, c := range map[string]struct {

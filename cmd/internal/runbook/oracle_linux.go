@@ -25,7 +25,7 @@ type Oracle struct {
 	// Previous is a directory with the release from which machines are upgraded. If it is empty, an
 	// upgrade is a restart.
 	Previous string
-	// Strict fails a run that gets stuck, or repeats a loss despite a quorum, even if etcd does too.
+	// Strict fails a run that gets stuck or repeats a loss, even if etcd does too.
 	Strict bool
 }
 

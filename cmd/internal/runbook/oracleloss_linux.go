@@ -129,7 +129,7 @@ func reproduce(losses []loss, same func(a, b loss) bool,
 func (or Oracle) judgeLosses(t *testing.T, actions string, first *operator) {
 	same := loss.matches
 	if or.Strict { // among many restarts, a race seldom hits the same one twice
-		same = func(a, b loss) bool { return a.kind == b.kind && a.inOutage == b.inOutage }
+		same = func(a, b loss) bool { return a.kind == b.kind }
 	}
 	repeated, _ := reproduce(first.losses, same, func() (losses []loss) {
 		t.Run("again", func(t *testing.T) {
@@ -141,7 +141,7 @@ func (or Oracle) judgeLosses(t *testing.T, actions string, first *operator) {
 	var disputed []loss
 	for _, l := range repeated {
 		// etcd too leaves some keys at a stop, which must not excuse all of them.
-		if l.kind == ghostLock || or.Strict && !l.inOutage {
+		if l.kind == ghostLock || or.Strict {
 			t.Errorf("repeated: %v", l)
 		} else {
 			disputed = append(disputed, l)

@@ -15,8 +15,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// batchBytes is the size limit of one write, which may be exceeded by one frame. An urgent message
-// waits for at most one such write.
+// batchBytes is the size limit of one write, which may be exceeded by minBatchBytes. An urgent
+// message waits for at most one such write.
 const batchBytes = 128 << 10
 
 // After a write that took slowWrite, the batches start over at minBatchBytes, and double with each
@@ -140,6 +140,9 @@ func (p *peer) write(c *connection) error {
 				return err
 			}
 			buffer = mark.Recycle(buffer)
+			if limit < batchBytes {
+				awaitSent(c.Conn)
+			}
 			limit = min(2*limit, batchBytes)
 			if time.Since(began) > slowWrite {
 				limit = minBatchBytes

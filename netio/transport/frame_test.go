@@ -91,3 +91,13 @@ func TestGreeting_DamageIsSeen(t *testing.T) {
 		}
 	}
 }
+
+// On a slow link, a whole frame would delay a heartbeat or a renewal by seconds.
+func TestFrames_FitASmallBatch(t *testing.T) {
+	p := &peer{}
+	p.send(port.Normal, pattern(frame.FragmentBytes, 1))
+	frames, _ := p.nextFrames(nil, nil, minBatchBytes, true)
+	if len(frames) != 1 || len(frames[0].Payload) != minBatchBytes {
+		t.Errorf("%d frames, the first of %d bytes", len(frames), len(frames[0].Payload))
+	}
+}

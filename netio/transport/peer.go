@@ -102,7 +102,7 @@ func (p *peer) nextFrames(c *connection, frames []frame.Frame, size int, maySlee
 	for class := range p.queues {
 		q := &p.queues[class]
 		for size > 0 && (current || q.offset > 0) {
-			f, ok := q.nextFrame(port.Class(class))
+			f, ok := q.nextFrame(port.Class(class), max(size, minBatchBytes))
 			if !ok {
 				break
 			}

@@ -81,13 +81,17 @@ func (q *queue) pop() {
 	}
 }
 
-// nextFrame dequeues the next frame.
-func (q *queue) nextFrame(class port.Class) (frame.Frame, bool) {
+// nextFrame dequeues the next frame, with a payload of at most maxBytes.
+func (q *queue) nextFrame(class port.Class, maxBytes int) (frame.Frame, bool) {
 	if q.len() == 0 {
 		return frame.Frame{}, false
 	}
-	f, next := frame.Cut(class, q.messages[q.head], q.offset)
-	q.offset = next
+	f, _ := frame.Cut(class, q.messages[q.head], q.offset)
+	if len(f.Payload) > maxBytes {
+		f.Payload = f.Payload[:maxBytes]
+		f.Flags &^= frame.Last
+	}
+	q.offset += len(f.Payload)
 	if f.Flags&frame.Last != 0 {
 		q.pop()
 	}

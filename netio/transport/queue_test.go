@@ -12,7 +12,7 @@ import (
 func rest(q *queue, class port.Class) (messages [][]byte) {
 	var m []byte
 	for {
-		f, ok := q.nextFrame(class)
+		f, ok := q.nextFrame(class, frame.FragmentBytes)
 		if !ok {
 			return messages
 		}
@@ -79,7 +79,7 @@ func TestQueue_FinishesWhatHasBegun(t *testing.T) {
 	var q queue
 	begun := pattern(frame.FragmentBytes+100, 0)
 	q.push(port.Urgent, begun)
-	first, _ := q.nextFrame(port.Urgent)
+	first, _ := q.nextFrame(port.Urgent, frame.FragmentBytes)
 	n := queueLimits[port.Urgent].messages
 	for i := range n + 5 {
 		q.push(port.Urgent, []byte{byte(i), byte(i >> 8)})
@@ -103,8 +103,8 @@ func TestQueue_StartsAnewOnAnotherConnection(t *testing.T) {
 	var q queue
 	m := pattern(3*frame.FragmentBytes, 0)
 	q.push(port.Bulk, m)
-	q.nextFrame(port.Bulk)
-	q.nextFrame(port.Bulk)
+	q.nextFrame(port.Bulk, frame.FragmentBytes)
+	q.nextFrame(port.Bulk, frame.FragmentBytes)
 	q.rewind()
 	if all := rest(&q, port.Bulk); len(all) != 1 || !bytes.Equal(all[0], m) {
 		t.Errorf("%d messages, or not the whole one", len(all))

@@ -2,8 +2,11 @@ package transport
 
 import (
 	"net"
+	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/detcd/detcd/netio/tls"
 )
 
 // maxUnsentBytes limits the unsent data in the kernel. The default grows to megabytes, which would
@@ -13,15 +16,36 @@ const maxUnsentBytes = 16 << 10
 // tune limits the kernel's unsent data, so that urgent messages can overtake others in the queues.
 // A failure only delays urgent messages.
 func tune(conn net.Conn) {
-	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
-		return
-	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
+	raw := rawTCP(conn)
+	if raw == nil {
 		return
 	}
 	_ = raw.Control(func(fd uintptr) {
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
 	})
+}
+
+// awaitSent waits until the kernel's unsent data is within the limit, or until the write deadline.
+// A write does not ensure that: the kernel first fills its last segment buffer, of up to 64 KiB.
+func awaitSent(conn net.Conn) {
+	if tlsConn, ok := conn.(*tls.Conn); ok {
+		conn = tlsConn.NetConn()
+	}
+	if corked, ok := conn.(*corkedConn); ok {
+		conn = corked.Conn
+	}
+	if raw := rawTCP(conn); raw != nil {
+		_ = raw.Write(func(fd uintptr) (done bool) { // the next write reports a broken connection
+			ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+			return ready > 0 || err != nil
+		})
+	}
+}
+
+// rawTCP returns nil unless conn is a plain TCP socket.
+func rawTCP(conn net.Conn) (raw syscall.RawConn) {
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		raw, _ = tcp.SyscallConn()
+	}
+	return raw
 }

@@ -6,3 +6,6 @@ import "net"
 
 // tune leaves the kernel's settings alone.
 func tune(net.Conn) {}
+
+// awaitSent returns at once, as the unsent data has no limit.
+func awaitSent(net.Conn) {}

@@ -1,0 +1,38 @@
+package transport
+
+import (
+	"errors"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The peer reads nothing, so the writer must stall before the kernel has taken too much.
+func TestAwaitSent_BoundsTheUnsentBytes(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	conn, err := dialFrom(t.Context(), nil, "http://"+l.Addr().String(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil; awaitSent(conn) {
+		_, err = conn.Write(make([]byte, minBatchBytes))
+	}
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatal(err)
+	}
+	var unsent int
+	_ = rawTCP(conn).Control(func(fd uintptr) {
+		unsent, err = unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD)
+	})
+	if err != nil || unsent >= maxUnsentBytes {
+		t.Errorf("%d bytes are unsent; error %v", unsent, err)
+	}
+}

@@ -81,12 +81,16 @@ func TestProxy_AWatchWhoseTokenLapsesGetsAnError(t *testing.T) {
 		"--endpoints", c.members[0].client, "--listen-addr", address, "--advertise-client-url", "")))
 	alice := clientWith(t, &cluster{members: []*member{{client: address}}}, aliceLogin)
 	watch := alice.Watch(ctx, "app/k")
+	revision := put(t, root, "app/k", "")
+	wantEvent(t, watch, revision)
+	// This one is never read, so it keeps the proxy's cancelled watch alive.
+	alice.Watch(ctx, "app/k", clientv3.WithRev(revision+1))
 	wantEvent(t, watch, put(t, root, "app/k", ""))
 
 	noError(t, errorOf(root.UserChangePassword(ctx, "alice", aliceLogin.Password)))
-	missed := put(t, root, "app/k", "")
 	if events, err := nextEvents(t, watch); err != rpctypes.ErrCompacted {
 		t.Fatalf("got %v and error %v, want a compaction", events, err)
 	}
+	missed := put(t, root, "app/k", "")
 	wantEvent(t, clientv3.NewWatcher(alice).Watch(ctx, "app/k", clientv3.WithRev(missed)), missed)
 }

@@ -34,6 +34,7 @@ func wantEvent(t testing.TB, watch clientv3.WatchChan, revision int64) {
 // clientWith returns a client of a whole cluster, with the credentials of config.
 func clientWith(t *testing.T, c *cluster, config clientv3.Config) *clientv3.Client {
 	config.Endpoints = endpoints(c.members)
+	config.DialTimeout = answerPatience
 	config.Logger = zap.NewNop()
 	client := must[*clientv3.Client](t)(clientv3.New(config))
 	t.Cleanup(func() { client.Close() })

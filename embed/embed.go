@@ -166,6 +166,7 @@ func (m *Member) Endpoints() (endpoints []string) {
 }
 
 // Failed delivers an error if the member fails, for example on a disk error. It then stops serving.
+// A client's watches retry, as for any member that is down.
 // After node.ErrReopen, which Start may return too, close the member and start it again with the
 // same settings. A start without ForceNewCluster would rearm that setting for the next run.
 func (m *Member) Failed() <-chan error { return m.server.Failed() }

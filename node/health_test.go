@@ -91,7 +91,7 @@ func TestReads_SucceedOverASlowLink(t *testing.T) {
 	}
 }
 
-func TestHealth_RenewalsStayOnASlowLinkAndLeaveADeadOne(t *testing.T) {
+func TestHealth_TellsASlowLinkFromADeadOne(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
 	f, redirectsCalls := c.seat(2), false
@@ -99,7 +99,7 @@ func TestHealth_RenewalsStayOnASlowLinkAndLeaveADeadOne(t *testing.T) {
 		c.delay(f.id, rtt)
 		for end := c.now() + time.Second; c.world.Step(end); {
 			redirectsCalls = redirectsCalls || f.health().Redirects(0)
-			if h := f.health(); h.RedirectsRenewal(0) {
+			if h := f.health(); h.Redirects(0) && !h.SlowLink {
 				t.Fatalf("round trip of %v: it has %+v", rtt, h)
 			}
 		}
@@ -107,11 +107,20 @@ func TestHealth_RenewalsStayOnASlowLinkAndLeaveADeadOne(t *testing.T) {
 	if !redirectsCalls {
 		t.Error("the link was never slow enough to redirect other calls")
 	}
+	mute := func(from, _ port.MemberID, _ []byte) bool { return from == f.id }
+	c.lose = mute
+	f.turn(func() { f.member.leaseClient.Renew(1, func(int64, error) {}) })
+	c.run(4900 * time.Millisecond) // a lease of 10 s can still be renewed elsewhere
+	if h := f.health(); h.SlowLink {
+		t.Errorf("after the slow link has failed, it has %+v", h)
+	}
+
+	c.lose = nil
 	c.delay(f.id, 0)
 	c.run(10 * time.Second)
-	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == f.id }
+	c.lose = mute
 	c.run(2 * time.Second)
-	if h := f.health(); !h.RedirectsRenewal(0) {
+	if h := f.health(); h.SlowLink {
 		t.Errorf("a member that only hears its leader has %+v", h)
 	}
 }

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/raft/v3/raftpb"
@@ -269,6 +271,7 @@ func (m *Member) wireHealth(env *core.Env) {
 		WALWait:     m.log.WriteWait,
 		ReadTicks:   func() int { return m.storage.ValueFiles().ReadTicks() },
 		Proposing:   func() bool { return m.proposals.Pending() > 0 },
+		RenewalWait: func() time.Duration { return m.leaseClient.Wait() },
 	}
 	m.health = health.NewMonitor(env, m.network, &m.catchUpLane, m.spaceMonitor, hooks)
 	m.electionTimer = health.NewElectionTimer(env, hooks)

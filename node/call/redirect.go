@@ -81,7 +81,8 @@ func (p *Pending[Req, Resp]) affectedBy(h node.Health) bool {
 	kind, cause := p.step.Kind, h.Cause
 	switch {
 	case kind == Renew && !p.catchesUp:
-		return h.RedirectsRenewal(p.timeLeft())
+		// It needs only the leader. On a slow link, package frontend decides for the whole stream.
+		return cause == node.NoQuorum && !(h.SlowLink && p.timeLeft() == 0)
 	case p.caller.nested:
 		return false // an earlier part of the call may have had an effect
 	case cause == node.DiskFull && kind == Work:

@@ -54,6 +54,8 @@ type Link struct {
 	retries bool
 	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
 	redirected bool
+	// cameBack reports that a keep-alive stream was opened while the member sent clients away.
+	cameBack bool
 }
 
 // Request implements serve.Meter.

@@ -106,7 +106,7 @@ func (l *Link) end(err error) {
 	}
 }
 
-// resumable reports whether the client reopens the stream at its next endpoint after ErrElsewhere.
+// resumable reports whether the client reopens the stream at another endpoint after ErrElsewhere.
 func (l *Link) resumable() bool {
 	return l.retries && (l.kind == watchCall || l.kind == keepAliveCall)
 }

@@ -25,7 +25,8 @@ func (l *Link) shouldRedirect(h node.Health) bool {
 	case !l.resumable() || !h.Redirects(0):
 		return false
 	case l.kind == keepAliveCall:
-		return h.RedirectsRenewal(0)
+		// A client that came back may have no other endpoint, and late renewals are better than none.
+		return h.Cause == node.NoQuorum && !(h.SlowLink && l.cameBack)
 	}
 	return l.requiresLeader && h.Cause != node.ReadStalled
 }

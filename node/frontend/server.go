@@ -89,6 +89,7 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	l.requiresLeader = caller.RequiresLeader && m.Endless // a lock wait outlasts a lost leader
 	l.address = caller.Address
 	l.retries = caller.Retries
+	l.cameBack = l.kind == keepAliveCall && s.Member.Status().Health.Wait != 0
 	caller.Retries = caller.Retries && m.Unary || l.resumable() // clientv3 retries no other stream
 	redirect := m.Endless && l.shouldRedirect(s.Member.Status().Health) && s.expectsRecovery()
 	if redirect {

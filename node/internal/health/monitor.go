@@ -19,6 +19,8 @@ type Hooks struct {
 	ReadTicks func() int
 	// Proposing reports whether writes wait for their entries.
 	Proposing func() bool
+	// RenewalWait returns how long the oldest lease request has waited for the leader.
+	RenewalWait func() time.Duration
 }
 
 // Disk is the member's latest verdict on its free disk space.
@@ -50,8 +52,10 @@ type Monitor struct {
 	// led is set while this member leads.
 	led bool
 	// contactAt is when the last round trip to a quorum began: directly, or through the leader.
-	// slowContactAt is the same for one to the leader that took over an election timeout, or 0.
-	contactAt, slowContactAt port.Instant
+	contactAt port.Instant
+	// slowUntil is until when a late round trip to the leader shows that the link is slow, not dead.
+	// That outlasts the pauses of a narrow link.
+	slowUntil port.Instant
 	// The member has applied all that was committed at currentAt. targets will advance that.
 	currentAt port.Instant
 	targets   []target
@@ -234,8 +238,9 @@ func (m *Monitor) lead(now port.Instant) {
 // followLeader takes the leader's report.
 func (m *Monitor) followLeader(r *report) {
 	now := m.env.Now()
-	if r.echo > m.contactAt && now.Sub(r.echo) > m.env.ElectionTimeout() {
-		m.slowContactAt = r.echo
+	rtt := now.Sub(r.echo)
+	if r.echo > m.contactAt && rtt > m.env.ElectionTimeout() && rtt < m.maxRenewalWait() {
+		m.slowUntil = now.Add(m.env.Config().RequestTimeout / 2)
 	}
 	if r.echo <= now {
 		m.contactAt = max(m.contactAt, min(r.echo, now.Add(-r.silence)))
@@ -277,8 +282,8 @@ func (m *Monitor) maxLag() time.Duration {
 	return timeout + max(timeout/2, 3*max(m.env.Config().TickInterval, m.summary.interval))
 }
 
-// maxWait is the longest delay at which calls are still expected to finish.
-func (m *Monitor) maxWait() time.Duration { return m.env.Config().RequestTimeout / 4 * 3 }
+// maxRenewalWait is the longest wait after which a lease of 10 s can still be renewed elsewhere.
+func (m *Monitor) maxRenewalWait() time.Duration { return m.env.Config().RequestTimeout / 3 * 2 }
 
 // delay is the measure by which members are compared: how long a call may have to wait here.
 func (m *Monitor) delay(lag time.Duration) time.Duration { return max(lag, m.diskLatency.value) }
@@ -300,9 +305,7 @@ func (m *Monitor) judge(now port.Instant) {
 		m.hopeless = 0
 	}
 	v.Stuck = m.hopeless > patience && m.delay(v.Lag) > patience
-	if m.slowContactAt != 0 && now.Sub(m.slowContactAt) < m.maxWait() {
-		v.slowRTT = m.maxWait()
-	}
+	v.SlowLink = now < m.slowUntil && m.hooks.RenewalWait() < m.maxRenewalWait()
 	if now.Sub(m.samples[1].at) >= m.env.ElectionTimeout() {
 		m.samples = [2]sample{m.samples[1], {v.Lag, now}}
 	}
@@ -361,7 +364,8 @@ func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 	}
 	earlier := m.samples[0]
 	steady := v.Lag-earlier.lag < now.Sub(earlier.at)/4
-	if steady && (v.Cause == NoQuorum || v.Cause == Lagging) && v.Lag < m.maxWait() {
+	if steady && (v.Cause == NoQuorum || v.Cause == Lagging) &&
+		v.Lag < m.env.Config().RequestTimeout/4*3 {
 		return v.Lag
 	}
 	return Forever

@@ -52,8 +52,9 @@ type Verdict struct {
 	// better quorum, and that a call would wait at least as long. Then even a client without retries
 	// is better off with an error.
 	Stuck bool
-	// slowRTT, unless 0, bounds the round trips to the leader over a link that is slow, but works.
-	slowRTT time.Duration
+	// SlowLink reports that round trips to the leader take over an election timeout, but finish in
+	// time for a lease renewal.
+	SlowLink bool
 }
 
 // Forever is the Wait of a member at which calls are expected to time out.
@@ -63,11 +64,4 @@ const Forever time.Duration = math.MaxInt64
 // 0 means none.
 func (v Verdict) Redirects(timeout time.Duration) bool {
 	return v.Wait == Forever || timeout > 0 && v.Wait > timeout/4*3
-}
-
-// RedirectsRenewal is Redirects for a lease renewal, which needs only a round trip to the leader.
-// One that would be answered late stays, as its client may have no other endpoint.
-func (v Verdict) RedirectsRenewal(timeout time.Duration) bool {
-	answered := v.slowRTT > 0 && (timeout == 0 || timeout > v.slowRTT)
-	return v.Cause == NoQuorum && v.Redirects(timeout) && !answered
 }

@@ -96,6 +96,16 @@ func (c *Client) TimeToLive(id int64, done func(TTL, error)) {
 	c.enqueue(operation{opTimeToLive, id}, done)
 }
 
+// Wait returns how long the oldest operation in flight has waited, or 0.
+func (c *Client) Wait() time.Duration {
+	for b := range c.window.All {
+		if requests := b.Requests(); len(requests) > 0 {
+			return c.env.Now().Sub(requests[0].Start)
+		}
+	}
+	return 0
+}
+
 // Flush sends the queued operations, as far as the window allows.
 //
 // A leader without a quorum sends no responses, but must still learn of each renewal to postpone

@@ -136,13 +136,13 @@ func (p *peer) write(c *connection) error {
 			}
 			n, err := writeBatch(c.Conn, buffer)
 			p.stats.sentBytes.Add(uint64(n))
+			if err == nil && limit < batchBytes {
+				err = awaitSent(c.Conn)
+			}
 			if err != nil {
 				return err
 			}
 			buffer = mark.Recycle(buffer)
-			if limit < batchBytes {
-				awaitSent(c.Conn)
-			}
 			limit = min(2*limit, batchBytes)
 			if time.Since(began) > slowWrite {
 				limit = minBatchBytes

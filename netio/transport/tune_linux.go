@@ -27,19 +27,25 @@ func tune(conn net.Conn) {
 
 // awaitSent waits until the kernel's unsent data is within the limit, or until the write deadline.
 // A write does not ensure that: the kernel first fills its last segment buffer, of up to 64 KiB.
-func awaitSent(conn net.Conn) {
-	if tlsConn, ok := conn.(*tls.Conn); ok {
-		conn = tlsConn.NetConn()
+func awaitSent(conn net.Conn) error {
+	switch c := conn.(type) {
+	case *tls.Conn:
+		return awaitSent(c.NetConn())
+	case *corkedConn:
+		c.cork() // or the alert of a concurrent Close would wait too
+		if err := awaitSent(c.Conn); err != nil {
+			return err
+		}
+		return c.uncork()
 	}
-	if corked, ok := conn.(*corkedConn); ok {
-		conn = corked.Conn
+	raw := rawTCP(conn)
+	if raw == nil {
+		return nil
 	}
-	if raw := rawTCP(conn); raw != nil {
-		_ = raw.Write(func(fd uintptr) (done bool) { // the next write reports a broken connection
-			ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
-			return ready > 0 || err != nil
-		})
-	}
+	return raw.Write(func(fd uintptr) (done bool) {
+		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+		return ready > 0 || err != nil
+	})
 }
 
 // rawTCP returns nil unless conn is a plain TCP socket.

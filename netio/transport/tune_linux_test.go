@@ -22,8 +22,9 @@ func TestAwaitSent_BoundsTheUnsentBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil; awaitSent(conn) {
+	for err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil; {
 		_, err = conn.Write(make([]byte, minBatchBytes))
+		err = errors.Join(err, awaitSent(conn))
 	}
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal(err)
@@ -34,5 +35,19 @@ func TestAwaitSent_BoundsTheUnsentBytes(t *testing.T) {
 	})
 	if err != nil || unsent >= maxUnsentBytes {
 		t.Errorf("%d bytes are unsent; error %v", unsent, err)
+	}
+
+	// TLS writes an alert when it closes, which must not wait for the peer.
+	_ = conn.SetWriteDeadline(time.Now().Add(time.Minute))
+	belowTLS, result := &corkedConn{Conn: conn}, make(chan error)
+	go func() { result <- awaitSent(belowTLS) }()
+	eventually(t, "the wait", func() bool {
+		belowTLS.mu.Lock()
+		defer belowTLS.mu.Unlock()
+		return belowTLS.corked
+	})
+	_, err = belowTLS.Write([]byte("alert"))
+	if err = errors.Join(err, belowTLS.Close()); err != nil || !errors.Is(<-result, net.ErrClosed) {
+		t.Errorf("the close does not end the wait; error %v", err)
 	}
 }

@@ -8,4 +8,4 @@ import "net"
 func tune(net.Conn) {}
 
 // awaitSent returns at once, as the unsent data has no limit.
-func awaitSent(net.Conn) {}
+func awaitSent(net.Conn) error { return nil }

@@ -54,7 +54,8 @@ type Link struct {
 	retries bool
 	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
 	redirected bool
-	// cameBack reports that a keep-alive stream was opened while the member sent clients away.
+	// cameBack reports that a keep-alive stream was opened while the member sent clients away,
+	// until the member recovers. The host's lock guards it.
 	cameBack bool
 }
 

@@ -54,6 +54,7 @@ func (s *Server) Tick() {
 	}
 	s.reconnects = [2]map[string]int{nil, s.reconnects[0]}
 	for l := range s.links {
+		l.cameBack = l.cameBack && (status.Health.Cause != node.Healthy || status.Health.SlowLink)
 		switch {
 		case l.requiresLeader && s.noLeaderTicks >= maxNoLeaderTicks:
 			l.Call.End(rpctypes.ErrGRPCNoLeader)

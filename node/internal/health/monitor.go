@@ -282,7 +282,7 @@ func (m *Monitor) maxLag() time.Duration {
 	return timeout + max(timeout/2, 3*max(m.env.Config().TickInterval, m.summary.interval))
 }
 
-// maxRenewalWait is the longest wait after which a lease of 10 s can still be renewed elsewhere.
+// maxRenewalWait is a wait after which a lease of 10 s can usually still be renewed elsewhere.
 func (m *Monitor) maxRenewalWait() time.Duration { return m.env.Config().RequestTimeout / 3 * 2 }
 
 // delay is the measure by which members are compared: how long a call may have to wait here.

@@ -98,7 +98,7 @@ func (l *Link) follow(p phase) {
 	}
 }
 
-// end ends the call without waiting for the member. clientv3's watchers first learn where to resume.
+// end ends the call without waiting for the member. clientv3's watchers learn where to resume.
 func (l *Link) end(err error) {
 	if l.kind == watchCall && l.retries {
 		l.Call.Drain(err)

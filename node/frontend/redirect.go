@@ -17,7 +17,7 @@ var (
 
 // shouldRedirect reports whether a long-lived call should move to another member. Keep-alives need
 // only the leader. A watch that requires no leader stays, as it may be replaying history that this
-// member has. Only a full disk, on which etcd would exit, ends all watches, observers and lock waits.
+// member has. Only a full disk, on which etcd would exit, ends the waits of all clients.
 func (l *Link) shouldRedirect(h node.Health) bool {
 	switch {
 	case h.Cause == node.DiskFull:
@@ -25,7 +25,7 @@ func (l *Link) shouldRedirect(h node.Health) bool {
 	case !l.resumable() || !h.Redirects(0):
 		return false
 	case l.kind == keepAliveCall:
-		// A client that came back may have no other endpoint, and late renewals are better than none.
+		// A client that came back may have no other endpoint. A late renewal is better than none.
 		return h.Cause == node.NoQuorum && !(h.SlowLink && l.cameBack)
 	}
 	return l.requiresLeader && h.Cause != node.ReadStalled

@@ -222,7 +222,11 @@ func (m *fakeMember) Propose(rank node.Rank, r *pb.InternalRaftRequest, done fun
 }
 
 // Linearize implements call.Replica.
-func (m *fakeMember) Linearize(_ node.Rank, done func(*statemachine.View, error)) {
+func (m *fakeMember) Linearize(rank node.Rank, done func(*statemachine.View, error)) {
+	if m.full && !rank.Owed {
+		m.outcomes = append(m.outcomes, func() { done(nil, rpctypes.ErrGRPCRequestTooManyRequests) })
+		return
+	}
 	m.reads = append(m.reads, read{-1, done})
 }
 

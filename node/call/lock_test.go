@@ -152,6 +152,7 @@ func TestLock_ACancelDeletesTheKeyAfterAccessHasLapsed(t *testing.T) {
 	c.settle()
 	wantKeys(t, c, "n/1", "n/2")
 	c.users(newGate())
+	c.members[0].full = true // a denial needs a read
 	second.cancel()
 	c.settle()
 	wantKeys(t, c, "n/1")

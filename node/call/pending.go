@@ -93,13 +93,19 @@ type Replica interface {
 
 var _ Replica = (*node.Member)(nil)
 
-// exemptReplica exempts its proposals from the limit on pending requests.
+// exemptReplica exempts its proposals and reads from the limit on pending requests.
 type exemptReplica struct{ Replica }
 
 // Propose implements Replica.
 func (e exemptReplica) Propose(rank node.Rank, r *pb.InternalRaftRequest, done func(node.Applied, error)) {
 	rank.Owed = true
 	e.Replica.Propose(rank, r, done)
+}
+
+// Linearize implements Replica. A proposal that the local state denies begins with a read.
+func (e exemptReplica) Linearize(rank node.Rank, done func(*statemachine.View, error)) {
+	rank.Owed = true
+	e.Replica.Linearize(rank, done)
 }
 
 // Question submits a call's needs to its member, one at a time. It is reusable, and allocates each

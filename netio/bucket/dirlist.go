@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // initialScanKeys is the number of keys that the first scan of a directory keeps. Each further scan
@@ -116,10 +117,19 @@ func (l dirListing) scan(dirKey, cursor string, limit int) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer l.cleanUp(f.Close)
+	var inUse sync.Mutex // Close frees the buffer that an abandoned ReadDir may still use
+	defer l.cleanUp(func() error {
+		if !inUse.TryLock() {
+			return nil // the GC closes it
+		}
+		defer inUse.Unlock()
+		return f.Close()
+	})
 	var keys []string
 	for {
 		entries, err := callFS(l.ctx, l.dirStore, func() ([]fs.DirEntry, error) {
+			inUse.Lock()
+			defer inUse.Unlock()
 			return f.ReadDir(1024)
 		})
 		if err != nil && err != io.EOF {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestDirectory_ListsInBatches(t *testing.T) {
@@ -54,6 +55,24 @@ func TestDirectory_ALostMountIsNotAnEmptyLog(t *testing.T) {
 				t.Errorf("unmounted %s, mount point %v: the listing succeeds", when, mountPoint)
 			}
 			check(t, d.list(log, "", ignore)) // backups resume in a directory that was emptied
+		}
+	}
+}
+
+// Under the race detector, this also shows that no directory is closed during a read.
+func TestDirectory_ACloseEndsAListing(t *testing.T) {
+	dir := t.TempDir()
+	for i := range 500 {
+		check(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), nil, 0o600))
+	}
+	for range 100 {
+		b := open(t, dir, Options{})
+		l := dirListing{dirStore: b.store.(*dirStore)}
+		time.AfterFunc(time.Millisecond, func() { _ = b.Close() })
+		for keys, err := l.scan("", "", 500); err == nil; keys, err = l.scan("", "", 500) {
+			if len(keys) != 500 {
+				t.Fatalf("a listing succeeds with %d keys", len(keys))
+			}
 		}
 	}
 }

@@ -22,7 +22,8 @@ func TestAwaitSent_BoundsTheUnsentBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil; {
+	for err == nil {
+		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 		_, err = conn.Write(make([]byte, minBatchBytes))
 		err = errors.Join(err, awaitSent(conn))
 	}

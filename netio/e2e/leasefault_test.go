@@ -188,7 +188,14 @@ func TestLease_IsRenewedOverASlowLink(t *testing.T) {
 		m.flags = append(m.flags, "--initial-cluster", initialCluster(c.members))
 	}
 	c.startAll()
+	eventually(t, "the slow member follows", func() error {
+		if c.leader() == slow {
+			return errors.New("it leads")
+		}
+		return nil
+	})
 	lease := keepAlive(t, newClient(t, slow), "leased", 10)
+	lease.renewals.awaitSteps(1) // clientv3 gives the first response only 5 s
 	began := time.Now()
 	proxy.Set(processtest.Fault{Delay: 1200 * time.Millisecond, Hold: func(net.Conn, bool) bool {
 		return time.Since(began)%(2200*time.Millisecond) > 200*time.Millisecond

@@ -363,3 +363,18 @@ func TestWatch_OfAClientThatRests(t *testing.T) {
 		}
 	}
 }
+
+// A watch's header is built apart from all others, so a new field could miss it.
+func TestWatch_HasTheHeaderOfOtherCalls(t *testing.T) {
+	ctx, address := doortest.Bounded(t), opened(t, doortest.NewSingle(), nil)
+	s, err := doortest.Dial(t, address).Status(ctx, address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := watched(t, ctx, address)
+	w.create(&pb.WatchCreateRequest{Key: []byte("k")})
+	w.askProgress()
+	if got := w.next().GetHeader(); !proto.Equal(got, s.Header) {
+		t.Errorf("a watch has the header %v, and Status has %v", got, s.Header)
+	}
+}

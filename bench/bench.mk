@@ -33,6 +33,9 @@ bench-size: ## measure the maintenance of large stores (needs Linux and 15 GB of
 bench-gray: ## measure how faults affect clients (20 minutes plus repeats; needs Linux and root)
 	cd bench && go run . -ops=gray $(BENCHFLAGS)
 
-bench-test: ## test the load generator
+bench-test: _bench-build ## test the load generator
+	$(TESTRUN) go -C=bench -- $(VETTED) -count=1 ./...
+
+_bench-build:
 	$(GO) -C bench vet ./...
-	$(GO) run $(GOTESTSUM) --raw-command -- $(GO) -C bench test -json -count=1 ./...
+	$(GO) -C bench list -export -test -deps ./... >/dev/null

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	pb "github.com/detcd/detcd/decode/decodetest"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The module in the folder kinds compares all known kinds with Kubernetes' own JSON. Here is what
@@ -61,6 +63,7 @@ func TestKubernetes(t *testing.T) {
 
 // A value that is made to grow, or to recurse, takes a bounded amount of memory.
 func TestKubernetes_HostileValues(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	nested := "\xff"
 	for range 3000 {
 		nested = pb.Field(2, nested)

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v2"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // service is a container as compose.yaml describes it. What is not here is refused.
@@ -87,6 +89,7 @@ func TestCompose_MembersFitTogether(t *testing.T) {
 
 // docker-compose 1, which Debian has, refuses some of what its successor takes. Whether that one takes the file is checked in the module compose.
 func TestCompose_TheOldToolReadsIt(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	tool, err := exec.LookPath("docker-compose")
 	if err != nil {
 		t.Skip("needs docker-compose")

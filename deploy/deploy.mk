@@ -1,7 +1,7 @@
 # Deployment and release targets; included by the root Makefile. All output goes to ./dist, and is
 # reproducible for a given commit and Go version.
 
-.PHONY: displays-test e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test image release release-tag
+.PHONY: cross displays-test e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test image release release-tag
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
 ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
@@ -14,13 +14,17 @@ ARCHES  ?= amd64 arm64
 # All files get the commit's timestamp.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 
+# The supported platforms. cmd/internal/lint/systems_test.go has the same list.
+BINARY_TARGETS := linux/amd64 linux/arm64 darwin/arm64 windows/amd64
+RELEASED := ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy
+
 LINUX   := $(ARCHES:%=$(DIST)/linux-%)
 HOSTARCH := $(shell $(GO) env GOHOSTARCH)
 HOST    := $(DIST)/linux-$(HOSTARCH)
 ARCHIVED := $(LINUX:$(DIST)/%=%) $(filter-out linux-%,$(subst /,-,$(BINARY_TARGETS)))
 
 deploy-test: monitoring-test ## test the manifests, alerts, dashboards and release tooling in deploy/
-	$(GO) test ./deploy
+	$(GO) test $(ALL) ./deploy
 	cd deploy/compose && $(GO) vet . && $(GO) test .
 	cd deploy/kubernetes && $(GO) vet . && $(GO) test .
 	cd decode/kinds && $(GO) vet . && $(GO) test .
@@ -31,10 +35,10 @@ deploy-test: monitoring-test ## test the manifests, alerts, dashboards and relea
 monitoring-test: ## test the alerts and dashboards (the first run builds promtool)
 	cd deploy/monitoring && $(GO) vet . && $(GO) test -count=1 . && GOFLAGS="$(GOFLAGS) -tags=remove_all_sd" $(GO) tool promtool test rules alerts_test.yaml
 
-# `make unit` runs the same test without the alerts. The state with a full disk needs root.
+# `make test-rest` runs the same test without the alerts. The state with a full disk needs root.
 displays-test: ui-check ## test that top, report, the web UI and the alerts agree (builds promtool, or PROMTOOL=PATH)
 	[ -n "$(PROMTOOL)" ] || $(GO) -C deploy/monitoring build -tags=remove_all_sd -o $(abspath $(BIN))/ github.com/prometheus/prometheus/cmd/promtool
-	DETCD_PROMTOOL=$(abspath $(or $(PROMTOOL),$(BIN)/promtool)) $(GO) test $(VETTED) -count=1 -v -run TestDisplays_ ./netio/e2e
+	DETCD_PROMTOOL=$(abspath $(or $(PROMTOOL),$(BIN)/promtool)) $(GO) test $(VETTED) -count=1 -v -timeout 30m -run TestDisplays_ ./netio/e2e
 
 # The kube-apiserver versions to build, each in its own module. A first build takes up to one CPU
 # hour.
@@ -42,14 +46,18 @@ KUBE := 1.36 1.37
 APISERVERS := $(CURDIR)/$(BIN)/kubernetes
 
 e2e-kube: ## test kube-apiserver on detcd with TLS (KUBE=1.37 for one version, SERVER=/path/to/etcd to test etcd)
-	$(GO) build -o $(BIN)/ ./cmd/detcd
+	$(BUILD) -o $(BIN)/ ./cmd/detcd
 	@mkdir -p $(APISERVERS); for v in $(KUBE); do echo "build kube-apiserver $$v"; cd $(CURDIR)/deploy/kubernetes/e2e/apiserver-$$v && \
 		$(GO) build -ldflags "-X k8s.io/component-base/version.gitVersion=$$($(GO) list -m -f '{{.Version}}' k8s.io/kubernetes)" -o $(APISERVERS)/kube-apiserver-$$v k8s.io/kubernetes/cmd/kube-apiserver || exit 1; done
 	cd deploy/kubernetes/e2e && DETCD_E2E_SERVER=$(or $(SERVER),$(CURDIR)/$(BIN)/detcd) KUBE_APISERVERS="$(KUBE:%=$(APISERVERS)/kube-apiserver-%)" $(GO) test -count=1 -timeout 60m -v .
 
 $(DIST)/%: FORCE # OS-ARCH, with the released binaries
-	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) CGO_ENABLED=0 $(GO) build $(TAGS) -buildvcs=false -ldflags "-s $(LDFLAGS)" -o $@/ ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy
+	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) $(BUILD) -trimpath -buildvcs=false -ldflags "-s $(LDFLAGS)" -o $@/ $(RELEASED)
 FORCE:
+
+cross: ## cross-compile the binaries for all supported platforms
+	@for t in $(BINARY_TARGETS); do echo "build the binaries for $$t"; for p in $(RELEASED); do \
+		GOOS=$${t%/*} GOARCH=$${t#*/} $(BUILD) -trimpath -o /dev/null $$p || exit 1; done; done
 
 # The programs generate their own man pages and completions, so this needs Linux.
 shares: $(HOST)

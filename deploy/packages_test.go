@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A package of an unreleased build is newer than the last release and older than the next, and
@@ -44,6 +46,7 @@ func TestPackages_AreOrderedByVersion(t *testing.T) {
 }
 
 func TestPackages_ManualHasNoBrokenLinks(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	if _, err := exec.LookPath("make"); err != nil || runtime.GOOS != "linux" {
 		t.Skip("packaging needs make and Linux")
 	}

@@ -2,7 +2,6 @@ package deploy_test
 
 import (
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -11,8 +10,7 @@ import (
 
 // What the public host runs is a target of make, so that anybody can run it, too.
 func TestWorkflows_CallTargetsThatExist(t *testing.T) {
-	rules := read(t, "../Makefile") + read(t, "../sim.mk") + read(t, "../bench/bench.mk") + read(t, "deploy.mk") +
-		read(t, "../cmd/detcd-torture/torture.mk") + read(t, "../netio/bucket/buckettest/s3.mk")
+	recorded := read(t, "../cmd/internal/apicheck/api.txt") // TestAPI keeps it complete
 	paths, err := filepath.Glob("../.github/workflows/*.yaml")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no workflows, error %v", err)
@@ -34,7 +32,7 @@ func TestWorkflows_CallTargetsThatExist(t *testing.T) {
 					continue
 				}
 				targets++
-				if !regexp.MustCompile(`(?m)^` + words[1] + `:`).MatchString(rules) {
+				if !strings.Contains(recorded, "make:"+words[1]+" target") {
 					t.Errorf("%s runs %q: there is no such target", path, step.Run)
 				}
 			}

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/embed"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/discovery"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/tls"
@@ -140,7 +141,7 @@ var everything = embed.Config{
 // What a program changes by Adjust has its effect, whichever part of a member reads it.
 func TestStart_DoesWhatAProgramHasSet(t *testing.T) {
 	everything.Adjust(&server.Config{})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	m, err := embed.Start(ctx, embed.Config{Adjust: func(c *server.Config) {
 		c.Name, c.InitialCluster = "one", "one=http://localhost:2380"

@@ -14,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/disktest"
@@ -23,7 +24,7 @@ import (
 
 func start(t *testing.T, c Config) *Member {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), suite.Timeout())
 	defer cancel()
 	m, err := Start(ctx, c)
 	if err != nil {
@@ -168,6 +169,7 @@ func TestServer_DoesNotBootstrapBesideAnEmbeddedMember(t *testing.T) {
 
 // The binary, a source tree or the program's own files are no member.
 func TestStart_IgnoresOtherFiles(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	logged := captureLog(t)
 	for _, file := range []string{"detcd", "detcd/go.mod", "FORMAT", "member", "member/list"} {
 		dir := t.TempDir()
@@ -193,7 +195,7 @@ func backupTo(url string) Config {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	if !processtest.Poll(time.Minute, 10*time.Millisecond, holds) {
+	if !processtest.Poll(suite.Timeout(), 10*time.Millisecond, holds) {
 		t.Fatal("timed out waiting until ", what)
 	}
 }

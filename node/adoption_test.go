@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/internal/membership"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/statemachine/format"
@@ -31,6 +32,7 @@ func strand(c *cluster, build format.Version) *seat {
 }
 
 func TestAdoption_JoinsDespiteARestart(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, build := range []format.Version{format.Shadows, 0} {
 		for _, noPreVote := range []bool{false, true} {
 			for crashAt := time.Duration(0); crashAt < 400*time.Millisecond; crashAt += 5 * work {

@@ -5,11 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 // A follower whose disk is slower than its log must not run out of memory. It lags, and catches up.
 func TestValues_AFollowerTakesEntriesNoFasterThanItWritesThem(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const each, swampedBytes, values = 1 << 20, 40 << 20, 52
 	c, l := withColdValue(t, 3, format.Newest)
 	slow := c.seat(2)
@@ -29,6 +31,7 @@ func TestValues_AFollowerTakesEntriesNoFasterThanItWritesThem(t *testing.T) {
 // Values that cannot be written stay in memory. Backpressure would then never end, and the follower
 // would miss even the deletions that free its disk.
 func TestValues_AFollowerWithAFullDiskKeepsReplicating(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const each, values = 1 << 20, 56
 	c, l := withColdValue(t, 3, format.Newest)
 	full := c.seat(2)

@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/internal/integrity"
 )
 
@@ -52,6 +53,7 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 
 // The hash is the only work of a compaction that grows with the store.
 func TestPointHashes_ALargeStoreIsHashedOnlyForTheCheck(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, interval := range []time.Duration{0, time.Second} {
 		c := newSeats(t, 2, func(*Config) {})
 		c.seat(2).open() // the leader's setting counts for it

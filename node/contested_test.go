@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -104,6 +105,7 @@ func TestFindings_DeletesStarveNoCompare(t *testing.T) {
 
 // More values change during each attempt than the state keeps copies of.
 func TestContested_WritersThatOutrunTheCopies(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	mark.Named("a starved request has its values read while it is applied").Expect(t)
 	const keys = 13
 	value := strings.Repeat("v", 1<<20)

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
@@ -164,6 +165,7 @@ func TestAdmission_SurvivesARestartOfTheNewMember(t *testing.T) {
 
 // Each message is lost with probability one half, and members restart, so that proposals compete.
 func TestBootstrap_CompetingProposalsEndInOneHistory(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	mark.Named("an uninitialized member votes for a higher bootstrap proposal").Expect(t)
 	for seed := range uint64(40) {
 		random := rand.New(rand.NewPCG(seed, 0))

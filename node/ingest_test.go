@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/space"
@@ -114,6 +115,7 @@ func TestIntake_LeavesNothingWhereThereIsNoRoom(t *testing.T) {
 }
 
 func TestIntake_HasThePastGiveWay(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for name, before := range map[string]func(*seat){
 		"files of values": func(f *seat) { f.churn(8) },
 		"the log": func(f *seat) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
@@ -37,6 +38,7 @@ func restoresAs(t *testing.T, c *node.Cluster, at offline.Moment, revision int64
 
 // The cluster finds the member out and goes on. The bucket has all entries, and a good base.
 func TestShipped_OutlastsALeaderWhoseStateDiffered(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	blamed := map[archive.Kind]int{}
 	for second := range 20 { // twice the time between two comparisons
 		c, wrong := node.NewShippingCluster(t, 3)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
@@ -53,6 +54,7 @@ func TestShipped_AFollowersClockThatWasAhead(t *testing.T) {
 
 // A restore to just before a mistake must not hold that mistake.
 func TestShipped_ALeadersClockThatIsBehind(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, by := range []time.Duration{45 * time.Second, 10 * time.Minute} {
 		c, l := node.NewShippingCluster(t, 3)
 		f := c.Seat(l.Config().ID%3 + 1)

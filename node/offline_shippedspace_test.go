@@ -11,6 +11,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
@@ -73,6 +74,7 @@ func smallValueFiles(t *testing.T) (*node.Cluster, *node.Seat) {
 // One value is rewritten and compacted, so the log is many times larger than the state. Values
 // that stay are spread over the files, which therefore can't just be deleted.
 func TestShipped_ALongLogFitsInTwiceTheMembersDiskSpace(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	c, l := smallValueFiles(t)
 	random := rand.NewChaCha8([32]byte{})
 	value := make([]byte, 4<<10)
@@ -95,6 +97,7 @@ func TestShipped_ALongLogFitsInTwiceTheMembersDiskSpace(t *testing.T) {
 
 // The member stores old versions as deltas, and a full backup does not.
 func TestShipped_ALongHistoryFitsInTwiceTheMembersDiskSpace(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	c, l := smallValueFiles(t)
 	random := rand.NewChaCha8([32]byte{})
 	value := make([]byte, 4<<10)

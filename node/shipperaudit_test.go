@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -46,6 +47,7 @@ func TestShipper_ElectionsCauseNoFullBackup(t *testing.T) {
 }
 
 func TestShipper_NoticesAChangedObjectWithinAMinute(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, content := range [][]byte{nil, {}, []byte("cut")} {
 		for victim := range 4 { // the full backup, and the last three segments
 			for _, election := range []bool{false, true} {
@@ -77,6 +79,7 @@ func TestShipper_NoticesAChangedObjectWithinAMinute(t *testing.T) {
 
 // The probe's window moves on, and the leader forgets its oldest uploads.
 func TestShipper_ALongLogRaisesNoFalseAlarm(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	c, l := newShippingCluster(t, 1)
 	limits := &l.member.env.Config().Limits
 	limits.ShipInterval = time.Second

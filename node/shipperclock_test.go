@@ -3,9 +3,12 @@ package node
 import (
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestShipper_AFollowerWhoseClockLagsRaisesNoAlert(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, lag := range []time.Duration{0, time.Second, 10 * time.Second} {
 		c, l := newShippingCluster(t, 3)
 		s := c.seat(l.id%3 + 1)

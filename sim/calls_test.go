@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/setup"
@@ -12,6 +13,7 @@ import (
 // A call that no client makes is held to no promise. Seeds are run until each call was made:
 // those with users, as these have all other clients, too.
 func TestSimulate_ClientsMakeEveryCall(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const seedsMost = 500
 	missing := slices.Clone(serve.Methods)
 	for seed := uint64(1); seed <= seedsMost && len(missing) > 0; seed++ {

@@ -71,7 +71,7 @@ func (r *Result) command(args ...string) string {
 	return command
 }
 
-// buildTags returns this program's build tags, except the Makefile's, which affects no run.
+// buildTags returns this program's build tags, except that of `make build`, which affects no run.
 func buildTags() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // quotedRun matches a command, its flags, and the block of output that follows it.
@@ -41,6 +43,7 @@ func excerpt(output string) string {
 }
 
 func TestPages_QuoteWhatTheSimulatorPrints(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	rewrite := flag.Lookup("rewrite").Value.String() == "true"
 	for _, path := range []string{"../README.md", "../docs/testing.md"} {
 		page, err := os.ReadFile(path)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/setup"
@@ -36,6 +37,7 @@ func TestPlan_SaysTheWholeSetup(t *testing.T) {
 // messages. A few things have no name in a plan yet, such as which client comes to a learner. So a
 // seed may differ now and then, but never most of them.
 func TestPlan_GivesTheRunOfItsSeed(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, kind := range append([]string{setup.KindWhole}, setup.Kinds...) {
 		t.Run(kind, func(t *testing.T) { replayFromPlans(t, kind) })
 	}
@@ -91,6 +93,7 @@ func TestReadPlan_NamesTheLineThatIsWrong(t *testing.T) {
 // Each field that seeds draw works without the others. Else shrinking, which drops them one by one,
 // would end with a failure of its own.
 func TestPlan_SetsOneFieldOnly(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	tried := map[string]bool{}
 	for seed := range uint64(300) {
 		c := setup.Draw(seed+1, fault.Rates())

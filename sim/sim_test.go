@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/shrink"
@@ -29,6 +30,10 @@ var (
 
 // TestMain runs one seed and prints one line if -seed is given, else the tests.
 func TestMain(m *testing.M) {
+	if os.Getenv(asWorker) != "" {
+		work()
+		return
+	}
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "seed" })
@@ -144,41 +149,51 @@ func inDir(dir string) func(string) (string, io.WriteCloser, error) {
 // disk and is let in again (80000089), votes that are lost (72). None is here for a bug that it once
 // showed: a seed shows something else as soon as the workload changes. Such a bug, and what few
 // seeds reach, has a plan in testdata/plans, or a test.
-var seeds = []uint64{1, 3, 4, 5, 7, 9, 10, 13, 16, 19, 21, 22, 23, 25, 26, 27, 28, 29, 32, 34, 37,
-	39, 42, 50, 52, 53, 55, 57, 58, 72, 76, 80000089, 110, 146, 243, 3092, 4091,
+var seeds = []uint64{1, 2, 3, 4, 5, 7, 8, 9, 10, 13, 16, 19, 21, 22, 23, 25, 26, 27, 28, 29, 32, 34,
+	37, 39, 42, 50, 52, 53, 55, 57, 58, 72, 76, 80000089, 110, 146, 243, 3092, 4091,
 	51, 69, 86, 91, 100, // users and roles
 	11, 31, 36, 44, // calls go as bytes
 	41, 102, // members keep the past
 	6, 12, 63, 73, // members reach each other by addresses
 }
 
-func TestShortLiveness(t *testing.T) {
-	for seed := range uint64(150) {
-		r := sim.Simulate(sim.Options{Seed: seed + 1, Kind: setup.KindLiveness})
-		if r.Failure != nil {
-			t.Fatal(sim.Explain(r, inDir(t.ArtifactDir())))
-		}
+// firstRuns returns the runs of a kind with the seeds 1 to n.
+func firstRuns(kind string, n int) (runs []sim.Options) {
+	for seed := range uint64(n) {
+		runs = append(runs, sim.Options{Seed: seed + 1, Kind: kind})
 	}
+	return runs
+}
+
+// These are the quick tier's seeds, of every kind of run. Each checks all invariants.
+func TestSimulate_SeedsAreLinearizable(t *testing.T) {
+	runs := firstRuns("", 4)
+	for _, kind := range setup.Kinds {
+		runs = append(runs, firstRuns(kind, 2)...)
+	}
+	var sum sim.Totals
+	if simulateAll(t, runs, &sum); sum.Counts.Judged == 0 {
+		t.Error("no request was checked for linearizability")
+	}
+}
+
+func TestShortLiveness(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
+	simulateAll(t, firstRuns(setup.KindLiveness, 150), new(sim.Totals))
 }
 
 // The plans in testdata/plans once showed a bug, or reach something that seeds seldom do.
 func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
-	var sum sim.Totals
-	run := func(t *testing.T, o sim.Options) {
-		r := sim.Simulate(o)
-		t.Log(r.Line())
-		if sum.Add(r); r.Failure != nil {
-			t.Error(sim.Explain(r, inDir(t.ArtifactDir())))
-		}
-	}
+	suite.Long(t, suite.Deterministic)
+	var runs []sim.Options
 	for _, seed := range seeds {
-		run(t, sim.Options{Seed: seed})
+		runs = append(runs, sim.Options{Seed: seed})
 	}
 	for _, kind := range setup.Kinds[1:] { // TestShortLiveness has the first
-		for seed := range uint64(30) {
-			run(t, sim.Options{Seed: seed + 1, Kind: kind})
-		}
+		runs = append(runs, firstRuns(kind, 30)...)
 	}
+	var sum sim.Totals
+	simulateAll(t, runs, &sum)
 	files, err := filepath.Glob("testdata/plans/*.plan")
 	if err != nil || len(files) == 0 {
 		t.Fatal("there are no plans", err)
@@ -190,7 +205,7 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 				t.Fatal(err)
 			}
 			sim.ExpectMarks(t, file)
-			run(t, sim.Options{Plan: p})
+			judge(t, sim.Simulate(sim.Options{Plan: p}), &sum)
 		})
 	}
 	for _, want := range []struct {
@@ -249,6 +264,7 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 }
 
 func TestSimulate_OneSeedGivesOneTrace(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, seed := range []uint64{3, 11} {
 		var one, two bytes.Buffer
 		a := sim.Simulate(sim.Options{Seed: seed, Trace: &one})
@@ -265,6 +281,7 @@ func TestSimulate_OneSeedGivesOneTrace(t *testing.T) {
 
 // A story is told on a second run of a seed: it must be the same run.
 func TestSimulate_TellingAStoryChangesNothing(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	var story bytes.Buffer
 	a, b := sim.Simulate(sim.Options{Seed: 5}), sim.Simulate(sim.Options{Seed: 5, Story: &story})
 	if a.Fingerprint != b.Fingerprint || story.Len() == 0 {

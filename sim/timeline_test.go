@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/internal/timeline"
 	"github.com/detcd/detcd/sim/scenario"
@@ -32,6 +33,7 @@ func wantInOrder(t *testing.T, text string, patterns ...string) {
 }
 
 func TestTimeline_FitsAScreenAndChangesNothing(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, seed := range []uint64{3, 5, 32} { // membership changes, many faults, one member
 		plain := Simulate(Options{Seed: seed})
 		r := Simulate(Options{Seed: seed, Timeline: true})

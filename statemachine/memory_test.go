@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -58,6 +59,7 @@ func TestRestorer_MemoryIsALowerBound(t *testing.T) {
 // What a machine says of its memory is what Go says, for states of each kind: as they have grown, and
 // as a start loads them.
 func TestMemory_IsWhatTheHeapHas(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for name, c := range map[string]struct {
 		puts, keys, bytes int
 		lease             int64

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // coldValues is how many values TestUnread_ReadsEachValueOnce has in the files.
@@ -36,6 +38,7 @@ func TestUnread_ReadsEachValueOnce(t *testing.T) {
 // them: no statement of this package, its internal ones or the store runs more than some times for
 // each value.
 func TestUnread_StepsGrowWithTheValues(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const stepsMost = 500 * coldValues // to search a list for each takes thousands
 	profile := filepath.Join(t.TempDir(), "steps")
 	test := exec.Command("go", "test", "-vet=off", "-covermode=count",

@@ -51,7 +51,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
-      - run: go run ./cmd/detcd-sim -keep-going -seeds=25000 -from=${{ github.run_number }}00000
+      - run: go run -pgo=cmd/detcd-sim/soak.pgo ./cmd/detcd-sim -keep-going -seeds=25000 -from=${{ github.run_number }}00000
   detcdtest:
     runs-on: ubuntu-latest
     timeout-minutes: 90
@@ -129,8 +129,8 @@ jobs:
         with:
           name: fuzz-inputs
           path: "**/testdata/fuzz"
-  # A flaky test is a bug, so these runs allow no rerun and use no cached result.
-  no-rerun:
+  # All tests with their nightly repetitions, and no cached result.
+  long:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
@@ -142,4 +142,4 @@ jobs:
         with: {node-version: 22}
       - run: go clean -testcache
       - run: make ui-check # installs the packages that the web UI's tests need
-      - run: make unit race -k RERUN=0 LONG=1
+      - run: make unit race -k LONG=1

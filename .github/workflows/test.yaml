@@ -7,7 +7,12 @@ permissions: {contents: read}
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        # Together these are `make test-full`. Only tests in real time need their builds done first.
+        targets: [test, test-deterministic, test-build test-real-time]
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
@@ -16,7 +21,7 @@ jobs:
       - uses: actions/setup-node@v5
         with: {node-version: 22}
       # Some tests mount file systems and create network namespaces.
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run ${{ matrix.targets }}
   deploy:
     runs-on: ubuntu-latest
     timeout-minutes: 30

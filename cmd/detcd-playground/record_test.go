@@ -11,12 +11,14 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/film"
 )
 
 const root = "../.."
 
 func TestRecordings_AreOfThisCode(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	code, err := readCode(root)
 	if err != nil {
 		t.Fatal(err)
@@ -43,6 +45,7 @@ func TestRecordings_AreOfThisCode(t *testing.T) {
 // A sentence is said only when its facts hold. So if each one is said, with the scene's protection
 // or without it, all are true of what visitors see.
 func TestScenes_SayEverySentence(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, s := range play.Scenes() {
 		sound, err := baselineRecording(root, s)
 		if err != nil {

@@ -14,11 +14,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/embed"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/rpc"
 	"github.com/detcd/detcd/sim/detcdtest"
 )
 
 func TestFrontends_GiveTheSameResponses(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	tcp := func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim"
 )
 
@@ -42,6 +43,7 @@ func execute(t *testing.T, dir, args string) (stdout, stderr string, code int) {
 }
 
 func TestCommandLine(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	dir := t.TempDir()
 	failing := []byte("set Members 3\nset Trouble 10s\n5s crash who=nobody\n")
 	if err := os.WriteFile(filepath.Join(dir, "bad.plan"), failing, 0o600); err != nil {
@@ -90,6 +92,7 @@ func TestCommandLine(t *testing.T) {
 }
 
 func TestJSON_IsTheOnlyOutput(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	stdout, stderr, code := execute(t, t.TempDir(), "-from=32 -seeds=1 -json")
 	var s summary
 	err := json.Unmarshal([]byte(stderr+stdout), &s)

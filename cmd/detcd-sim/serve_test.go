@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // served is a running "detcd-sim serve" with one host.
@@ -56,7 +58,7 @@ func startServe(t *testing.T, args ...string) *served {
 
 func (s *served) awaitLine(part string) {
 	s.t.Helper()
-	for timeout := time.After(time.Minute); ; {
+	for timeout := time.After(suite.Timeout()); ; {
 		select {
 		case line := <-s.lines:
 			if strings.Contains(line, part) {
@@ -75,7 +77,7 @@ func (s *served) request(method, url, body string) string {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: suite.Timeout(), Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Do(r)
 	if err != nil {
 		return "no response"
@@ -125,13 +127,14 @@ func TestServe_JSONMeetsScriptedFaults(t *testing.T) {
 }
 
 func TestServe_PythonMeetsSeededFaults(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	const python = "/usr/bin/python3"
 	if exec.Command(python, "-c", "import etcd3").Run() != nil {
 		t.Skip("needs Debian's python3-etcd3")
 	}
 	s := startServe(t, "-seed=16", "-faults=drop-response,disconnect,compact")
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	client := exec.CommandContext(ctx, python, "testdata/faults.py", s.members[0])
 	output, err := client.CombinedOutput()

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/tls/tlstest"
@@ -47,7 +48,7 @@ func serves(t *testing.T, s *server.Server, log string) {
 		return
 	case err := <-s.Failed():
 		t.Error(err)
-	case <-time.After(30 * time.Second):
+	case <-time.After(suite.Timeout()):
 	}
 	text, _ := os.ReadFile(log)
 	t.Fatalf("the member does not serve clients:\n%s", text)
@@ -57,6 +58,7 @@ func serves(t *testing.T, s *server.Server, log string) {
 // a Config of their own. So each port is dialled with each version of TLS, by clients that ask for
 // nothing else, and no flag says more than where the certificate is.
 func TestCommandLine_EachPortTakesEachVersionOfTLS(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	a := tlstest.NewAuthority(t, "a")
 	own := a.Issue("member", nil)
 	for name, certificates := range map[string][]string{
@@ -84,7 +86,7 @@ func TestCommandLine_EachPortTakesEachVersionOfTLS(t *testing.T) {
 					conn.Close()
 				}
 				c.ClientSessionCache = tls.NewLRUClientSessionCache(1)
-				browser := &http.Client{Transport: &http.Transport{TLSClientConfig: c}, Timeout: 20 * time.Second}
+				browser := &http.Client{Transport: &http.Transport{TLSClientConfig: c}, Timeout: suite.Timeout()}
 				for i, port := range []string{web, web, metrics, metrics} {
 					answer, err := browser.Get("https://" + port + "/health")
 					if err != nil {
@@ -108,6 +110,7 @@ func TestCommandLine_EachPortTakesEachVersionOfTLS(t *testing.T) {
 
 // Members dial each other with the same flags. A cluster of two serves only when they have met.
 func TestCommandLine_MembersMeetWithTheOldestTLS(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	a := tlstest.NewAuthority(t, "a")
 	own := a.Issue("member", nil)
 	peers := processtest.Addresses(t, 2)

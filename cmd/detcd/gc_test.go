@@ -12,7 +12,7 @@ func TestNextCollection_IsToldOfEach(t *testing.T) {
 		runtime.GC()
 		select {
 		case <-collected:
-		case <-time.After(time.Minute):
+		case <-time.After(time.Minute): // after two, the runtime collects by itself
 			t.Fatal("garbage was collected, and nobody was told")
 		}
 	}

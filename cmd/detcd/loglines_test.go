@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
@@ -106,7 +107,7 @@ func TestLog_HasTheDataFormatAndRealCallers(t *testing.T) {
 	serves(t, s, log)
 	version := fmt.Sprintf(`"detcd-version":%q,"data-format":%d`, build.Version, format.Newest)
 	var text string
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(text, version); {
+	for deadline := time.Now().Add(suite.Timeout()); !strings.Contains(text, version); {
 		if time.Now().After(deadline) {
 			t.Fatalf("the log lacks %s:\n%s", version, text)
 		}

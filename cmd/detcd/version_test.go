@@ -7,10 +7,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The binary that the Makefile builds, and the one that go build makes of a repository, show the commit.
 func TestVersion_ShowsTheCommit(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	head, err := exec.Command("git", "rev-parse", "--short=7", "HEAD").Output()
 	if err != nil {
 		t.Skipf("no repository: %v", err)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // notYet is what a server says of calls that it does not have.
@@ -16,10 +18,8 @@ var looser = []mask{{regexp.MustCompile(`"revision":\d+,("raft_term":\d+\},"Even
 // TestServer_AnswersAsStockEtcdDid runs the scripts with detcdctl against detcd and compares with the tapes: what stock etcdctl printed of stock
 // etcd. Commands after one that detcd has no call for find another state and are not compared.
 func TestServer_AnswersAsStockEtcdDid(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	skipWithoutSignals(t)
-	if testing.Short() {
-		t.Skip("starts a server")
-	}
 	server := serverBinary(t)
 	for _, s := range stories {
 		t.Run(string(s), func(t *testing.T) {

@@ -21,6 +21,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // answering starts a server that answers each call of a method with the given messages, and says where.
@@ -142,6 +144,7 @@ func TestAdvice_ForWhatPeopleRunInto(t *testing.T) {
 
 // A person is told what the last connection failed of, whatever the client makes of it: it goes on until the command's time is over.
 func TestHints_NameWhyNoConnectionCameAbout(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	secure := httptest.NewUnstartedServer(http.NotFoundHandler()) // HTTP/2 without gRPC, and a certificate that nobody knows
 	secure.EnableHTTP2 = true
 	secure.Config.ErrorLog = log.New(io.Discard, "", 0)

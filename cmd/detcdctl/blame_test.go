@@ -5,9 +5,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // stamps are the times in what blame prints.
@@ -15,9 +16,10 @@ var stamps = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(Z|[+-]\d\d:\d\d)
 
 // Who wrote what, when and from where, as a server tells it.
 func TestBlame(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	u.do(clientv3.OpPut("k", "one\ntwo\n"))
 	for _, err := range []error{
@@ -55,6 +57,7 @@ func TestBlame(t *testing.T) {
 func failing[T any](_ T, err error) error { return err }
 
 func TestAuthorsOfAPrefix(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
 	u.do(clientv3.OpPut("p/a", "1"))

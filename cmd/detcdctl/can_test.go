@@ -5,20 +5,19 @@ import (
 	"errors"
 	"math/rand/v2"
 	"testing"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // What role can says of a user is what the server then lets the user do, for single keys, ranges and open ends.
 func TestRoleCan_SaysWhatTheServerDoes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a server")
-	}
+	suite.Long(t, suite.RealTime)
 	address := startServer(t, serverBinary(t), "")
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), suite.Timeout())
 	defer cancel()
 	must := func(_ any, err error) {
 		t.Helper()

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -96,9 +97,6 @@ func (c *processCluster) leader() (member int) {
 	return member
 }
 
-// clusterPatience is for what must come. It is enough to copy a large source on a busy machine.
-const clusterPatience = 4 * time.Minute
-
 func (c *processCluster) until(what string, try func() (ok bool, found string)) {
 	c.t.Helper()
 	var found string
@@ -106,8 +104,8 @@ func (c *processCluster) until(what string, try func() (ok bool, found string)) 
 		ok, found = try()
 		return ok
 	}
-	if !processtest.Poll(clusterPatience, 50*time.Millisecond, done) {
-		c.t.Fatalf("%s: still not after %v:\n%s", what, clusterPatience, found)
+	if !processtest.Poll(suite.Timeout(), 50*time.Millisecond, done) {
+		c.t.Fatalf("%s: still not after %v:\n%s", what, suite.Timeout(), found)
 	}
 }
 
@@ -165,7 +163,7 @@ func (r *ctlRun) wait() {
 	r.of.t.Helper()
 	select {
 	case <-r.ended:
-	case <-time.After(clusterPatience):
+	case <-time.After(suite.Timeout()):
 		r.of.t.Fatalf("the command does not end:\n%s", r)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -42,6 +43,7 @@ func promoteOnTerminal(t *testing.T, shadow *processCluster, flags ...string) (
 }
 
 func TestFollow_PromoteAsksAndGoesOnAfterAnyEnd(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	const asks, ctrlC = "Type yes: ", "\x03"
 	left := []string{"may still be frozen", "follow promote` resumes", "follow abort` aborts it"}

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/inspectpb"
 )
@@ -38,6 +39,7 @@ func following(t *testing.T, flags ...string) (source, shadow *processCluster) {
 }
 
 func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newCluster(t, serverBinary(t), 1)
 	shadow := newCluster(t, serverBinary(t), 3, "--follow="+source.endpoints()).start()
@@ -82,6 +84,7 @@ func TestFollow_FromTheCopyToThePromotion(t *testing.T) {
 
 // The source is stopped when the promotion is aborted, so abort has to wait for it.
 func TestFollow_AbortThawsTheSource(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t)
 	promote := shadow.begin("follow promote --yes")
@@ -97,6 +100,7 @@ func TestFollow_AbortThawsTheSource(t *testing.T) {
 }
 
 func TestFollow_AnAlarmThatWasLeftIsLifted(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t)
 	raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}
@@ -112,6 +116,7 @@ func TestFollow_AnAlarmThatWasLeftIsLifted(t *testing.T) {
 }
 
 func TestFollow_AQuotaIsAnObstacle(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t, "--quota-backend-bytes=100000")
 	source.begin("put large " + strings.Repeat("x", 200_000)).ends(exitSuccess)
@@ -122,12 +127,13 @@ func TestFollow_AQuotaIsAnObstacle(t *testing.T) {
 
 // A member that has lost its flag names the promotion as the way to be rid of it.
 func TestFollow_TheFlagGoesAfterThePromotion(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t)
 	flags := shadow.flags
 	shadow.kill()
 	shadow.flags = nil
-	ended := shadow.start().members[0].Process().EndsWithin(clusterPatience)
+	ended := shadow.start().members[0].Process().EndsWithin(suite.Timeout())
 	if log := shadow.log(0); !ended || !strings.Contains(log, "`detcdctl follow promote`") {
 		t.Fatalf("without the flag, ended: %v", ended)
 	}
@@ -153,6 +159,7 @@ func promoted(t *testing.T) (source, shadow *processCluster) {
 }
 
 func TestFollow_ASecondMigrationOnOldDataFails(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := promoted(t)
 	shadow.kill()
@@ -206,6 +213,7 @@ func (p memberListProxy) MemberList(
 }
 
 func TestFollow_ARepeatedPromotionSucceeds(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := promoted(t)
 	repeat := func(situation string) {
@@ -254,6 +262,7 @@ func TestFollow_TheFormerSourceGetsNoPasswordInPlaintext(t *testing.T) {
 }
 
 func TestFollow_StatusFailsOnceTheShadowHasStopped(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t)
 	source.kill()
@@ -273,6 +282,7 @@ func TestFollow_StatusFailsOnceTheShadowHasStopped(t *testing.T) {
 }
 
 func TestFollow_ByForceAndForRootOnly(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newCluster(t, serverBinary(t), 1).start()
 	for _, command := range []string{"put k v", "user add root:r", "user add app:a", "auth enable"} {

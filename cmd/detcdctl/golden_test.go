@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // recorded is one command on the tape.
@@ -39,6 +41,7 @@ func (s story) read(t *testing.T) (tape []recorded) {
 // TestTape_SaysAndPrintsWhatEtcdctlDoes needs no server and no other tool: it plays what stock etcd answered to stock etcdctl, and expects the
 // same requests, output, exit code and last word.
 func TestTape_SaysAndPrintsWhatEtcdctlDoes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	skipWithoutSignals(t)
 	for _, s := range stories {
 		ours := s.tool(t)
@@ -67,10 +70,8 @@ func TestTape_SaysAndPrintsWhatEtcdctlDoes(t *testing.T) {
 // TestLive_SameAsEtcdctl runs the scripts with stock etcdctl and with detcdctl, each against a server of its own, and compares. That of users, for
 // which the tape says nearly as much, only with DETCD_E2E=full.
 func TestLive_SameAsEtcdctl(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	skipWithoutSignals(t)
-	if testing.Short() {
-		t.Skip("the tape is compared; this builds and starts servers")
-	}
 	stock, server := stockTool(t), serverBinary(t)
 	for _, s := range stories {
 		if s == users && os.Getenv("DETCD_E2E") != "full" {

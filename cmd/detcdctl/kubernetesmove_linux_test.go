@@ -15,6 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/kubetest"
 	"github.com/detcd/detcd/netio/processtest"
 )
@@ -146,7 +147,7 @@ func (c *processCluster) terminate(members ...int) (wait func()) {
 	}
 	return func() {
 		for _, i := range members {
-			if !c.members[i].Process().EndsWithin(clusterPatience) {
+			if !c.members[i].Process().EndsWithin(suite.Timeout()) {
 				c.t.Fatalf("%s does not stop", c.clients[i])
 			}
 		}

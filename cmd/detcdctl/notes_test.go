@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 func TestNotes_AreForPeopleOnly(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	endpoints, _ := startMembers(t)
 	address := endpoints[0]
 	awaitOutput(t, "added", address, "member", "add", "new", "--peer-urls=http://"+refusing(t))

@@ -8,6 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The prompt of a command whose output goes to a program is on standard error: the program does not get it, and the person sees it.
@@ -41,6 +43,7 @@ func TestPassword_TakesOneLine(t *testing.T) {
 
 // Whatever goes wrong, and however much is logged, a password is not in what a command prints.
 func TestPassword_IsNeverPrinted(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const secret = "Xyzzy42"
 	server := answering(t, nil)
 	for _, c := range []step{

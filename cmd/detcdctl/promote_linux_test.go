@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
 func TestFollow_AnInterruptedPromotionExpires(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t)
 	r, typing := promoteOnTerminal(t, shadow, "--deadline=8s")
@@ -22,6 +24,7 @@ func TestFollow_AnInterruptedPromotionExpires(t *testing.T) {
 }
 
 func TestFollow_WritesBehindTheShadowsBackAreNotLost(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t)
 	promote := shadow.begin("follow promote --yes")
@@ -39,6 +42,7 @@ func TestFollow_WritesBehindTheShadowsBackAreNotLost(t *testing.T) {
 }
 
 func TestFollow_AMemberThatNeverRefusesIsAttested(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t)
 	shadow.begin("follow promote --yes --stopped=m0").ends(exitError, "not frozen")
@@ -61,6 +65,7 @@ func TestFollow_AMemberThatNeverRefusesIsAttested(t *testing.T) {
 
 // A killed pod refuses connections at first, and loses its address while the operator reads.
 func TestFollow_ThePromptReportsWhatChanges(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, shadow := following(t)
 	r, _ := promoteOnTerminal(t, shadow)
@@ -79,6 +84,7 @@ func TestFollow_ThePromptReportsWhatChanges(t *testing.T) {
 }
 
 func TestFollow_PromoteDoesNotWaitForeverForAQuorum(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newCluster(t, serverBinary(t), 1).start()
 	shadow := newCluster(t, serverBinary(t), 2, "--follow="+source.endpoints()).start()
@@ -92,6 +98,7 @@ func TestFollow_PromoteDoesNotWaitForeverForAQuorum(t *testing.T) {
 }
 
 func TestFollow_StatusCountsDownToTheDeadline(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	_, shadow := following(t)
 	r, typing := promoteOnTerminal(t, shadow, "--deadline=100s")

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 )
@@ -80,7 +81,7 @@ func startServers(t *testing.T) (started []*server.Server, log *logText) {
 	for _, s := range started {
 		select {
 		case <-s.Ready():
-		case <-time.After(30 * time.Second):
+		case <-time.After(suite.Timeout()):
 			t.Fatal("a member does not get ready")
 		}
 	}
@@ -118,6 +119,7 @@ func livelyCluster(t *testing.T) (endpoints string, log *logText) {
 
 // Nothing that users of a cluster store, and none of their names and secrets, gets into a report.
 func TestReport_HasNothingPrivate(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	endpoints, log := livelyCluster(t)
 	for _, format := range []string{"simple", "json"} {
 		path := filepath.Join(t.TempDir(), "report")
@@ -169,7 +171,7 @@ func testTop(t *testing.T, endpoints string) {
 	}
 	counted := func(m show.TopMember) bool { return m.Error != "" || m.Numbers["keys"] == 5 }
 	all := top("root")
-	for end := time.Now().Add(20 * time.Second); slices.ContainsFunc(all.Members, func(m show.TopMember) bool { return !counted(m) }) && time.Now().Before(end); {
+	for end := time.Now().Add(suite.Timeout()); slices.ContainsFunc(all.Members, func(m show.TopMember) bool { return !counted(m) }) && time.Now().Before(end); {
 		all = top("root") // numbers may be a second old
 	}
 	leaders, unreached := 0, 0

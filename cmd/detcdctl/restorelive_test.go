@@ -8,6 +8,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func newUndoing(t *testing.T) undoing {
@@ -17,6 +19,7 @@ func newUndoing(t *testing.T) undoing {
 
 // An API server or a kubelet renews its Lease each 10 s, and restore waits for 15 s.
 func TestRestore_GetsPastALeaseThatIsRenewed(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	u := newUndoing(t)
 	const node = kubeDefaultPrefix + "leases/kube-node-lease/one"
 	u.do(clientv3.OpPut(kubeDefaultPrefix+kubeControllerLease, aLease(2)))
@@ -42,6 +45,7 @@ func TestRestore_GetsPastALeaseThatIsRenewed(t *testing.T) {
 
 // No client of the API can remove a namespace and leave its objects.
 func TestRestore_LeavesNoObjectsWithoutTheirNamespace(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	u := newUndoing(t)
 	const shop = kubeDefaultPrefix + "namespaces/shop"
 	before := u.do(clientv3.OpPut(kubeDefaultPrefix+kubeSystemNamespace, anObject))
@@ -65,6 +69,7 @@ func TestRestore_ANamespaceThatIsNamedLikeAResource(t *testing.T) {
 
 // A kubelet writes the status of a pod while restore waits.
 func TestRestore_KeepsTheNamespaceOfAnObjectThatItPasses(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	u := newUndoing(t)
 	const shop, pod = kubeDefaultPrefix + "namespaces/shop", kubeDefaultPrefix + "pods/shop/a"
 	before := u.do(clientv3.OpPut(kubeDefaultPrefix+kubeSystemNamespace, anObject),

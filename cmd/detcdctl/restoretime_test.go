@@ -8,6 +8,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestParseMoment(t *testing.T) {
@@ -68,6 +70,7 @@ func nextSecond() string {
 }
 
 func TestRestore_ToATime(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
@@ -109,6 +112,7 @@ func TestRestore_ToATime(t *testing.T) {
 // The deletion of a namespace begins before that of its objects. A time before both is not too
 // late.
 func TestRestore_ANamespaceToATime(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -167,9 +168,6 @@ func stockTool(t *testing.T) tool {
 	return tool{path: path, name: "etcdctl"}
 }
 
-// commandLimit is when a command counts as hung.
-const commandLimit = 20 * time.Second
-
 // nobody stands in scripts and on tapes for an address where nobody listens.
 var nobody = regexp.MustCompile(`127\.0\.0\.1:1\b`)
 
@@ -196,7 +194,7 @@ func (tl tool) runFilled(t *testing.T, s step, endpoint string) outcome {
 	if tl.inProcess != nil && tl.inProcess(s) {
 		return tl.runInProcess(t, s, endpoint)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), commandLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), suite.Timeout())
 	defer cancel()
 	c := tl.command(ctx, s, endpoint)
 	var stderr bytes.Buffer
@@ -208,7 +206,7 @@ func (tl tool) runFilled(t *testing.T, s step, endpoint string) outcome {
 		stdout = runPiped(t, c, s)
 	}
 	if ctx.Err() != nil {
-		t.Errorf("%s: etcdctl %q: still not done after %v\n%s%s", s.where, s.Args, commandLimit, stdout, stderr.String())
+		t.Errorf("%s: etcdctl %q: still not done after %v\n%s%s", s.where, s.Args, suite.Timeout(), stdout, stderr.String())
 	}
 	code := c.ProcessState.ExitCode()
 	if status, ok := c.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
@@ -226,8 +224,8 @@ func (tl tool) runInProcess(t *testing.T, s step, endpoint string) outcome {
 	select {
 	case code := <-ended:
 		return outcome{stdout.String(), lastWord(stderr.String()), code}
-	case <-time.After(commandLimit):
-		t.Errorf("%s: etcdctl %q: still not done after %v", s.where, s.Args, commandLimit)
+	case <-time.After(suite.Timeout()):
+		t.Errorf("%s: etcdctl %q: still not done after %v", s.where, s.Args, suite.Timeout())
 		return outcome{}
 	}
 }

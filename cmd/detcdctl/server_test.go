@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -59,7 +60,7 @@ func startRecordingServer(t *testing.T) string {
 	t.Helper()
 	address := startServer(t, serverBinary(t), "")
 	raised := func() bool { return formatOf(t, address) >= format.Authors }
-	if !processtest.Poll(time.Minute, 10*time.Millisecond, raised) {
+	if !processtest.Poll(suite.Timeout(), 10*time.Millisecond, raised) {
 		t.Fatal("the server does not raise its format version")
 	}
 	return address
@@ -68,7 +69,7 @@ func startRecordingServer(t *testing.T) string {
 // formatOf is the format version in a member's metrics.
 func formatOf(t *testing.T, address string) (version format.Version) {
 	t.Helper()
-	answer, err := (&http.Client{Timeout: time.Minute}).Get("http://" + address + "/metrics")
+	answer, err := (&http.Client{Timeout: suite.Timeout()}).Get("http://" + address + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +88,7 @@ func formatOf(t *testing.T, address string) (version format.Version) {
 // connectAs connects a user whose name is the password, too.
 func connectAs(t *testing.T, address, user string) *clientv3.Client {
 	t.Helper()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: time.Minute, Username: user, Password: user, Logger: zap.NewNop()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: suite.Timeout(), Username: user, Password: user, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,10 +14,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/statemachine"
 )
 
 func TestSnapshotSave_StartsOverAtAnUnreadableValue(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	content := bytes.Repeat([]byte{7}, 512)
 	sum := sha256.Sum256(content)

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -32,6 +33,7 @@ func (l *unreadLog) Write(line []byte) (int, error) {
 
 // A member whose event loop is stuck says to save a report. It still gives one, with that turn.
 func TestReport_OfAMemberThatIsStuck(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	log := &unreadLog{read: make(chan struct{})}
 	c := server.DefaultConfig()
@@ -46,7 +48,7 @@ func TestReport_OfAMemberThatIsStuck(t *testing.T) {
 	}
 	defer s.Close(context.Background())
 	defer close(log.read)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	select {
 	case <-s.Ready():

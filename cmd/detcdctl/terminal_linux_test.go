@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -135,7 +136,7 @@ func (a *app) live(t *testing.T, args []string, keys []keyPress) string {
 	}()
 	ended := make(chan int, 1)
 	go func() { ended <- a.run(args) }()
-	patience := time.After(20 * time.Second)
+	patience := time.After(suite.Timeout())
 	for _, k := range keys {
 		for !strings.Contains(shown.String(), k.shows) {
 			select {

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The tests in this file hold for any server with the etcd API: DETCD_CTL_SERVER=/path/to/etcd runs them against that one.
@@ -25,6 +26,7 @@ type undoing struct {
 
 // TestUndo runs them, each with a server of its own.
 func TestUndo(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	binary := serverBinary(t)
 	for name, test := range map[string]func(undoing){
 		"history":          testHistory,
@@ -67,7 +69,7 @@ func (u undoing) try(args ...string) (code int, stdout, stderr string) {
 
 func (u undoing) do(ops ...clientv3.Op) (revision int64) {
 	u.Helper()
-	ctx, cancel := context.WithTimeout(u.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(u.Context(), suite.Timeout())
 	defer cancel()
 	r, err := u.client.Txn(ctx).Then(ops...).Commit()
 	if err != nil {
@@ -79,7 +81,7 @@ func (u undoing) do(ops ...clientv3.Op) (revision int64) {
 // state is what the keys that begin with prefix are now: values and leases.
 func (u undoing) state(prefix string) map[string]string {
 	u.Helper()
-	ctx, cancel := context.WithTimeout(u.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(u.Context(), suite.Timeout())
 	defer cancel()
 	r, err := u.client.Get(ctx, prefix, clientv3.WithPrefix())
 	if err != nil {

@@ -3,9 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestUpgrade_HoldsAndReleasesTheFormat(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	endpoints, _ := startMembers(t)
 	u := undoing{t, endpoints[0], nil}
 	for _, step := range []string{"begin", "begin", "finish", "finish"} {

@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/processtest"
 )
@@ -29,13 +30,14 @@ func awaitOutput(t *testing.T, want, endpoint string, args ...string) string {
 		got = terminalOutput(endpoint, args...)
 		return strings.Contains(got, want)
 	}
-	if !processtest.Poll(30*time.Second, 100*time.Millisecond, printed) {
+	if !processtest.Poll(suite.Timeout(), 100*time.Millisecond, printed) {
 		t.Fatalf("%q: want %q, got\n%s", args, want, got)
 	}
 	return got
 }
 
 func TestQuorumLoss_IsDiagnosedAndReportedOnce(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	servers, _ := startServers(t)
 	left := servers[0].ClientAddr().String()
 	awaitOutput(t, "use http://", "https://"+left, "get", "k", "--command-timeout=200ms")
@@ -63,6 +65,7 @@ func TestQuorumLoss_IsDiagnosedAndReportedOnce(t *testing.T) {
 }
 
 func TestTop_NamesMembersWithoutQuorumForALogin(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	servers, _ := startServers(t)
 	left := servers[0].ClientAddr().String()
 	awaitOutput(t, " "+build.Version+" ", left, "top")
@@ -83,6 +86,7 @@ func TestTop_NamesMembersWithoutQuorumForALogin(t *testing.T) {
 }
 
 func TestTop_AHungUnlistedEndpointDelaysNoRefresh(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	servers, _ := startServers(t)
 	hung, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -104,7 +108,7 @@ func TestTop_AHungUnlistedEndpointDelaysNoRefresh(t *testing.T) {
 		pr.top()
 		return time.Since(start) < pr.timeout/2
 	}
-	if !processtest.Poll(10*time.Second, time.Millisecond, refreshesAtOnce) {
+	if !processtest.Poll(suite.Timeout(), time.Millisecond, refreshesAtOnce) {
 		t.Error("each refresh waits for the hung endpoint")
 	}
 }

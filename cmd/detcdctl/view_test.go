@@ -5,10 +5,13 @@ import (
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A person is shown fields, and told when nothing is found. A script gets bytes, unless it asks.
 func TestView_OnATerminalOrByAFlag(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
 	u.do(clientv3.OpPut("app/k", `{"n": 1}`), clientv3.OpPut("a/secrets/s", "hunter2"))

@@ -17,11 +17,13 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 )
 
 func TestBackup_OfARealMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	bucket, dir, between := shippedStory(t)
 	from, history := urlOf(bucket), listed(t, bucket)[0]
 	t.Run("list", func(t *testing.T) {
@@ -141,7 +143,7 @@ func restoresThree(t *testing.T, from string) {
 	for _, s := range members {
 		select {
 		case <-s.Ready():
-		case <-time.After(time.Minute):
+		case <-time.After(suite.Timeout()):
 			t.Fatal("a member is not ready")
 		}
 		hasWholeStory(t, s)
@@ -176,6 +178,7 @@ func beginsHistories(t *testing.T, bucket, dir string) {
 
 // A member loses entries from its log while it ships none. It names the command that shows the gap.
 func TestBackup_AGapIsListed(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	bucket, config := t.TempDir(), configFor(t.TempDir())
 	config.SnapshotEntries, config.CatchUpEntries = 10, 1
 	ship(t, config, bucket, 1, 1)

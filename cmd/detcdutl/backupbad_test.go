@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"filippo.io/age"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // unrestored returns why a restore is refused, and checks that it leaves nothing.
@@ -129,6 +131,7 @@ func newKey(t *testing.T) (recipient, flag string) {
 }
 
 func TestBackup_Encrypted(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	recipient, key := newKey(t)
 	_, wrong := newKey(t)
 	bucket, _, _ := shippedStory(t, recipient)

@@ -16,6 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/archive"
@@ -39,7 +40,7 @@ func TestBackup_SurvivesBitRot(t *testing.T) {
 			revision++
 		}
 		awaitFullBackups := func(n int) {
-			if !processtest.Poll(time.Minute, 250*time.Millisecond, func() bool {
+			if !processtest.Poll(suite.Timeout(), 250*time.Millisecond, func() bool {
 				put("k", "early") // an idle member uploads nothing
 				return len(fullBackupKeys(t, s3)) >= n
 			}) {

@@ -52,8 +52,10 @@ func TestBackup_RetriesAProxys404(t *testing.T) {
 
 // Garage answers like this if a block has rotted on its disk.
 func TestBackup_WorksAroundABodyThatBreaksOff(t *testing.T) {
+	var requests atomic.Int32
 	from := behindGateway(t, archive.Base, 5,
 		func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
+			requests.Add(1)
 			whole := httptest.NewRecorder()
 			s3.ServeHTTP(whole, r)
 			maps.Copy(w.Header(), whole.Header())
@@ -61,10 +63,12 @@ func TestBackup_WorksAroundABodyThatBreaksOff(t *testing.T) {
 			_, _ = w.Write(whole.Body.Next(max(0, whole.Body.Len()-20)))
 		})
 	for _, timeout := range []string{"0s", "500ms"} {
-		made, start := vacant(t), time.Now()
+		made := vacant(t)
+		requests.Store(0)
 		out := says(t, "restore --from", from, "--retry-timeout", timeout, "--data-dir", made)
-		if took := time.Since(start); took > 30*time.Second {
-			t.Errorf("--retry-timeout %s took %v", timeout, took)
+		// The backoff allows 12 requests at most, and a slow machine fewer. The default allows over 30.
+		if n := requests.Load(); n > 20 {
+			t.Errorf("--retry-timeout %s made %d requests", timeout, n)
 		}
 		mentions(t, out, "UNREADABLE: a/base/", "interrupted")
 		hasK(t, made, 9, "9")

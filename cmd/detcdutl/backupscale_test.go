@@ -18,6 +18,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/node/archive"
@@ -127,6 +128,7 @@ func BenchmarkRestore(b *testing.B) {
 }
 
 func TestBackup_OutlastsAnUnreliableBucket(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	url, proxy := behindProxy(t, trickle{"a", 300, 0, time.Second})
 	proxy.SetLatency(25 * time.Millisecond)
 	proxy.SetFaults(func(n int, r *http.Request) buckettest.Fault {
@@ -180,6 +182,7 @@ func TestBackup_FallsBackToAnOlderFullBackup(t *testing.T) {
 
 // MinIO answers 503 for an object that has rotted on its disk, and Garage breaks off the body.
 func TestBackup_WorksAroundAnUnreadableObject(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	url, proxy := behindProxy(t, trickle{"a", 9, 5, time.Second})
 	fail := func(fault buckettest.Fault, parts ...string) {
 		proxy.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
@@ -260,6 +263,7 @@ func TestBackup_VerifyWarnsOfAnOverdueFullBackup(t *testing.T) {
 }
 
 func TestBackup_VerifysAdviceRepairsTheLog(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	whole, dir, _ := shippedStory(t)
 	const pattern = "*/log/*-r5-*"
 	damaged, _ := spoiled(t, whole, pattern, func([]byte) []byte { return nil })

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node/inspectpb"
@@ -19,7 +20,7 @@ import (
 
 func soonSo(t *testing.T, what string, so func() bool) {
 	t.Helper()
-	if !processtest.Poll(time.Minute, 10*time.Millisecond, so) {
+	if !processtest.Poll(suite.Timeout(), 10*time.Millisecond, so) {
 		t.Fatal("timed out waiting until ", what)
 	}
 }
@@ -52,6 +53,7 @@ func awaitShipped(t *testing.T, bucket string, revision int64) {
 }
 
 func TestBackup_RefusesARevisionThatAPromotionHasSkipped(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	bucket, ctx := t.TempDir(), t.Context()
 	source, config := sourceAndShadow(t, bucket)
 	succeed(t, errorOf(source.Put(ctx, "k", "2")))

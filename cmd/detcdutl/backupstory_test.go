@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -81,7 +82,7 @@ func ship(t *testing.T, c server.Config, bucket string, histories int, revision 
 	t.Helper()
 	c.BackupTo = urlOf(bucket)
 	s := startedWith(t, c)
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(suite.Timeout()); ; time.Sleep(10 * time.Millisecond) {
 		all := listed(t, bucket)
 		if len(all) == histories {
 			l := all[histories-1]
@@ -170,7 +171,7 @@ func errorOf[T any](_ T, err error) error { return err }
 func clientOf(t *testing.T, endpoint, user string) *clientv3.Client {
 	t.Helper()
 	config := clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop(),
-		DialTimeout: time.Minute}
+		DialTimeout: suite.Timeout()}
 	if user != "" {
 		config.Username, config.Password = user, "secret"
 	}
@@ -198,7 +199,7 @@ func hasK(t *testing.T, dir string, revision int64, value string) {
 // hasWholeStory checks that a member has keys, their past, the lease and the users.
 func hasWholeStory(t *testing.T, s *server.Server) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	at := s.ClientAddr().String()
 	root := clientOf(t, at, "root")

@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node/offline"
 )
@@ -27,7 +28,7 @@ func restarted(t *testing.T, dir string) *server.Server {
 	}
 	select {
 	case <-s.Ready():
-	case <-time.After(time.Minute):
+	case <-time.After(suite.Timeout()):
 		t.Error("not ready")
 	}
 	return s
@@ -41,7 +42,7 @@ func during(t *testing.T, s *server.Server, do func(ctx context.Context, c *clie
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	if err := errors.Join(do(ctx, c), s.Close(context.Background())); err != nil {
 		t.Fatal(err)
@@ -83,6 +84,7 @@ func copyOf(t *testing.T, dir string) string {
 // A cluster of two, one of which lags. Each command that begins a cluster with the data of the one
 // that lags says so, or refuses if it was given the other one's.
 func TestBeginningFromAMemberThatLags(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, late := running(t)
 	during(t, s, func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.MemberAddAsLearner(ctx, []string{"http://127.0.0.1:9"})

@@ -14,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
@@ -77,6 +78,7 @@ func follow(t *testing.T, text string) string {
 // A member that is alone has one damaged byte. Whoever refuses the directory names the command that
 // saves what is intact, up to the last write before it. It works, every time.
 func TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, dir := running(t)
 	during(t, s, func(ctx context.Context, c *clientv3.Client) error {
 		for i := range 9 {
@@ -200,6 +202,7 @@ func TestDamagedWithOthers_NamesBothWays(t *testing.T) {
 // than the log. No member starts with it. Who only reads it, or begins a new cluster with it, can
 // do so, and is told.
 func TestCopyOfARunningMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, dir := running(t)
 	var log string
 	during(t, s, func(ctx context.Context, c *clientv3.Client) error {
@@ -251,6 +254,7 @@ func TestCopyOfARunningMember(t *testing.T) {
 // A log ends early, and its last entries make no revision. They are intact like those before, so the
 // command that saves what is intact has them: the new cluster is not left without authentication.
 func TestLogEndsEarly_WhatFollowsTheLastRevisionIsSaved(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, dir := running(t)
 	var lease *clientv3.LeaseGrantResponse
 	during(t, s, func(ctx context.Context, c *clientv3.Client) (leased error) {
@@ -284,6 +288,7 @@ func TestLogEndsEarly_WhatFollowsTheLastRevisionIsSaved(t *testing.T) {
 // The others have found that a member's state is wrong. All its checksums are right, so only its
 // note tells. No command takes the data for sound, until somebody who knows better removes the note.
 func TestFoundCorrupt_NoCommandTakesItForSound(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, dir := running(t)
 	var self uint64
 	during(t, s, func(ctx context.Context, c *clientv3.Client) error {
@@ -339,6 +344,7 @@ func TestFoundCorrupt_NoCommandTakesItForSound(t *testing.T) {
 // A data directory was put aside, with its log, which lay apart. A new member with the same ids has
 // its log there now. The old directory still names that place.
 func TestRestore_TakesNoOtherLogForThatOfACopy(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c := configFor(t.TempDir())
 	c.WALDir = filepath.Join(t.TempDir(), "wal")
 	lives := func(value string) {

@@ -12,6 +12,7 @@ import (
 	"filippo.io/age"
 	"google.golang.org/grpc"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
@@ -27,6 +28,7 @@ func textOfFile(t *testing.T, path string) string {
 }
 
 func TestDrill_WithAuthTLSAndEncryption(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	newKey := func() (recipient, file string) {
 		key, err := age.GenerateX25519Identity()
 		file = vacant(t)
@@ -60,6 +62,7 @@ func TestDrill_WithAuthTLSAndEncryption(t *testing.T) {
 }
 
 func TestDrill_FailsOnceBackupsAreDropped(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	bucket := t.TempDir()
 	config := configFor(t.TempDir())
 	config.BackupTo = urlOf(bucket)
@@ -111,6 +114,7 @@ func TestDrill_SkipsUnusableEndpoints(t *testing.T) {
 }
 
 func TestDrill_OfAShadow(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	bucket := t.TempDir()
 	ctx := t.Context()
 	source, config := sourceAndShadow(t, bucket)

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/netio/server"
 )
@@ -87,6 +88,7 @@ func TestFileNames_ACleanupJobDestroysNothing(t *testing.T) {
 }
 
 func TestFileNames_AnOldDirectoryIsMigrated(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for name, below := range map[string]string{"inside": "", "in --wal-dir": ".", "below it": "wal"} {
 		t.Run(name, func(t *testing.T) {
 			c := configFor(disktest.DataDir(t, disktest.LogNames))

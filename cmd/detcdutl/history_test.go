@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node/offline"
 )
@@ -47,6 +48,7 @@ func TestHistories_AreShownAndNotCompared(t *testing.T) {
 }
 
 func TestVerify_AgreesWithAStartOnTheLineage(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	source := bootstrapped(t, 3)
 	foreign, err := os.ReadFile(filepath.Join(bootstrapped(t, 3), "member", "wal", "lineage"))
 	if err != nil {

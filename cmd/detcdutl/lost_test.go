@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
@@ -131,6 +132,7 @@ func holds(t *testing.T, dir string, revision, compacted int64, names ...string)
 // Each command names the keys whose values are lost, and makes nothing of the data until it is told to
 // do without them. Then all else is there.
 func TestLostValues_AreNamedAndDroppedWhenToldTo(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	sound := inFiles(t)
 	hash, err := run("hashkv", sound)
 	if err != nil {
@@ -245,7 +247,7 @@ func failureOf(t *testing.T, dir string) string {
 	if err == nil {
 		select {
 		case err = <-s.Failed():
-		case <-time.After(time.Minute):
+		case <-time.After(suite.Timeout()):
 			t.Error("the member goes on")
 		}
 		_ = s.Close(context.Background()) // says the same
@@ -256,6 +258,7 @@ func failureOf(t *testing.T, dir string) string {
 // An old entry compares or keeps a value that is lost. Nobody can tell what it has done, so no
 // member and no command goes beyond it, and each names the command that saves all before it.
 func TestLostValues_NoCommandGuessesWhatAnEntryHasDone(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	sound := inFiles(t)
 	for name, depends := range map[string]*pb.InternalRaftRequest{
 		"a compare": {Txn: &pb.TxnRequest{
@@ -293,6 +296,7 @@ func TestLostValues_NoCommandGuessesWhatAnEntryHasDone(t *testing.T) {
 
 // A file of values is lost, and the log still has the puts. Then nothing needs to be dropped.
 func TestLostValues_ThatTheLogStillHasAreSaved(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, dir := running(t)
 	var names []string
 	during(t, s, func(ctx context.Context, c *clientv3.Client) error {

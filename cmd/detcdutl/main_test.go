@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/build"
 	"github.com/detcd/detcd/netio/server"
 )
@@ -96,6 +97,7 @@ func TestRestore_SaysWhatItNeeds(t *testing.T) {
 
 // Also without --retain-log a data directory leads back to what came since the last snapshot, here to all.
 func TestRestore_MakesADataDirectory(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, dir := running(t)
 	made := t.TempDir()
 	out, err := run("restore", "--from", dir, "--data-dir", made, "--to-revision", "1")

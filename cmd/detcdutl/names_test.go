@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/embed"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/server"
 )
 
 // No name of a member, user, role or key starts a line or controls the terminal.
 func TestNames_AreEscaped(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const name = "a\x1b[2J\nFORGED"
 	dir, ctx := t.TempDir(), t.Context()
 	m, err := embed.Start(ctx, embed.Config{Adjust: func(c *server.Config) {

@@ -10,11 +10,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/embed"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
@@ -27,7 +27,7 @@ func stopped(t *testing.T) string {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	do := func(op clientv3.Op) {
 		t.Helper()
@@ -75,6 +75,7 @@ const (
 )
 
 func TestOffline(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	dir := stopped(t)
 	t.Run("hashkv is etcdutl's", func(t *testing.T) {
 		for _, one := range []struct{ flag, want string }{
@@ -114,6 +115,7 @@ func TestOffline(t *testing.T) {
 }
 
 func TestEmbed_OpensRestoredAndEtcdDirectories(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	etcd, restored := filepath.Join(t.TempDir(), "etcd"), filepath.Join(t.TempDir(), "restored")
 	database := filepath.Join(etcd, "member", "snap", "db")
 	for _, args := range [][]string{

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/node/snapshot"
@@ -31,6 +32,7 @@ const olderRelease, previousRelease = "126c0001", "0.3.0"
 // which wrote it: all keys and HashKV at several revisions, and every version of every key with its
 // author. It does so again after this build has run there.
 func TestReleasedData_AnswersAsItsBuildDid(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, build := range []string{
 		disktest.Cold, disktest.LogNames, disktest.DiskIDs, olderRelease, previousRelease,
 	} {
@@ -51,6 +53,7 @@ func answersAsItsBuildDid(t *testing.T, build string) {
 
 // What is in a bucket is a released format, and so are the hashes of the states that it names.
 func TestReleasedData_BucketsRestoreWhatTheirBuildHad(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	plain, secret, key := disktest.Buckets(t)
 	restoreWhatTheirBuildHad(t, disktest.Shipped, key, plain, secret)
 	for _, build := range []string{

@@ -16,12 +16,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/netio/server"
 )
 
 // Data that released builds have written opens, with all that is in it.
 func TestReleasedData(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, one := range []struct {
 		build, hash string // the hash is what that data had with a build of commit 216ca3b
 		entries     string
@@ -108,7 +110,7 @@ func startReleased(t *testing.T, dir string) (s *server.Server, ctx context.Cont
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	stop = func() {
 		cancel()
 		if err := s.Close(context.Background()); err != nil {

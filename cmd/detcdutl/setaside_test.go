@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
 )
@@ -28,6 +29,7 @@ func prints(t *testing.T, succeeds bool, want string, args ...string) {
 }
 
 func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	root := t.TempDir()
 	config := configFor(filepath.Join(root, "data"))
 	config.WALDir = filepath.Join(root, "second")

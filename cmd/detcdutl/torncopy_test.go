@@ -12,11 +12,13 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/server"
 )
 
 // The steps of "Recover from a torn copy" save all that was written before the copy began.
 func TestTornCopy_IsRecoveredAsDocumented(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	page, err := os.ReadFile("../../docs/corruption.md")
 	if err != nil {
 		t.Fatal(err)

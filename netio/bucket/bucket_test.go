@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 	"pgregory.net/rapid"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/port"
@@ -107,6 +108,7 @@ func wantError(t *testing.T, err error, words ...string) {
 }
 
 func TestContract(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	run := func(t *testing.T, url string) {
 		for name, test := range map[string]func(*testing.T, string){
 			"RoundTrip": testRoundTrip, "FailedWrite": testFailedWrite, "List": testList,
@@ -320,7 +322,7 @@ func TestDirectory_KeepsDatabasesAsTheyAreAndCleansUp(t *testing.T) {
 		t.Errorf("the file holds %q, %v", got, err)
 	}
 	var left []os.DirEntry
-	processtest.Poll(time.Minute, time.Millisecond, func() bool {
+	processtest.Poll(suite.Timeout(), time.Millisecond, func() bool {
 		left, err = os.ReadDir(filepath.Join(dir, uploadsDir))
 		return len(left) < 2
 	})

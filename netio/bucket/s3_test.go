@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 )
 
@@ -60,6 +61,7 @@ func TestS3_CloseEndsCallsThatHang(t *testing.T) {
 }
 
 func TestS3_AnswerThatBreaksOffIsNoDamage(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	var sent atomic.Int64
 	var hang atomic.Bool
 	serve(t, func(w http.ResponseWriter, r *http.Request, fake http.Handler) {
@@ -166,6 +168,7 @@ func TestS3_ListsManyPages(t *testing.T) {
 }
 
 func TestS3_MemoryIsBounded(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	var requests atomic.Int32
 	serve(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		requests.Add(1)

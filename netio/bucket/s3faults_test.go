@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/node/port"
 )
@@ -35,6 +36,7 @@ func inTurn(p *buckettest.Proxy, edit func(*http.Request), faults ...buckettest.
 }
 
 func TestS3_DownloadResumes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const cut, busy = buckettest.BreakOff, buckettest.SlowDown
 	p := useProxy(t)
 	o := keyed(t)

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/embed"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
@@ -31,7 +32,8 @@ func check(t *testing.T, err error) {
 }
 
 func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	suite.Long(t, suite.RealTime)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	e := &Environment{snapshotDir: t.TempDir()}
 	dir := t.TempDir()
@@ -151,7 +153,8 @@ func TestBegin_RefusesAMissingSnapshotDirectory(t *testing.T) {
 }
 
 func TestBegin_JoinsAfterAnAbortedBootstrapWithAWALDir(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	suite.Long(t, suite.RealTime)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	c := besideSilentPeer(t, t.TempDir())
 	c.WALDir = t.TempDir()

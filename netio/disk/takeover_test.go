@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/node/datadir"
 )
@@ -77,6 +78,7 @@ func hasEtcdFiles(path, log, text string) bool {
 
 // Where a takeover is cut off before its swap, etcd may run again. What it writes then counts.
 func TestTakeOver_CutOffAtEachStep(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	needsSwap(t)
 	const segment = "wal-0000000000000001.log"
 	for _, apart := range []bool{false, true} {

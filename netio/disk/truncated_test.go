@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestTruncatedSegment_CompletesNoSync(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const size = 4 * zeroAheadBytes
 	for name, test := range map[string]struct {
 		cutTo, writeAt int64

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/serve"
@@ -19,12 +20,13 @@ func http2Client(t *testing.T) *http.Client {
 	transport := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: 5 * time.Minute}
+	return &http.Client{Transport: transport, Timeout: suite.Timeout()}
 }
 
 // Unread bodies must not use up the connection's window, which the admitted ones need. On a slow
 // member, a stream waits longer than the stall timeout for its turn, and must not be evicted.
 func TestGateway_ABurstOverHTTP2Waits(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	_, address := openedDoor(t, doortest.NewSingle(), func(c *Config) {
 		c.MemoryLimit = func() int64 { return 256 << 20 }
 	})
@@ -51,6 +53,7 @@ func TestGateway_ABurstOverHTTP2Waits(t *testing.T) {
 
 // Small requests on the same connection are no progress of an upload.
 func TestGateway_AStalledUploadIsEvicted(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for name, client := range map[string]*http.Client{"HTTP/1": {}, "HTTP/2": http2Client(t)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"golang.org/x/net/http2"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/http2/frametest"
 )
@@ -40,6 +41,7 @@ func TestClose_AnswersAClientThatHasNotReadTheGoodbye(t *testing.T) {
 }
 
 func TestDrain_ASilentIdleClientDoesNotDelayTheClose(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	d, address := openedDoor(t, doortest.NewSingle(), nil)
 	c := frametest.Dial(t, address)
 	if _, err := c.Next(); err != nil {

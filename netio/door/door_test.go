@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node"
 )
@@ -64,7 +65,7 @@ func TestKV_WithEtcdsClient(t *testing.T) {
 // Their beginnings take more than a client may send at a time: each must be taken in before it is whole.
 func TestPut_ManyLargeOnesOnOneConnection(t *testing.T) {
 	c := doortest.Dial(t, opened(t, doortest.NewSingle(), nil))
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	var puts sync.WaitGroup
 	for i := range 30 {
@@ -253,6 +254,7 @@ func body(t *testing.T, method, url string, change func(*http.Request)) (int, st
 }
 
 func TestHealth_SaysWhatIsWrong(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	b := doortest.NewSingle()
 	var stuck atomic.Bool
 	url := "http://" + opened(t, b, func(c *Config) {
@@ -372,7 +374,7 @@ func TestHealthWatch_SeesTheEndOfAShortFault(t *testing.T) {
 	b := doortest.NewSingle()
 	address := opened(t, b, func(c *Config) { c.ElectionTimeout = 500 * time.Millisecond })
 	client := healthpb.NewHealthClient(doortest.Dial(t, address).ActiveConnection())
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), suite.Timeout())
 	defer cancel()
 	b.InTurn(func() { b.State.Health = node.Health{Cause: node.Lagging, Wait: time.Minute} })
 	stream, err := client.Watch(ctx, &healthpb.HealthCheckRequest{Service: "detcd.readiness"})

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/door/doortest"
 )
 
@@ -133,6 +134,7 @@ func (m *loggedMember) call(r route, token string) {
 }
 
 func TestRequestLog_NoRPCLeaksSecrets(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	all := routes(t)
 	for service, info := range newLoggedMember(t, "").door.services.Methods() {
 		for _, method := range info.Methods {

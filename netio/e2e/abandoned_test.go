@@ -7,11 +7,14 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A leader without a majority takes two writes, and their client gives up. The leader stands still
 // while the others elect a new one and the key is written anew. Then it comes back.
 func TestAbandoned_AWriteDoesNotComeBackOverANewerOne(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	old := c.leader()

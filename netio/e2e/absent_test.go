@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A cluster whose third machine never came up has users, membership changes and backups.
 func TestAbsentFounder_HoldsNothingUp(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	backups := t.TempDir()
@@ -21,7 +24,7 @@ func TestAbsentFounder_HoldsNothingUp(t *testing.T) {
 	}
 	c.awaitServing()
 	acked := putSome(t, c, "k", 5)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	follower := newClient(t, c.others(c.leader())...)
 	if _, err := follower.UserAdd(ctx, "someone", "secret"); err != nil {
@@ -54,6 +57,7 @@ func TestAbsentFounder_HoldsNothingUp(t *testing.T) {
 
 // A member stops the moment that a new cluster serves.
 func TestNewCluster_AddsALearnerWhileAMemberIsDown(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 5)
 	c.members[4].kill()

@@ -8,11 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A member that serves no page names a command that shows it. That needs none of the member's
 // flags, not even its routes for JSON.
 func TestAdvice_OfAMemberWithoutThePage(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	m := startCluster(t, 1, "--enable-grpc-gateway=false").members[0]
@@ -45,6 +48,7 @@ func TestAdvice_OfAMemberWithoutThePage(t *testing.T) {
 
 // For a revision that is compacted, restore names a command that still finds it.
 func TestAdvice_OfARestoreThatComesTooLate(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	c := startCluster(t, 1)
@@ -74,6 +78,7 @@ func TestAdvice_OfARestoreThatComesTooLate(t *testing.T) {
 // Who takes member/snap/db for a backup is told how to get one. A member that takes over what
 // etcd's tool has made of that names the way back, which keeps later writes.
 func TestAdvice_OfTheGuardAndOfATakeover(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	from := startCluster(t, 1).members[0]

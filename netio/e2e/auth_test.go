@@ -21,6 +21,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -39,7 +40,7 @@ func asUser(t *testing.T, etcdctl, user string, members []*member, want string, 
 	if user != "" {
 		flags = append(flags, "--user", user)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	text, err := exec.CommandContext(ctx, etcdctl, append(flags, args...)...).CombinedOutput()
 	if refusal := strings.HasPrefix(want, "etcdserver:"); !strings.Contains(string(text), want) || (err != nil) != refusal {
@@ -77,6 +78,7 @@ func wantToken(t *testing.T, m *member, token, key, want string) {
 
 // The whole way of users and roles: they are made, authentication is switched on, members are restarted, one gets a snapshot and another one is added. Nothing secret is in any log.
 func TestAuth_TheGuideFromBeginningToEnd(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3, "--snapshot-count", "100", "--snapshot-catchup-entries", "10", "--bcrypt-cost", "4", "--log-level", "debug")
 	all := c.members
@@ -210,6 +212,7 @@ func enableAuth(t *testing.T, client *clientv3.Client, alice string) {
 
 // Tokens that others can read, and make with the key: over gRPC, and over JSON in both ways to show one.
 func TestAuth_JWT(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -259,6 +262,7 @@ func TestAuth_JWT(t *testing.T) {
 }
 
 func TestAuth_NewPasswordsRevokeLeakedTokens(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	m := startCluster(t, 1).members[0]
 	enableAuth(t, newClient(t, m), "word")
@@ -329,7 +333,7 @@ func TestAuth_ACertificateNamesAUser(t *testing.T) {
 	}
 	get := func(m *member, name, key string) error {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 		defer cancel()
 		_, err := newClientWith(t, shows(name), m).Get(ctx, key)
 		return err

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -203,6 +204,7 @@ func (c *cluster) restored(file string, as login, flags ...string) {
 // A backup goes from detcd through the stock tools and a stock server back to a new cluster of
 // detcd. Everything stays.
 func TestBackup_ThroughStockEtcdAndBack(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	dir := t.TempDir()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/netio/processtest"
 )
@@ -90,16 +91,16 @@ func awaitShipped(t *testing.T, m *member, moment time.Time) {
 // awaitUploads has more patience than eventually, as gigabytes may be on their way, and asks less.
 func awaitUploads(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	if !processtest.Poll(5*time.Minute, 250*time.Millisecond, done) {
-		t.Fatalf("%s: still not after five minutes", what)
+	if !processtest.Poll(suite.Timeout(), 250*time.Millisecond, done) {
+		t.Fatalf("%s: timed out", what)
 	}
 }
 
 // While the bucket is dead, writes go on and the metric grows. Then the bucket catches up.
 func TestBucket_DiesAndCatchesUp(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
-	long(t)
 	s3 := buckettest.StartFake(t)
 	relay := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s3.Address})
 	var dead atomic.Bool

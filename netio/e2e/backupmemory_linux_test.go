@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 )
 
@@ -16,8 +17,8 @@ import (
 // a new history, so it uploads the whole store at once: as a base, and in etcd's format. The long
 // form has 1 GB of values, and no process may take more than its limit of 256 MB.
 func TestBucket_TakesAStoreLargerThanMemory(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
-	long(t)
 	values, limit, most := manyValues, int64(littleMemory), int64(peakMost)
 	if full {
 		values, limit, most = 1000, 256e6, 256e6

@@ -7,10 +7,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A program loads its data in parallel, over one connection, and reads as fast as it can.
 func TestBurst_OfGetsAndTransactions(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	m := startCluster(t, 1).members[0]
 	putValues(t, newClient(t, m), "large", 1, 50_000)
 	kv, get := pb.NewKVClient(dialRaw(t, m)), &pb.RangeRequest{Key: []byte("large0")}
@@ -29,6 +32,7 @@ func TestBurst_OfGetsAndTransactions(t *testing.T) {
 
 // All who are behind one proxy are one client.
 func TestBurst_OfLists(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	m := startCluster(t, 1).members[0]
 	putValues(t, newClient(t, m), "svc/", 300, 1000)
 	kv := pb.NewKVClient(dialRaw(t, m))
@@ -49,6 +53,7 @@ func TestBurst_OfLists(t *testing.T) {
 // Kubernetes' API server opens a stream for each resource at its start. etcd's client gives a watch
 // up for good that is refused for want of memory.
 func TestBurst_OfWatchesUnderAMemoryLimit(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	var flags []string
 	if !stockEtcd {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,11 +18,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // TestCallers asks what each call answers to each caller, and compares with what stock etcd answered (testdata/callers.txt, written anew with -rewrite). The answers are
 // those of a cluster of one member, so that no call has to wait for another member.
 func TestCallers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	conn, err := grpc.NewClient(c.members[0].client, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -156,7 +158,7 @@ func (s *callersScene) enable() {
 
 // ask makes a call for a caller. What it changes is put back by root, so that each caller finds the same.
 func (s *callersScene) ask(who string, call callOf) string {
-	ctx, cancel := context.WithTimeout(s.t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(s.t.Context(), suite.Timeout())
 	defer cancel()
 	if token := s.tokens[who]; token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "token", token)

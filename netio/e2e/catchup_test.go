@@ -14,6 +14,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // catchUpSize is how much is stored and written, and how long a follower is away.
@@ -25,8 +27,8 @@ type catchUpSize struct {
 // A follower that missed something is level again while writes go on: with at most one snapshot, and with none as long as the log on the
 // disks has what it missed.
 func TestFollowerBehind_IsLevelUnderLoad(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	long(t)
 	size := catchUpSize{keys: 100, valueBytes: 100_000, missed: 150, interval: 10 * time.Millisecond}
 	if full {
 		size = catchUpSize{keys: 12_000, valueBytes: 100_000, missed: 12 * 150, interval: time.Second / 150}

@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The widely used chart for etcd (bitnami/etcd) tells its pods this, with a password and a snapshot to begin with. The cluster begins, asks for the password, and takes in a pod that is added
 // later. In the long form it also takes a pod back that has lost its volume.
 func TestChart_PodsMakeACluster(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash", "unshare", "mount")
@@ -132,6 +135,7 @@ one_cluster() {
 `
 
 func TestChart_NeverASecondCluster(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash", "unshare", "mount")

@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -159,8 +160,8 @@ func (c *cluster) leader() *member {
 		}
 		return leader != nil
 	}
-	if !processtest.Poll(30*time.Second, 10*time.Millisecond, found) {
-		c.t.Fatal("no leader within 30 s")
+	if !processtest.Poll(suite.Timeout(), 10*time.Millisecond, found) {
+		c.t.Fatal("timed out waiting for a leader")
 	}
 	return leader
 }

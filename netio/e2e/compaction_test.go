@@ -10,10 +10,13 @@ import (
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Who compacts to make room looks at the sizes next. Nothing is written in between.
 func TestCompaction_APhysicalOneIsDoneWhenItIsAnsweredAndTheSizesSaySo(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	m := c.members[0]

@@ -13,11 +13,13 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The stock client's recipes keep their promises while leaders are killed and come back. They run at the same time, each on its own keys.
 func TestClientLibraries_LeadersKilled(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	rounds := 2
 	if full {

@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/net/http2"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -25,7 +26,7 @@ var smallGet = &pb.RangeRequest{Key: []byte("none"), Serializable: true}
 // atOnce makes n calls at the same time, and tells how many of them have failed in which way.
 func atOnce(t *testing.T, what string, n int, call func(ctx context.Context, i int) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	errs := make([]error, n)
 	var all sync.WaitGroup
@@ -55,6 +56,7 @@ func putValues(t *testing.T, client *clientv3.Client, prefix string, n, size int
 
 // etcd has a rule for pings only without TLS, and clients are set up accordingly.
 func TestConnection_PingsWithTLS(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	a := tlstest.NewAuthority(t, "authority")
 	m := startSecure(t, a)
@@ -67,6 +69,7 @@ func TestConnection_PingsWithTLS(t *testing.T) {
 }
 
 func TestConnection_ClientsOfOtherLanguages(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := dialFrames(t, startCluster(t, 1).members[0], 1<<16)
 	// With a number that Java reads as negative, grpc-java's OkHttp transport never sends a call.
@@ -83,6 +86,7 @@ func TestConnection_ClientsOfOtherLanguages(t *testing.T) {
 
 // The member has no majority, so the puts wait until their time is over.
 func TestConnection_CallsThatTimeOutKeepNoOthersOut(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 2)
 	m := c.leader()
@@ -115,6 +119,7 @@ func TestConnection_CallsThatTimeOutKeepNoOthersOut(t *testing.T) {
 
 // A program ends all its watches and goes on, all in one write.
 func TestConnection_ManyCancelsKeepNoOthersOut(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c := dialFrames(t, startCluster(t, 1).members[0], 1<<16)
 	var watches, puts []uint32
 	for range 15_000 {
@@ -136,6 +141,7 @@ func TestConnection_ManyCancelsKeepNoOthersOut(t *testing.T) {
 
 // Proxies have wide windows. Then it is the socket that holds large answers back.
 func TestConnection_RenewalsAreHeardWhileAnswersWait(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	m := startCluster(t, 1).members[0]
 	client := newClient(t, m)
@@ -169,6 +175,7 @@ func TestConnection_RenewalsAreHeardWhileAnswersWait(t *testing.T) {
 
 // The client of four watch streams sends requests and reads nothing, until it can send no more.
 func TestConnection_StreamsThatAreNotReadHoldUpNoOthers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	conn := dialRaw(t, startCluster(t, 1).members[0])
 	ctx, cancel := context.WithCancel(t.Context())
@@ -193,7 +200,7 @@ func TestConnection_StreamsThatAreNotReadHoldUpNoOthers(t *testing.T) {
 		last = sent.Load()
 	}
 	atOnce(t, "puts", 30, func(ctx context.Context, _ int) error {
-		ctx, cancel := context.WithTimeout(ctx, answerPatience)
+		ctx, cancel := context.WithTimeout(ctx, suite.Timeout())
 		defer cancel()
 		_, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 100<<10)})
 		return err
@@ -203,6 +210,7 @@ func TestConnection_StreamsThatAreNotReadHoldUpNoOthers(t *testing.T) {
 // Go's client says DeadlineExceeded for a reset. For a status within a message it says
 // "Internal: unexpected EOF".
 func TestConnection_ListsThatMeetTheirDeadlineWhileTheyAreSent(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	m := startCluster(t, 1).members[0]
 	putValues(t, newClient(t, m), "large", 4, 50_000)

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // writing puts one key after the other until it is told to end, and returns what was acknowledged.
@@ -56,6 +58,7 @@ func (m *member) says(words ...string) error {
 // Bytes flip in the snapshot and in the log of one member of three, while clients write. The member finds that while it runs, names the files, and writes them anew. Then its log is damaged while it is down: it refuses
 // to start, and the command that it prints heals it. Nothing that was acknowledged is lost.
 func TestCorruption_IsNoticedNamedAndHealed(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3, "--corrupt-check-time=200ms", "--snapshot-count=300", "--strict-reconfig-check=false") // without the check nobody has to be there for 5 s
@@ -146,6 +149,7 @@ func awaitReplaced(t *testing.T, m *member, old uint64) {
 
 // A member whose state the others have found to be wrong does not start any more. The command that it prints heals it.
 func TestCorruption_AMemberWithAWrongStateIsReplaced(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3, "--strict-reconfig-check=false")

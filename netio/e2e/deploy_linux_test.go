@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v2"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // described is a member as a file in deploy/ describes it: what it is told, and the name under which the others reach it.
@@ -20,6 +22,7 @@ type described struct {
 
 // The members of compose.yaml find and trust each other, with the certificates that its script makes.
 func TestDeploy_Compose(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash", "openssl", "unshare", "mount")
@@ -44,6 +47,7 @@ func TestDeploy_Compose(t *testing.T) {
 
 // Those of the StatefulSet find each other, and answer its probes.
 func TestDeploy_Kubernetes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash", "curl", "unshare", "mount")

@@ -11,12 +11,14 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Any client can open connections; they must not take the descriptors that the member opens its files with.
 func TestDescriptors_IdleConnectionsLeaveTheMemberItsFiles(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	long(t)
 	const limit, idle = 1024, 1200
 	m := newCluster(t, 1, "--snapshot-count", "100").members[0]
 	m.command = func(name string, args ...string) *exec.Cmd {
@@ -36,7 +38,7 @@ func TestDescriptors_IdleConnectionsLeaveTheMemberItsFiles(t *testing.T) {
 	// Past two segments of 64 MB, and so past snapshots.
 	value := strings.Repeat("x", 1<<20)
 	for i := range 150 {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 		_, err := client.Put(ctx, "large", value)
 		cancel()
 		if err != nil {

@@ -15,6 +15,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // mountSmall mounts a file system of the size given, in bytes, in memory. Only root can.
@@ -112,8 +114,8 @@ func ended(m *member) func() bool {
 
 // The first member to fill up takes no entries. It must take them again once a quorum needs it.
 func TestDiskFull_EqualDisksFillTogether(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	long(t)
 	disks := []string{mountSmall(t, smallDisk), mountSmall(t, smallDisk), mountSmall(t, smallDisk)}
 	c := newCluster(t, 3)
 	for i, m := range c.members {
@@ -150,8 +152,8 @@ func TestDiskFull_EqualDisksFillTogether(t *testing.T) {
 }
 
 func TestDiskFull_SaysSoAndLosesNothing(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	long(t)
 	for _, members := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d members", members), func(t *testing.T) {
 			small := mountSmall(t, smallDisk)
@@ -167,7 +169,7 @@ func TestDiskFull_SaysSoAndLosesNothing(t *testing.T) {
 			empty := fill(t, small)
 			maps.Copy(acked, putUntil(t, c, "full", noticed(m)))
 			if ended(m)() {
-				if code := m.awaitExit(time.Minute).ExitCode(); code == 0 {
+				if code := m.awaitExit(suite.Timeout()).ExitCode(); code == 0 {
 					t.Error("it ended with exit code 0")
 				}
 				if text := m.logText(); !strings.Contains(text, "no space left on device") {

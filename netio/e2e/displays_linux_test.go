@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -59,8 +60,8 @@ var clusterStates = []clusterState{
 
 // top, report, the web UI and the alerts give one verdict for one state.
 func TestDisplays_Agree(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
-	long(t)
 	for _, s := range clusterStates {
 		t.Run(s.name, func(t *testing.T) {
 			c := newCluster(t, 3, "--ui")
@@ -135,6 +136,7 @@ func (s clusterState) checkUI(t *testing.T, c *cluster) {
 
 // --cluster keeps one member list, which must not hide the endpoints of another cluster.
 func TestDisplays_EndpointsOfTwoClusters(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	both := endpoints(slices.Concat(startCluster(t, 1).members, startCluster(t, 1).members))

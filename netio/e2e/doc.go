@@ -1,8 +1,10 @@
 // Package e2e has detcd's end-to-end tests: real processes on loopback ports, stock clients
 // (clientv3 and etcdctl), real signals and real files.
 //
-// The expectations were verified against stock etcd. DETCD_E2E_SERVER=/path/to/etcd runs the suite
-// against that binary, and skips the tests of detcd's own files. With -rewrite it regenerates the
+// Plain `go test` runs the main paths, and `-run .` all tests.
+//
+// The expectations were verified against stock etcd. DETCD_E2E_SERVER=/path/to/etcd runs all tests
+// against that binary, and skips those of detcd's own files. With -rewrite it regenerates the
 // expected responses in testdata. They always come from etcd, never from detcd.
 //
 // DETCD_E2E_OLD=/path/to/detcd names an earlier build for the upgrade tests. Its format versions

@@ -10,9 +10,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestTerminated_RollingRestartsFailNoPut(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c := startCluster(t, 3)
 	s := startStorm(t, c, 50)
 	rounds := 2
@@ -55,6 +58,7 @@ func waitInQueues(
 }
 
 func TestTerminated_AFailedLockWaitLeavesNoKey(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	leader := c.leader()
@@ -76,6 +80,7 @@ func TestTerminated_AFailedLockWaitLeavesNoKey(t *testing.T) {
 }
 
 func TestTerminated_Clientv3KeepsItsLockWaitsAndQuietWatch(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t) // etcd fails both
 	c := startCluster(t, 3)

@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func (s services) beginCampaign(name, value string, lease clientv3.LeaseID) *attempt[*v3electionpb.CampaignResponse] {
@@ -38,6 +40,7 @@ func elected(t testing.TB, a *attempt[*v3electionpb.CampaignResponse]) *v3electi
 
 // TestElectionService: campaigns through every member, with an observer at each who sees the leaders in the order of their election.
 func TestElectionService(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	at := [3]services{servicesOf(t, c.members[0]), servicesOf(t, c.members[1]), servicesOf(t, c.members[2])}
@@ -64,7 +67,7 @@ func TestElectionService(t *testing.T) {
 				if got != value {
 					t.Errorf("the observer at %s saw %q, want %q", at, got, value)
 				}
-			case <-time.After(answerPatience):
+			case <-time.After(suite.Timeout()):
 				t.Fatalf("the observer at %s does not see %q", at, value)
 			}
 		}

@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // withoutEffect are the fields that change no response of stock etcd. They must still be sent.
@@ -25,6 +27,7 @@ var withoutEffect = map[protoreflect.FullName]string{
 // and compares the responses. Sending a field does not prove that it is honoured. So a field counts
 // as covered only if some response changes when the scenario is replayed without that field.
 func TestFields_NoneIsIgnored(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	scenarios := readFieldScenarios(t)
 	for _, s := range scenarios {

@@ -20,6 +20,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // fieldScenario is a section of testdata/fields.txt, whose head describes the format.
@@ -62,7 +64,7 @@ type fieldSession struct {
 func connectFieldSession(t *testing.T, m *member) *fieldSession {
 	// HTTP comes first, as gRPC backs off for a second after a refused connection.
 	eventually(t, "the cluster version is set", func() error {
-		resp, err := (&http.Client{Timeout: answerPatience}).Get("http://" + m.client + "/version")
+		resp, err := (&http.Client{Timeout: attemptTimeout}).Get("http://" + m.client + "/version")
 		if err != nil {
 			return err
 		}
@@ -77,7 +79,7 @@ func connectFieldSession(t *testing.T, m *member) *fieldSession {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &fieldSession{t: t, member: m, conn: dialRaw(t, m), timeout: answerPatience,
+	s := &fieldSession{t: t, member: m, conn: dialRaw(t, m), timeout: suite.Timeout(),
 		streams: map[string]grpc.ClientStream{}, sent: map[protoreflect.FullName]bool{}}
 	s.vars = map[string]string{
 		"SELF":  fmt.Sprint(status.Header.MemberId),

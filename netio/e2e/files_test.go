@@ -9,8 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
@@ -32,7 +32,7 @@ func refuses(t *testing.T, m *member, words ...string) {
 	t.Helper()
 	skip := len(m.logText())
 	m.start()
-	state := m.awaitExit(30 * time.Second)
+	state := m.awaitExit(suite.Timeout())
 	if state.ExitCode() == 0 {
 		t.Errorf("%s ended with exit code 0", m.name)
 	}
@@ -81,6 +81,7 @@ func find(t *testing.T, dir, text string) (path string, offset int64) {
 }
 
 func TestWALByteChanged_RefusesToStartAndLosesNothing(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	m := c.members[0]
@@ -102,6 +103,7 @@ func TestWALByteChanged_RefusesToStartAndLosesNothing(t *testing.T) {
 }
 
 func TestSnapshotByteChanged_RefusesToStartAndLosesNothing(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 1, "--snapshot-count", "100", "--snapshot-catchup-entries", "10")
@@ -191,6 +193,7 @@ func TestWALTornTail_StartsWithAllThatWasAcknowledged(t *testing.T) {
 }
 
 func TestDataDir_SecondProcessIsRefused(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t) // stock etcd waits for the lock instead
 	c := startCluster(t, 1)
@@ -201,6 +204,7 @@ func TestDataDir_SecondProcessIsRefused(t *testing.T) {
 }
 
 func TestDataDir_OfStockEtcdIsRefusedAndUntouched(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	m := newCluster(t, 1).members[0]
@@ -224,6 +228,7 @@ func TestDataDir_OfStockEtcdIsRefusedAndUntouched(t *testing.T) {
 }
 
 func TestDataDir_IsPrivate(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	info, err := os.Stat(c.members[0].dir)
@@ -236,12 +241,13 @@ func TestDataDir_IsPrivate(t *testing.T) {
 }
 
 func TestNormalWork_LogsNoErrors(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	c := startCluster(t, 3)
 	putSome(t, c, "normal", 20)
 	for _, m := range c.members {
 		m.signal(os.Interrupt)
-		m.awaitExit(30 * time.Second)
+		m.awaitExit(suite.Timeout())
 	}
 	for _, m := range c.members {
 		text := m.logText()

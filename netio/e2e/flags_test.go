@@ -5,9 +5,12 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestFlags_UnknownOneEndsWithTwo(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	out, err := exec.Command(serverBinary, "--no-such-flag", "--data-dir", t.TempDir()).CombinedOutput()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != 2 {
@@ -19,6 +22,7 @@ func TestFlags_UnknownOneEndsWithTwo(t *testing.T) {
 }
 
 func TestFlags_VersionStartsAsEtcds(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	out, err := exec.Command(serverBinary, "--version").Output()
 	if err != nil || !strings.HasPrefix(string(out), "etcd Version: 3.7.3\n") {
 		t.Errorf("--version: %v\n%s", err, out)

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // flood keeps n connections open that say nothing, and dials anew where one is closed. It returns once all were open.
@@ -36,7 +38,7 @@ func flood(t *testing.T, ctx context.Context, address string, n int) {
 	for range n {
 		select {
 		case <-open:
-		case <-time.After(time.Minute):
+		case <-time.After(suite.Timeout()):
 			t.Fatal("the flood does not rise")
 		}
 	}
@@ -44,8 +46,8 @@ func flood(t *testing.T, ctx context.Context, address string, n int) {
 
 // Whoever can reach the peer ports can open connections and say nothing.
 func TestPeerPort_SilentConnectionsKeepNoMemberOut(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	long(t)
 	c := startCluster(t, 3)
 	leader := c.leader()
 	m := c.others(leader)[0]

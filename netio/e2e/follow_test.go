@@ -17,20 +17,22 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // DETCD_E2E_ETCD names another etcd than that of go.mod.
 func TestFollow_StockEtcdUnderLoad(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	followUnderLoad(t, newSource(t, 3))
 }
 
 func TestFollow_DetcdUnderLoad(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
-	long(t)
 	followUnderLoad(t, newCluster(t, 3, "--bcrypt-cost=4"))
 }
 

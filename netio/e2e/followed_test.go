@@ -19,7 +19,6 @@ import (
 func newSource(t *testing.T, n int, flags ...string) *cluster {
 	t.Helper()
 	ownFiles(t)
-	long(t)
 	binary := stockServer(t)
 	c := newCluster(t, n, append([]string{"--logger=zap", "--bcrypt-cost=4"}, flags...)...)
 	for _, m := range c.members {

@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -29,6 +29,7 @@ func (s *shadowOf) statusNow() *inspectpb.ShadowStatus {
 
 // etcdutl leaves a row without a key, which no compaction removes, and which HashKV counts.
 func TestFollow_ASourceWhoseRevisionWasOnceBumped(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	old, source := newSource(t, 1).startAll(), newSource(t, 1)
 	putSome(t, old, "early", 5)
@@ -50,6 +51,7 @@ func TestFollow_ASourceWhoseRevisionWasOnceBumped(t *testing.T) {
 
 // The client has seen a write that the promotion loses, and resumes its watch before that is given.
 func TestFollow_AForcedPromotionEndsAWatchThatIsAhead(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	putSome(t, source, "early", 5)
@@ -59,7 +61,7 @@ func TestFollow_AForcedPromotionEndsAWatchThatIsAhead(t *testing.T) {
 	source.members[0].kill()
 	s.members[0].start()
 	s.statusNow()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	watch := s.client.Watch(ctx, "k", clientv3.WithRev(lost+1), clientv3.WithCreatedNotify())
 	<-watch
@@ -71,6 +73,7 @@ func TestFollow_AForcedPromotionEndsAWatchThatIsAhead(t *testing.T) {
 
 // etcd up to 3.4.33 and 3.5.15 drops the deletions of the compacted revision: see DETCD_E2E_ETCD.
 func TestFollow_TakesNoHalfOfACompactedRevision(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	client := newClient(t, source.members...)
@@ -92,6 +95,7 @@ func TestFollow_TakesNoHalfOfACompactedRevision(t *testing.T) {
 }
 
 func TestFollow_ForceWithUsersAndNoSource(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1)
 	s := startShadow(t, source, 1, secureSource(t, source, "root")...)
@@ -105,6 +109,7 @@ func TestFollow_ForceWithUsersAndNoSource(t *testing.T) {
 
 // The watch outlives the change, but the shadow can't ask for the users any more.
 func TestFollow_ShowsNobodyWhatTheSourceHasSinceProtected(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	s, m := startShadow(t, source, 1), source.members[0]
@@ -126,6 +131,7 @@ func TestFollow_ShowsNobodyWhatTheSourceHasSinceProtected(t *testing.T) {
 
 // Only the last of the empty rows counts, also where nothing was written since.
 func TestFollow_AnIdleSourceThatWasBumpedTwice(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	for range 2 {
@@ -144,6 +150,7 @@ func TestFollow_AnIdleSourceThatWasBumpedTwice(t *testing.T) {
 
 // A shadow that cannot log in at its source never gets its users, and must not be open meanwhile.
 func TestFollow_ACopyingShadowServesOnlyStatusCalls(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	enableAuth(t, newClient(t, source.members...), "hers")

@@ -15,12 +15,14 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // The source goes back to a copy of its directory, so its cluster's id stays. Where it then writes
 // past the shadow, only the revision that both have can tell, or else its compaction.
 func TestFollow_StopsAtASourceThatWasRestored(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	for name, later := range map[string]int{
 		"behind the shadow": 0, "past the shadow": 20, "compacted": 20,
@@ -68,6 +70,7 @@ func (s *shadowOf) holds(prefix string, n int64) {
 }
 
 func TestFollow_StopsAtASourceThatHasCompactedPastIt(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	s := startShadow(t, source, 1)
@@ -88,6 +91,7 @@ func TestFollow_StopsAtASourceThatHasCompactedPastIt(t *testing.T) {
 
 // The source's authentication is off at first, too, and the shadow has a user all the same.
 func TestFollow_OutlastsItsSourceAndItsLogin(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source, password := newSource(t, 1).startAll(), filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(password, []byte("root-word"), 0o600); err != nil {
@@ -133,6 +137,7 @@ func TestFollow_OutlastsItsSourceAndItsLogin(t *testing.T) {
 
 // A certificate alone is the login here.
 func TestFollow_ASourceThatHangsIsInNoReportAndDelaysNoStop(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1)
 	s := startShadow(t, source, 1, secureSource(t, source, "root")...)
@@ -155,9 +160,7 @@ func TestFollow_ASourceThatHangsIsInNoReportAndDelaysNoStop(t *testing.T) {
 	m.connection = nil
 	begin := time.Now()
 	m.stop()
-	if full {
-		promise(t, "a stop", time.Since(begin), 1500*time.Millisecond)
-	}
+	promise(t, "a stop", time.Since(begin), 1500*time.Millisecond)
 
 	theirs.signal(syscall.SIGCONT)
 	if err := os.WriteFile(filepath.Join(m.dir, "detcd-LEFT.tmp"), nil, 0o600); err != nil {
@@ -170,6 +173,7 @@ func TestFollow_ASourceThatHangsIsInNoReportAndDelaysNoStop(t *testing.T) {
 
 // What a shadow has missed comes in responses of 1,000 revisions, here too large to be taken whole.
 func TestFollow_CatchesUpOnLargeValues(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	if !full {
 		t.Skip("only with DETCD_E2E=full")
 	}
@@ -184,6 +188,7 @@ func TestFollow_CatchesUpOnLargeValues(t *testing.T) {
 }
 
 func TestFollow_FlagsThatDoNotFitEndTheMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	shadow, plain := startShadow(t, source, 1).members[0], startCluster(t, 1)
@@ -194,7 +199,7 @@ func TestFollow_FlagsThatDoNotFitEndTheMember(t *testing.T) {
 	for m, advice := range map[*member]string{shadow: followFlag(source), own: "Remove the flag"} {
 		m.stop()
 		m.start()
-		if state := m.awaitExit(time.Minute); state.ExitCode() != 1 {
+		if state := m.awaitExit(suite.Timeout()); state.ExitCode() != 1 {
 			t.Errorf("the member ends with %v", state)
 		}
 		if err := m.says("--follow does not match the cluster's state", advice); err != nil {
@@ -204,6 +209,7 @@ func TestFollow_FlagsThatDoNotFitEndTheMember(t *testing.T) {
 }
 
 func TestFollow_ADeleteOfVeryManyKeysComesInSmallEntries(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	const atOnce = 1000
 	keys := 50_000
@@ -257,6 +263,7 @@ func TestFollow_ADeleteOfVeryManyKeysComesInSmallEntries(t *testing.T) {
 
 // etcd 3.4 and 3.5 enforce only the alarm that changed last.
 func TestFollow_AFullSourceIsNotFrozen(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	putSome(t, source, "k", 3)
@@ -283,6 +290,7 @@ func TestFollow_AFullSourceIsNotFrozen(t *testing.T) {
 }
 
 func TestFollow_AddsNoRaftEntryToItsSource(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	client := newClient(t, source.members...)
@@ -304,6 +312,7 @@ func TestFollow_AddsNoRaftEntryToItsSource(t *testing.T) {
 }
 
 func TestFollow_NoticesSoonThatAuthenticationIsEnabled(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	password := filepath.Join(t.TempDir(), "password")
@@ -322,6 +331,7 @@ func TestFollow_NoticesSoonThatAuthenticationIsEnabled(t *testing.T) {
 }
 
 func TestFollow_ReadsALongBacklogFromASnapshot(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	putSome(t, source, "early", 3)

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 )
 
@@ -51,7 +52,7 @@ func putMany(t *testing.T, c *cluster, prefix string, n int) map[string]string {
 func (m *member) stop() {
 	m.t.Helper()
 	m.signal(syscall.SIGTERM)
-	m.awaitExit(30 * time.Second)
+	m.awaitExit(suite.Timeout())
 }
 
 func (m *member) walDir() string { return filepath.Join(m.dir, "member", "wal") }
@@ -65,6 +66,7 @@ func refusesUntouched(t *testing.T, m *member, words ...string) {
 }
 
 func TestForget_AnEmptyLogIsNoNewMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	for _, snapshots := range []bool{false, true} {
@@ -113,6 +115,7 @@ func TestForget_AnEmptyLogIsNoNewMember(t *testing.T) {
 
 // The log of a member with the same flags, but another life, is not this one's.
 func TestForget_ALogOfAnotherLifeIsRefused(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 1)
@@ -156,6 +159,7 @@ func TestForget_ALogOfAnotherLifeIsRefused(t *testing.T) {
 // Who a member is stands in IDENTITY and in its log. So IDENTITY can be done without, whatever the
 // flags say.
 func TestForget_TheLogKnowsWhoseItIs(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 1)
@@ -177,6 +181,7 @@ func TestForget_TheLogKnowsWhoseItIs(t *testing.T) {
 }
 
 func TestForget_AFlippedBitInTheLastRecordAtRestIsRefused(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	m := c.members[0]
@@ -197,6 +202,7 @@ func TestForget_AFlippedBitInTheLastRecordAtRestIsRefused(t *testing.T) {
 }
 
 func TestForget_ALogCutShortIsRefused(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 1)
@@ -239,6 +245,7 @@ func TestForget_ALogCutShortIsRefused(t *testing.T) {
 
 // A snapshot that the log goes on from and that is not there: the refusal says what can be done.
 func TestForget_AMissingSnapshotNamesTheWayOut(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 1, "--snapshot-count", "10")
@@ -259,6 +266,7 @@ func TestForget_AMissingSnapshotNamesTheWayOut(t *testing.T) {
 
 // A log may be moved to a directory of its own and back, as with stock etcd; a start that looks in the wrong place says where it is.
 func TestWALDir_TheLogMayBeMoved(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	m := c.members[0]
@@ -298,6 +306,7 @@ func TestWALDir_TheLogMayBeMoved(t *testing.T) {
 }
 
 func TestDataDir_WhatIsNoDirectoryIsSaid(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	m := newCluster(t, 1).members[0]

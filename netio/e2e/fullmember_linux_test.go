@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -35,7 +36,6 @@ const lowDisk, fullDisk = 50 << 20, 16 << 20
 // newClusterOnDisks is newCluster with a file system of the given size for each member.
 func newClusterOnDisks(t *testing.T, sizes ...int) *cluster {
 	t.Parallel()
-	long(t)
 	ownFiles(t)
 	var disks []string
 	for _, size := range sizes {
@@ -82,7 +82,7 @@ func dialPlain(t *testing.T, policy string, members ...*member) *grpc.ClientConn
 // writeAndRead fails the test if one of 20 puts and gets fails.
 func writeAndRead(t *testing.T, name string, kv clientv3.KV) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	for i := range 20 {
 		err := errors.Join(errorOf(kv.Put(ctx, "k", "v")), errorOf(kv.Get(ctx, "k")))
@@ -93,8 +93,15 @@ func writeAndRead(t *testing.T, name string, kv clientv3.KV) {
 	}
 }
 
-func TestDiskFull_ClientsLeave(t *testing.T)    { clientsLeave(t, "http") }
-func TestDiskFull_TLSClientsLeave(t *testing.T) { clientsLeave(t, "https") }
+func TestDiskFull_ClientsLeave(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	clientsLeave(t, "http")
+}
+
+func TestDiskFull_TLSClientsLeave(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	clientsLeave(t, "https")
+}
 
 func clientsLeave(t *testing.T, scheme string) {
 	c := newClusterOnDisks(t, smallDisk, smallDisk, smallDisk)
@@ -223,6 +230,7 @@ func clientsLeave(t *testing.T, scheme string) {
 
 // The member still renews the waiter's lease, so a wait that hung would block the queue for ever.
 func TestDiskFull_LockWaitsEnd(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c := newClusterOnDisks(t, smallDisk, smallDisk, smallDisk).startAll()
 	leader := c.leader()
 	m, s := c.others(leader)[0], servicesOf(t, leader)
@@ -241,6 +249,7 @@ func TestDiskFull_LockWaitsEnd(t *testing.T) {
 
 // The size decides whether a WAL segment or a value file takes the last free space.
 func TestDiskFull_ACompactionRecoversTheSmallestDisk(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	for _, size := range []int{288 << 20, 320 << 20, 352 << 20} {
 		t.Run(fmt.Sprint(size>>20, "MiB"), func(t *testing.T) { compactionRecovers(t, size) })
@@ -278,6 +287,7 @@ func compactionRecovers(t *testing.T, size int) {
 }
 
 func TestDiskFull_TwoDisksInTurnLeaveDeletesPossible(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c := newClusterOnDisks(t, smallDisk, smallDisk, smallDisk).startAll()
 	first, second := c.members[0], c.members[1]
 	client := newClient(t, c.members...)

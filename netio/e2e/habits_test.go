@@ -8,12 +8,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // These tests are of what the API does not promise, but etcd does, and clients rely on.
 
 // APISIX uses them as barriers, and counts the answers.
 func TestHabit_EachProgressRequestIsAnswered(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	s := openWatch(t, startCluster(t, 1).members[0])
 	s.created(&pb.WatchCreateRequest{Key: []byte("k")})
@@ -29,6 +32,7 @@ func TestHabit_EachProgressRequestIsAnswered(t *testing.T) {
 
 // Clients of gRPC's C core name gzip, and send small requests as they are.
 func TestHabit_WhoNamesGzipIsAnsweredWithIt(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	m := startCluster(t, 1).members[0]
 	putValues(t, newClient(t, m), "large", 1, 850_000)
@@ -41,6 +45,7 @@ func TestHabit_WhoNamesGzipIsAnsweredWithIt(t *testing.T) {
 
 // Cluster API takes a member for ill whose status has any error.
 func TestHabit_RequestsThatWaitAreNoErrorOfStatus(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 2)
 	m := c.leader()

@@ -7,14 +7,17 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Released etcd executes a unary call as soon as its message has arrived. An etcd built from this
 // module does not, and fails this test: gRPC 1.85 waits for the half-close, unlike etcd's 1.83.
 func TestUnary_ExecutesWithoutHalfClose(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	m := startCluster(t, 1).members[0]
-	ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	stream := must[grpc.ClientStream](t)(
 		dialRaw(t, m).NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, pb.KV_Put_FullMethodName))

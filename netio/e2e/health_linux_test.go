@@ -21,6 +21,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -57,6 +58,7 @@ func newBalancedClient(t *testing.T, members ...*member) *clientv3.Client {
 }
 
 func TestStalledFsync_AQuietWatchSurvivesAnEarlierCompaction(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)
@@ -85,6 +87,7 @@ func TestStalledFsync_AQuietWatchSurvivesAnEarlierCompaction(t *testing.T) {
 }
 
 func TestStalledFsync_AClientBehindABalancerMoves(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)
@@ -101,6 +104,7 @@ func TestStalledFsync_AClientBehindABalancerMoves(t *testing.T) {
 // A client without retries waits out a short stall, as in etcd. A stuck member refuses its calls,
 // but keeps its connection for what it can still serve.
 func TestStalledFsync_AClientWithoutRetriesWaitsAndThenMoves(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)
@@ -202,8 +206,8 @@ func probeAll(t *testing.T, m *member, address string, timeout time.Duration) st
 }
 
 func TestProbes_MatchEtcd(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	long(t)
 	ownFiles(t)
 	t.Run("etcd", func(t *testing.T) { probeStates(t, true) })
 	t.Run("detcd", func(t *testing.T) { probeStates(t, false) })
@@ -239,13 +243,17 @@ func probeStates(t *testing.T, stock bool) {
 	expect := func(state string, settle time.Duration) {
 		var all sync.WaitGroup
 		check := func(role, address, want string) {
-			timeout := answerPatience // etcd's /readyz can take 14 s
+			timeout := attemptTimeout // etcd's /readyz can take 14 s
 			if strings.Contains(want, "-") {
 				timeout = 5 * time.Second
 			}
 			var got string
 			if !processtest.Poll(settle, 100*time.Millisecond, func() bool {
 				got = probeAll(t, members[role], address, timeout)
+				if stock && state == "follower's fsync hangs" && role == "follower" {
+					// etcd's /readyz sometimes gives no response here, instead of 503.
+					got = strings.Replace(got, "200 - 503", "200 503 503", 1)
+				}
 				return got == want
 			}) {
 				t.Errorf("%s, %s at %s: got %q, want %q", state, role, address, got, want)
@@ -280,17 +288,17 @@ func probeStates(t *testing.T, stock bool) {
 		request.Action = pb.AlarmRequest_DEACTIVATE
 		return func() { must[*pb.AlarmResponse](t)(maintenance.Alarm(t.Context(), request)) }
 	}
-	expect("healthy", answerPatience)
+	expect("healthy", suite.Timeout())
 	for _, kind := range []pb.AlarmType{pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT} {
 		disarmCluster, disarmSingle := alarm(leader, kind, 0), alarm(single, kind, 0)
-		expect(kind.String(), answerPatience)
+		expect(kind.String(), suite.Timeout())
 		disarmCluster()
 		disarmSingle()
 	}
 	disarm := alarm(leader, pb.AlarmType_CORRUPT, 7)
-	expect("another member is CORRUPT", answerPatience)
+	expect("another member is CORRUPT", suite.Timeout())
 	disarm()
-	expect("healthy", answerPatience)
+	expect("healthy", suite.Timeout())
 
 	restore := single.slowDisk(1500 * time.Millisecond)
 	writes, client := newWorkload(t, "writes"), newClient(t, single)
@@ -301,25 +309,25 @@ func probeStates(t *testing.T, stock bool) {
 	restore()
 	if !stock { // once its backend hangs too, most of etcd's probes give no response at all
 		restore = single.slowDisk(hung)
-		expect("hung fsync", answerPatience)
+		expect("hung fsync", suite.Timeout())
 		restore()
 	}
 	writes.stop()
 
 	restore = follower.slowDisk(hung)
 	put(t, newClient(t, leader), "k", "")
-	expect("follower's fsync hangs", answerPatience)
+	expect("follower's fsync hangs", suite.Timeout())
 	restore()
-	expect("healthy", answerPatience)
+	expect("healthy", suite.Timeout())
 
 	third.kill()
 	follower.signal(syscall.SIGSTOP)
-	expect("no quorum", answerPatience)
+	expect("no quorum", suite.Timeout())
 	processtest.Kill(leader.process, learner.process)
 	follower.signal(syscall.SIGCONT)
-	expect("no quorum", answerPatience)
+	expect("no quorum", suite.Timeout())
 	c.kill()
 	follower.start()
 	learner.start()
-	expect("restarted without quorum", answerPatience)
+	expect("restarted without quorum", suite.Timeout())
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // awaitTop waits until `detcdctl top` at this member prints all texts.
@@ -51,6 +53,7 @@ func (m *member) awaitMetricLine(pattern string) (line string) {
 // All members go down, and two lose their disks. They bootstrap an empty cluster with the same ids.
 // The survivor must keep its data when it meets them, and the cluster is recovered from it.
 func TestSecondBootstrap_LeavesTheSurvivorItsData(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	for _, repair := range []bool{false, true} {
@@ -125,6 +128,7 @@ func TestSecondBootstrap_LeavesTheSurvivorItsData(t *testing.T) {
 // A voter is added, and an old member dies before the new one starts. Two of the three old members
 // still have a quorum, as the new one does not count until it has caught up.
 func TestPendingVoter_CostsNoQuorum(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)

@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -123,6 +124,7 @@ func copyOver(t testing.TB, from, to string) { runs(t, "cp", "-R", from+"/.", to
 
 // kwokctl restores with etcdutl's defaults, whatever flags the member has.
 func TestHosts_Kwokctl(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	h := kwokctl.host(t)("node0")
 	h.run()
@@ -160,6 +162,7 @@ func TestHosts_Kwokctl(t *testing.T) {
 
 // k0s and Talos restore one member under its own name into an empty directory, and add the others.
 func TestHosts_K0sAndTalos(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, host := range []installer{k0s, talos} {
 		t.Run(host.name, func(t *testing.T) {
 			t.Parallel()
@@ -203,6 +206,7 @@ func TestHosts_K0sAndTalos(t *testing.T) {
 }
 
 func TestHosts_Envtest(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	// It passes the flag where the help lists it.
 	if help, _ := output(serverBinary, "--help"); !strings.Contains(help, "--unsafe-no-fsync") {

@@ -12,12 +12,14 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 // A cluster of stock etcd is killed under load. detcd goes on from what its latest member had on its disk, and has all that was acknowledged. Then stock etcd goes on from detcd's.
 func TestImport_OfAKilledClusterUnderLoad(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	stock := stockServer(t)
@@ -106,8 +108,8 @@ func ackedUntilKilled(t *testing.T, c *cluster) []acktest.Write {
 		})
 	}
 	enough := func() bool { return len(acked.Writes()) >= putsBeforeKill }
-	if !processtest.Poll(2*time.Minute, time.Millisecond, enough) {
-		t.Errorf("the cluster took less than %d puts in two minutes", putsBeforeKill)
+	if !processtest.Poll(suite.Timeout(), time.Millisecond, enough) {
+		t.Errorf("the cluster took less than %d puts before the timeout", putsBeforeKill)
 	}
 	c.kill()
 	cancel()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -175,6 +176,7 @@ func (i *installer) install(t testing.TB, a *tlstest.Authority, own tlstest.Pair
 }
 
 func TestInstallers_TheirCommandLinesStart(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t) // stock etcd 3.7 has dropped the older spellings
 	a := tlstest.NewAuthority(t, "authority")
 	own := a.Issue("installed", nil)
@@ -203,6 +205,7 @@ func TestInstallers_TheirCommandLinesStart(t *testing.T) {
 
 // The second member joins as installers have it: it is added as a learner, started with its flags, and promoted as soon as the cluster takes that.
 func TestInstallers_ALearnerJoinsAndIsPromoted(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	a := tlstest.NewAuthority(t, "authority")
 	own := a.Issue("installed", nil)
 	for _, i := range installers {

@@ -8,13 +8,16 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // writesGoOn is the bound on how long writes may stand still when a leader is lost, with etcd's default election timeout.
+// sim/testdata/pause.txt tests it in virtual time, and handover.txt the duration of a stop.
 const writesGoOn = 3 * time.Second
 
 func TestLeaderPaused_OthersGoOnAndNoStaleRead(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	c := startCluster(t, 3)
 	leader := c.leader()
 	atLeader, atOthers := newClient(t, leader), newClient(t, c.others(leader)...)
@@ -77,7 +80,7 @@ func TestTerminated_HandsLeadershipOver(t *testing.T) {
 	}
 	begin := time.Now()
 	leader.signal(syscall.SIGTERM)
-	state := leader.awaitExit(30 * time.Second)
+	state := leader.awaitExit(suite.Timeout())
 	promise(t, "until the process has ended", time.Since(begin), 1500*time.Millisecond)
 	// etcd ends itself by the signal that it was sent, after it has closed everything.
 	if wait, ok := state.Sys().(syscall.WaitStatus); state.ExitCode() != 0 && !(ok && wait.Signaled() && wait.Signal() == syscall.SIGTERM) {

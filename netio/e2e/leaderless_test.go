@@ -11,11 +11,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // TestNoLeader_Answers: what each call says where two of three members are gone, at once or when the member's patience has ended (7 s).
 func TestNoLeader_Answers(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	m := c.members[0]
@@ -95,6 +97,7 @@ func TestNoLeader_Answers(t *testing.T) {
 
 // The member is unhealthy, but these clients have no other endpoint. They must fare as with etcd.
 func TestNoLeader_AShortOutageFailsNoClient(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	m := c.members[0]

@@ -21,12 +21,15 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 const refusedByLearner = `FailedPrecondition "etcdserver: rpc not supported for learner"`
 
 // A learner is asked for every method that etcd's protocol files have. It refuses all but a few, before it looks at the request; what it serves has probes of its own.
 func TestLearner_ServesAndRefuses(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	leader := c.members[0]
@@ -129,6 +132,7 @@ func healthy(m *member) func(context.Context) (any, error) {
 
 // detcdctl adds a learner, follows it, and lets it vote when it has caught up.
 func TestMemberAdd_WaitsUntilTheMemberVotes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	leader, one := c.members[0], newCluster(t, 1).members[0]
@@ -176,6 +180,7 @@ func TestMemberAdd_WaitsUntilTheMemberVotes(t *testing.T) {
 
 // Where the members are to promote learners by themselves, nobody has to ask for it.
 func TestLearner_IsPromotedByItself(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	c := startCluster(t, 1, "--learner-auto-promote")

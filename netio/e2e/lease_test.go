@@ -10,10 +10,13 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // What leases answer, through every member: those that do not lead pass on what only the leader knows.
 func TestLease(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	for i, m := range c.members {
@@ -185,7 +188,7 @@ func leaseKeepAliveAndExpiry(t *testing.T, c *cluster) {
 	for i := range keys {
 		put(t, client, fmt.Sprintf("short/%02d", i), "x", clientv3.WithLease(id))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	end := <-client.Watch(ctx, "short/", clientv3.WithPrefix(), clientv3.WithRev(from), clientv3.WithFilterPut())
 	if lived := time.Since(granted); lived < ttl*time.Second {

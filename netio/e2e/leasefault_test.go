@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -72,7 +73,6 @@ func (k *keptAlive) lives(t testing.TB) {
 
 // Through changes of leaders leases live on with what they were granted: kept alive they do not end, and otherwise they do, but not early.
 func TestLease_LeaderKilled(t *testing.T) {
-	long(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	rounds := 1
@@ -93,7 +93,7 @@ func TestLease_LeaderKilled(t *testing.T) {
 		kept.renewals.awaitSteps(2)
 		var gone time.Duration
 		eventually(t, key+" is gone", func() error {
-			ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+			ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
 			defer cancel()
 			answer, err := client.Get(ctx, key)
 			gone = time.Since(granted)
@@ -118,7 +118,7 @@ func TestLease_LeaderKilled(t *testing.T) {
 
 // A leader that stood still, and believes when it wakes that it leads and that all leases have run out, ends none of them and renews none.
 func TestLease_LeaderPaused(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	const ttl = 4
 	c := startCluster(t, 3)
@@ -133,7 +133,7 @@ func TestLease_LeaderPaused(t *testing.T) {
 	old.signal(syscall.SIGSTOP)
 	begin := time.Now()
 	eventually(t, "the lease that nobody renews has ended at the new leader", func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+		ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
 		defer cancel()
 		answer, err := client.Get(ctx, "left")
 		if err == nil && answer.Count > 0 {
@@ -147,7 +147,7 @@ func TestLease_LeaderPaused(t *testing.T) {
 	kept.renewals.awaitSteps(1)
 	renewal := make(chan error, 1) // it waits in the old leader's socket
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), answerPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), attemptTimeout)
 		defer cancel()
 		_, err := atOld.KeepAliveOnce(ctx, left)
 		renewal <- err
@@ -176,6 +176,7 @@ func TestLease_LeaderPaused(t *testing.T) {
 // The follower hears its leader only in bursts, as behind large entries on a narrow link. It is
 // unhealthy in each pause, but its client has no other endpoint.
 func TestLease_IsRenewedOverASlowLink(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := newCluster(t, 3)

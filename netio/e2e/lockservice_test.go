@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // services are the clients of the lock and election services of one member, and the stock client beside them.
@@ -60,7 +62,7 @@ func (a *attempt[T]) result() (T, error) {
 	a.t.Helper()
 	select {
 	case <-a.done:
-	case <-time.After(answerPatience):
+	case <-time.After(suite.Timeout()):
 		a.t.Fatalf("%s: no answer", a.what)
 	}
 	return a.answer, a.err
@@ -107,6 +109,7 @@ func locked(t testing.TB, a *attempt[*v3lockpb.LockResponse]) []byte {
 
 // TestLockService: every member serves it; those who wait get it in turn, and nobody whose lease has ended gets it at all.
 func TestLockService(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	at := [3]services{servicesOf(t, c.members[0]), servicesOf(t, c.members[1]), servicesOf(t, c.members[2])}
@@ -194,6 +197,7 @@ func TestLockService(t *testing.T) {
 // TestLockAndElection_Errors: etcd's services go through its own client library, whose errors have lost their code by the time a client sees them. So the
 // code is Unknown where KV and Lease have another.
 func TestLockAndElection_Errors(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	s := servicesOf(t, startCluster(t, 1, alarmsStay()...).members[0])
 	const noLease = `Unknown "etcdserver: requested lease not found"`
@@ -241,9 +245,10 @@ func TestLockAndElection_Errors(t *testing.T) {
 // TestLock_EndsByTheClientsDeadline: two clocks race for it, the client's and the server's, and both say the same. (The client library hides which one was
 // first, so that many waits are needed to see the server's word now and then.)
 func TestLock_EndsByTheClientsDeadline(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	s := servicesOf(t, startCluster(t, 1).members[0])
-	ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	if _, err := s.lock.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l")}); err != nil {
 		t.Fatal(err)
@@ -271,9 +276,10 @@ func TestLock_EndsByTheClientsDeadline(t *testing.T) {
 
 // TestCampaign_AgainWithAnotherValue: the header is of the state before the new value was proclaimed, so that who watches from there sees it.
 func TestCampaign_AgainWithAnotherValue(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	s := servicesOf(t, startCluster(t, 1).members[0])
-	ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	lease, err := s.kv.Grant(ctx, 600)
 	if err != nil {

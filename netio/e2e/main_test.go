@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -99,33 +100,23 @@ func ownFiles(t *testing.T) {
 	}
 }
 
-// long skips a test that kills processes under load when -short is given.
-func long(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("not with -short")
-	}
-}
-
-// slack is how many times longer than promised something may take when the machine is shared with other tests.
-const slack = 5
-
-// promise holds a duration to its bound.
+// promise logs a duration, and holds it to its bound with DETCD_E2E=full, which needs an idle
+// machine. The suite tests the same promises in virtual time, in the simulator's scripts.
 func promise(t testing.TB, what string, took, bound time.Duration) {
 	t.Helper()
 	t.Logf("%s: %v (promised: %v)", what, took.Round(time.Millisecond), bound)
-	if !full {
-		bound *= slack
-	}
-	if took > bound {
+	if full && took > bound {
 		t.Errorf("%s took %v, more than %v", what, took, bound)
 	}
 }
 
-// eventually calls try until it returns nil, for at most a minute, which no healthy server needs.
+// attemptTimeout bounds a request that the test repeats, or allows to fail.
+const attemptTimeout = 30 * time.Second
+
+// eventually calls try until it returns nil, and fails the test if that hangs.
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
-	if err := processtest.Retry(time.Minute, 10*time.Millisecond, try); err != nil {
-		t.Fatalf("%s: still not after a minute: %v", what, err)
+	if err := processtest.Retry(suite.Timeout(), 10*time.Millisecond, try); err != nil {
+		t.Fatalf("%s: timed out: %v", what, err)
 	}
 }

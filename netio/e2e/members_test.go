@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -80,7 +81,7 @@ func (c *cluster) removeMember(through, gone *member) {
 // All members of a cluster are replaced, one after the other, under load, with TLS and certificates on all sides; the certificates and their authority are exchanged on the way.
 // What the clients see is linearizable. They are stock clients, and meet no error that these do not hide.
 func TestMembers_AllAreReplacedUnderLoad(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	old, young := tlstest.NewAuthority(t, "old"), tlstest.NewAuthority(t, "young")
 	s := startSecured(t, old, young)
@@ -129,7 +130,7 @@ func TestMembers_AllAreReplacedUnderLoad(t *testing.T) {
 		})
 		joining.awaitServing()
 		s.removeMember(through, gone)
-		if state := gone.awaitExit(20 * time.Second); !stockEtcd && (state.ExitCode() != 0 || !strings.Contains(gone.logText(), "removed from the cluster")) {
+		if state := gone.awaitExit(suite.Timeout()); !stockEtcd && (state.ExitCode() != 0 || !strings.Contains(gone.logText(), "removed from the cluster")) {
 			t.Errorf("%s was removed and ended with %v:\n%s", gone.name, state, gone.logTail())
 		}
 	}
@@ -141,6 +142,7 @@ func TestMembers_AllAreReplacedUnderLoad(t *testing.T) {
 
 // A member that was down when it was removed finds out when it comes back, also when all others were started anew since.
 func TestMembers_WhoWasRemovedWhileItWasDownIsTold(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	if !stockEtcd { // a new cluster can remove members once all of its founders were there, some ticks after the first election
@@ -155,7 +157,7 @@ func TestMembers_WhoWasRemovedWhileItWasDownIsTold(t *testing.T) {
 	}
 	c.awaitServing()
 	gone.start()
-	if state := gone.awaitExit(20 * time.Second); state.ExitCode() != 0 || !strings.Contains(gone.logText(), "permanently removed from the cluster") {
+	if state := gone.awaitExit(suite.Timeout()); state.ExitCode() != 0 || !strings.Contains(gone.logText(), "permanently removed from the cluster") {
 		t.Errorf("it ended with %v:\n%s", state, gone.logTail())
 	}
 	// Its place is taken by a new one.
@@ -167,12 +169,13 @@ func TestMembers_WhoWasRemovedWhileItWasDownIsTold(t *testing.T) {
 
 // A member that was never added says what the cluster has, and what to do.
 func TestMembers_WhoWasNotAddedIsToldWhatTheClusterHas(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	one := newCluster(t, 1).members[0]
 	one.flags = append(one.flags, "--initial-cluster-state", "existing", "--initial-cluster", "m0=http://"+one.peer+",other=http://"+c.members[0].peer)
 	one.start()
-	state := one.awaitExit(time.Minute)
+	state := one.awaitExit(suite.Timeout())
 	if text := one.logText(); state.ExitCode() != 1 || !strings.Contains(text, "m0=http://"+c.members[0].peer) || !strings.Contains(text, "detcdctl member add") {
 		t.Errorf("it ended with %v:\n%s", state, text)
 	}
@@ -181,6 +184,7 @@ func TestMembers_WhoWasNotAddedIsToldWhatTheClusterHas(t *testing.T) {
 // With empty disks, two of three founders that reach nobody else can't tell that this is not their
 // first start. docs/install.md advises the flag that tells them.
 func TestMembers_FoundersThatAreToldOfTheClusterFoundNoSecondOne(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	two := newCluster(t, 3).members[:2]
 	for _, m := range two {
@@ -200,6 +204,7 @@ func TestMembers_FoundersThatAreToldOfTheClusterFoundNoSecondOne(t *testing.T) {
 // A member that founds another cluster than the others, because its flags differ, waits, and says what differs. One that joins with the wrong list of members ends, and says
 // what the list has to be.
 func TestMembers_WhoseFlagsDifferIsToldWhich(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -218,7 +223,7 @@ func TestMembers_WhoseFlagsDifferIsToldWhich(t *testing.T) {
 	right := "new1=http://" + one.peer + ",m0=http://" + other.members[0].peer
 	one.flags = append(one.flags, "--initial-cluster", right+",gone=http://127.0.0.1:1")
 	one.start()
-	state := one.awaitExit(time.Minute)
+	state := one.awaitExit(suite.Timeout())
 	if text := one.logText(); state.ExitCode() != 1 || !strings.Contains(text, "member count is unequal") || !strings.Contains(text, "it lists gone=http://127.0.0.1:1") ||
 		!strings.Contains(text, "Start with --initial-cluster="+right) {
 		t.Errorf("it ended with %v:\n%s", state, text)

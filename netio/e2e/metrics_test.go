@@ -13,6 +13,8 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // metricsOthersRead are the metrics that others' alerts and dashboards ask for, with the labels that they name: etcd's mixin (contrib/mixin: alerts and both
@@ -48,6 +50,7 @@ const metricsFile = "testdata/metrics.txt"
 
 // All that metricsFile lists is shown, and nothing else; and all that others read is there, with its labels.
 func TestMetrics_AreThoseThatAreListed(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	c := startCluster(t, 3, "--metrics=extensive")

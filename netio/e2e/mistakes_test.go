@@ -17,11 +17,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding/gzip"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // What a client does that is unusual, or wrong, gets an answer that fits it.
 
 func TestGzip_IsTakenUpToTheLimitOfWhatItHolds(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	client, err := clientv3.New(clientv3.Config{
@@ -32,7 +35,7 @@ func TestGzip_IsTakenUpToTheLimitOfWhatItHolds(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	value := strings.Repeat("0123456789", 1000)
 	if _, err := client.Put(ctx, "a", value); err != nil {
@@ -53,6 +56,7 @@ func TestGzip_IsTakenUpToTheLimitOfWhatItHolds(t *testing.T) {
 }
 
 func TestGateway_ABodyThatIsNoneIsTheClientsMistake(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	const chunked = "POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -69,7 +73,7 @@ func TestGateway_ABodyThatIsNoneIsTheClientsMistake(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if err := conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+		if err := conn.SetDeadline(time.Now().Add(suite.Timeout())); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := io.WriteString(conn, request.text); err != nil {

@@ -11,10 +11,13 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A member of a running cluster whose data directory is gone must not start as if it were new: it has promised things that it can't remember.
 func TestWipedMember_IsRefusedAndComesBackWithItsData(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)
@@ -28,7 +31,7 @@ func TestWipedMember_IsRefusedAndComesBackWithItsData(t *testing.T) {
 	}
 	for range 2 { // what the first start has left behind changes nothing
 		wiped.start()
-		state := wiped.awaitExit(time.Minute)
+		state := wiped.awaitExit(suite.Timeout())
 		if state.ExitCode() != 1 {
 			t.Errorf("it ended with %v, want exit code 1", state)
 		}
@@ -61,6 +64,7 @@ func TestWipedMember_IsRefusedAndComesBackWithItsData(t *testing.T) {
 
 // A data directory that was put back from an old copy lacks what the member had acknowledged since. Its leader knows.
 func TestOldCopy_EndsTheMemberWithWords(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)
@@ -106,7 +110,7 @@ func TestOldCopy_EndsTheMemberWithWords(t *testing.T) {
 			}
 		}
 	}
-	if state := old.awaitExit(time.Minute); state.ExitCode() != 1 {
+	if state := old.awaitExit(suite.Timeout()); state.ExitCode() != 1 {
 		t.Errorf("it ended with %v, want exit code 1", state)
 	}
 	if text := old.logText(); !strings.Contains(text, "acknowledged data is missing") || !strings.Contains(text, "put the right data directory back") ||
@@ -121,6 +125,7 @@ func TestOldCopy_EndsTheMemberWithWords(t *testing.T) {
 
 // Of a new cluster of three, two are enough to begin; the third comes when it comes.
 func TestLateMember_JoinsAndIsWorthAsMuchAsTheOthers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := newCluster(t, 3)
 	late := c.members[2]
@@ -144,6 +149,7 @@ func TestLateMember_JoinsAndIsWorthAsMuchAsTheOthers(t *testing.T) {
 
 // A member that waits for the others says so, and is stopped like any other.
 func TestLoneFounder_WaitsAndSaysWhatFor(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := newCluster(t, 3)
@@ -156,7 +162,7 @@ func TestLoneFounder_WaitsAndSaysWhatFor(t *testing.T) {
 		return nil
 	})
 	lone.signal(os.Interrupt)
-	if state := lone.awaitExit(time.Minute); state.ExitCode() != 0 {
+	if state := lone.awaitExit(suite.Timeout()); state.ExitCode() != 0 {
 		t.Errorf("asked to stop, it ended with %v", state)
 	}
 	if _, err := os.Stat(filepath.Join(lone.dir, "member")); err != nil {

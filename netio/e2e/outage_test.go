@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // toolSays runs detcdctl until it succeeds, and has said all these texts. It returns what it said.
@@ -28,6 +30,7 @@ func toolSays(t *testing.T, endpoints []string, command string, texts ...string)
 
 // One member of three is killed, and one hangs. top and report say so, and show the third.
 func TestOutage_TopAndReport(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -55,6 +58,7 @@ func TestOutage_TopAndReport(t *testing.T) {
 
 // A login needs a majority. Without one there is what needs no user, and a token from before works.
 func TestOutage_WithAuthentication(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	c := startCluster(t, 3, "--bcrypt-cost=4")
@@ -86,6 +90,7 @@ func TestOutage_WithAuthentication(t *testing.T) {
 
 // A restart is what operators try first. The member can be inspected, but does not pass for ready.
 func TestOutage_RestartedMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	c := startCluster(t, 3)

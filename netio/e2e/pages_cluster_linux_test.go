@@ -3,6 +3,8 @@ package e2e
 import (
 	"os"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // threeMembers starts m1, m2 and m3 in a shell, at 127.0.0.1 to 127.0.0.3, and waits until they serve.
@@ -33,6 +35,7 @@ const removing = `until COMMAND || { all=$(detcdctl member list) && ! grep 127.0
 
 // Those of the page about data directories do what it says. A directory of etcd's is there already.
 func TestPages_Offline(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	story{
 		page: "../../docs/offline.md", spoken: true,
 		before: serving + "serve 127.0.0.1 --data-dir one\ndetcdctl put config/color blue",
@@ -49,6 +52,7 @@ func TestPages_Offline(t *testing.T) {
 
 // Those of the page about members that find each other do: three by the DNS records of the page, and three more in the registry that the first three serve.
 func TestPages_Discovery(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const each = `for i in 0 1 2; do
   at=127.0.0.$((first + i))
   eval "$(echo 'COMMAND' | sed "s/infra0/infra$i/g")" 2>> $at.log &
@@ -71,6 +75,7 @@ until detcdctl --endpoints 127.0.0.$first:2379,127.0.0.$((first + 1)):2379,127.0
 
 // Those of the page about leaders do: the cluster goes on while the disk of the member that leads finishes no write, and that member comes back with it.
 func TestPages_Failover(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	if !full {
 		t.Skip("only with DETCD_E2E=full: who writes to a disk that is frozen can't be ended")
 	}
@@ -97,6 +102,7 @@ func TestPages_Failover(t *testing.T) {
 
 // Those of the page about looking into a cluster show what it says.
 func TestPages_Inspect(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	story{
 		page: "../../docs/inspect.md", before: threeMembers,
 		around: [][2]string{
@@ -112,6 +118,7 @@ func TestPages_Inspect(t *testing.T) {
 
 // Those of the page about bad data do. That a member differs is tried elsewhere.
 func TestPages_Corruption(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	story{
 		page: "../../docs/corruption.md", spoken: true, before: threeMembers,
 		fill: []string{"ID", "$(id $n)", " N", " 2"},

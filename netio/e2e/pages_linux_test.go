@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/discovery/dnstest"
 )
 
@@ -136,6 +137,7 @@ const serving = `serve() { # address, more flags
 
 // The install guide's settings bootstrap one cluster of three. A function stands in for systemd.
 func TestPages_Install(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	story{
 		page: "../../docs/install.md", from: "Bootstrap a cluster on three machines", until: "Settings",
 		before: `systemctl() { (set -a; . ./$name.env; exec detcd) 2> $name.log & }`,
@@ -152,6 +154,7 @@ for n in 1 2 3; do detcdctl --endpoints=10.0.0.$n:2379 get k | grep -x v; done`}
 
 // The commands outside the migration runbooks, which cmd/internal/runbook runs. detcd plays etcd.
 func TestPages_FromEtcd(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	story{
 		page: "../../docs/migration.md", from: "Other methods",
 		before: serving + `serve 127.0.0.2 --data-dir source
@@ -169,6 +172,7 @@ until detcdctl --endpoints=127.0.0.3:2379 get k | grep v; do sleep 0.2; done`},
 
 // Those of the README do. What make and go do there is tried elsewhere: here the programs are built already.
 func TestPages_Readme(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	story{
 		page: "../../README.md",
 		before: serving + `make() {

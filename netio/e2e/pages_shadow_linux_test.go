@@ -3,6 +3,8 @@ package e2e
 import (
 	"fmt"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // shadowing has, for a shell, three members of stock etcd with a key, and what the story needs.
@@ -30,6 +32,7 @@ detcdctl put k first
 // one is exported, as its refusal of an abort says. A shadow of the etcd that starts on that has
 // its promotion called off, and then forced.
 func TestPages_Shadow(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	stock := stockServer(t)
 	story{

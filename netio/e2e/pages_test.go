@@ -17,6 +17,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 var (
@@ -35,18 +37,13 @@ var (
 
 // Every command that a page shows is one that there is, with its flags. What needs other machines, such as systemctl, is not looked at.
 func TestPages_ShowCommandsThatThereAre(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	programs := map[string]string{"detcd": serverBinary, "detcdctl": ourEtcdctl(t), "etcdctl": ourEtcdctl(t), "detcdutl": ownUtl(t), "etcdutl": ownUtl(t)}
-	makefiles := ""
-	for _, path := range []string{"Makefile", "sim.mk", "cmd/detcd-playground/playground.mk", "bench/bench.mk", "deploy/deploy.mk",
-		"cmd/detcd-torture/torture.mk", "netio/processtest/stock/stock.mk",
-		"netio/bucket/buckettest/s3.mk"} {
-		text, err := os.ReadFile(filepath.Join("../..", path))
-		if err != nil {
-			t.Fatal(err)
-		}
-		makefiles += string(text)
+	recorded, err := os.ReadFile("../../cmd/internal/apicheck/api.txt") // it has all make targets
+	if err != nil {
+		t.Fatal(err)
 	}
 	seen := map[string]bool{}
 	// ARCHITECTURE.md has no commands, but a map that looks so.
@@ -63,7 +60,7 @@ func TestPages_ShowCommandsThatThereAre(t *testing.T) {
 			for _, shown := range commandsOf(string(text)) {
 				command := toFile.ReplaceAllString(strings.TrimSpace(shown.text), "")
 				for _, m := range toMake.FindAllStringSubmatch(command, -1) {
-					if !regexp.MustCompile(`(?m)^` + m[1] + `:`).MatchString(makefiles) {
+					if !strings.Contains(string(recorded), "make:"+m[1]+" target") {
 						t.Errorf("%s shows %q: there is no such target", page, command)
 					}
 				}
@@ -160,6 +157,7 @@ var concatenated = regexp.MustCompile(`" ?\+\n\s*"`)
 
 // Every message in the page about errors is one that somebody says: detcd, or what it is made of.
 func TestPages_ErrorsAreSaid(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	said := strings.Builder{}
 	for _, err := range []error{context.DeadlineExceeded, syscall.ECONNREFUSED, syscall.EADDRINUSE, x509.UnknownAuthorityError{}} {
 		said.WriteString(err.Error() + "\n")

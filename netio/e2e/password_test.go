@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // hashedPassword returns a password in the form of the API field of that name.
@@ -19,6 +21,7 @@ func hashedPassword(t *testing.T, password string) string {
 
 // A request without a plain password must not set the empty password.
 func TestAuth_PasswordByHashOrEmpty(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	m := startCluster(t, 1, "--bcrypt-cost=4").members[0]
 	client := pb.NewAuthClient(dialRaw(t, m))

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -14,6 +13,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // probe is one call over the wire, with no client library between, and what it must come to. The expectations are etcd's: each holds when the
@@ -38,7 +39,7 @@ func alarmsStay() []string {
 func runProbes(t *testing.T, probes []probe) {
 	t.Helper()
 	for _, p := range probes {
-		ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+		ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 		got := outcome(p.ask(ctx))
 		cancel()
 		want := p.want
@@ -74,6 +75,7 @@ func dialRaw(t testing.TB, m *member) *grpc.ClientConn {
 
 // TestAuth_AsNeverEnabled asks the Auth service of a cluster that has no users, and whose authentication was never enabled.
 func TestAuth_AsNeverEnabled(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	auth := pb.NewAuthClient(dialRaw(t, c.members[0]))
@@ -159,16 +161,17 @@ func TestAuth_AsNeverEnabled(t *testing.T) {
 
 // TestAuth_AClientWithAUserWorks: such a client asks for a token first, and goes on without one where it is told that authentication is off.
 func TestAuth_AClientWithAUserWorks(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: endpoints(c.members), Username: "coredns", Password: "secret", DialTimeout: 10 * time.Second, Logger: zap.NewNop(),
+		Endpoints: endpoints(c.members), Username: "coredns", Password: "secret", DialTimeout: suite.Timeout(), Logger: zap.NewNop(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	watch := client.Watch(ctx, "a")
 	if _, err := client.Put(ctx, "a", "1"); err != nil {
@@ -191,6 +194,7 @@ func TestAuth_AClientWithAUserWorks(t *testing.T) {
 
 // TestStatus_NamesAlarms: operators and tools look at Status.errors for what is wrong with a member.
 func TestStatus_NamesAlarms(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1, alarmsStay()...)
 	maintenance := pb.NewMaintenanceClient(dialRaw(t, c.members[0]))
@@ -219,6 +223,7 @@ func TestStatus_NamesAlarms(t *testing.T) {
 
 // TestLeaseLeases_SoonestFirst: the list is in the order in which leases will end, which renewals change.
 func TestLeaseLeases_SoonestFirst(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	lease := pb.NewLeaseClient(dialRaw(t, c.members[0]))

@@ -15,13 +15,14 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Leases of real processes keep what package linearizability says is promised of them, by the clock of their holders, while leaders are
 // killed and come back: none ends before its time, whatever member granted, renewed or was asked for it. That each ends in the end
 // is seen here, within the bound of eventually: who led when, which the checker needs for more, nobody can say from outside.
 func TestLeasePromises_LeadersKilled(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	p := &leasePromises{t: t, cluster: startCluster(t, 3), begin: time.Now(), holders: newWorkload(t, "leases")}
 	ends := p.watchMarkers()
@@ -216,7 +217,7 @@ func (p *leasePromises) watchMarkers() (all func() []markerSeen) {
 		put(p.t, client, end, "")
 		select {
 		case <-done:
-		case <-time.After(answerPatience):
+		case <-time.After(suite.Timeout()):
 			p.t.Fatal("the watch of markers tells nothing")
 		}
 		return seen

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -26,6 +27,7 @@ func needsProxy(t *testing.T) {
 // The server's binary also runs etcd's two proxies. OpenShift starts the first one in a container
 // beside each member, for its metrics.
 func TestProxy_BothAreCommandsOfTheServer(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	needsProxy(t)
 	m := startCluster(t, 1).members[0]
@@ -70,6 +72,7 @@ func TestProxy_BothAreCommandsOfTheServer(t *testing.T) {
 }
 
 func TestProxy_AWatchWhoseTokenLapsesGetsAnError(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t) // etcd's watch continues
 	needsProxy(t)

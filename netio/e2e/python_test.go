@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
 // The Python clients that Debian has, each with a program that does what programs do with it.
 func TestPython(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	python := pythonWith(t, "etcd3", "etcd3gw")
 	c := startCluster(t, 3)
@@ -40,6 +42,7 @@ func TestPython(t *testing.T) {
 
 // A user and its password, with TLS: the client sends tokens over no other connection.
 func TestPython_User(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	python := pythonWith(t, "etcd3")
 	a := tlstest.NewAuthority(t, "authority")
@@ -75,7 +78,7 @@ func runPython(t *testing.T, python, program string, m *member, arguments ...str
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	cmd := exec.CommandContext(ctx, python, append([]string{"-W", "ignore", filepath.Join("testdata", program), host, port}, arguments...)...)
 	cmd.WaitDelay = time.Second

@@ -10,15 +10,18 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // TestRangeStream_EveryOrderAndFilter: what RangeStream answers, put together, is what Range answers to the same request, whatever its order, filters
 // and limit. etcd streams some of them only.
 func TestRangeStream_EveryOrderAndFilter(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	kv := pb.NewKVClient(dialRaw(t, c.members[0]))
-	ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	for i := range 90 { // neither keys, values, versions nor revisions come in the same order
 		key, value := fmt.Sprintf("k%02d", i*7%30), fmt.Sprintf("%02d", i*11%90)

@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
 // Programs that wait until a member is healthy ask for its version next, and parse it.
 func TestStart_AHealthyMemberKnowsTheClusterVersion(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	for _, members := range []int{1, 1, 1, 3} {
 		c := newCluster(t, members)
@@ -45,6 +47,7 @@ func TestStart_AHealthyMemberKnowsTheClusterVersion(t *testing.T) {
 
 // A member whose cluster has no majority yet waits, says what for, and tells the service manager that it is ready only when it serves.
 func TestStart_WaitsForTheOthers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := newCluster(t, 3)
@@ -65,7 +68,7 @@ func TestStart_WaitsForTheOthers(t *testing.T) {
 		m.start()
 	}
 	c.awaitServing()
-	if err := manager.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+	if err := manager.SetReadDeadline(time.Now().Add(suite.Timeout())); err != nil {
 		t.Fatal(err)
 	}
 	if word, err := heard(manager); err != nil || word != "READY=1" {

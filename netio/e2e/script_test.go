@@ -13,9 +13,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A script is a text file that reads as a story: commands, and below each what it answered.
@@ -180,7 +181,7 @@ func (s *script) run(command, stdin string) string {
 // etcdctl runs a command to its end, or until it has written the first lines if lines is not 0.
 func (s *script) etcdctl(arguments, stdin string, lines int) string {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), answerPatience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), suite.Timeout())
 	defer cancel()
 	cmd := exec.CommandContext(ctx, etcdctlBinary, splitWords(s.t, arguments)...)
 	cmd.Env = os.Environ()
@@ -240,7 +241,7 @@ func (s *script) http(method, path, body string, lines int) string {
 	if body != "" {
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
-	client := http.Client{Timeout: 20 * time.Second}
+	client := http.Client{Timeout: attemptTimeout}
 	answer, err := client.Do(request)
 	if err != nil {
 		return "no answer: " + err.Error() + "\n"
@@ -276,6 +277,7 @@ func TestHTTP_JSON(t *testing.T) {
 }
 
 func TestHTTP_WatchLeaseLockElection(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	runScript(t, startCluster(t, 1), "http-more.txt")
 	if stockEtcd {
@@ -287,11 +289,13 @@ func TestHTTP_WatchLeaseLockElection(t *testing.T) {
 }
 
 func TestEtcdctl_WatchLeaseLock(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	runScript(t, startCluster(t, 1), "etcdctl-more.txt")
 }
 
 func TestEtcdctl_HashKV(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	runScript(t, startCluster(t, 1), "hashkv.txt")
 }

@@ -8,11 +8,13 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
 // The checks that the crash tests rest on notice what they are for.
 func TestChecks_NoticeLossAndDifference(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	a, b := startCluster(t, 1), startCluster(t, 1)
 	acked := putSome(t, a, "check", 5)

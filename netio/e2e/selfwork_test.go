@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // complaints is a testing.TB that counts errors instead of failing with them.
@@ -19,6 +21,7 @@ func (c *complaints) Errorf(format string, arguments ...any) {
 
 // What the tests of watches, locks and elections compare with notices what it is for.
 func TestChecks_NoticeWhatMustNotBe(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	client := newClient(t, c.members...)

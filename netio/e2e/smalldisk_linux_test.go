@@ -6,13 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A disk of 64 MB is less than the usual size of one file of the log. The member starts there, and goes on for many times that.
 func TestSmallDisk_IsEnough(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	long(t)
 	ownFiles(t) // stock etcd does not go on for long there
 	small := mountSmall(t, 64<<20)
 	c := newCluster(t, 1)
@@ -61,7 +62,7 @@ func TestSmallDisk_IsEnough(t *testing.T) {
 		t.Errorf("its log does not say what to do:\n%s", m.logTail())
 	}
 	if ended(m)() {
-		if code := m.awaitExit(time.Minute).ExitCode(); code == 0 {
+		if code := m.awaitExit(suite.Timeout()).ExitCode(); code == 0 {
 			t.Error("it ended with exit code 0")
 		}
 		empty()

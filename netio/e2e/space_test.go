@@ -8,17 +8,19 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A store that is full of history serves again when that is compacted by the clock, and nobody has done anything.
 func TestSpace_AFullStoreHelpsItself(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3, "--quota-backend-bytes=2000000", "--auto-compaction-retention=5s")
@@ -51,11 +53,12 @@ func TestSpace_AFullStoreHelpsItself(t *testing.T) {
 
 // A read is refused only for memory that it would take. JSON takes many times its size.
 func TestMemory_NearItsLimitAMemberRefusesLargeReads(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 1, "--memory-limit=8000000") // less than any process has, and enough for the keys
 	client := newClient(t, c.members...)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	for _, key := range []string{"a/1", "a/2"} {
 		if _, err := client.Put(ctx, key, strings.Repeat("v", 700_000)); err != nil {
@@ -125,6 +128,7 @@ func (o *object) remove(t *testing.T, client *clientv3.Client) error {
 
 // With the space used up a Kubernetes cluster keeps its nodes, and can be cleaned up.
 func TestSpace_KubernetesGoesOnWithAFullStore(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3, "--quota-backend-bytes=12000000")

@@ -7,14 +7,16 @@ import (
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The state takes more than half of the memory. The process must release the old one before it
 // loads the new one, and needs no supervisor for that. That restart must not rearm a forgotten
 // --force-new-cluster, which the first start has consumed.
 func TestCatchUp_WithMemoryForOneState(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
-	long(t)
 	const limit, keys, keyBytes, batch = 160 << 20, 10_000, 8 << 10, 100
 	c := startCluster(t, 3, "--snapshot-catchup-entries=1", "--force-new-cluster")
 	lagging := c.others(c.leader())[0]

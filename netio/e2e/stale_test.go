@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // isRefused starts a member, which must exit with an error that contains the text.
@@ -15,7 +16,7 @@ func (m *member) isRefused(text string) {
 	m.t.Helper()
 	before := len(m.logText())
 	m.start()
-	code := m.awaitExit(time.Minute).ExitCode()
+	code := m.awaitExit(suite.Timeout()).ExitCode()
 	if log := m.logText()[before:]; code != 1 || !strings.Contains(log, text) {
 		m.t.Fatalf("%s exits with %d, want 1 and %q:\n%s", m.name, code, text, log)
 	}
@@ -24,6 +25,7 @@ func (m *member) isRefused(text string) {
 // Two of three members lose their disks and meet the survivor, which is then stopped for the
 // recovery. Restarted meanwhile, they must not bootstrap an empty cluster.
 func TestWipedMajority_StaysRefusedWhileTheSurvivorIsDown(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	for _, repair := range []bool{false, true} {
@@ -66,6 +68,7 @@ func TestWipedMajority_StaysRefusedWhileTheSurvivorIsDown(t *testing.T) {
 // Members a and b acknowledge writes while the third is down. Then a stops, and b starts from an
 // older copy. It must never form a quorum with the lagging member.
 func TestOldCopy_StaysRefusedAndLosesNoWrite(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)
@@ -128,6 +131,7 @@ func (m *member) wipeAndRefuse() {
 
 // The operator looks for the lost WAL, as the refusal advises, and tries the wrong one.
 func TestVerdict_SurvivesAStartWithTheWrongWAL(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)
@@ -144,6 +148,7 @@ func TestVerdict_SurvivesAStartWithTheWrongWAL(t *testing.T) {
 
 // After a restore no peer remembers that the refused member has ever run.
 func TestVerdict_IsRepairedAfterThePeersWereRestored(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 3)

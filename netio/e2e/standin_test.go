@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/sim/stock"
@@ -17,6 +18,7 @@ import (
 // The simulator's operators start stock etcd on directories of detcd's, by a stand-in. It does what the
 // real one does: to a directory that keeps etcd away, and to one that does not.
 func TestStandIn_DoesWhatStockEtcdDoes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	etcd := stockServer(t)

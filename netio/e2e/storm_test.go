@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/processtest/acktest"
 )
@@ -84,8 +85,8 @@ func (s *storm) awaitAckSince(moment time.Time) time.Duration {
 	s.t.Helper()
 	since := int64(moment.Sub(s.begin))
 	acked := func() bool { return s.started.Load() > since }
-	if !processtest.Poll(time.Minute, 2*time.Millisecond, acked) {
-		s.t.Fatal("no write was acknowledged for a minute")
+	if !processtest.Poll(suite.Timeout(), 2*time.Millisecond, acked) {
+		s.t.Fatal("timed out waiting for an acknowledged write")
 	}
 	return time.Since(moment)
 }

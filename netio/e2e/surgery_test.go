@@ -4,11 +4,14 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Two of three members are gone for good. The third one goes on alone, with the ids that it had, and the cluster grows again. A flag that was not dropped does not throw
 // out those who came since.
 func TestForceNewCluster(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	acked := putSome(t, c, "before", 20)

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/node/datadir"
 )
@@ -18,6 +18,7 @@ import (
 // Members that stock etcdutl has restored take their directories over, wherever their logs are, and
 // are one cluster with a member that detcdutl has restored.
 func TestTakeover_OfARestoredCluster(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	from := startCluster(t, 1).members[0]
@@ -65,6 +66,7 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 
 // A single member of stock etcd is killed under load, and moves by a change of the binary.
 func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	etcd := stockServer(t)
@@ -108,6 +110,7 @@ func TestTakeover_OfASingleMemberOfStockEtcd(t *testing.T) {
 // Neither a shadow nor a promoted member takes over the directory of its source. Data from the
 // time of the freeze can still be restored on purpose, with a warning.
 func TestTakeover_NotOfAShadowsSource(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	// The long interval leaves the alarm in the WAL only.
@@ -157,6 +160,7 @@ func TestTakeover_NotOfAShadowsSource(t *testing.T) {
 
 // Stock etcd ends on a directory of detcd and changes nothing, wherever the guard is.
 func TestGuard_KeepsStockEtcdAway(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	etcd := stockServer(t)
@@ -180,7 +184,7 @@ func TestGuard_KeepsStockEtcdAway(t *testing.T) {
 		}
 		before := files()
 		m.start()
-		if m.awaitExit(time.Minute).Success() {
+		if m.awaitExit(suite.Timeout()).Success() {
 			t.Errorf("the old guard: %v; etcd ends as if all was well", old)
 		}
 		disktest.SameTree(t, before, files())
@@ -189,6 +193,7 @@ func TestGuard_KeepsStockEtcdAway(t *testing.T) {
 
 // A directory of an earlier build gets member/snap/db once that build can't come back, not before.
 func TestGuard_MovesWhenTheFormatIsRaised(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := newCluster(t, 3)

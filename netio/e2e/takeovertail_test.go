@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest/acktest"
 )
 
@@ -34,6 +35,7 @@ func withAnn(t *testing.T, m *member, may clientv3.PermissionType) (root, ann *c
 // What only the log of a killed etcd has, has the effect that it had there. Where that depends on
 // its version, the start is refused, and the way that it names leads to the same keys.
 func TestTakeover_TheEndOfTheLogHasTheEffectThatItHad(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	etcd, ctx := stockServer(t), t.Context()
@@ -99,6 +101,7 @@ func TestTakeover_TheEndOfTheLogHasTheEffectThatItHad(t *testing.T) {
 
 // Patroni takes no answer whose term is lower than one that it has seen under that cluster id.
 func TestTakeover_TheWayBackLowersNoTerm(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	etcd := stockServer(t)
@@ -125,6 +128,7 @@ func TestTakeover_TheWayBackLowersNoTerm(t *testing.T) {
 
 // For each /health, etcd 3.4 puts a request of the API v2 into its log.
 func TestTakeover_AfterAHealthCheck(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	m := newCluster(t, 1, "--logger=zap").members[0]

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -25,7 +25,7 @@ func onTerminal(t *testing.T, args ...string) string {
 func onTerminalAs(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	screen, user := processtest.Terminal(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	c := exec.CommandContext(ctx, serverBinary, args...)
 	c.Args[0] = name
@@ -62,6 +62,7 @@ func onTerminalAs(t *testing.T, name string, args ...string) string {
 }
 
 func TestTerminal_LogsAreForAPerson(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	dir := t.TempDir()
@@ -98,6 +99,7 @@ func TestTerminal_LogsAreForAPerson(t *testing.T) {
 
 // Who waits for a new member at a terminal sees what it waits for, on one line.
 func TestTerminal_MemberAddShowsHowFarTheMemberIs(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 1)
 	screen, user := processtest.Terminal(t)

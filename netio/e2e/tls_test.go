@@ -12,13 +12,13 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -42,6 +42,7 @@ func awaitLine(t testing.TB, m *member, words ...string) {
 
 // A configuration that net/http has had offers HTTP/1.1, too, and gRPC can't go on with that.
 func TestTLS_AClientThatOffersBothVersionsSpeaksGRPC(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	a := tlstest.NewAuthority(t, "authority")
 	m := startSecure(t, a)
@@ -50,7 +51,7 @@ func TestTLS_AClientThatOffersBothVersionsSpeaksGRPC(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 		if _, err := client.Put(ctx, "k", "v"); err != nil {
 			t.Errorf("a client that offers %q: %v", offered, err)
 		}
@@ -65,10 +66,11 @@ func webClient(t testing.TB, a *tlstest.Authority, set func(*http.Protocols)) *h
 	set(versions)
 	transport := &http.Transport{Protocols: versions, TLSClientConfig: &tls.Config{RootCAs: a.Pool()}}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: time.Minute}
+	return &http.Client{Transport: transport, Timeout: suite.Timeout()}
 }
 
 func TestHTTP2_WhatIsNotGRPCIsAnsweredAsHTTP(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	a := tlstest.NewAuthority(t, "authority")
 	secure := startSecure(t, a)
@@ -158,6 +160,7 @@ func askGRPC(t *testing.T, client *http.Client, url string) {
 
 // Operators and tests of other projects look for these lines.
 func TestTLS_HandshakesThatFailAreLoggedAsEtcdDoes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	a, foreign := tlstest.NewAuthority(t, "authority"), tlstest.NewAuthority(t, "another")
 	m := startSecure(t, a, "--trusted-ca-file", a.File, "--client-cert-auth")
@@ -197,6 +200,7 @@ func TestTLS_HandshakesThatFailAreLoggedAsEtcdDoes(t *testing.T) {
 }
 
 func TestTLS_MetricsURLWithoutCertificateIsRefusedInEtcdsWords(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	m := newCluster(t, 1).members[0]
 	m.flags = append(m.flags, "--listen-metrics-urls", "https://"+freeAddress(t))
@@ -205,6 +209,7 @@ func TestTLS_MetricsURLWithoutCertificateIsRefusedInEtcdsWords(t *testing.T) {
 
 // Without a file of authorities, those that the system trusts count.
 func TestTLS_ClientCertAuthWithoutAuthoritiesTakesTheSystems(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	if runtime.GOOS != "linux" {
 		t.Skip("only there a variable says whom the system trusts")
 	}
@@ -217,7 +222,7 @@ func TestTLS_ClientCertAuthWithoutAuthoritiesTakesTheSystems(t *testing.T) {
 			pair := issuer.Issue("client", nil).TLS()
 			config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		}
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: time.Minute}
+		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: suite.Timeout()}
 		defer client.CloseIdleConnections()
 		resp, err := client.Get("https://" + m.client + "/health")
 		if err != nil {

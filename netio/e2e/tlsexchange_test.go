@@ -17,6 +17,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -150,7 +151,7 @@ func ask(m *member, path string, trusts *tlstest.Authority, client ...tlstest.Pa
 		own := c.TLS()
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }
 	}
-	web := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}, Timeout: time.Minute}
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}, Timeout: suite.Timeout()}
 	path, body, call := strings.Cut(path, " ")
 	request := func() (*http.Response, error) { return web.Get("https://" + m.client + path) }
 	if call {
@@ -172,6 +173,7 @@ func ask(m *member, path string, trusts *tlstest.Authority, client ...tlstest.Pa
 
 // All certificates and the authority behind them are exchanged, in the order that docs/security.md gives, while the members run and a client writes.
 func TestTLS_CertificatesAndTheirAuthorityAreExchangedWhileTheClusterRuns(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t) // stock etcd reads authorities once
 	t.Parallel()
 	old, young := tlstest.NewAuthority(t, "old"), tlstest.NewAuthority(t, "young")
@@ -184,7 +186,7 @@ func TestTLS_CertificatesAndTheirAuthorityAreExchangedWhileTheClusterRuns(t *tes
 	writer, writes, done := newClient(t, s.members...), 0, make(chan error, 1)
 	go func() {
 		for ; ctx.Err() == nil; writes++ {
-			within, end := context.WithTimeout(context.Background(), time.Minute)
+			within, end := context.WithTimeout(context.Background(), suite.Timeout())
 			_, err := writer.Put(within, "written", fmt.Sprint(writes))
 			end()
 			if err != nil {
@@ -249,6 +251,7 @@ func newClientWith(t testing.TB, config *tls.Config, members ...*member) *client
 
 // With --listen-client-http-urls, gRPC and HTTP have ports of their own. Both follow the same rules.
 func TestTLS_BothPortsFollowTheRulesAboutCertificates(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	a, foreign := tlstest.NewAuthority(t, "authority"), tlstest.NewAuthority(t, "another")
 	crl := filepath.Join(t.TempDir(), "crl")
@@ -274,7 +277,7 @@ func TestTLS_BothPortsFollowTheRulesAboutCertificates(t *testing.T) {
 			pair := own.TLS()
 			config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 		if !c.served {
 			ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 		}

@@ -20,6 +20,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The store has 200 values of 1 MB. Each process is told that it has 128 MiB, and must stay below
@@ -95,8 +97,8 @@ func logPuts(t *testing.T, dir string, value []byte) {
 // A store that is larger than memory goes through each tool that makes a data directory. No tool takes
 // as much memory as the values have, nor do the first two starts after it, and no alarm comes.
 func TestTools_WorkOnAStoreLargerThanMemory(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
-	long(t)
 	utl, work := ownUtl(t), t.TempDir()
 	m := startCluster(t, 1, "--retain-log=1GiB").members[0]
 	value := make([]byte, valueBytes)

@@ -16,12 +16,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 // The commands of an introduction work as printed, with the stock etcdctl and with detcdctl under its name.
 func TestTour_OneMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	needsToolsOfTour(t)
 	m := startCluster(t, 1).members[0]
@@ -32,6 +34,7 @@ func TestTour_OneMember(t *testing.T) {
 // They work at each of three members. What may go wrong there lies in what the member is, not in which tool asks it: each tool at each
 // member only in the long form.
 func TestTour_ThreeMembers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	needsToolsOfTour(t)
 	for i, m := range startCluster(t, 3).members {
@@ -58,6 +61,7 @@ func tour(t *testing.T, name, etcdctl string, m *member) {
 
 // A server started as an introduction starts it serves an etcdctl without any flags.
 func TestTour_QuickSetup(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash", "curl", "jq")
 	runInNetworkOfItsOwn(t, "testdata/quick-setup.sh", "", []string{"SERVER=" + serverBinary, "PATH=" + filepath.Dir(etcdctlBinary) + ":/usr/local/bin:/usr/bin:/bin"})
@@ -109,7 +113,7 @@ func runInNetworkOfItsOwn(t *testing.T, script, target string, environment []str
 // Among the further namespaces should be CLONE_NEWPID: then the system kills whatever the script has started when that ends, or the test's process does.
 func runInNetworkWith(t *testing.T, script string, environment []string, further uintptr, listen func() error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	path, err := filepath.Abs(script)
 	if err != nil {
@@ -197,6 +201,7 @@ func raiseLoopback() error {
 
 // Those of docs/undo.md do. Those for Kubernetes are left to `make kube-test`.
 func TestTour_Undo(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash", "curl", "grep")
@@ -211,6 +216,7 @@ func TestTour_Undo(t *testing.T) {
 
 // Those of docs/quickstart.md do.
 func TestTour_TenMinutes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
 	needsNetworkOfItsOwn(t, "bash")

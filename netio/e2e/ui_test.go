@@ -15,11 +15,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -53,8 +53,8 @@ func browserBinary(t *testing.T) string {
 
 // People look at a cluster with TLS and users in a browser: netio/ui/page/test/browser.mjs has what they do.
 func TestUI_InABrowser(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ownFiles(t)
-	long(t)
 	browser := browserBinary(t)
 	a := tlstest.NewAuthority(t, "authority")
 	own := a.Issue("server", nil)
@@ -87,7 +87,7 @@ func TestUI_InABrowser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	node := exec.CommandContext(ctx, "node", "test/browser.mjs", string(plan))
 	node.Dir, node.Stderr = pageDir, os.Stderr

@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/offline"
@@ -17,6 +18,7 @@ import (
 // A prefix was deleted, and all revisions are compacted. The data directory of the member, which goes on working, still leads back to a time and to a revision before that. A cluster begins with
 // what there was.
 func TestWindBack_ToATimeAndARevision(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	c := startCluster(t, 1, "--retain-log=1h,1GiB", "--snapshot-count=30")

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/statemachine/format"
@@ -21,11 +21,12 @@ var newestFormat = fmt.Sprint(int(format.Newest))
 
 // A cluster of a build that reads one format version less is upgraded, and nothing is lost. A member that steps back too late says why it ends.
 func TestUpgrade_FromOneFormatVersionLess(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	old := processtest.OldFormat.Binary(t, "detcd")
 	upgrade(t, old, holdBack, func(late *member) {
-		if state := late.awaitExit(time.Minute); state.ExitCode() != 1 {
+		if state := late.awaitExit(suite.Timeout()); state.ExitCode() != 1 {
 			t.Errorf("it ended with %v, want exit code 1", state)
 		}
 		if text := late.logText(); !strings.Contains(text, "this build is too old for the cluster") ||
@@ -37,6 +38,7 @@ func TestUpgrade_FromOneFormatVersionLess(t *testing.T) {
 
 // The same, of the build that DETCD_E2E_OLD names. It may not know of format versions: that it ends is all that is asked of it.
 func TestUpgrade_FromAnEarlierBuild(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	old := os.Getenv("DETCD_E2E_OLD")
@@ -51,7 +53,7 @@ func TestUpgrade_FromAnEarlierBuild(t *testing.T) {
 		}
 	}
 	upgrade(t, old, rollBack, func(late *member) {
-		if state := late.awaitExit(time.Minute); state.Success() {
+		if state := late.awaitExit(suite.Timeout()); state.Success() {
 			t.Errorf("it ended with %v", state)
 		}
 	})
@@ -59,6 +61,7 @@ func TestUpgrade_FromAnEarlierBuild(t *testing.T) {
 
 // The format is held, so all members can go back to the previous release, whatever its format.
 func TestUpgrade_FromThePreviousRelease(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	previous := os.Getenv("DETCD_E2E_PREVIOUS")

@@ -13,10 +13,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // What a watch answers, asked of each kind of member where it could differ.
 func TestWatch(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3, "--watch-progress-notify-interval", "500ms")
 	leader := c.leader()
@@ -79,7 +82,7 @@ func watchEachRevision(t *testing.T, writeTo, m *member) {
 			if len(r.Events) != 1 || r.Header.Revision != r.Events[0].Kv.ModRevision {
 				t.Fatalf("a response of revision %d has %d events; error %v", r.Header.Revision, len(r.Events), r.Err())
 			}
-		case <-time.After(time.Minute):
+		case <-time.After(suite.Timeout()):
 			t.Fatalf("no response after the first %d", told)
 		}
 	}
@@ -260,7 +263,7 @@ func watchFragments(t *testing.T, m *member) {
 		if len(r.Events) != keys {
 			t.Errorf("the client put %d events together", len(r.Events))
 		}
-	case <-time.After(answerPatience):
+	case <-time.After(suite.Timeout()):
 		t.Error("the client got no response")
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // nextEvents returns the next events of a watch, or the error that ends it.
@@ -34,7 +36,7 @@ func wantEvent(t testing.TB, watch clientv3.WatchChan, revision int64) {
 // clientWith returns a client of a whole cluster, with the credentials of config.
 func clientWith(t *testing.T, c *cluster, config clientv3.Config) *clientv3.Client {
 	config.Endpoints = endpoints(c.members)
-	config.DialTimeout = answerPatience
+	config.DialTimeout = suite.Timeout()
 	config.Logger = zap.NewNop()
 	client := must[*clientv3.Client](t)(clientv3.New(config))
 	t.Cleanup(func() { client.Close() })
@@ -47,6 +49,7 @@ var (
 )
 
 func TestAuth_AdministrationKeepsWatches(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c, ctx := startCluster(t, 3, "--bcrypt-cost=4"), t.Context()
 	root, alice := clientWith(t, c, rootLogin), clientWith(t, c, aliceLogin)
@@ -75,6 +78,7 @@ func TestAuth_AdministrationKeepsWatches(t *testing.T) {
 }
 
 func TestAuth_AWatchOutlastsALoginWithoutQuorum(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t) // etcd's watch fails
 	c := startCluster(t, 2)
@@ -89,6 +93,7 @@ func TestAuth_AWatchOutlastsALoginWithoutQuorum(t *testing.T) {
 }
 
 func TestAuth_AWatchThatLosesAccessGetsAnError(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t) // etcd's watches continue
 	c, ctx := startCluster(t, 3, "--bcrypt-cost=4"), t.Context()

@@ -17,6 +17,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // recording is what one watch of the stock client has seen.
@@ -96,7 +98,7 @@ func (r *recording) equals(t testing.TB, want []*clientv3.Event) {
 
 // Watches on a member live through its catching up from a snapshot: while it stood still with the stream open, and while it was down.
 func TestWatch_MemberGetsASnapshot(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3, "--snapshot-count", "100", "--snapshot-catchup-entries", "10")
 	from := headRevision(t, c) + 1
@@ -150,7 +152,7 @@ func TestWatch_MemberGetsASnapshot(t *testing.T) {
 
 // A watch whose client requires a leader ends when there is none; another waits.
 func TestWatch_QuorumLost(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := startCluster(t, 3)
 	m := c.members[0]
@@ -172,7 +174,7 @@ func TestWatch_QuorumLost(t *testing.T) {
 		select {
 		case r := <-watch:
 			return r
-		case <-time.After(answerPatience):
+		case <-time.After(suite.Timeout()):
 			t.Fatal("the watch says nothing")
 		}
 		return clientv3.WatchResponse{}
@@ -201,7 +203,7 @@ func TestWatch_QuorumLost(t *testing.T) {
 
 // Clients that open watches and read nothing cost the server no copies of what they do not read, and nobody else any time.
 func TestWatch_ClientsThatDoNotRead(t *testing.T) {
-	long(t)
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	const (
 		slow      = 20
@@ -222,7 +224,7 @@ func TestWatch_ClientsThatDoNotRead(t *testing.T) {
 	before := residentMemory(t, m)
 	last := int64(0)
 	for i := range puts {
-		ctx, cancel := context.WithTimeout(t.Context(), answerPatience)
+		ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 		answer, err := client.Put(ctx, fmt.Sprintf("slow/%d", i%5), strings.Repeat(fmt.Sprint(i%10), valueSize))
 		cancel()
 		if err != nil {

@@ -8,6 +8,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The answer to a progress request promises that all up to its revision was sent before; and it knows of every write that this member
@@ -66,7 +68,7 @@ func watchProgressNotify(t *testing.T, m *member) {
 	defer cancel()
 	watch := client.Watch(ctx, "idle", clientv3.WithProgressNotify())
 	revision := put(t, client, "another", "x")
-	deadline := time.After(answerPatience)
+	deadline := time.After(min(suite.Timeout(), 5*time.Minute)) // the default interval is 10
 	for at := int64(0); at < revision; {
 		select {
 		case r := <-watch:

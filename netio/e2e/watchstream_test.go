@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // watchStream is a watch stream as it is on the wire: the stock client hides ids, fragments and most refusals.
@@ -17,9 +19,6 @@ type watchStream struct {
 	stream    grpc.BidiStreamingClient[pb.WatchRequest, pb.WatchResponse]
 	responses chan *pb.WatchResponse
 }
-
-// answerPatience is how long a test waits for an answer, which no healthy server needs.
-const answerPatience = 30 * time.Second
 
 // openWatch opens a stream at one member. It ends with the test.
 func openWatch(t testing.TB, m *member) *watchStream {
@@ -71,7 +70,7 @@ func (s *watchStream) next() *pb.WatchResponse {
 			s.t.Fatal("the watch stream has ended")
 		}
 		return r
-	case <-time.After(answerPatience):
+	case <-time.After(suite.Timeout()):
 		s.t.Fatal("no response on the watch stream")
 	}
 	return nil

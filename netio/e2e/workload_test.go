@@ -10,6 +10,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // workload is something that clients do again and again while members fall and rise.
@@ -111,7 +113,7 @@ func killLeaders(t testing.TB, c *cluster, rounds int, loads ...*workload) {
 // history returns every event of the keys with a prefix, from a revision to now, as the event log of a member tells it.
 func history(t testing.TB, client *clientv3.Client, prefix string, from int64) []*clientv3.Event {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	end := prefix + "\xff end of history"
 	if _, err := client.Put(ctx, end, ""); err != nil {

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Object has the Kubernetes object fields that tests use.
@@ -117,8 +119,8 @@ func (c *Cluster) Watching(path, after string) (next func() Event) {
 		open := false
 		select {
 		case event, open = <-events:
-		case <-time.After(waitTimeout):
-			c.t.Fatalf("the watch of %s has no event within %v", path, waitTimeout)
+		case <-time.After(suite.Timeout()):
+			c.t.Fatalf("the watch of %s has no event within %v", path, suite.Timeout())
 		}
 		if !open {
 			c.t.Fatalf("the watch of %s has ended: %v", path, watchErr)
@@ -148,7 +150,7 @@ func (c *Cluster) Metric(name string) (sum float64) {
 // open returns the body of a successful response. Each request has its own connection, so none
 // outlives its API server.
 func (c *Cluster) open(method, path, body string) (io.ReadCloser, error) {
-	return c.openWithTimeout(waitTimeout, method, path, body)
+	return c.openWithTimeout(suite.Timeout(), method, path, body)
 }
 
 // openWithTimeout is like open. A timeout of 0 means none.

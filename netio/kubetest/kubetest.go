@@ -26,14 +26,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
 // binDirVariable names the directory with the binaries.
 const binDirVariable = "KUBE_BIN"
-
-// waitTimeout bounds every wait. A healthy cluster never reaches it.
-const waitTimeout = 3 * time.Minute
 
 // Cluster is a control plane. Its processes can be restarted, also on another store.
 type Cluster struct {
@@ -143,7 +141,7 @@ func stop(p **processtest.Process) {
 // Eventually calls try until it returns nil. It fails immediately if a process has exited.
 func (c *Cluster) Eventually(description string, try func() error) {
 	c.t.Helper()
-	err := processtest.Retry(waitTimeout, 250*time.Millisecond, func() error {
+	err := processtest.Retry(suite.Timeout(), 250*time.Millisecond, func() error {
 		err := try()
 		for _, p := range []*processtest.Process{c.apiServer, c.controllers, c.scheduler} {
 			if err != nil && p != nil && !p.Runs() {
@@ -153,7 +151,7 @@ func (c *Cluster) Eventually(description string, try func() error) {
 		return err
 	})
 	if err != nil {
-		c.t.Fatalf("%s: timed out after %v: %v", description, waitTimeout, err)
+		c.t.Fatalf("%s: timed out after %v: %v", description, suite.Timeout(), err)
 	}
 }
 

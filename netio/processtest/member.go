@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // stopTimeout is how long a member may take to exit after SIGTERM.
@@ -41,6 +43,7 @@ type incarnation struct {
 // NewMember returns a member that is killed when the test ends. A logged bug fails the test, and a
 // failed test prints the end of the log.
 func NewMember(t testing.TB, name, log string) *Member {
+	suite.DependOnSources(t) // TestMain may have built the server, which the cache does not see
 	m := &Member{Name: name, Log: log, Fail: func(err error) { t.Error(err) }}
 	t.Cleanup(func() {
 		Kill(m)

@@ -3,7 +3,7 @@
 // their logs ([Member]), injects faults ([Proxy], [Member.SlowDisk]) and waits ([Poll]). The
 // processes stop with the tests, even if a test fails or is killed.
 //
-// It imports no other part of detcd, so any test can use it. Package acktest checks acknowledged
+// It imports no part of the product, so any test can use it. Package acktest checks acknowledged
 // writes, and netio/tls/tlstest creates certificates.
 //
 // Concurrency: all functions are safe for concurrent use.

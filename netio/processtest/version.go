@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Version selects the source of a binary: one of the constants, or a commit of this repository.
@@ -50,6 +52,7 @@ func (v Version) Build(program string) (path string, err error) {
 // Binary is like Build, and fails the test on an error.
 func (v Version) Binary(t testing.TB, program string) string {
 	t.Helper()
+	suite.DependOnSources(t)
 	path, err := v.Build(program)
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +66,7 @@ func (v Version) buildAt(path, program string) error {
 	case ThisBuild:
 		return Build(path, commands+program)
 	case OldFormat:
-		return Build(path, commands+program, "-tags=grpcnotrace,detcd_oldformat")
+		return Build(path, commands+program, "-tags=detcd_oldformat")
 	case StockEtcd:
 		if program == "etcd" {
 			program = "server"
@@ -96,8 +99,7 @@ func buildCommit(path, program, commit string) error {
 	for _, args := range [][]string{
 		{"git", "-C", strings.TrimSpace(string(root)), "archive", "-o", archive, commit},
 		{"tar", "-C", source, "-xf", archive},
-		{"go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-o", path,
-			"./cmd/" + program},
+		{"go", "-C", source, "build", "-buildvcs=false", "-o", path, "./cmd/" + program},
 	} {
 		output, err := exec.Command(args[0], args[1:]...).CombinedOutput()
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine/format"
@@ -104,6 +105,7 @@ func TestActivity_OfThreeMembers(t *testing.T) {
 }
 
 func TestActivity_HasTheNumbersOfTheOthers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	servers := startThree(t)
 	own, _ := inspect(t, servers[0])
 	// told asks until the others that have answered are these.

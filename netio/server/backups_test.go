@@ -14,10 +14,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/archive"
@@ -163,7 +165,9 @@ func TestBackups_WithoutABucketThereIsNoAge(t *testing.T) {
 }
 
 func TestBackups_ADroppedFlagIsReported(t *testing.T) {
-	ctx := bounded(t)
+	// The check is repeated every minute, which must not stand in for the one at the start.
+	ctx, cancel := context.WithTimeout(t.Context(), 55*time.Second)
+	defer cancel()
 	c, logs := backingUp(t, "")
 	for _, step := range []struct {
 		name, url string
@@ -194,6 +198,7 @@ func TestBackups_ADroppedFlagIsReported(t *testing.T) {
 }
 
 func TestClose_GivesUpOnABucketThatHangs(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	var hanging atomic.Int32
 	c, logs := backingUp(t, mockBucket(t, func(_ http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet || r.Method == http.MethodPut {
@@ -216,6 +221,7 @@ func TestClose_GivesUpOnABucketThatHangs(t *testing.T) {
 }
 
 func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	ctx := bounded(t)
 	mount := filepath.Join(t.TempDir(), "mount")
 	dir := filepath.Join(mount, "backups")

@@ -16,6 +16,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Refusals name commands of detcdctl that bring a member back. Here each is given in the very state
@@ -114,6 +116,7 @@ func TestRefusals_WhatTheyNameByHandHelps(t *testing.T) {
 // A member has founded its cluster alone, and others have joined. Its flags still name nobody else.
 // So the refusal also says whom to ask for the data.
 func TestRefusals_AFounderIsToldWhomToAsk(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c := loopback(t)
 	c.Name, c.StrictReconfig = "first", false
 	c.AdvertisePeerURLs = []url.URL{reserve(t)}

@@ -3,10 +3,13 @@ package server
 import (
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // A client that renews by separate requests cannot reach a draining member.
 func TestDrain_ExpiresNoLease(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s := start(t, loopback(t))
 	const ttl = 2
 	if _, err := dial(t, s).Grant(bounded(t), ttl); err != nil {

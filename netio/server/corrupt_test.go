@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
@@ -54,13 +55,14 @@ func TestCorrupt_TheNextStartKnows(t *testing.T) {
 
 // A member whose state is wrong says so to whoever asks, and clients go on with the others.
 func TestQuarantine_TellsAndServesNobody(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	servers := startThree(t)
 	s := servers[0]
 	var endpoints []string
 	for _, o := range servers {
 		endpoints = append(endpoints, o.ClientAddr().String())
 	}
-	all, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 10 * time.Second})
+	all, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: suite.Timeout()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +86,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 		if !errors.Is(err, node.ErrDiffers) {
 			t.Fatal(err)
 		}
-	case <-time.After(time.Minute):
+	case <-time.After(suite.Timeout()):
 		t.Fatal("the member goes on")
 	}
 	s.Quarantine()

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -61,6 +62,7 @@ func (c httpOnlyConn) Read(p []byte) (int, error) {
 }
 
 func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	servers := startThree(t)
 	if _, err := dial(t, servers[0]).Put(bounded(t), "k", "v"); err != nil {
 		t.Fatal(err)
@@ -136,7 +138,7 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 					t.Error(err)
 				}
 				return
-			case <-time.After(20 * time.Second):
+			case <-time.After(suite.Timeout()):
 				for _, line := range lines.All() {
 					t.Log(line.Time.Format(time.StampMilli), line.Message, line.ContextMap())
 				}

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3discovery"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/discovery"
 	"github.com/detcd/detcd/netio/discovery/dnstest"
 )
@@ -42,7 +43,7 @@ func discovered(t *testing.T, peers []url.URL, configure func(*Config)) (configs
 		t.Cleanup(func() { s.Close(context.Background()) })
 		select {
 		case <-s.Ready():
-		case <-time.After(20 * time.Second):
+		case <-time.After(suite.Timeout()):
 			t.Fatalf("member %d does not get ready", i)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -19,6 +20,7 @@ func farAway(t *testing.T, to url.URL, takes time.Duration) url.URL {
 // Members that are far apart are given a long election timeout. That is also how long they wait for
 // each other: a new member to learn who it is, and both for their connections.
 func TestPeers_FarApartConnectWithALongElectionTimeout(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	const takes = 2200 * time.Millisecond // more than members wait by default
 	member := func(name string) (Config, string) {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/values"
 )
@@ -92,6 +93,7 @@ func refusesWrites(t *testing.T, s *Server, client *clientv3.Client) {
 // A member whose data directory is moved away notices it though nobody writes, and goes on when the
 // directory is back.
 func TestFiles_AreMissedByAnIdleMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := loopback(t)
 	c.DataDir = filepath.Join(t.TempDir(), "data")
@@ -123,6 +125,7 @@ func TestFiles_AreMissedByAnIdleMember(t *testing.T) {
 // A member whose data directory is deleted while clients write acknowledges nothing more, and makes
 // nothing where the directory was, not even as it ends.
 func TestFiles_AreMissedUnderLoad(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := loopback(t)
 	c.DataDir = filepath.Join(t.TempDir(), "data")
@@ -162,6 +165,7 @@ func TestFiles_AreMissedUnderLoad(t *testing.T) {
 
 // Clients of a cluster go to another member by themselves.
 func TestFiles_OfOneMemberOfThree(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	servers := startThree(t)
 	if err := os.RemoveAll(servers[0].config.DataDir); err != nil {
@@ -182,6 +186,7 @@ func TestFiles_OfOneMemberOfThree(t *testing.T) {
 
 // Large values are on the disk only. The member reads them through the files that it has open.
 func TestFiles_LargeValuesAreServedWithoutThem(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	for name, harm := range map[string]func(dir string) error{
 		"deleted": os.RemoveAll,
@@ -233,6 +238,7 @@ func TestFiles_LargeValuesAreServedWithoutThem(t *testing.T) {
 
 // Not one write is acknowledged into a truncated WAL, and all earlier ones can still be read.
 func TestFiles_ATruncatedWALStopsWrites(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	for _, idle := range []bool{false, true} {
 		c := loopback(t)

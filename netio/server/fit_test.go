@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/node/snapshot"
@@ -46,7 +47,7 @@ func fillKeys(t *testing.T, client *clientv3.Client, prefix string, batches int)
 // await waits until something is so.
 func await(t *testing.T, what string, is func() bool) {
 	t.Helper()
-	if !processtest.Poll(20*time.Second, 5*time.Millisecond, is) {
+	if !processtest.Poll(suite.Timeout(), 5*time.Millisecond, is) {
 		t.Fatalf("there is no %s", what)
 	}
 }
@@ -93,6 +94,7 @@ func TestStart_IsRefusedForWhatItTakes(t *testing.T) {
 // A snapshot has much history with small values, all of them whole. These leave the memory as it is
 // loaded, so it is no reason to refuse the start, nor for an alarm.
 func TestStart_IsNotRefusedForHistoryThatLeavesTheMemory(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	defer leaveGoAlone()()
 	c := loopback(t)
 	c.MemoryBudget = -1

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node"
@@ -85,6 +86,7 @@ func restoreInto(t *testing.T, c Config, backup string) {
 
 // The oracle test of cmd/internal/runbook has the wipes without a --wal-dir.
 func TestMarkers_RefuseTheOldIDButNotANewOne(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	walDirs := t.TempDir()
 	servers := startThree(t, func(c *Config) {
@@ -156,6 +158,7 @@ func TestMarkers_ADirectoryWithoutThemIsNew(t *testing.T) {
 }
 
 func TestRestore_ItsWALMovesToTheWALDirOfTheService(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c := loopback(t)
 	s := start(t, c)
 	putKey(t, s, "k")
@@ -177,6 +180,7 @@ func TestRestore_ItsWALMovesToTheWALDirOfTheService(t *testing.T) {
 }
 
 func TestRestore_ForOtherPeersIsExplainedAndCanBeForced(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := loopback(t)
 	s := start(t, c)
@@ -222,6 +226,7 @@ func startGrown(t *testing.T) (servers []*Server) {
 }
 
 func TestFirstMember_IsWiped(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	t.Run("beside its peers, also after it was replaced", func(t *testing.T) {
 		servers := startGrown(t)

@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/datadir"
@@ -34,7 +35,7 @@ func refusedToStart(t *testing.T, c Config) error {
 		return err
 	case <-s.Ready():
 		t.Fatal("a member takes part that has lost its data")
-	case <-time.After(time.Minute):
+	case <-time.After(suite.Timeout()):
 		t.Fatal("it neither serves nor ends")
 	}
 	return nil
@@ -44,6 +45,7 @@ func refusedToStart(t *testing.T, c Config) error {
 // as a service is. Each time after that the flag helps all the same: a new member takes its place,
 // and votes.
 func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	walDirs := t.TempDir()
 	servers := startThree(t, func(c *Config) {
 		c.StrictReconfig = false

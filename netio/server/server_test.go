@@ -17,6 +17,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls"
@@ -47,7 +48,7 @@ func start(t *testing.T, c Config) *Server {
 	case <-s.Ready():
 	case err := <-s.Failed():
 		t.Fatal(err)
-	case <-time.After(20 * time.Second):
+	case <-time.After(suite.Timeout()):
 		t.Fatal("not ready")
 	}
 	return s
@@ -115,7 +116,7 @@ func startThree(t *testing.T, adjust ...func(*Config)) (servers []*Server) {
 	for i, s := range servers {
 		select {
 		case <-s.Ready():
-		case <-time.After(20 * time.Second):
+		case <-time.After(suite.Timeout()):
 			t.Fatalf("member %d does not get ready", i)
 		}
 	}
@@ -153,7 +154,7 @@ func TestServer_BothKindsOfURLsOnOnePort(t *testing.T) {
 		t.Errorf("without TLS: %v", err)
 	}
 	config := &cryptotls.Config{InsecureSkipVerify: true}
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{secure.String()}, TLS: config, DialTimeout: 10 * time.Second})
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{secure.String()}, TLS: config, DialTimeout: suite.Timeout()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +203,7 @@ func TestServer_UnixSocketAndSplitURLs(t *testing.T) {
 	web, metrics := reserve(t), reserve(t)
 	c.ListenClientHTTPURLs, c.ListenMetricsURLs = []url.URL{web}, []url.URL{metrics}
 	start(t, c)
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{"unix://" + socket}, DialTimeout: 10 * time.Second})
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{"unix://" + socket}, DialTimeout: suite.Timeout()})
 	if err != nil {
 		t.Fatal(err)
 	}

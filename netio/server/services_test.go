@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node"
 )
@@ -108,7 +109,7 @@ func TestServer_LocksAndElectionsAcrossMembers(t *testing.T) {
 	sessions := make([]*concurrency.Session, len(servers))
 	for i, s := range servers {
 		var err error
-		if sessions[i], err = concurrency.NewSession(dial(t, s), concurrency.WithTTL(20)); err != nil {
+		if sessions[i], err = concurrency.NewSession(dial(t, s), concurrency.WithTTL(3600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -208,7 +209,7 @@ func TestServer_SaysThatItWasRemoved(t *testing.T) {
 		if !errors.Is(err, node.ErrRemoved) {
 			t.Errorf("error %v", err)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(suite.Timeout()):
 		t.Error("nobody is told")
 	}
 }

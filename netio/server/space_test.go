@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/server/capacity"
 )
 
@@ -21,6 +22,7 @@ const mb = 1 << 20
 // A member that is filled refuses puts while it can still start again, takes deletions, and serves
 // puts once there is room.
 func TestSpace_AMemberThatIsFilledCanStartAgain(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	defer leaveGoAlone()()
 	c := loopback(t)
 	c.MemoryLimit, c.QuotaBytes = 32*mb, -1
@@ -59,6 +61,7 @@ func TestSpace_AMemberThatIsFilledCanStartAgain(t *testing.T) {
 
 // A container gets a limit, and then a larger one, while its member runs.
 func TestLimit_IsFollowedWhileTheMemberRuns(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	if os.Getenv("GOMEMLIMIT") != "" {
 		t.Skip("GOMEMLIMIT is set")
 	}

@@ -20,6 +20,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -32,7 +33,7 @@ type outage struct {
 }
 
 func newOutage(t *testing.T) *outage {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	t.Cleanup(cancel)
 	return &outage{T: t, ctx: ctx, servers: startThree(t, func(c *Config) {
 		c.HeartbeatInterval = 30 * time.Millisecond
@@ -104,6 +105,7 @@ func (o *outage) fetch(s *Server, path, body, origin string) string {
 }
 
 func TestStarting_ServesOnlyDiagnostics(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) { testOnlyDiagnostics(newOutage(t), scheme) })
 	}
@@ -178,6 +180,7 @@ func testOnlyDiagnostics(o *outage, scheme string) {
 }
 
 func TestStarting_Authenticates(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for name, want := range map[string]error{
 		"enabled":     rpctypes.ErrGRPCUserEmpty,
 		"missed":      inspectpb.ErrStarting,
@@ -224,6 +227,7 @@ func TestStarting_Authenticates(t *testing.T) {
 }
 
 func TestStarting_DropsClientsThatGiveUp(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	o := newOutage(t)
 	o.stop()
 	s := o.restart(o.servers[0].config)
@@ -232,7 +236,7 @@ func TestStarting_DropsClientsThatGiveUp(t *testing.T) {
 	defer conn.Close()
 	o.must(io.WriteString(conn, "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"))
 	o.must(nil, conn.(*net.TCPConn).CloseWrite())
-	o.must(nil, conn.SetDeadline(time.Now().Add(time.Minute)))
+	o.must(nil, conn.SetDeadline(time.Now().Add(suite.Timeout())))
 	if got, err := io.ReadAll(conn); len(got) > 0 || err != nil {
 		t.Errorf("want the connection closed without a response, got %q, %v", got, err)
 	}

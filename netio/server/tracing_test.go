@@ -10,12 +10,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // spanCollector takes what members send.
@@ -69,7 +70,7 @@ func TestTracing_MembersTellOfOneWriteInOneTrace(t *testing.T) {
 	c, address := newCollector(t)
 	servers := startThree(t, func(c *Config) { c.Tracing.Address, c.Tracing.Service = address, "store" })
 	const id, parent = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	awaitNewestFormat(t, servers[1])
 	traced := metadata.AppendToOutgoingContext(ctx, "traceparent", "00-"+id+"-"+parent+"-01")

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/port"
@@ -154,7 +155,7 @@ func (f *files) scratch() (port.File, error) {
 
 func (f *files) await(t *testing.T, n int32) {
 	t.Helper()
-	if !processtest.Poll(time.Minute, time.Millisecond, func() bool { return f.open.Load() == n }) {
+	if !processtest.Poll(suite.Timeout(), time.Millisecond, func() bool { return f.open.Load() == n }) {
 		t.Fatalf("%d files are open; want %d", f.open.Load(), n)
 	}
 }

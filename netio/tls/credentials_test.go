@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/port"
 )
@@ -58,7 +59,7 @@ func meet(t *testing.T, server *Credentials, client func(context.Context, net.Co
 		t.Fatal(err)
 	}
 	defer l.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	done := make(chan error, 1)
 	go func() {
@@ -414,6 +415,7 @@ func TestOpen_SaysWhatIsWrong(t *testing.T) {
 
 // An error that comes again at each attempt is told once only if it is the same each time.
 func TestClient_SaysWhoseCertificateHasExpiredAndNotWhatTimeItIs(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	a := tlstest.NewAuthority(t, "a")
 	s, log := open(t, of(a.Issue("server", tlstest.Expired), a))
 	if lines := log.take(); len(lines) != 1 || !strings.Contains(lines[0], "this member's certificate has expired") {

@@ -6,7 +6,8 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // book is a resolver that knows some hosts by their names, and some addresses.
@@ -71,7 +72,7 @@ func (d deaf) LookupIPAddr(ctx context.Context, host string) ([]net.IPAddr, erro
 }
 
 func TestBelongsTo_ALookupThatHangsDelaysNoOther(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	ask := deaf{book{hosts: map[string]string{"a.example": "10.0.0.1"}}}
 	got, err := addressMatchesHosts(ctx, ask, net.ParseIP("10.0.0.1"), []string{"hangs.example", "a.example"})

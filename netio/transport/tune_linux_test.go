@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The peer reads nothing, so the writer must stall before the kernel has taken too much.
@@ -39,7 +41,7 @@ func TestAwaitSent_BoundsTheUnsentBytes(t *testing.T) {
 	}
 
 	// TLS writes an alert when it closes, which must not wait for the peer.
-	_ = conn.SetWriteDeadline(time.Now().Add(time.Minute))
+	_ = conn.SetWriteDeadline(time.Now().Add(suite.Timeout()))
 	belowTLS, result := &corkedConn{Conn: conn}, make(chan error)
 	go func() { result <- awaitSent(belowTLS) }()
 	eventually(t, "the wait", func() bool {

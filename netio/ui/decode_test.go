@@ -12,6 +12,7 @@ import (
 
 	"github.com/detcd/detcd/decode"
 	k8s "github.com/detcd/detcd/decode/decodetest"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func post(h http.Handler, body io.Reader) string {
@@ -70,7 +71,7 @@ func TestDecode_AClientThatStallsLosesItsPlace(t *testing.T) {
 	}
 	defer conn.Close()
 	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 100\r\n\r\nk8s")
-	_ = conn.SetReadDeadline(time.Now().Add(30 * time.Second))
+	_ = conn.SetReadDeadline(time.Now().Add(suite.Timeout()))
 	if _, err := io.ReadAll(conn); err != nil || len(d.permits) > 0 {
 		t.Errorf("%d places are taken; the connection: %v", len(d.permits), err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -105,6 +106,7 @@ func TestWriter_LongKeysAndValues(t *testing.T) {
 }
 
 func TestWriter_AnythingComesBack(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for seed := range uint64(40) {
 		s := newStore(t, seed)
 		for range 12 {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/rpc"
 	"github.com/detcd/detcd/node/serve"
@@ -121,6 +122,7 @@ func (c *echoConn) respond() {
 
 // Connections share their read buffer, and a call may take its request long after the read.
 func TestFraming_NeverChangesAResult(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for seed := range *framingSeeds {
 		if !t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runFraming(t, seed) }) {
 			return

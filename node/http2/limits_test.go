@@ -11,6 +11,7 @@ import (
 
 	xhttp2 "golang.org/x/net/http2"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -149,6 +150,7 @@ func TestLimits_RequestsThatWereResetKeepNoOthersOut(t *testing.T) {
 }
 
 func TestLimits_RequestsHaveABoundAllTheSame(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	p := newPeer(t, Config{MaxStreams: 10})
 	n := flood(p, 2*maxAborted, func(i int) {
 		p.request(uint32(2*i+1), true)

@@ -3,13 +3,13 @@ package http2
 import (
 	"bytes"
 	"errors"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/http2/http2test"
 	"github.com/detcd/detcd/node/port"
 )
@@ -414,9 +414,9 @@ func FuzzTalk(f *testing.F) {
 
 // The same for seeds, where no fuzzer runs.
 func TestTalk_OfManySeeds(t *testing.T) {
-	seeds := uint64(18_000) // a minute, with those of package rpc
-	if os.Getenv("DETCD_QUICK") != "" {
-		seeds = 2000
+	seeds := uint64(suite.Size(200, 2000))
+	if suite.Nightly() {
+		seeds = 18_000 // a minute, with those of package rpc
 	}
 	for seed := range seeds {
 		if converse(t, http2test.Seeded(1000+seed, 400)); t.Failed() {

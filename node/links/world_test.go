@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/prng"
@@ -23,6 +24,7 @@ var (
 // only, addresses change and are wrong, and lines fall silent. Then the world stands still, and
 // each member must reach each other one that it can reach, and go on to.
 func TestWorld(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	first, last := uint64(1), *seeds
 	if *oneSeed != 0 {
 		first, last = *oneSeed, *oneSeed

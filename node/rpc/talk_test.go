@@ -3,7 +3,6 @@ package rpc
 import (
 	"bytes"
 	"errors"
-	"os"
 	"slices"
 	"strconv"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/http2/http2test"
 	"github.com/detcd/detcd/node/port"
@@ -467,9 +467,9 @@ func FuzzTalk(f *testing.F) {
 
 // The same for seeds, where no fuzzer runs.
 func TestTalk_OfManySeeds(t *testing.T) {
-	seeds := uint64(18_000) // a minute, with those of package http2
-	if os.Getenv("DETCD_QUICK") != "" {
-		seeds = 2000
+	seeds := uint64(suite.Size(200, 2000))
+	if suite.Nightly() {
+		seeds = 18_000 // a minute, with those of package http2
 	}
 	for seed := range seeds {
 		if converse(t, http2test.Seeded(1000+seed, 400)); t.Failed() {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/world"
@@ -84,6 +85,7 @@ func TestRead_RefusesBlocksThatDoNotBelong(t *testing.T) {
 // A crash at any operation leaves a snapshot that is listed and whole, or none, or the old one; and once Write has
 // returned, it stays.
 func TestCrash_AtEveryOperation(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	content := stream(2*maxContentBytes + 300)
 	next := wal.SnapshotMark{Index: 90, Term: 4}
 	for crashAt := 1; ; crashAt++ {

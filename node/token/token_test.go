@@ -22,6 +22,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/token"
 	"github.com/detcd/detcd/statemachine"
@@ -165,6 +166,7 @@ func signers(t testing.TB) map[string]crypto.Signer {
 }
 
 func TestJWT_OfEachMethod(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	w := newWorld()
 	keys := signers(t)
 	for method, key := range keys {

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -40,10 +41,7 @@ func TestOpen_RefusesAnyFlippedByteBeforeTheLastMark(t *testing.T) {
 	mark := rs[len(rs)-1]
 	_, whole := mustOpen(t, d.Clone(), Options{})
 	want, old := show(whole), unneeded(t, d)
-	step := int64(1)
-	if testing.Short() {
-		step = 7
-	}
+	step := int64(suite.Size(7, 1))
 	for i, r := range rs[:len(rs)-1] {
 		if r.Kind == "settled" && rs[i+1].File != r.File {
 			continue // the last of its segment: never synced, nor needed

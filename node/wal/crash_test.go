@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -54,10 +55,7 @@ func survive(t failer, seed uint64, crashAt, sample int) bool {
 }
 
 func TestCrash_AtEveryOperation(t *testing.T) {
-	scripts, samples := uint64(4), 8
-	if testing.Short() {
-		scripts, samples = 1, 4
-	}
+	scripts, samples := uint64(suite.Size(1, 4)), suite.Size(4, 8)
 	for seed := range scripts {
 		crashAt := 1
 		for survive(t, seed, crashAt, 0) {
@@ -81,6 +79,7 @@ func TestCrash_AtRandom(t *testing.T) {
 
 // A failed operation ends the Log for good, and what was acknowledged before is there after a restart without a crash.
 func TestFailure_IsFinal(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	broken := errors.New("input/output error")
 	for _, failure := range []error{port.ErrNoSpace, broken} {
 		for seed := range uint64(4) {

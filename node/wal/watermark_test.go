@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -39,10 +40,7 @@ func (k *keeper) note(l *Log, sync bool) error {
 
 // A sound log is never refused, whatever a crash leaves of it and of the reach file, and the reach is never behind what it was synced with.
 func TestReach_NoCrashHasASoundLogRefused(t *testing.T) {
-	seeds := uint64(400)
-	if testing.Short() {
-		seeds = 60
-	}
+	seeds := uint64(suite.Size(60, 400))
 	for seed := range seeds {
 		pick := randomly(seed + 77)
 		logs, side := world.NewDisk(), world.NewDisk()

@@ -15,6 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/detcdtest"
 )
 
@@ -206,6 +207,7 @@ func TestChild(t *testing.T) {
 }
 
 func TestFailure_ExplainsItself(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	source := string(must(os.ReadFile("failure_test.go")))
 	for _, c := range failureCases {
 		t.Run(c.name, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/detcdtest"
 )
 
@@ -255,6 +256,7 @@ func TestWatch_EndsWithoutALeaderOnlyIfItRequiresOne(t *testing.T) {
 // gRPC holds a stream's mutex while it retries a stream whose connection broke before the stream
 // was sent. That stops the clock if both happen at one instant.
 func TestDisconnect_DoesNotStallANewStream(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	run(t, func(t *testing.T, c *detcdtest.Cluster) {
 		host := c.Host("app")
 		client := host.Client()

@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 var inModule = flag.Bool("module", false, "test the last commit from another module, which is slow")
@@ -88,6 +90,7 @@ func wantCaught(t *testing.T, example, output string) {
 }
 
 func TestExamples_CatchTheirBugs(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	t.Parallel()
 	output, _ := exec.Command("go", "test", "-vet=off", "./examples", "-buggy").CombinedOutput()
 	for _, example := range examples {

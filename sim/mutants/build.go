@@ -29,8 +29,7 @@ func newBuild(root, parent string, files overlay) (*build, error) {
 	}
 	env := append(os.Environ(),
 		// In GOFLAGS the overlay also applies to the programs that a test builds.
-		// The inherited flags let these builds share the Makefile's compiled dependencies.
-		"GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath -buildvcs=false -pgo=off '-overlay="+index+"'",
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false '-overlay="+index+"'",
 		// A failed property test would otherwise leave a file in the working tree.
 		"RAPID_NOFAILFILE=true")
 	return &build{root: root, dir: dir, env: env, programs: make(map[string]string)}, nil
@@ -61,12 +60,12 @@ type subject struct {
 }
 
 func (s subject) simulator() (program, error) {
-	path, err := s.compile("build", "-tags=grpcnotrace,detcd_simonly", "./cmd/detcd-sim")
+	path, err := s.compile("build", "-tags=detcd_simonly", "./cmd/detcd-sim")
 	return s.program(path, s.root), err
 }
 
 func (s subject) testBinary(test *testCommand) (program, error) {
-	path, err := s.compile("test", "-c", "-vet=off", "-tags=grpcnotrace,"+test.tags, test.pkg)
+	path, err := s.compile("test", "-c", "-vet=off", "-tags="+test.tags, test.pkg)
 	return s.program(path, filepath.Join(s.root, test.pkg)), err
 }
 

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 const combineProgram = `package main
@@ -38,6 +40,7 @@ func main() {
 `
 
 func TestCombine_SwitchActivatesOneMutant(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	root := t.TempDir()
 	for name, text := range map[string]string{
 		"go.mod":     "module example\ngo 1.26\n",
@@ -102,6 +105,7 @@ func TestCombine_SwitchActivatesOneMutant(t *testing.T) {
 
 // Mutants that compile one by one could still conflict, for example in their imports.
 func TestMutants_CompileTogether(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	src, mutants := loadChosen(t)
 	files, included, err := src.combine(mutants)
 	if err != nil {

@@ -21,6 +21,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 var only = flag.String("only", "", "check only the mutants whose names match this `regexp`")
@@ -90,8 +92,9 @@ func listTests(t *testing.T, dir string) (names []string) {
 }
 
 func TestMutants_ApplyAndCompile(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	src, mutants := loadChosen(t)
-	if os.Getenv("DETCD_QUICK") != "" { // TestMutants_CompileTogether has the shared ones
+	if !suite.Nightly() { // TestMutants_CompileTogether has the shared ones
 		mutants = slices.DeleteFunc(mutants, func(m mutant) bool {
 			_, shared := src.mutatedBodies(m)
 			return shared
@@ -114,6 +117,7 @@ func TestMutants_ApplyAndCompile(t *testing.T) {
 }
 
 func TestChecker_FindsTypeErrors(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	src, _ := loadChosen(t)
 	c := newChecker(t, src.root, overlay{"mark/mark.go": ""})
 	for edit, want := range map[string]string{
@@ -186,9 +190,7 @@ func (c *checker) list(t *testing.T, packages []string, flags ...string) (all []
 	t.Helper()
 	const fields = "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,TestImports,Deps"
 	packages = slices.Compact(slices.Sorted(slices.Values(packages)))
-	// With a profile, go list renames the packages that a command imports.
-	list := []string{"list", "-pgo=off", fields}
-	cmd := exec.Command("go", slices.Concat(list, flags, packages)...)
+	cmd := exec.Command("go", slices.Concat([]string{"list", fields}, flags, packages)...)
 	cmd.Dir = c.root
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()

@@ -136,6 +136,8 @@ func runPlan(plan string, mutated, baseline program) (result, error) {
 // failedTest matches the report of a test that fails, or that crashes in another goroutine.
 var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: \S+|^(panic|fatal error): .+`)
 
+var passedTest = regexp.MustCompile(`(?m)^--- PASS: `)
+
 var errBaselineTest = errors.New("the test fails without any mutant")
 
 func (r *runner) runTest(test *testCommand, mutated, baseline subject) (result, error) {
@@ -146,8 +148,12 @@ func (r *runner) runTest(test *testCommand, mutated, baseline subject) (result, 
 		if err != nil {
 			return result{}, err
 		}
-		if out, err := binary.command(args...).CombinedOutput(); err != nil {
+		out, err := binary.command(append(args, "-test.v")...).CombinedOutput()
+		if err != nil {
 			return result{}, fmt.Errorf("%w: %w\n%s", errBaselineTest, err, out)
+		}
+		if !passedTest.Match(out) {
+			return result{}, fmt.Errorf("the test was skipped, so it can catch nothing:\n%s", out)
 		}
 		r.passed[key] = baseline.build == r.combined
 	}

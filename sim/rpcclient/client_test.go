@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/rpc"
 )
@@ -82,6 +83,7 @@ func (k *talk) answerOne() {
 }
 
 func TestClient_CallsAreAnsweredOnceOverAnyConnection(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	rapid.Check(t, func(rt *rapid.T) {
 		small := http2.Config{StreamWindow: rapid.IntRange(0, 1).Draw(rt, "window"), ConnWindow: 1, MaxOutput: 5000}
 		k := &talk{t: rt, answers: map[uint32]Answer{}}

@@ -2,11 +2,11 @@ package shrink
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/plan"
 )
@@ -49,9 +49,10 @@ func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
 // Lines with what clients have asked for take the clients' place when a failure is made small. They
 // must break no promise by themselves, but for those of which canInline knows.
 func TestPlan_ToldClientsKeepTheRules(t *testing.T) {
-	seeds := uint64(toldSeeds)
-	if os.Getenv("DETCD_QUICK") != "" {
-		seeds = 2
+	suite.Long(t, suite.Deterministic)
+	seeds := uint64(2)
+	if suite.Nightly() {
+		seeds = toldSeeds
 	}
 	for seed := uint64(1); seed <= seeds; seed++ {
 		r := sim.Simulate(sim.Options{Seed: seed, Noted: true})

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/prng"
 )
@@ -67,6 +68,7 @@ func TestFields_EveryFieldOfTheAPIHasItsEntry(t *testing.T) {
 
 // What the table promises comes true: among many requests each field has a value of each kind.
 func TestFields_VaryAsTheTableSays(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	got := map[protoreflect.FullName]map[string]int{}
 	count := func(g *Generator, m protoreflect.Message) {
 		var walk func(m protoreflect.Message)

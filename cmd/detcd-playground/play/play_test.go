@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/film"
 	"github.com/detcd/detcd/sim/plan"
@@ -40,6 +41,7 @@ func wholeScene(address string) (text string, broken *film.Broken) {
 }
 
 func TestScenes_EndWell(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, s := range Scenes() {
 		t.Run(s.Name, func(t *testing.T) {
 			text, broken := wholeScene("scene=" + s.Name)
@@ -191,6 +193,7 @@ func monkey(seed uint64, members int) (p plan.Plan) {
 // Whatever is done by hand, no promise breaks and one command mends it. And the page, which adds
 // line after line and looks all the time, gets the film of who has the whole address.
 func TestRun_BearsWhatIsDoneByHand(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for seed := range *monkeys {
 		members := 1 + 2*int(seed%4)
 		a := must(ReadAddress(fmt.Sprintf("scene=free&plan=set+Seed+%d%%0Aset+Members+%d", seed, members)))

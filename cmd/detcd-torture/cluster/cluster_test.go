@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -66,7 +67,7 @@ func check(t *testing.T, err error) {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	if !processtest.Poll(time.Minute, 2*time.Millisecond, holds) {
+	if !processtest.Poll(suite.Timeout(), 2*time.Millisecond, holds) {
 		t.Fatal("still not so:", what)
 	}
 }
@@ -181,7 +182,7 @@ func send(conn net.Conn, text string) { must(io.WriteString(conn, text)) }
 
 func expect(t *testing.T, conn net.Conn, text string) {
 	t.Helper()
-	check(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
+	check(t, conn.SetReadDeadline(time.Now().Add(suite.Timeout())))
 	got := make([]byte, len(text))
 	if _, err := io.ReadFull(conn, got); err != nil || string(got) != text {
 		t.Fatalf("got %q, want %q: %v", got, text, err)
@@ -221,7 +222,7 @@ func TestNetwork_ResetClosesConnections(t *testing.T) {
 	send(near, "lost")
 	c.Network.Reset()
 	for _, conn := range []net.Conn{near, far} {
-		check(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
+		check(t, conn.SetReadDeadline(time.Now().Add(suite.Timeout())))
 		if got, err := io.ReadAll(conn); len(got) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("after a reset there is %q: %v", got, err)
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/way"
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/watches"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func newWorld(address string, ways ...way.Kind) *World {
@@ -59,6 +60,7 @@ func wantError(t *testing.T, err error, words string) {
 // A judge that blames a sound member is as useless as one that blames nobody. The honest proxy
 // shows that in the other tests it is the lie that fails.
 func TestPhase_PassesAtASoundMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	for name, world := range map[string]func(*testing.T) *World{
 		"by all ways": func(t *testing.T) *World {
@@ -108,6 +110,7 @@ func flipValue(r *pb.RangeResponse) {
 
 // Each judge must be able to fail, and must name what is wrong.
 func TestPhase_FailsByEachLie(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	const untilFound = math.MaxInt // a client finds it, and that ends the phase
 	for _, c := range []struct {
@@ -179,6 +182,7 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 
 // One stale read may have an order, if it overlaps the write that it misses. So many have none.
 func TestPhase_StaleReadsHaveNoOrder(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	first := map[string]*mvccpb.KeyValue{}
 	l := startLiar(t, about(func(r *pb.RangeResponse) bool {

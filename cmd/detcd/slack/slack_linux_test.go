@@ -9,9 +9,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestAllow_ReachesAllThreadsUnlessASlackWasChosen(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	program := filepath.Join(t.TempDir(), "threads")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", program, "./testdata/threads")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")

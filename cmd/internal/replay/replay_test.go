@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/fstest"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // userFiles is a module like one that uses go-kit. A dependency requires an old module that also
@@ -78,6 +80,7 @@ func enterModule(t *testing.T) (root string) {
 }
 
 func TestBuild_KeepsTheBuildListAndRepeats(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	var binaries [2][]byte
 	for i := range binaries {
 		enterModule(t)
@@ -97,6 +100,7 @@ func TestBuild_KeepsTheBuildListAndRepeats(t *testing.T) {
 }
 
 func TestBuild_InTheUsersWorkspace(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	root := enterModule(t)
 	work := "go 1.24\nuse ./app\nreplace example.com/proto => ./split\n"
 	err := os.CopyFS(root, fstest.MapFS{
@@ -115,6 +119,7 @@ func TestBuild_InTheUsersWorkspace(t *testing.T) {
 }
 
 func TestRun_FailsIfNoTestRan(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	enterModule(t)
 	test, err := Load(t.Context(), ".", "", io.Discard)
 	if err != nil {

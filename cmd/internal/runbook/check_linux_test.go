@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func expectViolation(t *testing.T, got, want error) {
@@ -23,6 +25,7 @@ func startedSite(t *testing.T) (*Site, Cluster) {
 }
 
 func TestFinalCheck_FindsViolations(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, _ := startedSite(t)
 	m := s.Machine(1)
 	lost := s.Writer.acked.Writes()[10]
@@ -41,6 +44,7 @@ func TestFinalCheck_FindsViolations(t *testing.T) {
 }
 
 func TestFinalCheck_FindsASplitCluster(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, c := startedSite(t)
 	s.Writer.Pause()
 	expectViolation(t, s.checkCluster(c), nil)
@@ -58,6 +62,7 @@ func TestFinalCheck_FindsASplitCluster(t *testing.T) {
 
 // The new member comes up healthy, but with old data.
 func TestFinalCheck_FindsANewMemberWithoutTheData(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, c := startedSite(t)
 	c[0].Machine.Sh(`detcdctl --endpoints=https://127.0.0.1:2379 snapshot save old.db
 		detcdutl snapshot restore old.db --data-dir /var/lib/added --name added \

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 const historiesRunbook = "disaster-recovery.md#members-have-different-histories"
@@ -52,6 +53,7 @@ func expectSides(s *runbook.Site, first, second, third string) {
 }
 
 func TestDifferentHistories_KeepTheSurvivor(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		c, m := bootstrapDetcd(s, "ETCD_REPAIR_FROM_PEERS=true")

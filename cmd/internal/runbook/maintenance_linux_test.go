@@ -10,9 +10,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestNoSpace(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		c, m := bootstrapDetcd(s, "ETCD_QUOTA_BACKEND_BYTES=4000000")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -41,6 +42,7 @@ func (s *subtests) start(name string, test func(*testing.T)) {
 }
 
 func TestOracle_Seeds(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	tests := newSubtests(t)
 	defer tests.Wait()
 	var oracle runbook.Oracle
@@ -57,6 +59,7 @@ func TestOracle_Seeds(t *testing.T) {
 }
 
 func TestOracle_Cases(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const replaceM1 = "bootstrap static; wipe m1 .; remove m1; add m1 voter"
 	const rollingRestart = "; restart m1; restart m2; restart m3"
 	tests := newSubtests(t)

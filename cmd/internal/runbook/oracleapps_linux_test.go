@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // No release has these bugs, so the test plants their effects.
 func TestOracle_NoticesPlantedHarm(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	o := newOperator(t, "detcd")
 	o.runsApps = true

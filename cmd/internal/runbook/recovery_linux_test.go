@@ -11,10 +11,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // One member's WAL is damaged, and then another one loses its disk.
 func TestReplaceMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		c, m := bootstrapDetcd(s)
@@ -118,6 +120,7 @@ func loseQuorum(s *runbook.Site, c runbook.Cluster) {
 }
 
 func TestQuorumLoss(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		c, m := bootstrapDetcd(s)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 )
 
@@ -72,6 +73,7 @@ func verifyBackups(s *runbook.Site, m *runbook.Machine) {
 }
 
 func TestRestoreFromBucket(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		proxy := startBucket(s)
 		c, m := bootstrapDetcd(s, "ETCD_BACKUP_TO=s3://backups/prod")

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Both rollbacks follow a migration, so etcd's stale data and settings are still in place.
 
 func TestRollbackBySnapshot(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	withEachEtcd(t, func(s *migration, interrupted bool) {
 		s.AfterJoin = s.restartIf34
 		s.bySnapshot(false)
@@ -44,6 +46,7 @@ func (s *migration) rollBackBySnapshot(interrupted bool) {
 
 // The writer never pauses.
 func TestRollbackByExport(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	withEachEtcd(t, func(s *migration, interrupted bool) {
 		s.AfterJoin = s.restartIf34
 		s.withShadow(false)

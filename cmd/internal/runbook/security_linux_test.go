@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // secureAsDocumented sets up TLS and users by the manual, not by the harness's defaults.
@@ -43,6 +44,7 @@ func servedSerial(m *runbook.Machine) string {
 }
 
 func TestRotateCertificatesAndCA(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, tool := range []string{"openssl", "curl"} {
 		if _, err := exec.LookPath(tool); err != nil && !runbook.All() {
 			t.Skip(err)

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 const examplePage = "## Other\n1. Not this one.\n\n## An example\n\n" +
@@ -15,6 +17,7 @@ const examplePage = "## Other\n1. Not this one.\n\n## An example\n\n" +
 	"Afterwards:\n\n        false\n"
 
 func TestSteps_MustAllSucceedAsPrinted(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s := newSite(t)
 	m := s.Machine(1)
 	r := s.open("example.md#an-example", examplePage)

@@ -22,6 +22,8 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The bucket and credentials of every server, except that Garage has its own credentials.
@@ -93,7 +95,7 @@ func newServer(t testing.TB, address, accessKey, secretKey string) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	const key = "ready"
 	for {

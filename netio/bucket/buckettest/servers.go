@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
@@ -81,7 +82,7 @@ func startGarage(t testing.TB, binary, dir string) string {
 	// Commands fail until the server is up.
 	admin := func(args string) string {
 		var out []byte
-		if !processtest.Poll(time.Minute, 100*time.Millisecond, func() bool {
+		if !processtest.Poll(suite.Timeout(), 100*time.Millisecond, func() bool {
 			out, err = garage(args).CombinedOutput()
 			return err == nil
 		}) {

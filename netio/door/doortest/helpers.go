@@ -6,12 +6,14 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Dial returns an etcd client that is closed when the test ends.
 func Dial(t testing.TB, address string) *clientv3.Client {
 	t.Helper()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: 10 * time.Second})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: suite.Timeout()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,10 +21,10 @@ func Dial(t testing.TB, address string) *clientv3.Client {
 	return c
 }
 
-// Bounded returns a context with a generous timeout.
+// Bounded returns a context that ends if the test hangs.
 func Bounded(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), suite.Timeout())
 	t.Cleanup(cancel)
 	return ctx
 }

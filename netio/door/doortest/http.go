@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Connection is a raw HTTP/1.1 connection.
@@ -30,7 +32,7 @@ func Connect(t testing.TB, address string) *Connection {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(30 * time.Second))
+	c.SetDeadline(time.Now().Add(suite.Timeout()))
 	return &Connection{Conn: c, t: t, R: bufio.NewReader(c)}
 }
 
@@ -120,11 +122,11 @@ func Answered(t testing.TB, url, body string, header ...string) (*http.Response,
 // Socket opens a websocket, and also returns the response to the upgrade.
 func Socket(t testing.TB, url string, header http.Header, protocols ...string) (*websocket.Conn, *http.Response, error) {
 	t.Helper()
-	dialer := websocket.Dialer{Subprotocols: protocols, HandshakeTimeout: 10 * time.Second}
+	dialer := websocket.Dialer{Subprotocols: protocols, HandshakeTimeout: suite.Timeout()}
 	c, resp, err := dialer.Dial(url, header)
 	if err == nil {
 		t.Cleanup(func() { c.Close() })
-		c.SetReadDeadline(time.Now().Add(30 * time.Second))
+		c.SetReadDeadline(time.Now().Add(suite.Timeout()))
 	}
 	return c, resp, err
 }
@@ -175,7 +177,7 @@ func NoSocketIsServed(t testing.TB) {
 		if !strings.Contains(all, "web.receiveFrames") && !strings.Contains(all, "serveSocket") && !strings.Contains(all, "gw.request_") {
 			return
 		}
-		if time.Since(start) > 20*time.Second {
+		if time.Since(start) > suite.Timeout() {
 			t.Fatalf("leaked gateway goroutines:\n%s", all)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Writes to an Eager do not wait for a client that does not read, and it gets all of them in order.
@@ -60,7 +62,7 @@ func TestEager_DoesNotWait(t *testing.T) {
 		t.Errorf("in the end: %v", err)
 	}
 	client.Close()
-	for end := time.Now().Add(30 * time.Second); err == nil && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(suite.Timeout()); err == nil && time.Now().Before(end); time.Sleep(time.Millisecond) {
 		_, err = e.Write(all[:100])
 	}
 	if err == nil {

@@ -5,6 +5,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestLimit_BoundsTheConnectionsOfAllItsListeners(t *testing.T) {
@@ -40,7 +42,7 @@ func TestLimit_BoundsTheConnectionsOfAllItsListeners(t *testing.T) {
 	}()
 	third := dial(t, listeners[0].Addr().String())
 	defer third.Close()
-	third.SetReadDeadline(time.Now().Add(30 * time.Second))
+	third.SetReadDeadline(time.Now().Add(suite.Timeout()))
 	if _, err := third.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 		t.Errorf("a connection beyond the limit: %v", err)
 	}

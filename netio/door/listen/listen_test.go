@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls"
@@ -206,7 +207,7 @@ func TestSplitter_UnfinishedBeginningsEnd(t *testing.T) {
 		c := dial(t, address)
 		defer c.Close()
 		io.WriteString(c, begin)
-		c.SetReadDeadline(time.Now().Add(10 * time.Second))
+		c.SetReadDeadline(time.Now().Add(suite.Timeout()))
 		if _, err := io.ReadAll(c); isTimeout(err) {
 			t.Errorf("after %s the connection is still open", name)
 		}

@@ -23,6 +23,8 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // account is what both sides of a conversation have seen. It must be the same with both servers.
@@ -381,6 +383,7 @@ func wait(a *account, ctx context.Context, _ string) (any, error) {
 }
 
 func TestConversations_AreTheSameWithTheLibrarysServer(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, w := range ways {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
@@ -415,7 +418,7 @@ func (c *conversation) hold(t *testing.T, w way, s server) string {
 			return c.talk(a, s)
 		},
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	sizes := &sizes{account: a}
 	conn := serving(t, s, w).connect(t, grpc.WithStatsHandler(sizes))

@@ -11,8 +11,8 @@ import (
 	"os/exec"
 	"strconv"
 	"testing"
-	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/http2"
 )
 
@@ -26,7 +26,8 @@ func download(t *testing.T, ctx context.Context, folder string) {
 
 // Its 145 cases, and one that it calls strict.
 func TestH2spec_AllCasesPass(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	suite.Long(t, suite.Deterministic)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	const folder = "h2spectest"
 	download(t, ctx, folder)
@@ -54,7 +55,8 @@ func TestH2spec_AllCasesPass(t *testing.T) {
 
 // The cases of the gRPC project, which are in a module of their own.
 func TestInterop_AllCasesPass(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	suite.Long(t, suite.Deterministic)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	download(t, ctx, "interoptest")
 	if out, err := exec.CommandContext(ctx, "go", "test", "-C", "interoptest", "-vet=off", ".").CombinedOutput(); err != nil {

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // exchangeCase is an HTTP request, and what its handler does.
@@ -319,7 +321,7 @@ func (c *exchangeCase) hold(t *testing.T, serve func(http.Handler, net.Listener)
 		l.Close()
 		<-ended
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	make := c.request
 	if make == nil {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // Clients are always connected to one of several servers, each of which is shut down in turn.
@@ -36,7 +38,7 @@ func TestShutdown_LosesNoCall(t *testing.T) {
 			client := clientOf(t)
 			client.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return moving.dial(ctx) }
 
-			ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 			defer cancel()
 			var calls []*atomic.Int64 // of each worker
 			var all sync.WaitGroup
@@ -109,7 +111,7 @@ func TestShutdown_LosesNoCall(t *testing.T) {
 				more()
 				next, d := listens(t, w, Config{}, s)
 				now.Store(&d)
-				ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 				if err := server.Shutdown(ctx); err != nil {
 					t.Error(err)
 				}
@@ -158,7 +160,7 @@ func TestClose_EndsHandlersThatWait(t *testing.T) {
 			}()
 			select {
 			case <-ended:
-			case <-time.After(10 * time.Second):
+			case <-time.After(suite.Timeout()):
 				t.Fatal("Close waits for ever")
 			}
 		})

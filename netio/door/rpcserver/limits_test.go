@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	ours "github.com/detcd/detcd/node/http2"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // listens serves the script on a connection of that kind.
@@ -127,7 +129,7 @@ func TestUnreadRequests_GiveTheirWindowBack(t *testing.T) {
 	client.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return d.dial(ctx) }
 	conn := d.connect(t)
 	for range 50 {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 		r, _ := http.NewRequestWithContext(ctx, "POST", "http://x", strings.NewReader(large))
 		resp, err := client.Do(r)
 		if err != nil {
@@ -166,7 +168,7 @@ func TestMaxStreams_APlaceIsFreeOnceItsCallIsCancelled(t *testing.T) {
 		p.WriteRSTStream(id, http2.ErrCodeCancel)
 		select {
 		case <-ctx.Done():
-		case <-time.After(10 * time.Second):
+		case <-time.After(suite.Timeout()):
 			t.Fatal("the handler of a call that was cancelled goes on")
 		}
 	}
@@ -180,6 +182,7 @@ func TestMaxStreams_APlaceIsFreeOnceItsCallIsCancelled(t *testing.T) {
 
 // A client that is there answers pings, and one that is gone takes its connection and its requests along.
 func TestPings_FindClientsThatAreGone(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, w := range ways {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
@@ -206,12 +209,12 @@ func TestPings_FindClientsThatAreGone(t *testing.T) {
 			for range 2 {
 				select {
 				case <-gone:
-				case <-time.After(15 * time.Second):
+				case <-time.After(15 * time.Second): // before the default PingTimeout ends it
 					t.Fatal("a stream to a client that is gone goes on")
 				}
 			}
 			server.mu.Lock()
-			for deadline := time.Now().Add(10 * time.Second); len(server.conns) != 1; {
+			for deadline := time.Now().Add(suite.Timeout()); len(server.conns) != 1; {
 				if time.Now().After(deadline) {
 					t.Fatalf("%d connections are left, want 1", len(server.conns))
 				}

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The race detector needs memory of its own. So these tests are not built with it.
@@ -125,6 +127,7 @@ func TestBusyConnections_ShareLargeBuffers(t *testing.T) {
 
 // Ten thousand clients that say nothing are usual where each node of a cluster watches something.
 func TestIdleConnections_CostLittleMemory(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, w := range ways[:2] {
 		t.Run(w.name, func(t *testing.T) {
 			const connections = 1000

@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/http2/frametest"
 )
 
@@ -311,7 +312,7 @@ func (r recorded) replay(t *testing.T, d dialer, a *account) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(20 * time.Second))
+	conn.SetDeadline(time.Now().Add(suite.Timeout()))
 	requests, gaveUp := r.requests(t)
 	answers := map[uint32]*recordedAnswer{}
 	for _, id := range requests {

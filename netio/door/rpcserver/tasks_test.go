@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // step is a Task.
@@ -49,7 +51,7 @@ func openedBoth(t *testing.T) (server *Server, one, two *byHand, s, c *Call) {
 
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(suite.Timeout()); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("that does not come")
 		}

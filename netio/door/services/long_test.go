@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend"
@@ -194,6 +195,7 @@ func TestLong_AReadIsGivenUpBeforeItsTurn(t *testing.T) {
 
 // Each transaction would take minutes. All clients have the same address, and none retries.
 func TestLong_ATransactionSharesItsPermitAndEndsWithItsClient(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const keys, width = 20_000, 40
 	b := doortest.NewSingle()
 	for i := range keys {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
@@ -19,6 +18,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/door/doortest"
 	"github.com/detcd/detcd/node/serve"
 )
@@ -67,6 +67,7 @@ func (twoMembers) Do(w io.Writer, p []byte) error {
 
 // Decoded, each burst is larger than the pool.
 func TestBudget_RequestsWaitBeforeTheyGrow(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const burst = 40
 	put := &pb.PutRequest{Key: []byte("p"), Value: make([]byte, 1200<<10)}
 	large := &pb.TxnRequest{Success: []*pb.RequestOp{
@@ -85,7 +86,7 @@ func TestBudget_RequestsWaitBeforeTheyGrow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			// Under the race detector, gzip alone takes over ten CPU-seconds.
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 			defer cancel()
 			srv, address := withSmallPool(t, doortest.NewSingle())
 			plain := grpc.WithTransportCredentials(insecure.NewCredentials())
@@ -128,7 +129,7 @@ func TestBudget_OnlyARequestThatCannotFitIsRefused(t *testing.T) {
 	srv, address := withSmallPool(t, doortest.NewSingle())
 	kv := pb.NewKVClient(bare(t, address))
 	// Under the race detector, these transactions take nine CPU-seconds.
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	_, err := kv.Txn(ctx, nest(nestedCompares(40), 4))
 	if status.Code(err) != codes.ResourceExhausted || srv.frontend.Codec.Received.Load() > 0 {

@@ -2,6 +2,7 @@ package services
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math"
 	"strings"
@@ -104,7 +105,8 @@ func TestWatch_ALargeRevisionIsNotPinnedForEver(t *testing.T) {
 	defer conn.Close()
 	w := watchAll(t, pb.NewWatchClient(conn), false)
 	s.Apply(deleteAll)
-	ctx := doortest.Bounded(t)
+	ctx, cancel := context.WithTimeout(t.Context(), defaultLargePinned*3/4)
+	defer cancel()
 	doortest.Until(t, ctx, "events wait", func() bool { return srv.frontend.Watches.Pending.Load() > 0 })
 	s.Apply(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: s.Put("x", "")}})
 	doortest.Until(t, ctx, "no view is pinned", func() bool {

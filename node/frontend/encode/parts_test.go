@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/statemachine"
@@ -66,6 +67,7 @@ func TestEncodeRange_InParts(t *testing.T) {
 
 // A long list of small key-values is never in memory as a whole.
 func TestEncodeRange_MakesALongListAsItIsSent(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, keysOnly := range []bool{false, true} {
 		result, h := rangeOf(t, 250_000, 10, keysOnly), Header{1, 2, 3, 4}
 		want := appendRange(nil, h, result)

@@ -4,6 +4,8 @@ import (
 	"flag"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 var full = flag.Bool("full", false, "explore with the bounds of `make model`")
@@ -40,6 +42,7 @@ func TestModel_PropertiesHold(t *testing.T) {
 }
 
 func TestModel_FindsCounterexamples(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, tc := range []struct {
 		name   string
 		rules  rules

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // variable is what a fault's text takes from the cluster's state rather than from the schedule.
@@ -45,6 +47,7 @@ func injectedFaults(t *testing.T, seed uint64, hosts []string, kinds ...Fault) (
 }
 
 func TestInjectFaults_DependsOnlyOnTheSeed(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	first := injectedFaults(t, 1, []string{"a", "b"})
 	if again := injectedFaults(t, 1, []string{"b", "a"}); !slices.Equal(first, again) {
 		t.Errorf("two runs differ:\n%q\n%q", first, again)

@@ -210,7 +210,7 @@ func (ta *target) instrument(exports map[string]string) error {
 // build builds the instrumented tests.
 func (ta *target) build() error {
 	ta.binary = filepath.Join(ta.workDir, "tests")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-overlay", filepath.Join(ta.workDir, "overlay.json"), "-o", ta.binary, ta.ImportPath)
+	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", filepath.Join(ta.workDir, "overlay.json"), "-o", ta.binary, ta.ImportPath)
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("build the instrumented tests: %w", err)

@@ -1,7 +1,6 @@
-package detcd_test
+package lint
 
 import (
-	"flag"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -13,9 +12,9 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
-)
 
-var everySystem = flag.Bool("systems", false, "check the types for every system, which takes half a minute")
+	"github.com/detcd/detcd/mark/suite"
+)
 
 // systems are where the binaries must build, and where the rooms that need no system of their own must.
 var systems = map[string][]string{
@@ -30,9 +29,7 @@ var systems = map[string][]string{
 // TestSystems_AllHaveWhatTheCodeNeeds checks the types of all code, dependencies included, as a compiler for each system does. It writes no machine
 // code, which would take minutes: `make cross` does.
 func TestSystems_AllHaveWhatTheCodeNeeds(t *testing.T) {
-	if !*everySystem {
-		t.Skip("asked for with -systems, as `make check` does")
-	}
+	suite.Long(t, suite.Deterministic)
 	said, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +37,7 @@ func TestSystems_AllHaveWhatTheCodeNeeds(t *testing.T) {
 	goroot := filepath.Join(strings.TrimSpace(string(said)), "src") + string(filepath.Separator)
 	for system, rooms := range systems {
 		if system == runtime.GOOS+"/"+runtime.GOARCH && os.Getenv("CGO_ENABLED") == "0" {
-			continue // `make check` has compiled and vetted exactly this
+			continue // go test has compiled exactly this
 		}
 		t.Run(system, func(t *testing.T) {
 			os, arch, _ := strings.Cut(system, "/")

@@ -1,6 +1,4 @@
-// Package detcd_test holds the rules of the house that no compiler checks: which room may import which, and what the deterministic rooms
-// must do without. Each failure says what to write instead. ARCHITECTURE.md says why.
-package detcd_test
+package lint
 
 import (
 	"go/ast"
@@ -18,7 +16,7 @@ const module = "github.com/detcd/detcd/"
 
 // rooms says which rooms the code of a room may import, itself aside. Tests are free: they may look at anything.
 var rooms = map[string][]string{
-	"cmd":             {"netio", "sim", "node", "statemachine", "linearizability", "decode"},
+	"cmd":             {"netio", "sim", "node", "statemachine", "linearizability", "decode", "mark"},
 	"embed":           {"netio"},
 	"netio":           {"node", "statemachine", "interleave", "decode", "mark"},
 	"sim":             {"node", "statemachine", "linearizability", "mark"},
@@ -290,6 +288,12 @@ func TestArrows_DeterministicRoomsKeepToTheirPorts(t *testing.T) {
 	})
 }
 
+// Each file is parsed once for all tests.
+var (
+	parsed    = map[string]*ast.File{}
+	positions = token.NewFileSet()
+)
+
 // forEachFile visits every Go file of the rooms that is part of a build: tests and test helpers (packages named …test) are left out.
 func forEachFile(t *testing.T, visit func(room, path string, file *ast.File, fset *token.FileSet)) {
 	t.Helper()
@@ -305,13 +309,13 @@ func forEachFile(t *testing.T, visit func(room, path string, file *ast.File, fse
 			if d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return nil
 			}
-			fset := token.NewFileSet()
-			file, err := parser.ParseFile(fset, path, nil, 0)
-			if err != nil {
-				return err
+			if parsed[path] == nil {
+				if parsed[path], err = parser.ParseFile(positions, path, nil, 0); err != nil {
+					return err
+				}
 			}
 			files++
-			visit(room, path, file, fset)
+			visit(room, path, parsed[path], positions)
 			return nil
 		})
 		if err != nil {

@@ -1,4 +1,4 @@
-package detcd_test
+package main
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package detcd_test
+package lint
 
 import (
 	"io/fs"
@@ -208,5 +208,30 @@ func TestPages_TablesHaveHeads(t *testing.T) {
 	}
 	if tables < 30 {
 		t.Errorf("only %d tables were found", tables)
+	}
+}
+
+// testCommand is a command that runs some tests of one package.
+var testCommand = regexp.MustCompile(`go test (\.[\w./-]*) (?:-\S+ )*-run[ =]'?([\w^$|]+)`)
+
+// go test passes if -run selects nothing, so a command in a page or comment would outlive its test.
+func TestPages_RunCommandsSelectATest(t *testing.T) {
+	testFunc := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)\(`)
+	commands := 0
+	for _, path := range files(t, ".md", ".go", ".yaml") {
+		for _, m := range testCommand.FindAllStringSubmatch(read(t, path), -1) {
+			commands++
+			sources, _ := filepath.Glob(m[1] + "/*_test.go")
+			selected := slices.ContainsFunc(sources, func(source string) bool {
+				return slices.ContainsFunc(testFunc.FindAllStringSubmatch(read(t, source), -1),
+					func(name []string) bool { return regexp.MustCompile(m[2]).MatchString(name[1]) })
+			})
+			if !selected {
+				t.Errorf("%s shows %q, which runs no test", path, m[0])
+			}
+		}
+	}
+	if commands < 10 {
+		t.Errorf("only %d commands were found", commands)
 	}
 }

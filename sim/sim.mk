@@ -15,29 +15,36 @@ sim: ## simulate one seed (SEED=42)
 	$(GO) test ./sim -seed=$(SEED)
 
 sim-test: ## simulate the fixed set of seeds
-	GOGC=400 $(GOTEST) $(VETTED) ./sim
+	GOGC=400 $(GOTEST) $(ALL) ./sim
 
 # Go's size-specialized allocator makes long runs a few percent faster. The variable is empty if Go
 # lacks it.
 FAST_ALLOC = $(shell GOEXPERIMENT=sizespecializedmalloc $(GO) env GOEXPERIMENT 2>/dev/null)
 
+# The profile is not named default.pgo, or each plain build would recompile all imports with it.
+# That pays only for long runs.
+PROFILE := cmd/detcd-sim/soak.pgo
+
 soak: ## simulate many seeds on all cores (SEEDS=1000); save those with rare coverage in tmp/rare-seeds
-	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run -pgo=auto ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
+	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run -pgo=$(PROFILE) ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
 
 fingerprints: ## check that 300 seeds and all plans run as at a commit (BASE=HEAD, SEEDS=300)
 	@$(GO) run ./sim/internal/fingerprints -base=$(or $(BASE),HEAD) \
 		$(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS))
 
 sim-profile: ## regenerate the simulator's PGO profile
-	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=cmd/detcd-sim/default.pgo >/dev/null
+	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=$(PROFILE) >/dev/null
+
+# The playground and `detcd-sim replay` use -trimpath too, so they share these compiled packages.
+WASM_FLAGS := -trimpath $(TAGS)
 
 # `go run` caches the linked binary, unlike `go build`.
 $(BIN)/wasm: FORCE
 	@mkdir -p $(BIN)/wasm
 	$(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim
 	$(GO) run -exec cp ./cmd/wasmrun $(BIN)/wasm/wasmrun
-	GOOS=wasip1 GOARCH=wasm $(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.wasi.wasm
-	$(if $(WASM_JS),GOOS=js GOARCH=wasm $(GO) run -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm)
+	GOOS=wasip1 GOARCH=wasm $(GO) run $(WASM_FLAGS) -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.wasi.wasm
+	$(if $(WASM_JS),GOOS=js GOARCH=wasm $(GO) run $(WASM_FLAGS) -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm)
 
 sim-wasm: $(BIN)/wasm ## run one seed natively, in wasip1 under wazero, and in js under node (SEED=42)
 	@$(MAKE) --no-print-directory sim-wasm-compare WASM_SEEDS="$(SEED)" WASM_FOCUSED=
@@ -59,10 +66,29 @@ sim-wasm-compare:
 detcdtest-test: ## test package detcdtest from another module: the tutorial, 500 seeds per example, and exact replay
 	$(GO) test $(VETTED) -count=1 -v -timeout 60m ./sim/detcdtest -run '^TestModule' -module
 
+CANARY := -tags=detcd_simonly,canary
+
+_canary-build:
+	$(GO) run $(CANARY) -exec true ./cmd/detcd-sim
+
 canary: ## check that the simulator catches a planted bug
-	@if out=$$($(GO) run -tags $(NOTRACE),detcd_simonly,canary ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks missed the planted bug"; exit 1; \
+	@if out=$$($(GO) run $(CANARY) ./cmd/detcd-sim -seeds=100 2>&1); then echo "the canary was not caught: the checks missed the planted bug"; exit 1; \
 	elif seed=$$(echo "$$out" | grep -m1 'result=FAILED'); then echo "canary: ok, the planted bug was caught ($${seed%% *})"; \
 	else echo "$$out"; echo "the canary failed for another reason"; exit 1; fi
+
+# The packages in which the event loop shares data with other goroutines.
+INTERLEAVED := ./interleave/... ./statemachine ./statemachine/store ./node/values ./node/serve ./netio/driver ./netio/transport
+SCHEDULES   ?= 0
+
+_interleave-build:
+	$(GO) list -tags=detcd_interleave -export -test -deps $(INTERLEAVED) >/dev/null
+
+interleave: ## explore goroutine interleavings (SCHEDULES=100000 per scenario; 0 runs a few seconds each)
+	$(GO) vet -tags=detcd_interleave $(INTERLEAVED)
+	$(GOTEST) -tags=detcd_interleave -count=1 -run=Interleave $(INTERLEAVED) -schedules=$(SCHEDULES)
+
+model: ## check bootstrap, membership and repair exhaustively, and print each rule's counterexample
+	$(GO) test -v -count=1 -timeout=2h -run=. ./node/internal/model -full
 
 mutants: ## reintroduce known bugs and check that each is caught; writes sim/mutants/score.txt
 	$(GO) run ./sim/mutants -alone=40 -score=sim/mutants/score.txt $(MUTANTS)
@@ -74,4 +100,4 @@ unit-mutants: ## mutation testing: list small code changes that no unit test not
 	@for p in $(PKG); do nice $(GO) run ./sim/mutants/unit -for=$(FOR) $$p || exit 1; done
 
 FORCE:
-.PHONY: sim sim-test soak fingerprints sim-profile sim-wasm sim-wasm-test sim-wasm-compare detcdtest-test canary mutants unit-mutants FORCE
+.PHONY: sim sim-test soak fingerprints sim-profile sim-wasm sim-wasm-test sim-wasm-compare detcdtest-test canary interleave model mutants unit-mutants FORCE

@@ -1,0 +1,125 @@
+// Command apicheck compares the module's exported Go names and make targets with two recorded
+// lists: api.txt, which is meant for users, and api-legacy.txt, which has the rest. Both are
+// promises. So each addition needs a deliberate step, and shows in a diff.
+//
+// Run it in the module's root, as `go test . -run TestAPI [-record-api]` does.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"regexp"
+	"strings"
+
+	"golang.org/x/tools/go/packages"
+)
+
+const module = "github.com/detcd/detcd/"
+
+func main() {
+	record := flag.Bool("record", false, "record new exported names and make targets")
+	flag.Parse()
+	if err := run(*record); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func run(record bool) error {
+	const dir = "cmd/internal/apicheck"
+	recorded, err := readLists(dir)
+	if err != nil {
+		return err
+	}
+	today, err := describeModule()
+	if err != nil {
+		return err
+	}
+	if err := today.checkCompatible(recorded.facts); err != nil {
+		return err
+	}
+	added := today.unrecorded(recorded.facts)
+	if err := recorded.checkClosed(added, closedNames); err != nil {
+		return err
+	}
+	if record {
+		recorded.facts = append(recorded.facts, added...)
+		return recorded.write(dir)
+	}
+	if len(added) > 0 {
+		return fmt.Errorf("%d new exported names:\n%s\nEach must work in every later release. "+
+			"Unexport it, move it under internal/, or record it: go test . -run TestAPI -record-api",
+			len(added), strings.Join(added, "\n"))
+	}
+	return nil
+}
+
+func (a *api) checkCompatible(recorded []string) error {
+	var errs []error
+	for _, fact := range a.broken(recorded) {
+		name, _, _ := strings.Cut(fact, " ")
+		errs = append(errs, fmt.Errorf("incompatible change\nwas: %s\nnow: %q", fact, a.list(name+" ")))
+	}
+	if errs == nil {
+		return nil
+	}
+	return fmt.Errorf("%w\nKeep the old name working, with an alias or a forwarder in deprecated.go",
+		errors.Join(errs...))
+}
+
+// describeModule type-checks the module without function bodies, which needs no compiling. It
+// ignores type errors, as imports are unused then; go vet reports the real ones.
+func describeModule() (*api, error) {
+	found, err := packages.Load(&packages.Config{
+		Mode: packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedTypes |
+			packages.NeedSyntax | packages.NeedTypesSizes,
+		Env:       append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0"),
+		ParseFile: parseDeclarations,
+	}, "./...")
+	if err != nil {
+		return nil, err
+	}
+	var pkgs []*types.Package
+	for _, p := range found {
+		pkgs = append(pkgs, p.Types)
+	}
+	today := describeAPI(pkgs)
+	return today, today.addMakeTargets("Makefile")
+}
+
+func parseDeclarations(set *token.FileSet, name string, text []byte) (*ast.File, error) {
+	file, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
+	if err != nil {
+		return file, err
+	}
+	for _, d := range file.Decls {
+		if f, ok := d.(*ast.FuncDecl); ok {
+			f.Body = nil
+		}
+	}
+	return file, nil
+}
+
+// makeRule matches a target or an included file. Targets that begin with _ are private.
+var makeRule = regexp.MustCompile(`(?m)^(?:([a-z][a-z0-9-]*):(?:[^=]|$)|include (\S+))`)
+
+func (a *api) addMakeTargets(makefile string) error {
+	text, err := os.ReadFile(makefile)
+	if err != nil {
+		return err
+	}
+	for _, m := range makeRule.FindAllStringSubmatch(string(text), -1) {
+		if m[1] != "" {
+			a.facts["make:"+m[1]+" target"] = true
+		} else if err := a.addMakeTargets(m[2]); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -4,10 +4,10 @@ BIN := bin
 
 # Tests use Go's default configuration, so they share the build cache with plain `go` commands. The
 # compiler only collects less garbage, which saves time and changes no output.
-export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) '-toolexec=env GOGC=400')
+export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) '-toolexec=env GOGC=off GOMEMLIMIT=2GiB')
 
-# Binaries are built as they are released. cgo costs a member CPU time (see cmd/detcd/slack), and
-# gRPC's trace pages, which detcd never serves, 4 MB of memory.
+# Binaries for users have no cgo, which costs a member CPU time (see cmd/detcd/slack). Nor have they
+# gRPC's trace pages, which detcd never serves, and which cost 4 MB of memory.
 COMMIT  ?= $(shell git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null)
 LDFLAGS := -w -X github.com/detcd/detcd/netio/build.commit=$(COMMIT)
 TAGS    := -tags=grpcnotrace

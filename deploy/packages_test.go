@@ -15,6 +15,7 @@ import (
 // A package of an unreleased build is newer than the last release and older than the next, and
 // names its commit. apt and dnf see that by the ~.
 func TestPackages_AreOrderedByVersion(t *testing.T) {
+	suite.DependOnSources(t)
 	said, err := exec.Command("make", "-C", "..", "--no-print-directory", "-n", "packages").Output()
 	if err != nil {
 		t.Skipf("no make: %v", err)
@@ -51,6 +52,7 @@ func TestPackages_ManualHasNoBrokenLinks(t *testing.T) {
 		t.Skip("packaging needs make and Linux")
 	}
 	dist := t.TempDir()
+	suite.DependOnSources(t)
 	out, err := exec.Command("make", "-C", "..", "dist-docs", "DIST="+dist).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -2,12 +2,13 @@
 
 TORTURE := $(BIN)/torture
 
-# `go run` caches the linked binary, unlike `go build`. The race detector needs cgo.
+# `go run` caches the linked binary, unlike `go build`. As in a release, the server has no cgo,
+# unless the race detector needs it.
 $(TORTURE): FORCE
 	@mkdir -p $@
 	$(GO) run -exec cp ./cmd/detcd-torture $@/detcd-torture
 	$(GO) run -exec cp ./cmd/detcdutl $@/detcdutl
-	$(if $(RACE),CGO_ENABLED=1) $(GO) run $(if $(RACE),-race) -exec cp ./cmd/detcd $@/detcd
+	CGO_ENABLED=$(if $(RACE),1,0) $(GO) run $(if $(RACE),-race) -exec cp ./cmd/detcd $@/detcd
 
 FOR ?= 10m
 

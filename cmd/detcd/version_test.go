@@ -14,6 +14,7 @@ import (
 // The binary that the Makefile builds, and the one that go build makes of a repository, show the commit.
 func TestVersion_ShowsTheCommit(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
+	suite.DependOnSources(t)
 	head, err := exec.Command("git", "rev-parse", "--short=7", "HEAD").Output()
 	if err != nil {
 		t.Skipf("no repository: %v", err)

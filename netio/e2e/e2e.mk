@@ -1,7 +1,7 @@
 # Tests with real processes, beyond the suite; included by the root Makefile.
 
 e2e: ## run the end-to-end tests (E2E=full for long variants, SERVER=/path/to/etcd to test etcd)
-	DETCD_E2E=$(E2E) DETCD_E2E_SERVER=$(SERVER) $(GO) test -count=1 -timeout 40m $(ALL) ./netio/e2e
+	DETCD_E2E=$(E2E) DETCD_E2E_SERVER=$(SERVER) $(GO) test -count=1 -timeout 40m -run=. ./netio/e2e
 
 runbooks: stock-etcd ## test the runbooks in docs/ on three members, with etcd 3.4 to 3.7 (RUNBOOK=regexp)
 	DETCD_RUNBOOKS=all STOCK_ETCD="$(abspath $(STOCK_ETCD))" ETCD_VERSIONS="$(ETCD_VERSIONS)" \

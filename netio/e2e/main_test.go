@@ -49,7 +49,7 @@ func runMoreAtOnce() error {
 	if given {
 		return nil
 	}
-	return flag.Set("test.parallel", fmt.Sprint(max(4, runtime.GOMAXPROCS(0))))
+	return flag.Set("test.parallel", fmt.Sprint(max(6, runtime.GOMAXPROCS(0))))
 }
 
 // prepare builds the binaries that no variable names.
@@ -101,7 +101,7 @@ func ownFiles(t *testing.T) {
 }
 
 // promise logs a duration, and holds it to its bound with DETCD_E2E=full, which needs an idle
-// machine. The suite tests the same promises in virtual time, in the simulator's scripts.
+// machine. The simulator's scripts test the member's part of each promise in virtual time.
 func promise(t testing.TB, what string, took, bound time.Duration) {
 	t.Helper()
 	t.Logf("%s: %v (promised: %v)", what, took.Round(time.Millisecond), bound)

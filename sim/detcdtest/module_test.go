@@ -92,6 +92,7 @@ func wantCaught(t *testing.T, example, output string) {
 func TestExamples_CatchTheirBugs(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	t.Parallel()
+	suite.DependOnSources(t)
 	output, _ := exec.Command("go", "test", "-vet=off", "./examples", "-buggy").CombinedOutput()
 	for _, example := range examples {
 		wantCaught(t, example, string(output))

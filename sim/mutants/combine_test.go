@@ -105,7 +105,9 @@ func TestCombine_SwitchActivatesOneMutant(t *testing.T) {
 
 // Mutants that compile one by one could still conflict, for example in their imports.
 func TestMutants_CompileTogether(t *testing.T) {
-	suite.Long(t, suite.Deterministic)
+	if *only == "" {
+		suite.Long(t, suite.Deterministic)
+	}
 	src, mutants := loadChosen(t)
 	files, included, err := src.combine(mutants)
 	if err != nil {

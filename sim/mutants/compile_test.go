@@ -92,9 +92,11 @@ func listTests(t *testing.T, dir string) (names []string) {
 }
 
 func TestMutants_ApplyAndCompile(t *testing.T) {
-	suite.Long(t, suite.Deterministic)
+	if *only == "" {
+		suite.Long(t, suite.Deterministic)
+	}
 	src, mutants := loadChosen(t)
-	if !suite.Nightly() { // TestMutants_CompileTogether has the shared ones
+	if !suite.Nightly() && *only == "" { // TestMutants_CompileTogether has the shared ones
 		mutants = slices.DeleteFunc(mutants, func(m mutant) bool {
 			_, shared := src.mutatedBodies(m)
 			return shared

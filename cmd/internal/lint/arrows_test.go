@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 const module = "github.com/detcd/detcd/"
@@ -297,6 +299,7 @@ var (
 // forEachFile visits every Go file of the rooms that is part of a build: tests and test helpers (packages named …test) are left out.
 func forEachFile(t *testing.T, visit func(room, path string, file *ast.File, fset *token.FileSet)) {
 	t.Helper()
+	suite.DependOnSources(t)
 	files := 0
 	for room := range rooms {
 		err := filepath.WalkDir(room, func(path string, d fs.DirEntry, err error) error {

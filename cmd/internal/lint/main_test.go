@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// All paths in these tests are relative to the module's root.
+// All paths in these tests are relative to the module's root. The test cache does not see this
+// change of directory, so each way to read a file calls suite.DependOnSources.
 func TestMain(m *testing.M) {
 	if err := os.Chdir("../../.."); err != nil {
 		log.Fatal(err)

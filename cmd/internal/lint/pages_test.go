@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 var (
@@ -24,6 +26,7 @@ var (
 // files are the paths below the root that end in one of these.
 func files(t *testing.T, endings ...string) (found []string) {
 	t.Helper()
+	suite.DependOnSources(t)
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -47,6 +50,7 @@ func files(t *testing.T, endings ...string) (found []string) {
 
 func read(t *testing.T, path string) string {
 	t.Helper()
+	suite.DependOnSources(t)
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

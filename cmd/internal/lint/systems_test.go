@@ -30,6 +30,7 @@ var systems = map[string][]string{
 // code, which would take minutes: `make cross` does.
 func TestSystems_AllHaveWhatTheCodeNeeds(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
+	suite.DependOnSources(t)
 	said, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatal(err)

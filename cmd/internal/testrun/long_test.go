@@ -3,10 +3,13 @@ package main
 import (
 	"fmt"
 	"testing"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // The scan fails if a call is where CI would not find it.
 func TestSuite_HasFewFlakyTestsAndFindsAllLongOnes(t *testing.T) {
+	suite.DependOnSources(t)
 	all, err := scanPackages("../../..")
 	if err != nil {
 		t.Fatal(err)

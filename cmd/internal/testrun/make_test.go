@@ -48,6 +48,7 @@ broken:
 %:
 	@./testrun go ./a -run=Test$@
 Makefile:;
+.PHONY: broken
 `,
 	"broken/a_test.go": "package broken\nvar _ = undefined\n",
 	"a/a_test.go": `package a

@@ -1,5 +1,5 @@
-# What `make test` and `make test-rest` run; included by the root Makefile. No test is listed here:
-# package mark/suite sorts them into tiers and stages.
+# What `make test` and `make test-rest` run; included by the root Makefile. Package mark/suite
+# sorts the tests into tiers and stages. Only the race detector has a selection here.
 
 # RERUN=1 reruns a failed test once. LONG=1 adds the nightly repetitions.
 export RERUN
@@ -26,7 +26,7 @@ quick-compile:
 	$(GO) list -export -deps ./... >/dev/null
 
 _go-test:
-	$(GOTEST) ./...
+	DETCD_LONG= $(GOTEST) ./...
 
 quick-wasm:
 	@$(MAKE) --no-print-directory sim-wasm-test WASM_SEEDS=32 WASM_FOCUSED= WASM_JS=
@@ -44,15 +44,15 @@ test-deterministic: ## stage 2: the long tests that a busy machine cannot fail, 
 	@$(SUITE) -j=$(CPUS) _long-deterministic _staticcheck sim-wasm-test interleave canary \
 		_race-deterministic
 
-test-real-time: ## stage 3: the long tests in real time (run test-build first, so that none compiles)
+test-real-time: ## stage 3: the long tests in real time (needs test-build first)
 	@$(SUITE) -j=2 _long-real-time _race-real-time torture-test _playground-scenes bench-test
 
 compile:
 	$(GO) list -export -test -deps ./... tool go.etcd.io/etcd/server/v3 >/dev/null
 
 # The programs that tests start. `go run` caches the linked binary, where processtest finds it.
-_programs:
-	for p in ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy ./cmd/detcd-torture \
+_programs: $(BIN)/torture
+	for p in ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy \
 		go.etcd.io/etcd/server/v3 go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3 \
 		'-tags=detcd_oldformat ./cmd/detcd'; do $(GO) run -exec true $$p || exit 1; done
 

@@ -19,6 +19,7 @@ import (
 // download fetches what a module of tests needs, or skips the test.
 func download(t *testing.T, ctx context.Context, folder string) {
 	t.Helper()
+	suite.DependOnSources(t)
 	if out, err := exec.CommandContext(ctx, "go", "mod", "download", "-C", folder).CombinedOutput(); err != nil {
 		t.Skipf("the modules of %s can't be downloaded: %v\n%s", folder, err, out)
 	}

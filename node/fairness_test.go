@@ -10,11 +10,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 )
 
 // A flood at a member: what mends is there with the next write, and another client's put soon after it.
 func TestMember_AFloodWaitsForItself(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, at := range []port.MemberID{1, 2} {
 		t.Run(fmt.Sprint("at member ", at), func(t *testing.T) {
 			c := newCluster(t, 3, func(c *Config) { c.Limits.ProposedBytes, c.MaxBatchBytes = 256<<10, 64<<10 })

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
@@ -215,6 +216,7 @@ func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
 
 // A member that catches up writes much more between two measurements than its margin.
 func TestFullDisk_ACatchUpStopsBeforeTheDiskOverflows(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for _, free := range []int64{3400 << 10, 30 << 20} {
 		c := newMeasuredCluster(t, func(c *Config) { c.Limits.AppendBytes = 64 << 10 })
 		l, f := c.seat(1), c.seat(2)

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
@@ -167,6 +168,7 @@ func TestHandover_OldEntriesDoNotDelayTheElection(t *testing.T) {
 
 // Replication saturates the uplink of any leader, which only the second leader can tell.
 func TestHandover_ADelayThatFollowsTheRoleMovesItOnce(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const step = 100 * time.Millisecond
 	c := newCluster(t, 3, nil)
 	term := c.elect(1).raised().member.Status().Term
@@ -278,6 +280,7 @@ func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
 
 // Handovers that are merely preferred must not use up the attempts for an emergency.
 func TestHandover_TransfersDoNotDelayAStepDown(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	c := newCluster(t, 5, func(c *Config) { c.RequestTimeout = time.Minute })
 	l := c.elect(1).raised()
 	l.member.env.Config().AvoidLeadership = true
@@ -486,6 +489,7 @@ func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 }
 
 func TestHandover_ALeaderStaysIfAllDisksAreSlow(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	faults := map[string]func(*cluster){
 		"a dead voter": func(c *cluster) { c.seats[len(c.seats)-1].kill() },
 		"cut from a minority": func(c *cluster) {

@@ -277,6 +277,7 @@ func TestValueFiles_NoRoomInASyncEndsTheMember(t *testing.T) {
 // The old state is in memory until the new one takes its place. So small values of the new one go
 // to files, though it would have room for them by itself.
 func TestIntake_HasWhatIsLeftOfTheBudget(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const keys, size = 3000, 90
 	l, f := laggingAfter(t, format.Newest, func(f *seat) {
 		f.c.config.Limits.SmallFrom = size

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/transfer"
@@ -115,6 +116,7 @@ func (s *seat) writeAndCompact(bytes int) {
 }
 
 func TestTransfers_AStalledFollowerReleasesTheView(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for written, wait := range map[int]time.Duration{
 		1 << 20: 2 * time.Minute,
 		3 << 20: transfer.GiveUpTicks * tick, // the leader needs the space

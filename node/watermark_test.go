@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 )
@@ -92,6 +93,7 @@ func TestOpen_RefusesToBeginAnewWhereAMemberHasLived(t *testing.T) {
 
 // A member that died before anything was written still founds its cluster, wherever in its first start that was.
 func TestOpen_FoundsAClusterAfterACrashInTheFirstStart(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for crashAt := 1; ; crashAt++ {
 		for sample := range uint64(12) {
 			c := newSeats(t, 1, nil)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestView_RangeWeightIsAboutWhatIsRead(t *testing.T) {
@@ -75,6 +77,7 @@ func TestView_WeighCountsWhatATransactionPutsItself(t *testing.T) {
 
 // The lists of versions that a transaction has gathered take memory, too.
 func TestView_TxnKeepsNoLongListsBeforeItHasRoom(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const keys, times = 20_000, 100
 	m := newMember()
 	for i := range keys {

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -104,6 +105,7 @@ func eventsInCheck(t *testing.T, seed uint64) (sought int) {
 }
 
 func TestView_EventsInAreTheEventsOfTheRange(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	sought := 0
 	for seed := range uint64(20) {
 		sought += eventsInCheck(t, seed)

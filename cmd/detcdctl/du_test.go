@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 func TestDuAndFind(t *testing.T) {
@@ -48,6 +50,7 @@ func TestDuAndFind(t *testing.T) {
 // A person is taken down to where keys differ, and is told why a search has found nothing. A script
 // gets neither.
 func TestDuAndFind_OnATerminal(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	address := startServer(t, serverBinary(t), "")
 	u := undoing{t, address, connectAs(t, address, "")}
 	for _, key := range []string{"/registry/pods/a/web-1", "/registry/leases/", "compact_rev_key"} {

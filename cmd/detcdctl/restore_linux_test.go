@@ -8,10 +8,12 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
 
 func TestRestore_AsksBeforeDeleting(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	address := startRecordingServer(t)
 	u := undoing{t, address, connectAs(t, address, "")}
 	target := fmt.Sprint("--to-revision=", u.do(clientv3.OpPut("k/old", "1")))

@@ -59,6 +59,7 @@ func TestRestore_LeavesNoObjectsWithoutTheirNamespace(t *testing.T) {
 
 // The key of a custom resource without a namespace is GROUP/PLURAL/NAME.
 func TestRestore_ANamespaceThatIsNamedLikeAResource(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	u := newUndoing(t)
 	const tenants = kubeDefaultPrefix + "namespaces/tenants"
 	before := u.do(clientv3.OpPut(kubeDefaultPrefix+kubeSystemNamespace, anObject),

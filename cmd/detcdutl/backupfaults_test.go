@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/node/archive"
 )
@@ -52,6 +53,7 @@ func TestBackup_RetriesAProxys404(t *testing.T) {
 
 // Garage answers like this if a block has rotted on its disk.
 func TestBackup_WorksAroundABodyThatBreaksOff(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	var requests atomic.Int32
 	from := behindGateway(t, archive.Base, 5,
 		func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
@@ -66,7 +68,7 @@ func TestBackup_WorksAroundABodyThatBreaksOff(t *testing.T) {
 		made := vacant(t)
 		requests.Store(0)
 		out := says(t, "restore --from", from, "--retry-timeout", timeout, "--data-dir", made)
-		// The backoff allows 12 requests at most, and a slow machine fewer. The default allows over 30.
+		// The backoff allows at most 12 requests in 500 ms, and over 30 in the default 5 minutes.
 		if n := requests.Load(); n > 20 {
 			t.Errorf("--retry-timeout %s made %d requests", timeout, n)
 		}

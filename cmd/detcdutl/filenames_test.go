@@ -67,6 +67,7 @@ func expectKeys(t *testing.T, dir string, n int) {
 }
 
 func TestFileNames_ACleanupJobDestroysNothing(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	s, dir := running(t)
 	during(t, s, func(ctx context.Context, c *clientv3.Client) error {
 		if err := putKeys(ctx, c, 0, 20); err != nil {

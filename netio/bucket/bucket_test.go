@@ -277,6 +277,7 @@ func TestSorter_TellsNamesInTheirOrder(t *testing.T) {
 }
 
 func TestGet_DamageIsGarbled(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, o := range []Options{{}, keyed(t)} {
 		dir := t.TempDir()
 		b := open(t, dirURL(dir), o)

@@ -90,6 +90,7 @@ func TestS3_DownloadNeverMixesVersions(t *testing.T) {
 }
 
 func TestS3_OnlyRefusalsArePermanent(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	p := useProxy(t)
 	b := open(t, s3URL, Options{})
 	for _, f := range []buckettest.Fault{buckettest.SlowDown, buckettest.Reset, buckettest.Deny} {
@@ -104,6 +105,7 @@ func TestS3_OnlyRefusalsArePermanent(t *testing.T) {
 
 // The pages together take longer than the timeout, and one breaks off.
 func TestS3_ListPassesEmptyPages(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	var requests atomic.Int32
 	serve(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		page, _ := strconv.Atoi(r.FormValue("continuation-token"))

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
 )
@@ -15,6 +16,7 @@ import (
 // A disk whose directory was moved, or has another one in its place, finishes no sync, and makes no
 // file there. It goes on once the directory is back.
 func TestHome_IsAwaited(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, replaced := range []bool{false, true} {
 		dir, told := filepath.Join(t.TempDir(), "wal"), make(chan error, 1)
 		d, err := Open(dir, Options{ObserveShortage: func(_ string, err error) { told <- err }})

@@ -91,6 +91,7 @@ func TestGateway_AStalledUploadIsEvicted(t *testing.T) {
 
 // The pool has 32 MiB.
 func TestGateway_ARequestIsChargedBeforeItIsDecoded(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	d, address := openedDoor(t, doortest.NewSingle(), func(c *Config) {
 		c.MemoryLimit = func() int64 { return 1 }
 	})

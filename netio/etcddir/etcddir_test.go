@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/offline"
@@ -286,6 +287,7 @@ func TestOpen_RolesOfTheDatabaseJudgeTheLog(t *testing.T) {
 // Each member of a cluster is imported by itself, and all must begin with the same state. That
 // includes the hashes of passwords, of which the log of etcd 3.4 has the plain text.
 func TestOpen_GivesTheSameStateEachTime(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	dir := written(t,
 		&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "ann", Password: "first"}},
 		&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "bob", Password: "second"}},

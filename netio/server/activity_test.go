@@ -48,6 +48,7 @@ func awaitNewestFormat(t *testing.T, s *Server) {
 }
 
 func TestActivity_OfThreeMembers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	servers := startThree(t)
 	writer, reader := servers[0], servers[1]
 	awaitNewestFormat(t, writer)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/rpcclient"
 )
@@ -89,6 +90,7 @@ func (c *framingClient) login(user string) error {
 }
 
 func TestFraming_EachClientGetsItsOwnResponse(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	config := loopback(t)
 	config.BcryptCost = 4
 	s := start(t, config)

@@ -147,6 +147,7 @@ func TestMarkers_TheRefusalNamesThePathsToDelete(t *testing.T) {
 }
 
 func TestMarkers_ADirectoryWithoutThemIsNew(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	for _, dir := range []string{"wal", "snap", "snapshot", "lost+found", "wal/lost+found"} {
 		c := loopback(t)
 		noError(t, os.MkdirAll(filepath.Join(c.DataDir, "member", dir), 0o700))

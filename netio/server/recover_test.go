@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/node/offline"
 )
@@ -21,6 +22,7 @@ func stop(t *testing.T, s *Server) {
 }
 
 func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c := loopback(t)
 	s := start(t, c)
 	if _, err := dial(t, s).Put(bounded(t), "first", "1"); err != nil {

@@ -134,6 +134,7 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 // Until the others have done their part, the old files help, too. Only a cluster that began before
 // format 13 has such repairs.
 func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	walDirs, aside := t.TempDir(), filepath.Join(t.TempDir(), "aside")
 	servers := startThree(t, func(c *Config) {
 		c.StrictReconfig = false

@@ -68,6 +68,7 @@ func TestServer_WatchesAtEveryMember(t *testing.T) {
 
 // A lease is kept alive through any member, and ends everywhere when that stops.
 func TestServer_LeasesOverFollowers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	servers := startThree(t)
 	ctx := bounded(t)
 	var leases []clientv3.LeaseID

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/door/doortest"
 )
@@ -31,6 +32,7 @@ func TestClose_KeepsTheLockWhileALaneWorks(t *testing.T) {
 }
 
 func TestClose_LetsABackupReadItsValues(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	c, ctx := loopback(t), bounded(t)
 	c.SnapshotEntries = 20 // a snapshot moves values to files
 	s, value := start(t, c), make([]byte, 100<<10)

@@ -14,6 +14,7 @@ import (
 
 // The peer reads nothing, so the writer must stall before the kernel has taken too much.
 func TestAwaitSent_BoundsTheUnsentBytes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -83,6 +84,7 @@ func TestFile_AsEtcd34LeavesIt(t *testing.T) {
 
 // Whatever is wrong with a file, it is refused, or means what it meant.
 func TestFile_TrustsNothing(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	s := newStore(t, 6)
 	s.anything(400)
 	file := save(t, s.Publish(), 4096)

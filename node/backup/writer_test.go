@@ -95,6 +95,7 @@ func TestWriter_TreesOfEverySize(t *testing.T) {
 
 // Names have no limit but that of a request. Then a branch has few elements, and goes on for several pages.
 func TestWriter_LongKeysAndValues(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	s := newStore(t, 1)
 	for i := range 60 {
 		s.put(fmt.Sprint(i), bytes.Repeat([]byte{'v'}, i*1021))

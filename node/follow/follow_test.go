@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -295,6 +296,7 @@ func (f *idleFeed) Close() {
 }
 
 func TestLeader_ACopyThatFailsDoesNotKeepTheSourceBusy(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	r := newRig(t, "a")
 	r.pass(time.Hour)
 	if trouble := r.state().Trouble; r.snapshots > 30 || r.snapshots < 10 ||

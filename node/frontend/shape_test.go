@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/frontend/encode"
 )
 
@@ -21,6 +22,7 @@ func liveHeap() int64 {
 }
 
 func TestShape_BoundsTheDecodedSize(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	const n = 20_000
 	key := []byte("k")
 	ops := func(op *pb.RequestOp) *pb.TxnRequest {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -120,6 +121,7 @@ func frame(t testing.TB, n int) []byte {
 }
 
 func TestUnpacker_RefusesWhatIsDamaged(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	u := newDecompressor()
 	refused := func(what string, data []byte) {
 		t.Helper()

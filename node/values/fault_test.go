@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/world"
@@ -171,6 +172,7 @@ func work(f *Files, durable *[]stored) error {
 }
 
 func TestCrash_AtEveryOperation(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	for crashAt := 1; ; crashAt++ {
 		var done bool
 		for seed := range uint64(50) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -21,6 +22,7 @@ func damages(t *testing.T, d port.Disk) (sum *Summary, records []Record, all []*
 }
 
 func TestExamine_FindsEveryFlippedByteAlsoWhereNoStartLooks(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	d, rs := written(t)
 	sum, records, all, _ := damages(t, d)
 	if len(all) > 0 || sum == nil || len(sum.History) == 0 {

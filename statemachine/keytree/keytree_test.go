@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // owner gives numbers to keys, which it never forgets.
@@ -78,6 +80,7 @@ func TestTree_AppendMakesWhatInsertMakes(t *testing.T) {
 
 // Whatever is inserted and deleted, the tree is what a sorted slice is, and a frozen copy stays as it was.
 func TestTree_IsASortedSlice(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	rapid.Check(t, func(t *rapid.T) {
 		o := &owner{}
 		tree, want := New(o.keyOf), naive{}

@@ -20,8 +20,8 @@ const (
 var forUsers = regexp.MustCompile(`^(make:|(embed|sim/detcdtest|node/inspectpb|netio/config)\.|` +
 	`(netio/(discovery|server|tls|tracing)\.Config|node\.(History|Retained|ErrReopen))\b)`)
 
-// closedNames is the number of package-level names that api-legacy.txt has without a reason. No name
-// can leave the list, so the number never changes, and it exposes one that was added by hand.
+// closedNames is the number of package-level names that api-legacy.txt has without a reason. No
+// name can leave the list, so the number never changes, and it exposes one that was added by hand.
 const closedNames = 2183
 
 // lists is the content of both files.
@@ -86,9 +86,10 @@ func (l *lists) checkClosed(added []string, closed int) error {
 	if len(refused) == 0 {
 		return nil
 	}
-	return fmt.Errorf("these new names are not meant for users:\n%s\nUnexport each, or move it under "+
-		"internal/. Only if another top-level folder needs it, add the line \"# NAME: REASON\" to "+
-		"cmd/internal/apicheck/%s, and record it", strings.Join(refused, "\n"), legacyFile)
+	return fmt.Errorf("these new names are not meant for users:\n%s\n"+
+		"Unexport each, or move it under internal/. Only if another top-level folder needs it, "+
+		"add the line \"# NAME: REASON\" to cmd/internal/apicheck/%s, and record it",
+		strings.Join(refused, "\n"), legacyFile)
 }
 
 // packageLevelName matches node.Config in a fact about it, one of its members or a hidden type.

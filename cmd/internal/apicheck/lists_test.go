@@ -70,7 +70,8 @@ func TestAPI_LegacyPackagesSaySo(t *testing.T) {
 			continue
 		}
 		checked[pkg] = true
-		if files, _ := filepath.Glob("../../../" + pkg + "/*.go"); !slices.ContainsFunc(files, hasNotice) {
+		files, _ := filepath.Glob("../../../" + pkg + "/*.go")
+		if !slices.ContainsFunc(files, hasNotice) {
 			t.Errorf("the comment of package %s must say: %s", pkg, legacyNotice)
 		}
 	}

@@ -64,7 +64,8 @@ func (a *api) checkCompatible(recorded []string) error {
 	var errs []error
 	for _, fact := range a.broken(recorded) {
 		name, _, _ := strings.Cut(fact, " ")
-		errs = append(errs, fmt.Errorf("incompatible change\nwas: %s\nnow: %q", fact, a.list(name+" ")))
+		now := a.list(name + " ")
+		errs = append(errs, fmt.Errorf("incompatible change\nwas: %s\nnow: %q", fact, now))
 	}
 	if errs == nil {
 		return nil

@@ -225,10 +225,11 @@ func TestPages_RunCommandsSelectATest(t *testing.T) {
 	for _, path := range files(t, ".md", ".go", ".yaml") {
 		for _, m := range testCommand.FindAllStringSubmatch(read(t, path), -1) {
 			commands++
+			pattern := regexp.MustCompile(m[2])
 			sources, _ := filepath.Glob(m[1] + "/*_test.go")
 			selected := slices.ContainsFunc(sources, func(source string) bool {
 				return slices.ContainsFunc(testFunc.FindAllStringSubmatch(read(t, source), -1),
-					func(name []string) bool { return regexp.MustCompile(m[2]).MatchString(name[1]) })
+					func(name []string) bool { return pattern.MatchString(name[1]) })
 			})
 			if !selected {
 				t.Errorf("%s shows %q, which runs no test", path, m[0])

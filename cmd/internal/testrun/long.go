@@ -124,8 +124,8 @@ func (p *testPackage) scanDeclaration(path string, declaration ast.Decl) error {
 	}
 	f, _ := declaration.(*ast.FuncDecl)
 	if f == nil || f.Recv != nil || !testName.MatchString(f.Name.Name) || f.Name.Name == "TestMain" {
-		return fmt.Errorf("%s: call suite.Long, Size and Flaky in a top-level test, not in a helper: "+
-			"CI would not find the test", path)
+		return fmt.Errorf("%s: call suite.Long, Size and Flaky in a top-level test, "+
+			"not in a helper: CI would not find the test", path)
 	}
 	if uses["Flaky"] {
 		p.flaky = append(p.flaky, f.Name.Name)

@@ -132,8 +132,10 @@ func summarize(dir string) error {
 	}
 	lacking := all.print(os.Stdout)
 	if name := os.Getenv("TESTRUN_NAME"); name != "" {
-		list := filepath.Join("tmp", name+".txt")
-		if err := errors.Join(os.MkdirAll("tmp", 0o755), os.WriteFile(list, all.list(), 0o644)); err != nil {
+		if err := os.MkdirAll("tmp", 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join("tmp", name+".txt"), all.list(), 0o644); err != nil {
 			return err
 		}
 	}

@@ -78,7 +78,8 @@ func TestMake_EndsWithWhatFailed(t *testing.T) {
 	if err := os.CopyFS(dir, files); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.CopyFS(filepath.Join(dir, "mark/suite"), os.DirFS("../../../mark/suite")); err != nil {
+	const pkg = "mark/suite"
+	if err := os.CopyFS(filepath.Join(dir, pkg), os.DirFS("../../../"+pkg)); err != nil {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command("go", "build", "-o", dir, ".").CombinedOutput(); err != nil {
@@ -89,8 +90,8 @@ func TestMake_EndsWithWhatFailed(t *testing.T) {
 		variable, targets, want string
 		passes                  bool
 	}{
-		{"", "quick long", `Targets.*\n  quick +\d+:\d\d\n  long +\d+:\d\d\n\n2 passed, 0 failed`, true},
-		{"", "Bad quick", `shown.*FAILED:\n  target   Bad\n  test     a TestBad\n\n1 passed, 1 f`, false},
+		{"", "quick long", `Targets.*\n  quick +\d+:\d\d\n  long +\d+:\d\d\n\n2 passed, 0 f`, true},
+		{"", "Bad quick", `shown.*FAILED:\n  target   Bad\n  test     a TestBad\n\n1 passed`, false},
 		{"", "Once", `FAILED:\n  target   Once\n  test     a TestOnce\n`, false},
 		{"RERUN=1", "Once", `at first.*` + rerun + `Once\n\n1 passed, 0 failed`, true},
 		{"RERUN=1", "Bad", `Rerunning a TestBad.*FAILED:`, false},

@@ -52,7 +52,9 @@ func (t result) rank() int {
 }
 
 // isLong reports whether the test was skipped as it is not in the quick tier.
-func (t result) isLong() bool { return t.Action == "skip" && strings.HasPrefix(t.Message, longPrefix) }
+func (t result) isLong() bool {
+	return t.Action == "skip" && strings.HasPrefix(t.Message, longPrefix)
+}
 
 // report is what one or more commands have run.
 type report struct {
@@ -81,7 +83,9 @@ func (r *report) merge(part *report) {
 
 // replace substitutes a successful rerun for a test and its subtests.
 func (r *report) replace(name string, rerun *report) {
-	maps.DeleteFunc(r.Tests, func(sub string, _ result) bool { return strings.HasPrefix(sub, name+"/") })
+	maps.DeleteFunc(r.Tests, func(sub string, _ result) bool {
+		return strings.HasPrefix(sub, name+"/")
+	})
 	maps.Copy(r.Tests, rerun.Tests)
 	t := r.Tests[name]
 	t.Rerun = true

@@ -41,7 +41,7 @@ test-build: compile ## stage 1 of test-rest: build every binary and configuratio
 		_bench-build ui-check
 
 test-deterministic: ## stage 2: the long tests that a busy machine cannot fail, on all cores
-	@$(SUITE) -j=$(CPUS) _long-deterministic _staticcheck sim-wasm-test interleave canary \
+	@$(SUITE) -j=$(CPUS) _long-deterministic _staticcheck _wasm-seeds interleave canary \
 		_race-deterministic
 
 test-real-time: ## stage 3: the long tests in real time (needs test-build first)
@@ -58,6 +58,11 @@ _programs: $(BIN)/torture
 
 _wasm-build: $(BIN)/wasm
 	@$(MAKE) --no-print-directory _playground-build
+
+# The nightly workflow compares all of sim-wasm-test's runs.
+_wasm-seeds:
+	@$(MAKE) --no-print-directory sim-wasm-test $(if $(DETCD_LONG),,$(CI_WASM_SEEDS))
+CI_WASM_SEEDS := WASM_SEEDS='3 41' WASM_FOCUSED='2/disk 2/clients 2/backup'
 
 # The heaps are small, so the default GOGC would collect very often.
 _long-deterministic:

@@ -13,6 +13,7 @@ import (
 
 // Writes to an Eager do not wait for a client that does not read, and it gets all of them in order.
 func TestEager_DoesNotWait(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -77,6 +77,7 @@ func TestWindow_AnAnswerComesAsTheClientTakesIt(t *testing.T) {
 
 // A client that sends more than a handler reads is made to wait, however large its messages are.
 func TestSlowHandlers_CostLittleMemory(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const window = 1 << 16
 	release, begun := make(chan struct{}), make(chan *Call, 1)
 	heard := make(chan int, 1)

@@ -41,6 +41,7 @@ func heap() uint64 {
 
 // Whatever many clients ask for, the server holds a bounded part of it for each, and copies no more.
 func TestSlowClients_CostLittleMemory(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const size, clients, each = 64 << 20, 20, 5
 	shared := huge{mem.SliceBuffer(make([]byte, size))}
 	hand := func(context.Context, string) (any, error) { return shared, nil }
@@ -102,6 +103,7 @@ func TestSlowClients_CostLittleMemory(t *testing.T) {
 
 // Connections that are busy with large answers keep no large buffers between them.
 func TestBusyConnections_ShareLargeBuffers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
 	const connections = 100
 	_, d := listens(t, ways[0], Config{}, &script{
 		ask: func(context.Context, string) (any, error) { return &text{Value: large}, nil },

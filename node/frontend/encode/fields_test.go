@@ -25,7 +25,8 @@ func TestEncoders_WriteEveryFieldAsProtobufDoes(t *testing.T) {
 		name := want.ProtoReflect().Descriptor().Name()
 		data, err := NewCodec().Marshal(response)
 		if got := data.Materialize(); err != nil || !bytes.Equal(got, marshal(t, want)) {
-			t.Errorf("%s: error %v\n got %x\nwant %x\nwhich is %v", name, err, got, marshal(t, want), want)
+			t.Errorf("%s: error %v\n got %x\nwant %x\nwhich is %v",
+				name, err, got, marshal(t, want), want)
 		}
 	}
 
@@ -78,7 +79,8 @@ func TestEncoders_WriteEveryFieldAsProtobufDoes(t *testing.T) {
 }
 
 // updateAndDelete returns the encoded events of two such requests, with previous values.
-func updateAndDelete(t *testing.T, member *doortest.Single, key string, lease int64) (events []byte) {
+func updateAndDelete(t *testing.T, member *doortest.Single, key string, lease int64) []byte {
+	var events []byte
 	put := &pb.PutRequest{Key: []byte(key), Value: []byte("new"), Lease: lease}
 	stream := watch.NewStream(member, watch.Options{Wake: func() {}})
 	defer stream.Close()

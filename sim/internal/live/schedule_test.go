@@ -65,6 +65,7 @@ func TestInjectFaults_DependsOnlyOnTheSeed(t *testing.T) {
 }
 
 func TestInjectFaults_RevokesLeasesOnlyOnRequest(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	revokes := func(kinds ...Fault) bool {
 		return strings.Contains(fmt.Sprint(injectedFaults(t, 1, nil, kinds...)), "revoke all")
 	}

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
 
@@ -216,6 +217,7 @@ func TestSearch_AsAPlainModel(t *testing.T) {
 
 // Queries follow each other closely, so most cached segments are reused.
 func TestUsage_KeptSumsAreRight(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	all := func(string) bool { return true }
 	kept := 0
 	for seed := range uint64(10) {

@@ -15,7 +15,11 @@ import (
 // A package of an unreleased build is newer than the last release and older than the next, and
 // names its commit. apt and dnf see that by the ~.
 func TestPackages_AreOrderedByVersion(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
 	suite.DependOnSources(t)
+	if err := exec.Command("git", "rev-parse", "HEAD").Run(); err != nil {
+		t.Skipf("no repository: %v", err)
+	}
 	said, err := exec.Command("make", "-C", "..", "--no-print-directory", "-n", "packages").Output()
 	if err != nil {
 		t.Skipf("no make: %v", err)

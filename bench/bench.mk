@@ -23,9 +23,9 @@ bench-steady: ## run a mixed workload on three members for 30 minutes, reporting
 bench-memory: ## measure memory and restart time with a million keys (KEYS=N, DETCD=BINARY, ETCD=BINARY)
 	cd bench && go run . -ops=store -store-keys=$(or $(KEYS),1000000) -detcd="$(DETCD)" -etcd="$(ETCD)" $(BENCHFLAGS)
 
-bench-kube: ## benchmark a Kubernetes workload on one member (NODES=1000; LIMIT=600 sets GOMEMLIMIT in MB)
-	cd bench && $(if $(filter-out 0,$(LIMIT)),GOMEMLIMIT=$(LIMIT)000000) go run . -ops=kube,beats -members=1 \
-		-nodes=$(or $(NODES),1000) $(BENCHFLAGS)
+bench-kube: ## benchmark a Kubernetes workload on one member (NODES=1000; LIMIT=600 sets a memory limit in MB)
+	cd bench && $(if $(filter-out 0,$(LIMIT)),GOMEMLIMIT=$(LIMIT)000000 ETCD_MEMORY_LIMIT=$(LIMIT)MB) go run . \
+		-ops=kube,beats -members=1 -nodes=$(or $(NODES),1000) $(BENCHFLAGS)
 
 bench-size: ## measure the maintenance of large stores (needs Linux and 15 GB of disk)
 	cd bench && go run . -ops=size $(BENCHFLAGS)

@@ -13,14 +13,12 @@ import (
 
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
-	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/node/snapshot"
 )
 
 // leaveGoAlone keeps servers with a small limit from bounding this whole process, until the function
 // that it returns is called.
 func leaveGoAlone() func() {
-	capacity.ToolBudget() // it reads the limit that other tests go by
 	before := debug.SetMemoryLimit(1 << 40)
 	return func() { debug.SetMemoryLimit(before) }
 }

@@ -11,9 +11,11 @@ func (m *Memory) Budget() int64 {
 	return memoryBudget(m.configuredBudget, m.Limit().Bytes, installedOnce())
 }
 
-// ToolBudget returns the Budget of a member with default flags on this machine.
+// ToolBudget returns the Budget of a member with default flags on this machine. GOMEMLIMIT lowers
+// it: a tool has no flag for that, and a budget refuses no work.
 func ToolBudget() int64 {
-	return memoryBudget(0, readSystemLimits(GroupRoot).effective(0).Bytes, installedOnce())
+	limit := min(readSystemLimits(GroupRoot).effective(0).Bytes, processCollector().hint)
+	return memoryBudget(0, limit, installedOnce())
 }
 
 var installedOnce = sync.OnceValue(installedMemory)

@@ -3,11 +3,9 @@ package capacity
 import (
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/detcd/detcd/node/space"
 )
@@ -25,43 +23,31 @@ type memoryLimits struct {
 // systemLimits are the limits from the process's environment, in bytes, or unbounded.
 type systemLimits struct {
 	cgroupMax, cgroupHigh int64 // the cgroup's OOM-kill and throttling limits
-	goMemLimit            int64 // GOMEMLIMIT
 	installed             int64 // physical memory; 0 if unknown
 }
-
-// initialGoLimit returns GOMEMLIMIT as it was before a member set Go's limit.
-var initialGoLimit = sync.OnceValue(func() int64 { return debug.SetMemoryLimit(-1) })
 
 // readSystemLimits reads the current limits; a container's may change at any time. root is the file
 // system's root.
 func readSystemLimits(root string) systemLimits {
-	s := systemLimits{goMemLimit: initialGoLimit(), installed: installedMemory()}
+	s := systemLimits{installed: installedMemory()}
 	s.cgroupMax, s.cgroupHigh = cgroupLimits(root)
 	return s
 }
 
 // effective returns the limits that apply. A configured limit (--memory-limit) overrides the
-// cgroup's and GOMEMLIMIT.
+// cgroup's.
 func (s systemLimits) effective(configured int64) memoryLimits {
 	const container, advice = "container memory limit", "a higher container memory limit"
 	limits := memoryLimits{hard: space.Limit{Bytes: s.cgroupMax, By: container, More: advice}}
-	soft := []space.Limit{
-		{Bytes: s.cgroupHigh, By: container + ", memory.high", More: advice},
-		{Bytes: s.goMemLimit, By: "GOMEMLIMIT", More: "a higher GOMEMLIMIT, if the memory is available"},
-	}
 	switch {
 	case configured > 0:
 		limits.hard = space.Limit{Bytes: configured, By: "--memory-limit", More: "a higher --memory-limit, if the memory is available"}
-		soft = nil
 	case configured < 0:
 		limits.hard = space.Limit{Bytes: unbounded}
-		soft = nil
 	}
 	limits.Limit = limits.hard
-	for _, candidate := range soft {
-		if candidate.Bytes < limits.Bytes {
-			limits.Limit = candidate
-		}
+	if configured == 0 && s.cgroupHigh < limits.Bytes {
+		limits.Limit = space.Limit{Bytes: s.cgroupHigh, By: container + ", memory.high", More: advice}
 	}
 	if limits.Bytes != unbounded && s.installed > 0 && s.installed < limits.Bytes {
 		limits.Limit = space.Limit{Bytes: s.installed, By: "total system memory", More: "a larger machine"}

@@ -59,13 +59,12 @@ func TestBounds_WhoseLimitCounts(t *testing.T) {
 		limit, hard int64
 		by          string
 	}{
-		{5, systemLimits{3, 3, 2, 9}, 5, 5, "--memory-limit"},
-		{-1, systemLimits{3, 3, 2, 9}, none, none, ""},
-		{0, systemLimits{none, none, none, 9}, none, none, "container memory limit"},
-		{0, systemLimits{3, none, none, 0}, 3, 3, "container memory limit"},
-		{0, systemLimits{3, none, 2, 9}, 2, 3, "GOMEMLIMIT"},
-		{0, systemLimits{none, 2, 3, 9}, 2, none, "container memory limit, memory.high"},
-		{0, systemLimits{20, none, none, 9}, 9, 20, "total system memory"},
+		{5, systemLimits{3, 3, 9}, 5, 5, "--memory-limit"},
+		{-1, systemLimits{3, 3, 9}, none, none, ""},
+		{0, systemLimits{none, none, 9}, none, none, "container memory limit"},
+		{0, systemLimits{3, none, 0}, 3, 3, "container memory limit"},
+		{0, systemLimits{none, 2, 9}, 2, none, "container memory limit, memory.high"},
+		{0, systemLimits{20, none, 9}, 9, 20, "total system memory"},
 	} {
 		if b := c.around.effective(c.asked); b.Bytes != c.limit || b.hard.Bytes != c.hard || b.By != c.by {
 			t.Errorf("asked for %d in %+v: %+v", c.asked, c.around, b)

@@ -24,10 +24,8 @@ type Memory struct {
 	root                              string
 	log                               *zap.Logger
 	limits                            atomic.Pointer[memoryLimits] // as of the last Follow
-	// gcLimit is the soft limit last set for the garbage collector. Only Follow uses it.
-	gcLimit      int64
-	used         func() int64
-	freeRequests atomic.Int32 // see free
+	used                              func() int64
+	freeRequests                      atomic.Int32 // see free
 }
 
 // softLimitPercent is the share of the limit that triggers garbage collection, and that responses
@@ -40,8 +38,13 @@ var GroupRoot = "/"
 // NewMemory reads the limits, and sets the garbage collector's soft limit below them. limit and
 // budget are config.Member's MemoryLimit and MemoryBudget.
 func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
-	m := &Memory{configuredLimit: limit, configuredBudget: budget, root: GroupRoot, log: log, gcLimit: unbounded, used: InUse}
+	m := &Memory{configuredLimit: limit, configuredBudget: budget, root: GroupRoot, log: log, used: InUse}
 	m.Follow()
+	if hint := processCollector().hint; limit == 0 && hint < m.Limit().Bytes {
+		log.Info("GOMEMLIMIT only steers the garbage collector, and the data may exceed it; to "+
+			"refuse writes and large requests near a limit, set --memory-limit",
+			zap.Int64("gomemlimit-bytes", hint))
+	}
 	return m
 }
 
@@ -64,21 +67,14 @@ func (m *Memory) Provide(limits *node.Limits, ports *node.Ports, loadedPercent f
 }
 
 // Follow rereads the limits, as a container's can change at run time. It also updates Go's soft
-// limit, unless that was set elsewhere: otherwise garbage alone could reach the limit. It must not
-// be called concurrently.
+// limit. It must not be called concurrently.
 func (m *Memory) Follow() {
 	limits := readSystemLimits(m.root).effective(m.configuredLimit)
 	prev := m.limits.Swap(&limits)
 	if prev != nil && *prev == limits {
 		return
 	}
-	if debug.SetMemoryLimit(-1) == m.gcLimit {
-		m.gcLimit = limits.Bytes
-		if limits.Bytes != unbounded {
-			m.gcLimit = limits.Bytes / 100 * softLimitPercent
-		}
-		debug.SetMemoryLimit(m.gcLimit)
-	}
+	processCollector().setLimit(limits.Bytes)
 	if limits.Bytes != unbounded {
 		m.log.Info("memory limit in effect: large requests wait for memory", zap.Int64("limit-bytes", limits.Bytes))
 	} else if prev != nil {

@@ -1,0 +1,63 @@
+package capacity
+
+import (
+	"os"
+	"os/exec"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/detcd/detcd/mark/suite"
+)
+
+func TestSoftLimit(t *testing.T) {
+	const mb, none = 1 << 20, unbounded
+	for name, c := range map[string]struct{ hint, inUse, ceiling, want int64 }{
+		"nothing is set":             {none, 400 * mb, none, none},
+		"only a container limit":     {none, 400 * mb, 900 * mb, 900 * mb},
+		"the data fits the hint":     {800 * mb, 400 * mb, 900 * mb, 800 * mb},
+		"the data exceeds the hint":  {65 * mb, 400 * mb, none, 500 * mb},
+		"small data nears the hint":  {65 * mb, 60 * mb, none, 108 * mb},
+		"the data nears the limit":   {800 * mb, 800 * mb, 900 * mb, 900 * mb},
+		"the hint exceeds the limit": {2000 * mb, 400 * mb, 900 * mb, 900 * mb},
+	} {
+		if got := softLimit(c.hint, c.inUse, c.ceiling); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// The runtime reads GOMEMLIMIT at its start, so the test runs in a process of its own.
+func TestGOMEMLIMIT_OnlySteersTheCollector(t *testing.T) {
+	const hint, variable = 64 << 20, "64MiB"
+	if os.Getenv("GOMEMLIMIT") != variable {
+		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$",
+			"-test.timeout="+suite.Timeout().String())
+		cmd.Env = append(os.Environ(), "GOMEMLIMIT="+variable)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	GroupRoot = t.TempDir()
+	core, logs := observer.New(zap.InfoLevel)
+	m := NewMemory(0, 0, zap.New(core))
+	if m.Limit().Bytes != unbounded || !m.Fits(10*hint) || m.Budget() != installedOnce()/4 {
+		t.Errorf("the limit is %v, and the budget %d", m.Limit(), m.Budget())
+	}
+	if lines := logs.All(); len(lines) != 1 || !strings.Contains(lines[0].Message, "--memory-limit") {
+		t.Errorf("the log has %v", lines)
+	}
+	data := make([]byte, 2*hint)
+	for debug.SetMemoryLimit(-1) < 2*hint+minHeadroomBytes {
+		runtime.GC()
+	}
+	runtime.KeepAlive(data)
+	for debug.SetMemoryLimit(-1) != hint {
+		runtime.GC()
+	}
+}

@@ -59,6 +59,35 @@ func TestSnapshot_ComesAfterACompactionThatRemovesMost(t *testing.T) {
 	}
 }
 
+// etcd's users choose a low count, which must not rewrite a large store for a few small writes.
+func TestSnapshot_CountAppliesOnlyWhileCheap(t *testing.T) {
+	const count, small, puts = 5, 8 << 10, 100
+	c := newCluster(t, 1, func(c *Config) {
+		c.SnapshotEntries, c.Limits.SmallSnapshotBytes = count, small
+	})
+	l := c.leader()
+	snapshots := func(keyBytes int) (n int) {
+		for i := range puts {
+			before := l.member.Status().SnapshotIndex
+			l.apply(put(fmt.Sprintf("%0*d", keyBytes, i), 0))
+			c.until("no snapshot in progress", func() bool { return !l.member.storage.Saving() })
+			if l.member.Status().SnapshotIndex != before {
+				n++
+			}
+		}
+		return n
+	}
+	if n := snapshots(2); n < puts/count-1 {
+		t.Errorf("a small store: %d snapshots for %d puts", n, puts)
+	}
+	if n := snapshots(small); n < 3 || n > 6 {
+		t.Errorf("a growing store: %d snapshots, want one for each doubling", n)
+	}
+	if n := snapshots(2); n > 1 {
+		t.Errorf("a large store: %d snapshots for %d small puts", n, puts)
+	}
+}
+
 // A member at rest does not wait for a snapshot until the log has grown by as much as under load.
 func TestSnapshot_ComesEarlyAtRest(t *testing.T) {
 	const due = 64 << 10

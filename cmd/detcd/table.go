@@ -44,7 +44,8 @@ var flagTable = []spec{
 		help: "Path to a dedicated WAL directory. If empty, the WAL is in the data directory."},
 	{group: groupMember, name: "snapshot-count", kind: kindUint, def: "10000",
 		help: "Number of Raft log entries that triggers a snapshot. It applies only if set " +
-			"explicitly; otherwise the size of the log triggers snapshots."},
+			"explicitly, and only while a snapshot has at most 256 KiB, or is no larger than the " +
+			"log since the last one. Otherwise the size of the log triggers snapshots."},
 	{group: groupMember, name: "heartbeat-interval", kind: kindUint, def: "100",
 		help: "Interval between leader heartbeats, in milliseconds."},
 	{group: groupMember, name: "election-timeout", kind: kindUint, def: "1000",
@@ -351,8 +352,8 @@ var flagTable = []spec{
 			"without keys, such as auth and member changes, are still logged."},
 	{group: groupDetcd, name: "memory-limit", kind: kindSize, def: "0", field: "MemoryLimit",
 		help: "Memory limit, such as 2GiB. Requests in flight share up to three quarters. " +
-			"The member refuses to start if its data does not fit. 0 uses the cgroup limit or " +
-			"GOMEMLIMIT, and a negative value disables the limit. See docs/sizing.md."},
+			"The member refuses to start if its data does not fit. 0 uses the cgroup limit, " +
+			"and a negative value disables the limit. See docs/sizing.md."},
 	{group: groupDetcd, name: "memory-budget-bytes", kind: kindBytes, def: "0", field: "MemoryBudget",
 		help: "Memory for keys, small values and history. Above it, values of 256 bytes or more " +
 			"move to disk. 0 means half the memory limit, or a quarter of the machine's memory " +

@@ -73,8 +73,8 @@ type Member struct {
 	PreVote                            bool
 	// CampaignAtStart is --initial-election-tick-advance. See node.Config.
 	CampaignAtStart bool
-	// SnapshotEntries is the number of entries that triggers a snapshot. If 0, only the WAL's
-	// growth in bytes does.
+	// SnapshotEntries is the number of entries that triggers a snapshot, while that is small or no
+	// larger than those entries. If 0, only the WAL's growth in bytes does.
 	SnapshotEntries uint64
 	// RetainLog is how many old snapshots and WAL segments are kept, for point-in-time recovery.
 	RetainLog node.Retained
@@ -107,8 +107,8 @@ type Member struct {
 	// QuotaBytes bounds the stored data. 0 means etcd's 2 GiB, and negative unlimited.
 	QuotaBytes int64
 	// MemoryLimit is the process's memory limit in bytes. Data that cannot fit is not loaded
-	// (ErrMemory), and requests in flight share a part of the rest. 0 uses GOMEMLIMIT and the
-	// cgroup limits; negative means unlimited.
+	// (ErrMemory), and requests in flight share a part of the rest. 0 uses the cgroup limits;
+	// negative means unlimited.
 	MemoryLimit int64
 	// MemoryBudget is the bytes that keys, small values and their history may use before small
 	// values also move to files. 0 means half of the memory limit, or else a quarter of the

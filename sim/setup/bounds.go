@@ -126,6 +126,7 @@ func (se *Setup) scaleFiles(scaler *limitScaler) {
 	scale(scaler, "cold read", &l.ColdReadBytes, 1, 1<<10)
 	scale(scaler, "scrub", &l.ScrubBytes, 512, 256<<10)
 	scale(scaler, "scrub pause", &l.ScrubPause, time.Millisecond, 100*time.Millisecond)
+	scale(scaler, "small snapshot", &l.SmallSnapshotBytes, 1, 256<<10)
 	scale(scaler, "snapshot fill", &l.SnapshotFillBytes, 1, 16<<10)
 	scale(scaler, "snapshot block", &l.SnapshotBlockBytes, 64, 256<<10)
 	scale(scaler, "snapshot sync", &l.SnapshotSyncBytes, 1<<10, 16<<20)

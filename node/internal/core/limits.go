@@ -116,6 +116,9 @@ type Limits struct {
 	// With less, each occasional put would cost two more syncs.
 	SettleAfter time.Duration
 
+	// SmallSnapshotBytes is the snapshot size up to which Config.SnapshotEntries always applies
+	// (default 256 KiB). At a count of 100, that writes less than each entry's fsync does.
+	SmallSnapshotBytes int
 	// SnapshotFillBytes is roughly how much of a snapshot is encoded at a time (default 16 KiB).
 	SnapshotFillBytes int
 	// SnapshotBlockBytes is the block size of a snapshot file (default and maximum 256 KiB). See
@@ -211,7 +214,7 @@ func (l *Limits) setDefaults() error {
 		l.SnapshotBlockBytes, l.SnapshotSyncBytes, l.ChunksUnderWay, l.ChunkRetryTicks,
 		l.AttachEvents, l.ScrubBytes, l.ValuesFrom, l.ValueMemory, l.ValueFileBytes, l.SmallFrom,
 		l.NumberedFrom, l.HistoryFrom, l.MendBytes, l.ColdReadBytes, l.SwampedBytes,
-		l.RunAheadBytes)
+		l.RunAheadBytes, l.SmallSnapshotBytes)
 	if lowest < 0 ||
 		min(l.StoreBytes, l.HistoryBytes, l.BaseAfterBytes) < 0 ||
 		min(l.ShipInterval, l.SurveyInterval, l.BaseInterval, l.FollowInterval) < 0 ||
@@ -245,6 +248,7 @@ func (l *Limits) setDefaults() error {
 	setDefault(&l.ReadAheadChunks, 64)
 	setDefault(&l.ReachSyncWithin, time.Second)
 	setDefault(&l.SettleAfter, 500*time.Millisecond)
+	setDefault(&l.SmallSnapshotBytes, 256<<10)
 	setDefault(&l.ValuesFrom, 1<<10+1)
 	setDefault(&l.ValueMemory, 8<<20)
 	setDefault(&l.SwampedBytes, 40<<20)

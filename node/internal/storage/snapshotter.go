@@ -235,9 +235,7 @@ func (s *snapshotter) due() bool {
 		cheap := max(s.dueBytes()/cheapDivisor, cheapFactor*s.log.Snapshot().Bytes)
 		threshold = min(threshold, cheap)
 	}
-	entries := s.env.Config().SnapshotEntries
-	if s.requested || s.bytesSince >= threshold || entries > 0 && s.entriesSince >= entries ||
-		s.dueForMemory(threshold) {
+	if s.requested || s.bytesSince >= threshold || s.dueByCount() || s.dueForMemory(threshold) {
 		return true
 	}
 	// A full member only seems idle, and needs its last space for the leader's snapshot.
@@ -246,6 +244,21 @@ func (s *snapshotter) due() bool {
 	markSnapshotIdle.HitIf(idle)
 	markSnapshotShrunk.HitIf(shrunk)
 	return idle || shrunk
+}
+
+var markSnapshotCountWaits = mark.New(
+	"a snapshot is due by the count of entries, but would write more than they did")
+
+// dueByCount reports whether Config.SnapshotEntries asks for a snapshot, and one is cheap. etcd's
+// Raft snapshot has no keys, so its users choose counts that would rewrite the store constantly.
+func (s *snapshotter) dueByCount() bool {
+	c := s.env.Config()
+	if c.SnapshotEntries == 0 || s.entriesSince < c.SnapshotEntries {
+		return false
+	}
+	cheap := s.log.Snapshot().Bytes <= max(s.bytesSince, int64(c.Limits.SmallSnapshotBytes))
+	markSnapshotCountWaits.HitIf(!cheap)
+	return cheap
 }
 
 // dueBytes returns the WAL growth that triggers a snapshot of a small state.

@@ -140,3 +140,24 @@ func TestOldCopy_DoesNotCondemnTheRightDirectory(t *testing.T) {
 		t.Errorf("the right directory is condemned: %v", two.failed)
 	}
 }
+
+// A follower that only lags looks like an old copy at first. Its requests must not wait for a tick,
+// which some deployments set to ten seconds.
+func TestOldCopy_ALaggingFollowerProposesOnceItHasCaughtUp(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) { c.TickInterval = 2 * time.Second })
+	l, f := c.elect(1), c.seat(2)
+	f.kill()
+	l.apply(put("missed", 0))
+	f.open()
+	l.propose(put("next", 0))
+	for end := c.now() + time.Second; !f.member.inbox.LogSuspect(); {
+		if c.now() > end {
+			t.Fatal("the follower has not doubted its log")
+		}
+		c.run(10 * time.Microsecond)
+	}
+	own := f.propose(put("own", 0))
+	if c.run(time.Second / 4); !own.come() || own.err != nil {
+		t.Errorf("before a tick, the request has %d results, error %v", own.times, own.err)
+	}
+}

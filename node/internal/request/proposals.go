@@ -29,6 +29,7 @@ var (
 	markAppliedLate   = mark.New("a batch is applied after its requests have failed")
 	markRetired       = mark.Rare(
 		"requests are pending when their member applies its own removal")
+	markSuspicionEnded    = mark.Rare("a follower sends its batches once its log has proved current")
 	markAppliedInSnapshot = mark.Rare(
 		"a received snapshot contains a batch that awaits its response")
 )
@@ -53,6 +54,8 @@ type Proposals struct {
 	unsynced []*pendingProposal
 	// anySent is set once a batch of this run may be in some member's log.
 	anySent bool
+	// postponed is set while a batch waits for suspect to become false.
+	postponed bool
 }
 
 var _ core.Proposer = (*Proposals)(nil)
@@ -151,6 +154,11 @@ func (p *Proposals) ProposeChange(
 // Flush batches the queued requests and sends them, as far as the window allows.
 func (p *Proposals) Flush() {
 	p.releaseDeferred()
+	if p.postponed && !p.suspect() {
+		markSuspicionEnded.Hit()
+		p.postponed = false
+		p.window.SendUnsent(p.env.Now())
+	}
 	// Parked batches go first. They are older than all queued requests, and would otherwise starve.
 	p.resubmitParked()
 	more := p.window.Flush(p.env.Now())
@@ -293,7 +301,8 @@ func (p *Proposals) CanJoin(b *proposalBatch, r *pendingProposal) bool {
 // The batch waits while there is no leader, or while a follower's data may be an old copy.
 func (p *Proposals) Send(b *proposalBatch) bool {
 	if b.Class() != window.InTerm {
-		if p.hooks.LogSuspect() && !p.env.IsLeader() || p.env.Leader() == 0 {
+		if p.suspect() || p.env.Leader() == 0 {
+			p.postponed = p.postponed || p.suspect()
 			return false
 		}
 		sendable := p.dropAbandoned(b)
@@ -333,6 +342,9 @@ func (p *Proposals) Send(b *proposalBatch) bool {
 	b.State.lastTerm = max(b.State.lastTerm, lastTerm)
 	return true
 }
+
+// suspect reports that this member is a follower whose data may be an old copy.
+func (p *Proposals) suspect() bool { return p.hooks.LogSuspect() && !p.env.IsLeader() }
 
 // MayBeLost implements window.Sender. A batch that a leader appends to its own log is not lost.
 func (p *Proposals) MayBeLost() bool { return !p.env.IsLeader() }

@@ -20,3 +20,14 @@ func TestSnapshotStatus_ChecksTheHashIfThereIsOne(t *testing.T) {
 	succeed(t, os.WriteFile(file, content, 0o600))
 	mentions(t, refuses(t, "snapshot status", file), file, "expected sha256")
 }
+
+func TestSnapshotRestore_NamesAnotherFormat(t *testing.T) {
+	for content, want := range map[string]string{
+		"": "empty", "\x1f\x8b\x08": "gunzip", "\x28\xb5\x2f\xfd": "unzstd",
+		"age-encryption.org/v1\n": "age --decrypt",
+	} {
+		file := vacant(t)
+		succeed(t, os.WriteFile(file, []byte(content), 0o600))
+		mentions(t, refuses(t, "snapshot restore --data-dir", vacant(t), file), "missing hash", want)
+	}
+}

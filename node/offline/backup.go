@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"strings"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/backup"
@@ -91,10 +92,32 @@ var ErrNoHash = errors.New("snapshot missing hash but --skip-hash-check=false")
 
 // Verify checks the file against its trailing hash.
 func (b *Backup) Verify() error {
+	if other := b.otherFormat(); other != "" {
+		return fmt.Errorf("%w: %s", ErrNoHash, other)
+	}
 	if !backup.HasHash(b.Size) {
 		return ErrNoHash
 	}
 	return backup.Verify(b.In, b.Size)
+}
+
+// otherFormat describes a file that is no database, and what to do with it. It returns "" for any
+// other file. Backup jobs often compress or encrypt their snapshots.
+func (b *Backup) otherFormat() string {
+	head := make([]byte, 64)
+	n, _ := b.In.ReadAt(head, 0) // a later read reports the error
+	begins := func(magic string) bool { return strings.HasPrefix(string(head[:n]), magic) }
+	switch {
+	case b.Size == 0:
+		return "the file is empty"
+	case begins("\x1f\x8b"):
+		return "the file is compressed; unpack it with gunzip"
+	case begins("\x28\xb5\x2f\xfd"):
+		return "the file is compressed; unpack it with unzstd"
+	case begins("age-encryption.org/"), begins("-----BEGIN AGE ENCRYPTED FILE"):
+		return "the file is encrypted; decrypt it with age --decrypt"
+	}
+	return ""
 }
 
 // Read opens the file and passes it to read.

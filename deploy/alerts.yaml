@@ -4,6 +4,7 @@
 #   - job_name: detcd
 #     static_configs: [{targets: ["m1:2379", "m2:2379", "m3:2379"]}]
 #
+# With TLS, the job needs a tls_config: see docs/monitoring.md.
 # For several clusters, use one job each and adjust the job selectors below.
 # The rules are tested in monitoring/alerts_test.yaml.
 # Thresholds shared with `detcdctl top` are generated from netio/server/recorder/problems.go.

@@ -1,6 +1,10 @@
 package node
 
-import "github.com/detcd/detcd/node/port"
+import (
+	"time"
+
+	"github.com/detcd/detcd/node/port"
+)
 
 // Ports are a member's interfaces to the outside. The clock, network, disks, logger, WALLane,
 // SnapshotLane and ReachLane are required.
@@ -29,6 +33,9 @@ type Ports struct {
 	RaiseDirFormat func() error
 	// FreeMemory returns unused memory to the operating system, in the background. It may be nil.
 	FreeMemory func()
+	// Compacted is called in a turn when a physical compaction has finished, with the number of
+	// versions that it removed. It may be nil.
+	Compacted func(versions uint64, took time.Duration)
 	// Joined is called once, in a turn, when the member may serve clients (membership.Startup).
 	// Nil: the member neither publishes its attributes nor requests to become a voter.
 	Joined func()

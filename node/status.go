@@ -147,6 +147,10 @@ func (m *Member) Status() Status {
 	}
 }
 
+// RaftStatus returns the Raft library's own status, as the JSON of etcd's /debug/vars. Call it
+// within a turn.
+func (m *Member) RaftStatus() string { return m.raft.Status().String() }
+
 // ShownTerm is the term that clients are shown. After a promotion it lies above the source's.
 func (s *Status) ShownTerm() uint64 { return s.Term + s.Follow.TermOffset }
 

@@ -71,6 +71,7 @@ func (m *Member) splitPorts() {
 			Calendar:       p.Calendar,
 			RaiseDirFormat: p.RaiseDirFormat,
 			FreeMemory:     p.FreeMemory,
+			Compacted:      p.Compacted,
 			BothFit:        p.BothFit,
 			Budget:         p.Budget,
 		},

@@ -42,6 +42,9 @@ func (m *Machine) Compacting() bool { return m.keys.Compacting() }
 // CompactedTo returns the revision below which all compacted versions are removed, or -1.
 func (m *Machine) CompactedTo() int64 { return m.keys.CompactedTo() }
 
+// Dropped returns how many versions compactions have removed from this machine.
+func (m *Machine) Dropped() uint64 { return m.keys.Dropped() }
+
 // removable returns the revision below which no view in use can read.
 func (m *Machine) removable() int64 {
 	m.sweepViews()

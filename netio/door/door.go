@@ -42,6 +42,8 @@ type Config struct {
 	Starting func() string
 	// Stuck returns an error while the event loop has stopped ticking. It may be nil.
 	Stuck func() error
+	// Vars, if not nil, returns JSON values by name, which /debug/vars adds to those of expvar.
+	Vars func(context.Context) map[string]string
 }
 
 // Traffic selects the protocols of a listener.
@@ -97,7 +99,7 @@ func New(c Config, b Backend) (*Door, error) {
 	d.services = services.New(c.Config, b)
 	var err error
 	d.web, err = web.New(web.Config{
-		Member: c.Member, Astray: c.Astray, Stuck: c.Stuck, Registry: c.Registry,
+		Member: c.Member, Astray: c.Astray, Stuck: c.Stuck, Vars: c.Vars, Registry: c.Registry,
 		MessageBytes: services.MessageBytes(c.Limits), Exemplars: c.Tracer != nil,
 		HealthTimeout: c.HealthTimeout, Starting: c.Starting, Budget: d.services.Budget(),
 	}, b, d.services.Inside())

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -29,6 +30,9 @@ etcd_server_proposals_applied_total
 etcd_server_quota_backend_bytes
 etcd_mvcc_db_total_size_in_bytes
 etcd_mvcc_db_total_size_in_use_in_bytes
+etcd_debugging_mvcc_db_compaction_last
+etcd_debugging_mvcc_db_compaction_keys_total
+etcd_debugging_mvcc_db_compaction_total_duration_milliseconds
 etcd_disk_wal_fsync_duration_seconds
 etcd_disk_backend_commit_duration_seconds
 etcd_network_peer_round_trip_time_seconds To
@@ -38,7 +42,7 @@ etcd_network_peer_received_bytes_total From
 etcd_network_client_grpc_received_bytes_total
 etcd_network_client_grpc_sent_bytes_total
 grpc_server_started_total grpc_type=unary grpc_type=bidi_stream grpc_service=etcdserverpb.Watch grpc_service=etcdserverpb.Lease
-grpc_server_handled_total grpc_code=OK grpc_code=OutOfRange grpc_method=Put grpc_type=unary grpc_type=bidi_stream grpc_service=etcdserverpb.Watch grpc_service=etcdserverpb.Lease
+grpc_server_handled_total grpc_code=OK grpc_code=OutOfRange grpc_code=Unavailable grpc_code=DataLoss grpc_method=Put grpc_type=unary grpc_type=bidi_stream grpc_service=etcdserverpb.Watch grpc_service=etcdserverpb.Lease
 grpc_server_handling_seconds grpc_method=Range grpc_method=Defragment grpc_service grpc_type=unary
 process_resident_memory_bytes
 process_open_fds
@@ -95,6 +99,60 @@ func TestMetrics_AreThoseThatAreListed(t *testing.T) {
 				t.Errorf("others' dashboards and alerts ask for %s with %s", words[0], label)
 			}
 		}
+	}
+}
+
+// Dashboards, log queries and scripts read these in etcd. DETCD_E2E_SERVER runs the test on it.
+func TestMetrics_ShowCompactionsElectionsAndMembers(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	m := startCluster(t, 1, "--snapshot-count=10").members[0]
+	client := newClient(t, m)
+	const compaction = "etcd_debugging_mvcc_db_compaction_"
+	if last := metric(t, m, compaction+"last"); last != 0 {
+		t.Errorf("a compaction at %v, before any", last)
+	}
+	for range 20 {
+		put(t, client, "a", "1")
+	}
+	if _, err := client.Compact(t.Context(), 21, clientv3.WithCompactPhysical()); err != nil {
+		t.Fatal(err)
+	}
+	added, err := client.MemberAddAsLearner(t.Context(), []string{"http://" + freeAddress(t)})
+	if err == nil {
+		_, err = client.MemberRemove(t.Context(), added.Member.ID)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the metrics and the log", func() error {
+		got := []float64{min(1, metric(t, m, compaction+"last")), metric(t, m, compaction+"keys_total"),
+			metric(t, m, compaction+"total_duration_milliseconds_count"),
+			metric(t, m, "etcd_snap_fsync_duration_seconds_count")}
+		want := []float64{1, 19, 1, float64(max(1, strings.Count(m.logText(), "saved snapshot")))}
+		if !slices.Equal(got, want) && !(stockEtcd && slices.Equal(got[:3], want[:3])) {
+			return fmt.Errorf("last, keys, compactions and snapshot syncs are %v, want %v", got, want)
+		}
+		for _, line := range []string{`elected leader \w+ at term`,
+			fmt.Sprintf(`"added member".*"added-peer-id":"%x"`, added.Member.ID),
+			fmt.Sprintf(`"removed member".*"removed-remote-peer-id":"%x"`, added.Member.ID)} {
+			if !regexp.MustCompile(line).MatchString(m.logText()) {
+				return fmt.Errorf("the log lacks %s", line)
+			}
+		}
+		return nil
+	})
+	var vars struct {
+		Raft     struct{ RaftState string } `json:"raft.status"`
+		Files    int                        `json:"file_descriptor_limit"`
+		Memstats struct{ Alloc int }
+	}
+	text, err := fetch("http://" + m.client + "/debug/vars")
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &vars)
+	}
+	if err != nil || vars.Raft.RaftState != "StateLeader" || vars.Files == 0 || vars.Memstats.Alloc == 0 {
+		t.Errorf("/debug/vars has %+v, error %v", vars, err)
 	}
 }
 

@@ -223,7 +223,7 @@ func (s *Server) prepareStart(ctx context.Context) {
 		OpenDir: func() (*datadir.Dir, error) {
 			dir, err := disk.OpenDir(s.config.DataDir, disk.DirOptions{
 				WALDir: s.config.WALDir, NoSync: s.config.UnsafeNoFsync, ObserveShortage: s.handleFileWait,
-				ObserveWALSync: s.metrics.ObserveWALSync, ObserveSnapshotSync: s.metrics.ObserveSnapshotSync,
+				ObserveWALSync: s.metrics.ObserveWALSync,
 			})
 			if err != nil {
 				return nil, err
@@ -288,7 +288,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
 			Apart: volume.Separate(s.startup.Dir.LogPath(), s.startup.Dir.SnapshotPath())},
 		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
-		RaiseDirFormat: s.raiseDirFormat,
+		RaiseDirFormat: s.raiseDirFormat, Compacted: s.metrics.ObserveCompaction,
 	}
 	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.observeRead)
 	s.memory.Provide(&nodeConfig.Limits, &ports, s.progress.loadedPercent)
@@ -346,7 +346,7 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 			MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
 		},
 		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.describe,
-		Stuck: s.watchdog.Err,
+		Stuck: s.watchdog.Err, Vars: s.debugVars,
 	}, s.driver)
 	if err != nil {
 		return err

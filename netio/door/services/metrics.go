@@ -110,8 +110,8 @@ func (m *methodTable) Describe(c chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. It reports every method from the start, but codes other
-// than OK only once they have occurred.
+// Collect implements prometheus.Collector. It reports every method and code from the start, as etcd
+// does: a rate over a series that appears with its first failure would miss that failure.
 func (m *methodTable) Collect(c chan<- prometheus.Metric) {
 	count := func(d *prometheus.Desc, n *atomic.Uint64, labels ...string) {
 		c <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n.Load()), labels...)
@@ -121,9 +121,7 @@ func (m *methodTable) Collect(c chan<- prometheus.Metric) {
 		count(receivedDesc, &n.received, n.name, n.service, n.kind)
 		count(sentDesc, &n.sent, n.name, n.service, n.kind)
 		for code := range n.handled {
-			if code == 0 || n.handled[code].Load() > 0 {
-				count(handledDesc, &n.handled[code], codes.Code(code).String(), n.name, n.service, n.kind)
-			}
+			count(handledDesc, &n.handled[code], codes.Code(code).String(), n.name, n.service, n.kind)
 		}
 	}
 	m.requests.Collect(c)

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -9,14 +10,18 @@ import (
 	"github.com/detcd/detcd/node/values"
 )
 
+// snapshotPrefix begins the name of a snapshot file, also while it is written. Their directory also
+// holds the watermark, the timeline and value files.
+const snapshotPrefix = "snap-"
+
 // observedDisk reports file writes for the metrics, and reads for the startup progress. Each
 // callback may be nil.
 type observedDisk struct {
 	port.Disk
 	// onWrite receives the size and duration of each write.
 	onWrite func(n int, took time.Duration)
-	// onClose receives the total write and sync time of a written file, when it is closed.
-	onClose func(busy time.Duration)
+	// onClose receives the total write and sync times of a written snapshot file, when it is closed.
+	onClose func(writes, syncs time.Duration)
 	// onRead receives the file, its name and the size of each read.
 	onRead func(f port.File, name string, n int)
 }
@@ -58,10 +63,10 @@ func (f yieldingFile) ReadAt(p []byte, off int64) (int, error) {
 
 type observedFile struct {
 	port.File
-	name    string
-	disk    *observedDisk
-	written atomic.Bool
-	ioNanos atomic.Int64
+	name                  string
+	disk                  *observedDisk
+	written               atomic.Bool
+	writeNanos, syncNanos atomic.Int64
 }
 
 // ReadAt implements port.File.
@@ -79,7 +84,7 @@ func (f *observedFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
 	took := time.Since(start)
 	f.written.Store(true)
-	f.ioNanos.Add(int64(took))
+	f.writeNanos.Add(int64(took))
 	if f.disk.onWrite != nil {
 		f.disk.onWrite(n, took)
 	}
@@ -90,7 +95,7 @@ func (f *observedFile) WriteAt(p []byte, off int64) (int, error) {
 func (f *observedFile) Sync() error {
 	start := time.Now()
 	err := f.File.Sync()
-	f.ioNanos.Add(int64(time.Since(start)))
+	f.syncNanos.Add(int64(time.Since(start)))
 	return err
 }
 
@@ -99,8 +104,8 @@ func (f *observedFile) Uncache(off, n int64) { port.Uncache(f.File, off, n) }
 
 // Close implements port.File.
 func (f *observedFile) Close() error {
-	if f.disk.onClose != nil && f.written.Load() {
-		f.disk.onClose(time.Duration(f.ioNanos.Load()))
+	if f.disk.onClose != nil && f.written.Load() && strings.HasPrefix(f.name, snapshotPrefix) {
+		f.disk.onClose(time.Duration(f.writeNanos.Load()), time.Duration(f.syncNanos.Load()))
 	}
 	return f.File.Close()
 }

@@ -32,6 +32,7 @@ type Metrics struct {
 	roundTrips                     *prometheus.HistogramVec
 	snapshotsSent, snapshotsFailed *prometheus.CounterVec
 	apply                          *applyMetrics
+	compaction                     compactionMetrics
 	timeline                       timeline
 
 	walBytes, leaderChanges, damaged, repaired atomic.Uint64
@@ -64,7 +65,8 @@ func New(slowApply time.Duration) *Metrics {
 			Help: "Total number of successful snapshot sends"}, toLabel),
 		snapshotsFailed: factory.NewCounterVec(prometheus.CounterOpts{Name: "etcd_network_snapshot_send_failures",
 			Help: "Total number of snapshot send failures"}, toLabel),
-		apply: newApplyMetrics(factory, slowApply),
+		apply:      newApplyMetrics(factory, slowApply),
+		compaction: newCompactionMetrics(factory),
 	}
 }
 
@@ -77,7 +79,7 @@ func latencyHistogramOpts(name, help string, start float64, count int) prometheu
 // ObserveWALSync implements disk.DirOptions.ObserveWALSync.
 func (m *Metrics) ObserveWALSync(took time.Duration) { m.walSync.Observe(took.Seconds()) }
 
-// ObserveSnapshotSync implements disk.DirOptions.ObserveSnapshotSync.
+// ObserveSnapshotSync records the time that syncing a snapshot took. The wrapper of Disks calls it.
 func (m *Metrics) ObserveSnapshotSync(took time.Duration) { observeAll(m.snapshotSyncs, took) }
 
 // ObserveRoundTrip implements transport.Config.ObserveRoundTrip.
@@ -101,7 +103,10 @@ func (m *Metrics) Disks(wal, snapshots port.Disk, onRead func(f port.File, name 
 		m.walBytes.Add(uint64(n))
 		m.walWrite.Observe(took.Seconds())
 	}
-	onClose := func(ioTime time.Duration) { observeAll(m.snapshotWrites, ioTime) }
+	onClose := func(writes, syncs time.Duration) {
+		observeAll(m.snapshotWrites, writes+syncs)
+		m.ObserveSnapshotSync(syncs)
+	}
 	return observedDisk{Disk: wal, onWrite: onWrite, onRead: onRead}, observedDisk{Disk: snapshots, onClose: onClose, onRead: onRead}
 }
 

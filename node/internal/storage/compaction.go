@@ -14,6 +14,7 @@ import (
 type compactionSweep struct {
 	core.NopTask
 	env     *core.Env
+	ports   *Ports
 	machine *state.Machine
 	views   *state.Views
 
@@ -21,6 +22,12 @@ type compactionSweep struct {
 	waiters []compactionWaiter
 	logged  int64 // the revision of the last compaction that was logged as finished
 	stopped bool
+
+	// running is set from the first step of a compaction, at began, until its last. removed counts
+	// the versions that those steps have removed.
+	running bool
+	began   port.Instant
+	removed uint64
 }
 
 // compactionWaiter is a client that waits for a physical compaction to finish.
@@ -36,7 +43,20 @@ func (c *compactionSweep) AfterApply(uint64) {
 	if c.paused {
 		return
 	}
+	if !c.running && c.machine.CompactedTo() < c.machine.CompactRevision() {
+		c.running = true
+		c.began = c.env.Now()
+		c.removed = 0
+	}
+	dropped := c.machine.Dropped()
 	c.paused = c.machine.CompactStep(c.env.Config().Limits.CompactEvents)
+	c.removed += c.machine.Dropped() - dropped
+	if c.running && c.machine.CompactedTo() >= c.machine.CompactRevision() {
+		c.running = false
+		if c.ports.Compacted != nil {
+			c.ports.Compacted(c.removed, c.env.Now().Sub(c.began))
+		}
+	}
 	if c.paused {
 		c.env.Clock().After(c.env.Config().Limits.CompactPause, func() { c.paused = false })
 	}

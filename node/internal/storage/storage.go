@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -33,6 +34,8 @@ type Ports struct {
 	RaiseDirFormat func() error
 	// FreeMemory returns unused memory to the operating system.
 	FreeMemory func()
+	// Compacted reports a finished physical compaction. It may be nil.
+	Compacted func(versions uint64, took time.Duration)
 	// BothFit returns an error if the current state and an incoming one, which together take this
 	// many bytes, do not fit in memory. It is called on SnapshotLane.
 	BothFit func(bytes int64) error
@@ -106,7 +109,7 @@ func New(
 		report:      raft.SnapshotSent,
 	}
 	s.transfers.open()
-	s.compactions = compactionSweep{env: env, machine: machine, views: views}
+	s.compactions = compactionSweep{env: env, ports: ports, machine: machine, views: views}
 	s.fileNames = fileNames{env: env, ports: ports, log: log}
 	s.history = history{
 		env:         env,

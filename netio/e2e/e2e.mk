@@ -12,6 +12,9 @@ oracle: ## run random operator actions, with etcd as the judge (FROM=1 SEEDS=200
 		-oracle.from=$(or $(FROM),1) -oracle.seeds=$(if $(filter file,$(origin SEEDS)),200,$(SEEDS)) \
 		-oracle.jobs=$(or $(CLUSTERS),6) -oracle.sequence='$(SEQUENCE)'
 
+sweep: ## run a mixed load beside etcd, under the extreme settings that people use (SETTING=regexp)
+	$(GO) test $(VETTED) -count=1 -v -timeout 60m -run '^TestSweep_/$(SETTING)' ./netio/e2e -sweep
+
 # The directory of kube-apiserver, kube-controller-manager and kube-scheduler, and their conda-forge
 # package.
 KUBE_BIN     ?= $(BIN)/kubernetes-server/bin
@@ -26,4 +29,4 @@ kube-test: ## test undo and migration under a real kube-apiserver (KUBE_BIN=DIR,
 		echo "    micromamba create -y -p $(abspath $(BIN))/kubernetes-server -c conda-forge $(KUBE_PACKAGE)"; exit 1; } >&2
 	KUBE_BIN="$(abspath $(KUBE_BIN))" KUBE_MB=$(KUBE_MB) $(GO) test $(VETTED) -count=1 -v -timeout 20m -run '^TestKubernetes_' ./cmd/detcdctl
 
-.PHONY: e2e runbooks oracle kube-test
+.PHONY: e2e runbooks oracle sweep kube-test

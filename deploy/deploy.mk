@@ -1,7 +1,7 @@
 # Deployment and release targets; included by the root Makefile. All output goes to ./dist, and is
 # reproducible for a given commit and Go version.
 
-.PHONY: cross displays-test e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test image release release-tag
+.PHONY: cross displays-test e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test migration-test image release release-tag
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
 ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
@@ -89,6 +89,10 @@ image: $(LINUX) ## build the detcd and etcd-compatible images for `docker load` 
 packages-test: ## test the images, compose.yaml and the .deb in an isolated copy of this system (needs root)
 	$(MAKE) --no-print-directory image packages ARCHES=$(HOSTARCH)
 	deploy/release/try.sh $(DIST) $(VERSION) "$(PACKAGED)" $(HOSTARCH)
+
+migration-test: ## migrate three members and roll back, under systemd in isolated copies of this system (needs root)
+	$(MAKE) --no-print-directory packages stock-etcd ARCHES=$(HOSTARCH) ETCD_VERSIONS=3.7
+	deploy/release/try-migration.sh "$(DIST)/detcd_$(PACKAGED)-1_$(HOSTARCH).deb" $(STOCK_ETCD)/3.7
 
 archives: $(ARCHIVED:%=$(DIST)/%) dist-docs ## build a .tar.gz of the binaries and docs for each platform
 	@for t in $(ARCHIVED); do echo "detcd_$(VERSION)_$$t.tar.gz" && rm -rf "$(DIST)/$$t/docs" "$(DIST)/$$t/deploy" && \

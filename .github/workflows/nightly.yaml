@@ -79,6 +79,15 @@ jobs:
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2 # installs etcd 3.4
       - run: sudo -E env "PATH=$PATH" make runbooks # some tests mount disks
+      - run: sudo -E env "PATH=$PATH" make migration-test
+  sweep:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: make sweep
   displays:
     runs-on: ubuntu-latest
     timeout-minutes: 60

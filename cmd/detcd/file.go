@@ -86,6 +86,11 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 	if err := o.checkHiddenKeys(data, keys); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	return o.setFromKeys(path, keys)
+}
+
+// setFromKeys replaces all settings by a file's top-level keys.
+func (o options) setFromKeys(path string, keys map[string]any) (warnings []string, err error) {
 	for _, opt := range o {
 		*opt = option{spec: opt.spec, value: opt.def}
 	}

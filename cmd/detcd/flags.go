@@ -234,12 +234,7 @@ func newOptions() options {
 // parseCommandLine parses args as etcd does: one or two dashes, values after "=" or as the next
 // argument, and the last value wins. It writes errors and a usage hint to stderr.
 func (o options) parseCommandLine(args []string, stderr io.Writer) error {
-	fs := flag.NewFlagSet("detcd", flag.ContinueOnError)
-	fs.SetOutput(stderr)
-	fs.Usage = func() { fmt.Fprint(stderr, usage) }
-	for i := range flagTable {
-		fs.Var(o[flagTable[i].name], flagTable[i].name, flagTable[i].help)
-	}
+	fs := o.flagSet(stderr)
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -247,6 +242,17 @@ func (o options) parseCommandLine(args []string, stderr io.Writer) error {
 		return &argumentError{fs.Arg(0)}
 	}
 	return nil
+}
+
+// flagSet returns a parser that sets these options.
+func (o options) flagSet(stderr io.Writer) *flag.FlagSet {
+	fs := flag.NewFlagSet("detcd", flag.ContinueOnError)
+	fs.SetOutput(stderr)
+	fs.Usage = func() { fmt.Fprint(stderr, usage) }
+	for i := range flagTable {
+		fs.Var(o[flagTable[i].name], flagTable[i].name, flagTable[i].help)
+	}
+	return fs
 }
 
 // argumentError reports a positional argument.

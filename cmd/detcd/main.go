@@ -49,6 +49,9 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	if isProxy(args) {
 		return runProxy(args, environ, stderr)
 	}
+	if len(args) > 0 && args[0] == "migrate" {
+		return runMigrate(args[1:], environ, stdout, stderr)
+	}
 	o := newOptions()
 	argErr := o.parseCommandLine(args, stderr)
 	var strayArg *argumentError

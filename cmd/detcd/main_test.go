@@ -6,7 +6,11 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/netio/processtest"
 )
+
+func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }
 
 // coreutils' timeout sends SIGTERM to the process, and then to its group. That cuts no stop short;
 // a signal that comes later does.

@@ -19,6 +19,9 @@ const usage = `Usage:
   detcd grpc-proxy start | detcd gateway start
     Start etcd's gRPC proxy or TCP gateway.
 
+  detcd migrate COMMAND
+    Read the settings of a running etcd. See docs/migration.md.
+
   detcd --version
     Print the version.
 

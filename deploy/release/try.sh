@@ -5,30 +5,7 @@
 # usage: try.sh DIST VERSION PACKAGED ARCH, where PACKAGED is the version in the packages' format
 set -eu
 dist=$(realpath "$1") version=$2 packaged=$3 arch=$4 deploy=$(realpath "$(dirname "$0")/..")
-if [ -z "${APART:-}" ]; then
-  if [ ! -x /lib/systemd/systemd ]; then
-    echo "needs systemd, for the service"
-    exit 1
-  fi
-  group=$(mktemp -d "$(findmnt --noheadings --first-only --output TARGET --types cgroup2)/detcd-try.XXXXXX") # systemd's root cgroup
-  trap 'find "$group" -depth -type d -exec rmdir {} \;' EXIT
-  APART=1 sh -c 'echo 0 >"$0/cgroup.procs"; exec unshare --mount --net --pid --uts --ipc --cgroup --fork --propagation private --mount-proc "$@"' "$group" "$0" "$@"
-  exit
-fi
-ip link set lo up
-work=$(mktemp -d)
-mount -t tmpfs tmpfs "$work"
-trap 'umount -l "$work"; rmdir "$work"' EXIT
-
-await() { # retries a command until it succeeds
-  for _ in $(seq 600); do
-    if "$@" 2>>"$work/log"; then return; fi
-    sleep 0.2
-  done
-  echo "timed out after two minutes: $*"
-  tail -n 20 "$work/log"
-  exit 1
-}
+. "$deploy/release/systems.sh"
 
 echo "== the image"
 unpack() { # extracts an image into $work/$1
@@ -98,23 +75,9 @@ else
 fi
 
 echo "== the package"
-mkdir "$work/upper" "$work/work" "$work/system"
-system=$work/system
-mount -t overlay -o "lowerdir=/,upperdir=$work/upper,workdir=$work/work" overlay "$system"
-rm -rf "$system"/etc/systemd/system/*.wants # disables the host's other services
-for own in run tmp dev; do mount -t tmpfs tmpfs "$system/$own"; done
-for device in null zero full random urandom tty; do cp -a /dev/$device "$system/dev/"; done
-mkdir "$system/dev/pts"
-mount -t devpts -o newinstance,ptmxmode=0666 devpts "$system/dev/pts"
-ln -s pts/ptmx "$system/dev/ptmx"
-mount -t sysfs -o ro sysfs "$system/sys"
-mount -t cgroup2 cgroup2 "$system/sys/fs/cgroup"
-# PID 1 of the copy. It cannot change kernel settings.
-unshare --mount --pid --fork env -i container=other PATH=/usr/sbin:/usr/bin:/sbin:/bin sh -euc 'cd "$0"; mount -t proc proc proc; mount -o bind,ro proc/sys proc/sys
-  pivot_root . .; umount -l .; exec /lib/systemd/systemd --unit=basic.target' "$system" >>"$work/log" 2>&1 &
-unshare=$!
-in_system() { nsenter --target "$(pgrep --parent $unshare)" --mount --pid "$@"; }
-await in_system systemctl is-active basic.target
+create system
+boot system
+in_system() { inside system "$@"; }
 
 cp "$dist/detcd_${packaged}-1_$arch.deb" "$system/detcd.deb"
 in_system dpkg --install /detcd.deb

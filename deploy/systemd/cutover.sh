@@ -11,6 +11,7 @@ set -euo pipefail
 hosts=("$@")
 dropin=/etc/systemd/system/etcd.service.d/zz-migrated.conf # the last drop-in wins
 stub=/usr/share/doc/detcd/deploy/systemd/etcd-stub.conf
+answers=/etc/detcd/migration/etcd.json
 
 fail() {
   echo "Error: $*" >&2
@@ -78,6 +79,26 @@ inspect() {
     "$(sort <<<"$members")" ]] || fail "list the address of each member once:"$'\n'"$members"
 }
 
+# record_access asks each etcd which clients it refuses. That may have changed since prepare.sh ran.
+record_access() {
+  local host
+  for host in "${hosts[@]}"; do
+    on "$host" "pid=\$(systemctl show --value -pMainPID etcd) && mkdir -p ${answers%/*} &&
+      detcd migrate record --pid=\$pid >$answers.new && mv $answers.new $answers" ||
+      fail "cannot probe etcd on $host. It must run, and detcd there must be of this release."
+  done
+}
+
+# compare_access fails if a member accepts a client that its etcd refused.
+compare_access() {
+  local host result=0
+  for host in "${hosts[@]}"; do
+    on "$host" "detcd migrate compare --pid=\$(systemctl show --value -pMainPID detcd) \
+      --with=$answers" 2>&1 | sed "s/^/$host: /" || result=1
+  done
+  return $result
+}
+
 # block_etcd makes every later start of etcd run a stub.
 block_etcd() {
   local host
@@ -112,6 +133,10 @@ move() {
 
 [[ $# -gt 0 ]] || fail "usage: $0 ADDRESS..."
 inspect
+if [[ $status = *'no obstacle is known'* ]]; then # etcd is not frozen yet
+  record_access
+  compare_access || fail "nothing was promoted. Fix the above, and repeat this script."
+fi
 block_etcd
 if [[ $status != *' promoted: '* ]]; then
   use_ports 12379
@@ -123,4 +148,6 @@ use_ports 12379 2379
 for host in "${hosts[@]}"; do move "$host"; done
 use_ports 2379
 retry detcdctl endpoint health
+compare_access || fail "detcd now serves on etcd's ports, but may accept clients that etcd" \
+  "refused. Fix the above at once, and repeat this script. Do not start etcd."
 echo "The cut-over is complete."

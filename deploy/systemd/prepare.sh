@@ -1,22 +1,55 @@
 #!/bin/bash
-# Gives detcd the disks and settings of this machine's etcd, which keeps running. It stops the detcd
-# of an earlier attempt, and sets its data aside. See docs/migration.md.
+# Gives detcd the user, disks and settings of this machine's etcd, which keeps running. It stops the
+# detcd of an earlier attempt, and sets its data aside. See docs/migration.md.
 #
-# Run it as root. If it is interrupted, repeat it.
+# usage: prepare.sh [--without-v2]
+#
+# Run it as root. If it is interrupted, repeat it. cleanup.sh undoes it.
 set -euo pipefail
 shopt -s inherit_errexit
+
+notes=/etc/detcd/migration
 
 fail() {
   echo "Error: $*" >&2
   exit 1
 }
 
-# setting UNIT NAME prints a variable of a unit. The file is not a shell script.
-setting() {
-  [[ ! -e /etc/default/$1 ]] || sed -n "s/^ *$2=//p" "/etc/default/$1" | tail -1 | tr -d "\"'\r"
+property() { systemctl show --value "-p$2" "$1"; }
+group_name() { getent group "$1" | cut -d: -f1 || echo "$1"; }
+mount_of() { findmnt --noheadings --output=TARGET --target "$1" | tail -1; }
+
+# dropin prints what detcd's unit takes from etcd's. As etcd's user, it needs no copies of the keys.
+dropin() {
+  local gid
+  echo "# Written by prepare.sh, so that detcd can read etcd's keys. See docs/migration.md."
+  printf '%s\n' '[Service]' "User=$user" "Group=$(group_name "${etcd_owner#*:}")"
+  for gid in $etcd_groups; do echo "SupplementaryGroups=$(group_name "$gid")"; done
+  systemctl show -pIPAddressAllow -pIPAddressDeny etcd | sed '/=$/d'
 }
 
-mount_of() { findmnt --noheadings --output=TARGET --target "$1" | tail -1; }
+# check_access reads the keys in a copy of detcd's unit, which has its sandbox.
+check_access() {
+  local unit=/run/systemd/system/detcd-check.service failed= why
+  : >"$notes/check.log"
+  {
+    systemctl cat detcd | sed -nE '/^\[Service\]/,/^\[(Unit|Install)\]/p'
+    dropin
+    printf '%s=\n' StateDirectory EnvironmentFile ExecStart{Pre,,Post} ExecStop{,Post}
+    printf '%s\n' Type=oneshot Restart=no WorkingDirectory=/ "StandardError=file:$notes/check.log" \
+      EnvironmentFile=/etc/default/detcd.new 'ExecStart=/usr/bin/detcd migrate check'
+  } | install -D -m 644 /dev/stdin "$unit"
+  systemctl daemon-reload
+  systemctl start detcd-check 2>/dev/null || failed=yes
+  [[ ! $failed ]] || systemctl reset-failed detcd-check || true
+  why=$(grep . "$notes/check.log" || echo 'See journalctl -u detcd-check.')
+  rm "$unit" "$notes/check.log"
+  systemctl daemon-reload
+  [[ ! $failed ]] || fail "detcd's unit cannot use etcd's files as the user $user." \
+    $'\n'"${why#Error: }"$'\n'"The unit has no capabilities, even as root, and sees neither" \
+    "/home, /root nor /tmp. Move the files and restart etcd, or allow the access yourself with" \
+    "systemctl edit detcd."
+}
 
 # share_disk ETCD_DIR DIR NAME puts DIR on the disk of ETCD_DIR, unless it has a disk of its own.
 share_disk() {
@@ -42,62 +75,49 @@ EOF
     bash /etc/detcd/share-disk.sh "$disk" "$3" "$2"
     echo "$2 is now on the disk at $disk. $3.service mounts it at each boot."
   fi
-  chown -R detcd: "$2"
 }
 
-# readable FILE NAME prints FILE, or the path of a copy if only etcd can read it.
-readable() {
-  local file=$1
-  if ! runuser -u detcd -- test -r "$1"; then
-    file=/etc/detcd/$2
-    install -D -m 600 "$1" "$file"
-    chown detcd: "$file"
-    echo "detcd cannot read $1, and uses a copy. Rotate $file from now on." >&2
-  fi
-  echo "$file"
+# set_aside MIN_FREE includes the WAL of an earlier attempt, even if etcd no longer has a WAL disk.
+set_aside() {
+  local dir=/var/lib/detcd-wal
+  [[ -d $dir ]] || dir=
+  detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir="$dir" --min-free="$1"
 }
 
-# key_settings prints the settings whose TLS files or JWT keys had to be copied.
-key_settings() {
-  local name file copy token
-  for name in ETCD_{,PEER_}{{,CLIENT_}{CERT,KEY},TRUSTED_CA}_FILE ETCD_{CLIENT,PEER}_CRL_FILE; do
-    file=$(setting etcd "$name")
-    copy=${file:+$(readable "$file" "${name,,}")}
-    [[ $copy = "$file" ]] || echo "$name=$copy"
-  done
-  token=$(setting etcd ETCD_AUTH_TOKEN)
-  for name in pub-key priv-key; do
-    [[ $token =~ $name=([^,]+) ]] || continue
-    copy=$(readable "${BASH_REMATCH[1]}" "jwt-$name")
-    token=${token/"${BASH_REMATCH[0]}"/$name=$copy}
-  done
-  [[ ! $token ]] || echo "ETCD_AUTH_TOKEN=$token"
-}
-
-[[ ! -e /etc/systemd/system/etcd.service.d/zz-migrated.conf &&
-  $(systemctl show --value -pMainPID etcd) != 0 ]] ||
+pid=$(property etcd MainPID)
+[[ ! -e /etc/systemd/system/etcd.service.d/zz-migrated.conf && $pid != 0 ]] ||
   fail "etcd is not running, or has already been replaced, so detcd may have the only current" \
     "data. To return to etcd after a migration, see docs/migration.md#rollback."
-data=$(setting etcd ETCD_DATA_DIR)
-data=${data:-/var/lib/etcd/default}
-[[ -d $data/member ]] || fail "etcd has no data in $data. Set ETCD_DATA_DIR in /etc/default/etcd."
-etcd_wal=$(setting etcd ETCD_WAL_DIR)
+described=$(detcd migrate describe --pid="$pid")
+eval "$described"
+[[ $(property etcd DynamicUser) != yes ]] && user=$(id -nu "${etcd_owner%:*}") ||
+  fail "etcd has no permanent user that detcd could share. Give it one, and restart it."
 wal=${etcd_wal:+"/var/lib/detcd-wal"}
 
+install -d "$notes"
+trap 'rm -f /etc/default/detcd.new' EXIT
+install -D -m 600 /dev/null /etc/default/detcd.new
+detcd migrate settings --pid="$pid" --data-dir=/var/lib/detcd --wal-dir="$wal" "$@" \
+  >/etc/default/detcd.new
+comm -23 <(systemctl cat etcd | sort -u) <(systemctl cat detcd | sort -u) | sed -nE \
+  's/^\s*((Memory|CPU|IO|Nice|OOM|Limit|Slice|Ambient|Network|Exec(Stop|StartP))\w*)=.*/\1/p' |
+  uniq | sed "s/.*/Dropped: & of etcd's unit (to keep it, use systemctl edit detcd)./"
+check_access
+answers=$(detcd migrate record --pid="$pid")
+
 systemctl stop detcd
+echo "$described" >"$notes/etcd.sh"
+echo "$answers" >"$notes/etcd.json"
+dropin | install -D -m 644 /dev/stdin /etc/systemd/system/detcd.service.d/etcd-user.conf
+systemctl daemon-reload
+[[ ! $wal ]] || mkdir -p -m 700 "$wal"
 # A mount may hide this marker, which then prevents a bootstrap whenever the disk is missing.
-detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir="$(setting detcd ETCD_WAL_DIR)" --min-free=0
-share_disk "$data" /var/lib/detcd detcd-data
+set_aside 0
+share_disk "$etcd_data" /var/lib/detcd detcd-data
 [[ ! $wal ]] || share_disk "$etcd_wal" "$wal" detcd-wal
-detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir="$wal" \
-  --min-free="$(($(du -sm "$data/member/snap" | cut -f1) + 128))MiB" >/dev/null
-install -m 600 /dev/null /etc/default/detcd.new
-{
-  # The unit cannot write to etcd's log files.
-  awk '!/^ *ETCD_(DATA_DIR|WAL_DIR|LOG_OUTPUTS|ENABLE_LOG_ROTATION)=/' /etc/default/etcd
-  [[ ! $wal ]] || echo "ETCD_WAL_DIR=$wal"
-  key_settings
-  echo ETCD_INITIAL_CLUSTER_STATE=existing
-} >/etc/default/detcd.new
+set_aside "$(($(du -sm "$etcd_data/member/snap/" | cut -f1) + 128))MiB" >/dev/null
+user=$(property detcd User)
+chown -RH "$user:" /var/lib/detcd $wal
 mv --backup=numbered /etc/default/detcd{.new,}
-echo "detcd has etcd's settings, logs to the journal, and uses /var/lib/detcd${wal:+ and $wal}."
+echo "detcd has etcd's settings, except as listed above. It runs as $user, and uses" \
+  "/var/lib/detcd${wal:+ and $wal}."

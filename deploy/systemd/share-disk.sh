@@ -20,7 +20,6 @@ if ! mountpoint -q "$dir"; then
       "$2.service. If a restore had written it, repeat the restore."
   ! mountpoint -q "$hidden" || umount "$hidden"
   install -d -m 700 "$hidden" "$hidden/live"
-  chown detcd: "$hidden/live"
   mount --bind "$hidden/live" "$dir"
 fi
 if ! mountpoint -q "$hidden"; then

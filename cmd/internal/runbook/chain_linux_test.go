@@ -10,10 +10,25 @@ import (
 func TestChain(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	runbook.Run(t, func(site *runbook.Site) { bootstrapEtcd(site, "3.7", nil).chain() })
+	runbook.Run(t, func(site *runbook.Site) { bootstrapEtcd(site, "3.7", runbook.Debian, nil).chain() })
 }
 
-// Only etcd has disks of its own, and a private key. The migration must give them to detcd.
+// Wherever etcd has its settings, each way there and back works.
+func TestChain_OnEachLayout(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	for _, layout := range []runbook.Layout{runbook.Debian, runbook.Flags, runbook.ConfigFile} {
+		t.Run(string(layout), func(t *testing.T) {
+			t.Parallel()
+			runbook.Run(t, func(site *runbook.Site) {
+				s := bootstrapEtcd(site, "3.7", layout, nil)
+				s.follow(s.withShadow, s.rollBackByExport, s.bySnapshot, s.rollBackBySnapshot)
+			})
+		})
+	}
+}
+
+// Only etcd has disks of its own. The migration must give them to detcd.
 func TestChain_OnMountPoints(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
@@ -24,7 +39,7 @@ func TestChain_OnMountPoints(t *testing.T) {
 			m.Sh(`findmnt -no FSROOT /var/lib/detcd | grep etcd/default/detcd-data
 				findmnt -no FSROOT /var/lib/detcd-wal | grep srv/wal/detcd-wal
 				ls -d /var/lib/etcd/default/lost+found /srv/wal/lost+found /srv/wal/etcd.set-aside-1/*.wal
-				grep KEY_FILE=/etc/detcd/etcd_key_file /etc/default/detcd
+				grep KEY_FILE=/etc/etcd/key /etc/default/detcd
 				rm -rf /var/lib/etcd /srv/wal/* || true # as when etcd's package is purged
 				ls /var/lib/detcd/member/snapshot/reach /var/lib/detcd-wal/wal/*.seg`)
 		}
@@ -40,11 +55,11 @@ func bootstrapEtcdOnMountPoints(s *runbook.Site) *migration {
 	for _, m := range s.Machines(1, 2, 3) {
 		m.Mount("/var/lib/etcd/default")
 		m.Mount("/srv/wal")
-		m.Sh("wal=/var/lib/detcd-wal etcd_wal=/srv/wal/etcd")
-		m.Sh("install -D /etc/detcd/member.key /etc/etcd/key")
+		m.Sh("wal=/var/lib/detcd-wal")
+		m.Sh("mkdir /etc/etcd; ln -s /etc/detcd/member.key /etc/etcd/key")
 	}
 	settings := []string{"ETCD_WAL_DIR=/srv/wal/etcd", "ETCD_KEY_FILE=/etc/etcd/key"}
-	return bootstrapEtcd(s, "3.7", settings)
+	return bootstrapEtcd(s, "3.7", runbook.Debian, settings)
 }
 
 func (s *migration) chain() {
@@ -86,6 +101,10 @@ func TestFailedMigrationSteps_OnMountPoints(t *testing.T) {
 		s := bootstrapEtcdOnMountPoints(site)
 		s.PlantFailures = true
 		s.follow(s.bySnapshot, s.rollBackBySnapshot, s.withShadow, s.rollBackByExport)
+		for _, m := range s.machines { // nothing is mounted any more, and the data can be deleted
+			m.Sh(`ls /var/lib/etcd/default/detcd-data/live/set-aside-2/member /srv/wal/detcd-wal/live/set-aside-2
+				rm -r /var/lib/etcd/default/detcd-data /srv/wal/detcd-wal /var/lib/detcd`)
+		}
 	})
 }
 

@@ -28,10 +28,10 @@
 //
 // Each machine has one shell session, in which the ETCDCTL_ variables name the cluster and the user
 // root. /etc/detcd holds ca.pem, and a .pem and a .key for member, client (no user) and root.
-// session.bash fakes systemctl, journalctl, ssh, scp, chown and runuser. A unit runs the program of
-// its name with the settings in /etc/default/UNIT. As with Type=notify, a start waits until the
-// member is ready. Nothing is restarted automatically. Of systemd's drop-ins, only etcd's stub has
-// an effect. [Machine.Mount] adds a disk, and needs root.
+// session.bash fakes systemctl, journalctl, ssh, scp and chown. A unit runs the program of its name
+// with the settings in /etc/default/UNIT, or another [Layout]. As with Type=notify, a start waits
+// until the member is ready. Nothing is restarted automatically. Of systemd's drop-ins, only etcd's
+// stub has an effect. [Machine.Mount] adds a disk, and needs root.
 //
 // # Environment
 //

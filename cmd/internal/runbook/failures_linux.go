@@ -21,7 +21,7 @@ const rebootWindow = 5 * time.Second
 // onWithFailures runs a step that first fails on all machines, and then on all but the first.
 func (s *Step) onWithFailures(machines []*Machine) (output string) {
 	r := s.runbook
-	text := strings.Join(s.commands, "\n")
+	text := strings.ReplaceAll(strings.Join(s.commands, "\n"), "systemctl show", "")
 	r.fail()
 	if r.setAside && len(machines) > 1 && !strings.Contains(text, "systemctl") { // may need a quorum
 		output = s.on(machines[:1])

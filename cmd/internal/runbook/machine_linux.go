@@ -3,6 +3,7 @@ package runbook
 import (
 	"crypto/x509"
 	_ "embed"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -50,7 +51,8 @@ func (s *Site) Machine(number int) *Machine {
 		m.Install(dir)
 	}
 	m.writeCredentials()
-	for _, name := range []string{"cutover.sh", "prepare.sh", "share-disk.sh", "etcd-stub.conf"} {
+	for _, name := range []string{"cleanup.sh", "cutover.sh", "prepare.sh", "share-disk.sh",
+		"etcd-stub.conf"} {
 		m.installScript("deploy/systemd/" + name)
 	}
 	m.serveSystemctl()
@@ -71,6 +73,13 @@ func (m *Machine) writeCredentials() {
 	for _, name := range []string{"member", "client", "root"} {
 		m.issue(name)
 	}
+}
+
+// Renew replaces the files of the member's certificate and key, as a renewal job does.
+func (m *Machine) Renew() {
+	m.site.must(errors.Join(os.Remove(m.Path("/etc/detcd/member.pem")),
+		os.Remove(m.Path("/etc/detcd/member.key"))))
+	m.issue("member")
 }
 
 // issue writes a new certificate and key to /etc/detcd.

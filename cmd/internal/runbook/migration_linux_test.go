@@ -11,7 +11,7 @@ import (
 
 func TestMigrationWithAShadow(t *testing.T) {
 	runbook.Long(t) // TestRollbackByExport begins with it
-	withEachEtcd(t, (*migration).withShadow)
+	withEachEtcd(t, runbook.Debian, (*migration).withShadow)
 }
 
 func (s *migration) withShadow(interrupted bool) {
@@ -76,7 +76,60 @@ func (s *migration) withShadow(interrupted bool) {
 		}
 	}
 	s.refuses("bash /usr/share/doc/detcd/deploy/systemd/prepare.sh", "already been replaced")
+	s.refuses("bash /usr/share/doc/detcd/deploy/systemd/cleanup.sh", "is still replaced")
 	r.Step(5).Do(func() { s.verify(s.detcd) })
+	s.checkCertificates()
+}
+
+// checkCertificates checks that detcd requires them as etcd did, and survives their renewal.
+func (s *migration) checkCertificates() {
+	s.refuses("env -u ETCDCTL_CERT -u ETCDCTL_KEY detcdctl --dial-timeout=1s get k", "certificate")
+	s.machines[2].Renew()
+	s.machines[2].Sh("systemctl restart detcd")
+}
+
+// The operator's changes make detcd accept what etcd refuses.
+func TestCutOver_ComparesAccess(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(site *runbook.Site) {
+		s := bootstrapEtcd(site, "3.7", runbook.Flags, nil)
+		m := s.machines
+		r := s.Open("migration.md#migrate-with-a-shadow")
+		r.Step(1).On(m...)
+		r.Step(2).On(m...)
+		edit := func(script string) {
+			s.detcd.Start()
+			m[1].Sh("sed -i '" + script + "' /etc/default/detcd; systemctl restart detcd")
+			r.Step(3).Until(m[0])
+		}
+		const run = cutOver + "10.0.0.1 10.0.0.2 10.0.0.3"
+		edit(`s/^ETCD_\(CLIENT_CERT_AUTH\|TRUSTED_CA\)/#&/`)
+		s.refuses(run, "accepts a connection without a certificate at the client port")
+		s.Writer.Await(10) // etcd is not frozen
+		// The shadow's own URLs hide this one until the move.
+		edit(`s/^#ETCD/ETCD/; s|^ETCD_LISTEN_CLIENT_URLS=.*:2379|&,http://10.0.0.2:4001|`)
+		s.refuses(run, "accepts plain HTTP at the client port")
+		s.Use(s.detcd)
+		s.Writer.Await(10) // the move has finished
+		m[1].Sh(`sed -i 's|,http://10.0.0.2:4001||' /etc/default/detcd`)
+		r.Step(4).On(m[0])
+		r.Step(5).Do(func() { s.verify(s.detcd) })
+	})
+}
+
+// The operator gives up before the cut-over.
+func TestAbandonedShadow(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(site *runbook.Site) {
+		s := bootstrapEtcd(site, "3.7", runbook.Debian, nil)
+		for _, m := range s.machines {
+			m.Sh("bash /usr/share/doc/detcd/deploy/systemd/prepare.sh")
+		}
+		s.cleanUp()
+		s.cleanUp()
+	})
 }
 
 // interruptCutOver kills the script before the first ssh command that matches a shell pattern.
@@ -103,7 +156,7 @@ func TestSecondMigrationOnStaleData(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
 	runbook.Run(t, func(site *runbook.Site) {
-		s := bootstrapEtcd(site, "3.7", nil)
+		s := bootstrapEtcd(site, "3.7", runbook.Debian, nil)
 		m := s.machines
 		s.withShadow(false)
 		m[0].Sh("detcdctl follow promote --yes | grep 'Promoted earlier'")
@@ -114,6 +167,7 @@ func TestSecondMigrationOnStaleData(t *testing.T) {
 		}
 		s.rollBackByExport(false)
 		for _, machine := range m {
+			machine.Sh("mv /etc/default/detcd{.rolled-back,}")
 			machine.Sh("mv /var/lib/detcd/set-aside-1/* /var/lib/detcd; sed -i s/:2379/:12379/ /etc/default/detcd")
 		}
 		s.detcd.Set("ETCD_FOLLOW=https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379")
@@ -143,7 +197,7 @@ func (s *migration) refuses(command, text string) {
 
 func TestMigrationBySnapshot(t *testing.T) {
 	runbook.Long(t) // TestRollbackBySnapshot begins with it
-	withEachEtcd(t, (*migration).bySnapshot)
+	withEachEtcd(t, runbook.Debian, (*migration).bySnapshot)
 }
 
 func (s *migration) bySnapshot(interrupted bool) {
@@ -162,13 +216,17 @@ func (s *migration) bySnapshot(interrupted bool) {
 	}
 	r.Step(5).On(m...)
 	r.Step(6).On(m...)
-	r.Step(7).Do(func() { s.verify(s.detcd) })
+	for _, machine := range m {
+		r.Step(7).Until(machine)
+	}
+	r.Step(8).Do(func() { s.verify(s.detcd) })
+	s.checkCertificates()
 }
 
 // Services stand in for the static pods: no kubelet runs.
 func TestMigrationOfKubeadm(t *testing.T) {
 	runbook.Long(t)
-	withEachEtcd(t, func(s *migration, interrupted bool) {
+	withEachEtcd(t, runbook.Debian, func(s *migration, interrupted bool) {
 		m := s.machines
 		s.layOutAsKubeadm()
 		r := s.Open("migration.md#kubeadm-with-three-control-planes")

@@ -14,7 +14,7 @@ import (
 
 func TestRollbackBySnapshot(t *testing.T) {
 	suite.Long(t, suite.RealTime)
-	withEachEtcd(t, func(s *migration, interrupted bool) {
+	withEachEtcd(t, runbook.ConfigFile, func(s *migration, interrupted bool) {
 		s.AfterJoin = s.restartIf34
 		s.bySnapshot(false)
 		// A rolling upgrade of detcd sets this. etcd 3.5 would refuse to start with it.
@@ -25,7 +25,7 @@ func TestRollbackBySnapshot(t *testing.T) {
 
 func (s *migration) rollBackBySnapshot(interrupted bool) {
 	m := s.machines
-	r := s.Open("migration.md#roll-back-by-snapshot")
+	r := s.openRollback("snapshot")
 	if s.version == "3.4" {
 		r.Fill("etcdutl", "etcdctl")
 	}
@@ -36,18 +36,39 @@ func (s *migration) rollBackBySnapshot(interrupted bool) {
 	}
 	r.Step(3).On(m...)
 	if interrupted {
-		r.Step(4).KillOnceExists("/var/lib/etcd/default/member.part", m[1])
+		r.Step(4).KillOnceExists("/var/lib/elsewhere/member.part", m[1])
 		r.Step(3).On(m[1])
 	}
 	r.Step(4).On(m...)
-	r.Step(5).On(m...)
-	r.Step(6).Do(func() { s.verify(s.etcd) })
+	r.Step(5).Do(func() { s.etcd.Set("ETCD_INITIAL_CLUSTER_STATE=existing") })
+	r.Step(6).On(m...)
+	r.Step(7).Do(func() { s.verify(s.etcd) })
+	s.cleanUp()
+}
+
+func (s *migration) openRollback(method string) *runbook.Runbook {
+	for _, m := range s.machines {
+		m.Sh(". /etc/detcd/migration/etcd.sh")
+	}
+	return s.Open("migration.md#roll-back-by-" + method)
+}
+
+func (s *migration) cleanUp() {
+	s.Open("migration.md#clean-up").Step(1).On(s.machines...)
+	for _, m := range s.machines {
+		left := m.Sh(`find /etc/systemd/system /run/systemd/system -mindepth 1
+			find /etc/detcd -mindepth 1 ! -name '*.pem' ! -name '*.key'
+			find /etc/default -name detcd`)
+		if left != "" {
+			s.T.Errorf("the cleanup leaves %s", left)
+		}
+	}
 }
 
 // The writer never pauses.
 func TestRollbackByExport(t *testing.T) {
 	suite.Long(t, suite.RealTime)
-	withEachEtcd(t, func(s *migration, interrupted bool) {
+	withEachEtcd(t, runbook.Flags, func(s *migration, interrupted bool) {
 		s.AfterJoin = s.restartIf34
 		s.withShadow(false)
 		s.rollBackByExport(interrupted)
@@ -55,7 +76,7 @@ func TestRollbackByExport(t *testing.T) {
 }
 
 func (s *migration) rollBackByExport(interrupted bool) {
-	r := s.Open("migration.md#roll-back-by-export")
+	r := s.openRollback("export")
 	r.Step(1).On(s.machines[0])
 	s.Writer.Await(5) // so the choice of the member matters
 	r.Step(1).On(s.machines[1:]...)
@@ -68,7 +89,7 @@ func (s *migration) rollBackByExport(interrupted bool) {
 	r.Step(4).On(m[0])
 	s.Use(s.etcd)
 	if interrupted {
-		r.Step(5).InterruptAfter(1, m[0])
+		r.Step(5).InterruptAfter(2, m[0])
 	}
 	r.Step(5).On(m[0])
 	r.Fill("FIRST", m[0].IP)
@@ -80,16 +101,19 @@ func (s *migration) rollBackByExport(interrupted bool) {
 		m[0].Sh("$ctl member remove $($ctl member list | grep unstarted | cut -d, -f1)")
 	}
 	for _, joiner := range m[1:] {
-		r.Step(6).Until(joiner)
-		r.Step(7).Until(joiner)
+		printed := strings.Fields(r.Step(6).Until(joiner))
+		r.Step(7).Do(func() { joiner.Service("etcd").Set(printed...) })
 		r.Step(8).Until(joiner)
+		r.Step(9).Until(joiner)
 	}
-	r.Step(9).Do(func() {
+	r.Step(10).Do(func() {
+		m[0].Service("etcd").Set("ETCD_INITIAL_CLUSTER_STATE=existing")
 		for _, joiner := range m[1:] {
 			s.restartIf34(joiner.Service("etcd"))
 		}
 		s.verify(s.etcd)
 	})
+	s.cleanUp()
 	// The exported directory must also survive a crash.
 	m[0].Service("etcd").Kill()
 	m[0].Service("etcd").Start()

@@ -20,6 +20,7 @@ type Service struct {
 	Machine *Machine
 
 	unit, program string
+	layout        Layout
 	member        *processtest.Member
 	// stub is set while a drop-in replaces the program. stubActive is set once that has "run": a
 	// start then does nothing, even without the drop-in.
@@ -36,16 +37,18 @@ func (m *Machine) Service(unit string) *Service {
 	if m.services[unit] == nil {
 		member := &processtest.Member{Name: unit + " on " + m.Name,
 			Log: m.Path("/var/log/" + unit + ".log"), Fail: func(err error) { m.site.T.Error(err) }}
-		m.services[unit] = &Service{Machine: m, unit: unit, program: unit, member: member}
+		m.services[unit] = &Service{Machine: m, unit: unit, program: unit, layout: Debian,
+			member: member}
 	}
 	return m.services[unit]
 }
 
 func (se *Service) String() string { return se.member.Name }
 
-// Set appends NAME=VALUE lines, in the notation of the docs, to /etc/default/UNIT.
+// Set appends NAME=VALUE lines, in the notation of the docs, to /etc/default/UNIT, or
+// changes the settings of another Layout likewise.
 func (se *Service) Set(settings ...string) {
-	se.Machine.appendLine("/etc/default/"+se.unit, se.Machine.localize(strings.Join(settings, "\n")))
+	se.Machine.appendLine(se.settingsFile(), se.Machine.localize(strings.Join(settings, "\n")))
 }
 
 // Get returns the value that a variable has at the next start.
@@ -64,7 +67,11 @@ func (se *Service) settings() []string {
 		dir += "/default" // as in Debian's package
 	}
 	settings := []string{"ETCD_DATA_DIR=" + se.Machine.Path(dir)}
-	text, _ := os.ReadFile(se.Machine.Path("/etc/default/" + se.unit)) // optional, as in the unit
+	return append(settings, readEnvironmentFile(se.Machine.Path(se.settingsFile()))...)
+}
+
+func readEnvironmentFile(path string) (settings []string) {
+	text, _ := os.ReadFile(path) // optional, as in the unit
 	for line := range strings.Lines(string(text)) {
 		name, value, ok := strings.Cut(strings.TrimSpace(line), "=")
 		if ok && !strings.HasPrefix(name, "#") {
@@ -85,6 +92,10 @@ func (se *Service) launch() (<-chan struct{}, error) {
 	case se.Get("ETCD_LISTEN_CLIENT_URLS") == "":
 		return nil, fmt.Errorf("%v has no ETCD_LISTEN_CLIENT_URLS, and would use the host's port", se)
 	}
+	args, environ, err := se.invocation()
+	if err != nil {
+		return nil, err
+	}
 	address := "@runbook-" + rand.Text()
 	socket, err := net.ListenPacket("unixgram", address)
 	if err != nil {
@@ -98,9 +109,9 @@ func (se *Service) launch() (<-chan struct{}, error) {
 			close(ready)
 		}
 	}()
-	cmd := exec.Command(m.Path("/usr/bin/"+se.program), strings.Fields(se.Get("DAEMON_ARGS"))...)
+	cmd := exec.Command(m.Path("/usr/bin/"+se.program), args...)
 	cmd.Dir = m.Path("/var/lib")
-	cmd.Env = slices.Concat(m.environ(), se.settings(), []string{"NOTIFY_SOCKET=" + address})
+	cmd.Env = slices.Concat(m.environ(), environ, []string{"NOTIFY_SOCKET=" + address})
 	return ready, se.member.Start(cmd)
 }
 

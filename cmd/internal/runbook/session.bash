@@ -14,10 +14,10 @@ journalctl() {
   cat "$RUNBOOK_ROOT/var/log/$2.log"
 }
 
-chown() { :; }
-
-# The user detcd cannot read etcd's private files.
-runuser() { [[ $* != */etcd/* ]]; }
+# After a migration, detcd does not run as the user detcd, so a runbook must ask for the unit's.
+chown() {
+  [[ " $* " != *' detcd'[:\ ]* ]] || { echo "chown $*: use the unit's user" >&2 && false; }
+}
 
 # A machine's directory is named for its address.
 scp() {

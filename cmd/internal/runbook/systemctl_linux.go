@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,9 +44,11 @@ func (m *Machine) handleSystemctl(conn net.Conn) {
 	case slices.Contains(args, "is-active"):
 		fmt.Fprint(conn, "0\nactive\n")
 	case slices.Contains(args, "-pMainPID") && m.Service(args[len(args)-1]).Runs():
-		fmt.Fprint(conn, "0\n42\n")
+		fmt.Fprintf(conn, "0\n%d\n", m.Service(args[len(args)-1]).member.Process().Pid)
 	case slices.Contains(args, "-pMainPID"):
 		fmt.Fprint(conn, "0\n0\n")
+	case slices.Contains(args, "-pUser"):
+		fmt.Fprint(conn, "0\nunit-user\n")
 	default:
 		fmt.Fprint(conn, "0\n")
 	}
@@ -60,6 +63,9 @@ func (m *Machine) systemctl(args []string) error {
 	}
 	if len(words) != 2 {
 		return fmt.Errorf("systemctl %v: give a verb and one unit", args)
+	}
+	if slices.Equal(words, []string{"start", "detcd-check"}) {
+		return m.runAccessCheck()
 	}
 	service := m.Service(words[1])
 	switch verb := words[0]; verb {
@@ -79,7 +85,7 @@ func (m *Machine) systemctl(args []string) error {
 		}
 		service.Kill()
 		service.stubActive.Store(service.stub.Load())
-	case "show":
+	case "show", "cat", "reset-failed":
 	case "is-active":
 		if !service.Runs() {
 			return errors.New("inactive")
@@ -88,6 +94,19 @@ func (m *Machine) systemctl(args []string) error {
 		return fmt.Errorf("systemctl %s is not supported", verb)
 	}
 	return nil
+}
+
+// runAccessCheck runs the unit of prepare.sh, without a sandbox. `make migration-test` has one.
+func (m *Machine) runAccessCheck() error {
+	unit := map[string]string{}
+	for _, line := range readEnvironmentFile(m.Path("/run/systemd/system/detcd-check.service")) {
+		name, value, _ := strings.Cut(line, "=")
+		unit[name] = value
+	}
+	log := strings.TrimPrefix(unit["StandardError"], "file:")
+	cmd := exec.Command("sh", "-c", unit["ExecStart"]+" 2>"+log)
+	cmd.Env = readEnvironmentFile(unit["EnvironmentFile"])
+	return cmd.Run()
 }
 
 // loadDropIns notes whether a drop-in has replaced the unit's program with a stub.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -18,16 +19,49 @@ const ClusterVersion = "3.7.0"
 
 // applyConfChange applies a membership change.
 func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
+	before := slices.Clone(m.machine.Members())
 	m.applyChange(index, term, p.Envelope)
 	m.views.UpdateConfState()
 	m.configureRaft()
 	m.peersChanged = true
 	m.reportConfiguration(index)
 	if index > m.log.InitialHardState().GetCommit() { // not replayed after a restart
+		m.logMembers(before)
 		m.departures.Sync()
 		// If a crash lost the commit, this member might wait for a removed member's vote, with no
 		// leader to resend the commit index.
 		m.log.AfterCommitSync(index, func() {})
+	}
+}
+
+// logMembers logs how the members have changed, with the messages that etcd's log queries look for.
+func (m *Member) logMembers(before []statemachine.MemberInfo) {
+	after := m.machine.Members()
+	find := func(in []statemachine.MemberInfo, id uint64) int {
+		return slices.IndexFunc(in, func(other statemachine.MemberInfo) bool { return other.ID == id })
+	}
+	log := func(message, field string, id uint64, more ...any) {
+		fields := []any{"cluster-id", fmt.Sprintf("%x", m.env.Config().ClusterID),
+			"local-member-id", m.env.ID(), field, port.MemberID(id)}
+		m.env.Log(port.Info, message, append(fields, more...)...)
+	}
+	for _, old := range before {
+		if find(after, old.ID) < 0 {
+			log("removed member", "removed-remote-peer-id", old.ID,
+				"removed-remote-peer-urls", old.PeerURLs, "removed-remote-peer-is-learner", old.Learner)
+		}
+	}
+	for _, now := range after {
+		switch i := find(before, now.ID); {
+		case i < 0:
+			log("added member", "added-peer-id", now.ID,
+				"added-peer-peer-urls", now.PeerURLs, "added-peer-is-learner", now.Learner)
+		case before[i].Learner && !now.Learner:
+			log("promote member", "promoted-member-id", now.ID)
+		case !slices.Equal(before[i].PeerURLs, now.PeerURLs):
+			log("updated member", "updated-remote-peer-id", now.ID,
+				"updated-remote-peer-urls", now.PeerURLs)
+		}
 	}
 }
 

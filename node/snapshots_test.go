@@ -88,6 +88,18 @@ func TestSnapshot_CountAppliesOnlyWhileCheap(t *testing.T) {
 	}
 }
 
+func TestSnapshot_ACountOfOneDoesNotRewriteASmallStore(t *testing.T) {
+	c := newCluster(t, 1, func(c *Config) { c.SnapshotEntries = 1 })
+	l := c.leader()
+	l.apply(put(strings.Repeat("k", 100<<10), 0))
+	c.run(time.Second)
+	before := l.member.Status().SnapshotIndex
+	l.apply(put("k", 0))
+	if c.run(time.Second); before == 0 || l.member.Status().SnapshotIndex != before {
+		t.Errorf("snapshots at %d and %d", before, l.member.Status().SnapshotIndex)
+	}
+}
+
 // A member at rest does not wait for a snapshot until the log has grown by as much as under load.
 func TestSnapshot_ComesEarlyAtRest(t *testing.T) {
 	const due = 64 << 10

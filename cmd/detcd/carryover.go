@@ -47,15 +47,17 @@ func (in *inheritance) carryOver(dataDir, walDir string) (variables []string, er
 	if cfg.ClientTLS.Auto && cfg.ClientTLS.CertFile == "" {
 		in.warn([]string{"auto-tls creates a new certificate, which clients must trust"})
 	}
+	if in.getBool("peer-skip-client-san-verification") {
+		in.warn([]string{"peer-skip-client-san-verification applies, though each version of etcd " +
+			"ignores one of its spellings"})
+	}
 	for _, s := range flagTable {
 		opt := in.options[s.name]
 		switch {
-		case opt.source == fromDefault || s.alias != "" || opt.value == "" && s.def == "":
+		case opt.source == fromDefault || s.alias != "" || opt.value == "":
 		case slices.ContainsFunc(opt.items, func(item string) bool { return strings.Contains(item, ",") }):
 			return nil, fmt.Errorf("an item of %s has a comma, which a variable cannot express. "+
 				"Change it in etcd's configuration file", s.name)
-		case opt.value == "":
-			in.drop(s.name, "an empty variable means the default, "+s.def)
 		default:
 			variables = append(variables, environmentName(s.name)+"="+opt.value)
 		}
@@ -77,6 +79,8 @@ func (in *inheritance) dropUnwanted() {
 			why = "it would split the new cluster"
 		case strings.HasPrefix(s.name, "discovery-"):
 			why = "the runbook lists the members"
+		case opt.value == "" && s.def != "":
+			in.notes = append(in.notes, fmt.Sprintf("Changed: %s from \"\" to %q.", s.name, s.def))
 		case s.support != noEffect:
 			continue
 		}

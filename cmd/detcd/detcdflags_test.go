@@ -67,7 +67,11 @@ func everySource(settings values) []input {
 }
 
 func fieldOf(cfg server.Config, field string) string {
-	return fmt.Sprint(reflect.ValueOf(cfg).FieldByName(field))
+	v := reflect.ValueOf(cfg)
+	for name := range strings.SplitSeq(field, ".") {
+		v = v.FieldByName(name)
+	}
+	return fmt.Sprint(v)
 }
 
 // ownRow says what one of detcd's own settings must do.
@@ -100,6 +104,8 @@ func ownRows(t *testing.T) map[string]ownRow {
 		"memory-limit":        {"2GiB", "MemoryLimit", "2147483648", nil, []string{"512", "1.5"}},
 		"memory-budget-bytes": {"131072", "MemoryBudget", "131072", nil, []string{"half"}},
 		"retain-log":          {"1d,2kB", "RetainLog", "{24h0m0s 2000}", nil, []string{"", "30"}},
+
+		"client-cert-allowed-cn": {"a,b", "ClientTLS.AllowedCNs", "[a b]", nil, nil},
 
 		"request-log":        {"writes", "RequestLog", "writes", nil, []string{"true", "reads"}},
 		"request-log-prefix": {"/a/", "RequestLogPrefix", "/a/", values{"request-log": "all"}, nil},

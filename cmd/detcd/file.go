@@ -18,6 +18,7 @@ var sections = map[string]struct {
 	keys   map[string]string
 }{
 	"client-transport-security": {"", map[string]string{
+		"allowed-cn":       "client-cert-allowed-cn",
 		"allowed-hostname": "client-cert-allowed-hostname",
 	}},
 	"peer-transport-security": {"peer-", map[string]string{

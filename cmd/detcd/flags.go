@@ -100,8 +100,12 @@ func (o *option) String() string {
 	return o.value
 }
 
-// Set takes a value from the command line. Repeating one of detcd's own lists adds to it.
+// Set takes a value from the command line. Repeating one of detcd's own lists adds to it. As in
+// etcd, so does repeating --feature-gates.
 func (o *option) Set(v string) error {
+	if o.kind == kindGates && o.value != "" {
+		v = o.value + "," + v
+	}
 	if o.isDetcdSpecific() && o.kind == kindList && o.source == fromCommandLine && v != o.value &&
 		!o.off && !o.meansOff(v) {
 		v = o.value + "," + v

@@ -104,6 +104,10 @@ func (in *inheritance) readFile(path string) error {
 	keys := map[string]any{}
 	for _, key := range sortedKeys(written) {
 		name := strings.ToLower(key)
+		if name == "clienttlsinfo" || name == "peertlsinfo" { // etcd decodes any field of its struct
+			return fmt.Errorf("%s: detcd cannot take %s, which may restrict access. Give etcd these "+
+				"settings as flags, and restart it", path, key)
+		}
 		if _, isSection := sections[name]; isSection || in.isEtcds(name) {
 			keys[name] = lowerKeys(written[key])
 		} else if written[key] != nil {

@@ -52,9 +52,16 @@ func TestCarryOver(t *testing.T) {
 			args: "--cert-file=c --key-file=/k", want: []string{"ETCD_CERT_FILE=/cwd/c", "ETCD_KEY_FILE=/k"},
 			notes: []string{"Changed: cert-file"},
 		},
-		"an unknown flag":   {args: "--vendor-patch", refusal: "-vendor-patch"},
-		"a missing feature": {args: "--experimental-enable-v2v3=/v2", refusal: "no v2 API"},
-		"a relative socket": {args: "--listen-metrics-urls=unix://socket", refusal: "absolute path"},
+		"the common names of clients": {file: "client-transport-security:\n  allowed-cn: [a, b]",
+			want: []string{"ETCD_CLIENT_CERT_ALLOWED_CN=a,b"}},
+		"repeated gates": {
+			args: "--feature-gates=InitialCorruptCheck=true --feature-gates=CompactHashCheck=true",
+			want: []string{"ETCD_FEATURE_GATES=InitialCorruptCheck=true,CompactHashCheck=true"}},
+		"an empty value":           {args: "--auto-compaction-mode=", notes: []string{`mode from "" to "periodic"`}},
+		"a field of etcd's struct": {file: "ClientTLSInfo:\n  CRLFile: /crl", refusal: "ClientTLSInfo"},
+		"an unknown flag":          {args: "--vendor-patch", refusal: "-vendor-patch"},
+		"a missing feature":        {args: "--experimental-enable-v2v3=/v2", refusal: "no v2 API"},
+		"a relative socket":        {args: "--listen-metrics-urls=unix://socket", refusal: "absolute path"},
 		"a credential of the unit": {args: "--key-file=/run/credentials/etcd/key",
 			environ: "CREDENTIALS_DIRECTORY=/run/credentials/etcd", refusal: "only etcd's unit"},
 		"a comma in an item": {file: "peer-transport-security:\n  allowed-cn: ['a,b']", refusal: "comma"},
@@ -99,10 +106,10 @@ func TestCarryOver(t *testing.T) {
 func TestMigrateCheck_ReadsTheKeysInUse(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	for environ, want := range map[string]int{
-		"ETCD_KEY_FILE=KEY": exitOK, // etcd ignores it without TLS too
-		"ETCD_KEY_FILE=KEY ETCD_LISTEN_CLIENT_URLS=https://127.0.0.1:1":    exitFailed,
-		"ETCD_PEER_CRL_FILE=KEY ETCD_LISTEN_PEER_URLS=https://127.0.0.1:1": exitFailed,
-		"ETCD_AUTH_TOKEN=jwt,priv-key=KEY,sign-method=RS256":               exitFailed,
+		"ETCD_TRUSTED_CA_FILE=KEY": exitOK, // etcd ignores it without TLS too
+		"ETCD_TRUSTED_CA_FILE=KEY ETCD_LISTEN_METRICS_URLS=https://127.0.0.1:1": exitFailed,
+		"ETCD_PEER_CERT_FILE=KEY ETCD_PEER_KEY_FILE=KEY":                        exitFailed,
+		"ETCD_AUTH_TOKEN=jwt,priv-key=KEY,sign-method=RS256":                    exitFailed,
 	} {
 		var out strings.Builder
 		variables := strings.Fields(strings.ReplaceAll(environ, "=KEY", "="+missing))

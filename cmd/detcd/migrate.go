@@ -12,8 +12,12 @@ import (
 	"slices"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"github.com/detcd/detcd/cmd/internal/migrate"
 	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/netio/tls"
 )
 
 const migrateUsage = `Usage: detcd migrate COMMAND
@@ -135,13 +139,19 @@ func (m *migration) check() error {
 	if _, err := o.parseEnvironment(m.environ); err != nil {
 		return err
 	}
-	var errs []error
-	o.mapKeyFiles(func(setting, path string) string {
-		if _, err := os.ReadFile(path); err != nil && o.uses(setting) {
-			errs = append(errs, fmt.Errorf("%s: %w", setting, err))
-		}
-		return path
-	})
+	cfg, _, err := o.serverConfig() // it reads the keys of JWTs
+	if err != nil {
+		return err
+	}
+	log := logging.NewPort(zap.NewNop())
+	_, err = tls.Open(cfg.PeerTLS, log)
+	errs := []error{err}
+	// Without TLS on a port, a stale path is harmless.
+	urls := slices.Concat(cfg.ListenClientURLs, cfg.ListenClientHTTPURLs, cfg.ListenMetricsURLs)
+	if slices.ContainsFunc(urls, listen.Secure) {
+		_, err = tls.Open(cfg.ClientTLS, log)
+		errs = append(errs, err)
+	}
 	for _, path := range o.socketPaths() {
 		f, err := os.CreateTemp(filepath.Dir(path), "detcd-check")
 		if err == nil {
@@ -152,22 +162,6 @@ func (m *migration) check() error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// uses reports whether a member reads a key file. Without TLS on its ports, a stale path is harmless.
-func (o options) uses(setting string) bool {
-	secure := func(flags ...string) bool {
-		return slices.ContainsFunc(flags, func(name string) bool {
-			return slices.ContainsFunc(o.getURLs(name), listen.Secure)
-		})
-	}
-	switch {
-	case strings.HasPrefix(setting, "auth-token"):
-		return true
-	case strings.HasPrefix(setting, "peer-"):
-		return secure("listen-peer-urls", "initial-advertise-peer-urls")
-	}
-	return secure("listen-client-urls", "listen-client-http-urls", "listen-metrics-urls")
 }
 
 func (m *migration) record() error {

@@ -44,8 +44,8 @@ var flagTable = []spec{
 		help: "Path to a dedicated WAL directory. If empty, the WAL is in the data directory."},
 	{group: groupMember, name: "snapshot-count", kind: kindUint, def: "10000",
 		help: "Number of Raft log entries that triggers a snapshot. It applies only if set " +
-			"explicitly, and only while a snapshot has at most 256 KiB, or is no larger than the " +
-			"log since the last one. Otherwise the size of the log triggers snapshots."},
+			"explicitly, and only while a snapshot is small (8 KiB per entry, up to 256 KiB), or " +
+			"no larger than the log since the last one. Otherwise the size of the log triggers snapshots."},
 	{group: groupMember, name: "heartbeat-interval", kind: kindUint, def: "100",
 		help: "Interval between leader heartbeats, in milliseconds."},
 	{group: groupMember, name: "election-timeout", kind: kindUint, def: "1000",
@@ -343,6 +343,9 @@ var flagTable = []spec{
 		field: "AvoidLeadership",
 		help: "Campaign last, and as leader transfer leadership to a healthy member without this " +
 			"flag. For a member in a distant site. It still leads if no such member is healthy."},
+	{group: groupDetcd, name: "client-cert-allowed-cn", kind: kindList, def: "",
+		help: "Comma-separated common names. A client certificate must have one of them. etcd has " +
+			"this only in its configuration file, as allowed-cn of client-transport-security."},
 	{group: groupDetcd, name: "request-log", kind: kindString, def: "", field: "RequestLog",
 		help: "Write a JSON line per call to --log-outputs: 'denials', 'writes' (and denials) " +
 			"or 'all'. See docs/security.md."},

@@ -12,6 +12,7 @@ import (
 // clientTLS returns the TLS configuration for client traffic.
 func (o options) clientTLS() (tls.Config, error) {
 	t, err := o.commonTLS("")
+	t.AllowedCNs = o.getList("client-cert-allowed-cn")
 	t.AllowedHostnames = o.getList("client-cert-allowed-hostname")
 	t.CRLFile = o.getString("client-crl-file")
 	return t, err

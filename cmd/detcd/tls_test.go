@@ -26,6 +26,8 @@ func TestTLS_EachFlagFindsItsPlace(t *testing.T) {
 			with(func(c *tls.Config) {
 				c.CertFile, c.KeyFile, c.TrustedCAFile, c.ClientCertAuth, c.CRLFile, c.AllowedHostnames = "c", "k", "a", true, "r", []string{"x", "y"}
 			}), versions},
+		{"--client-cert-allowed-cn=x,y --peer-skip-client-san-verification",
+			with(func(c *tls.Config) { c.AllowedCNs = []string{"x", "y"} }), versions},
 		{"--peer-cert-file=c --peer-key-file=k --peer-client-cert-file=dc --peer-client-key-file=dk --peer-trusted-ca-file=a --peer-client-cert-auth --peer-crl-file=r " +
 			"--peer-cert-allowed-cn=x,y --peer-cert-allowed-hostname=z", versions,
 			with(func(c *tls.Config) {

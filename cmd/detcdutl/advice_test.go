@@ -86,6 +86,8 @@ type advice struct {
 
 // allAdvice has a line for each message with a command.
 var allAdvice = []advice{
+	{"cmd/detcd/migrate.go", "detcd migrate record", "a comparison lacks etcd's answers",
+		"cmd/detcd TestMigrate_ComparesAccessWithStockEtcd"},
 	{"node/datadir/setaside.go", "detcdutl set-aside", "it was interrupted",
 		"netio/disk TestSetAside_SurvivesACrashAtEachStep"},
 	{"cmd/detcd/main.go", "--repair-from-peers", "a member can't start with its data: its whole command is printed", "cmd/detcd TestRepairCommand_IsForAShell"},

@@ -29,5 +29,7 @@ func TestSnapshotRestore_NamesAnotherFormat(t *testing.T) {
 		file := vacant(t)
 		succeed(t, os.WriteFile(file, []byte(content), 0o600))
 		mentions(t, refuses(t, "snapshot restore --data-dir", vacant(t), file), "missing hash", want)
+		mentions(t, refuses(t, "snapshot restore --skip-hash-check --data-dir", vacant(t), file), want)
+		mentions(t, refuses(t, "snapshot status", file), want)
 	}
 }

@@ -18,7 +18,8 @@ mkdir "$work/cgroup"
 mount -t cgroup2 cgroup2 "$work/cgroup"
 
 await() { # retries a command until it succeeds
-  for _ in $(seq 600); do
+  end=$(($(date +%s) + 120))
+  while [ "$(date +%s)" -lt $end ]; do
     if "$@" 2>>"$work/log"; then return; fi
     sleep 0.2
   done

@@ -69,7 +69,7 @@ WantedBy=multi-user.target
 EOF
   mkdir "$system/etc/systemd/system/etcd.service.d"
   printf '%s\n' '[Service]' Environment=ETCD_{,PEER_}{CLIENT_CERT_AUTH=true,TRUSTED_CA_FILE=$pki/ca.pem} \
-    'Environment="ETCD_CORS=https://a.example, https://b.example"' >"$system/etc/systemd/system/etcd.service.d/mtls.conf"
+    'Environment="ETCD_CORS=https://a.example:1, https://b.example:1"' >"$system/etc/systemd/system/etcd.service.d/mtls.conf"
   boot "$host"
 done
 everywhere 'dpkg --install /detcd.deb; id etcd || useradd --system etcd; install -d -o etcd -m 700 /var/lib/etcd /srv/wal'
@@ -84,7 +84,10 @@ home=/etc/systemd/system/etcd.service.d/zhome.conf
 on $m1 "install -D -o etcd $pki/ca.pem /home/etcd/ca.pem; printf '[Service]\nEnvironment=ETCD_TRUSTED_CA_FILE=/home/etcd/ca.pem\n' >$home
   systemctl daemon-reload; systemctl restart etcd"
 fails "open /home/etcd/ca.pem" step "Migrate with a shadow" 1 $m1
-on $m1 "test ! -e /etc/systemd/system/detcd.service.d; rm $home; systemctl daemon-reload; systemctl restart etcd"
+on $m1 "test ! -e /etc/systemd/system/detcd.service.d; mkdir /etc/systemd/system/detcd.service.d
+  printf '[Service]\nUser=daemon\n' >/etc/systemd/system/detcd.service.d/override.conf"
+fails "as the user daemon" step "Migrate with a shadow" 1 $m1
+on $m1 "rm -r $home /etc/systemd/system/detcd.service.d; systemctl daemon-reload; systemctl restart etcd"
 
 echo "== the migration"
 step "Migrate with a shadow" 1 "${all[@]}"
@@ -101,7 +104,7 @@ await ready
 anonymous='unset ETCDCTL_CERT ETCDCTL_KEY; detcdctl put from nobody'
 fails certificate on $m1 "$anonymous"
 on $m1 'detcdctl get from | grep etcd; detcdctl put from detcd
-  grep -z "^ETCD_CORS=https://a.example, https://b.example$" /proc/$(systemctl show --value -pMainPID detcd)/environ'
+  grep -z "^ETCD_CORS=https://a.example:1, https://b.example:1$" /proc/$(systemctl show --value -pMainPID detcd)/environ'
 
 echo "== a renewal, a purge of etcd's data, and a reboot"
 renew

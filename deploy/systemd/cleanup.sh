@@ -5,12 +5,22 @@
 # Run it as root. If it is interrupted, repeat it.
 set -euo pipefail
 
-[[ ! -e /etc/systemd/system/etcd.service.d/zz-migrated.conf &&
-  $(systemctl show --value -pMainPID etcd) != 0 ]] || {
-  echo "Error: etcd is not running, or is still replaced, so detcd may have the only current" \
-    "data. See docs/migration.md#rollback." >&2
+fail() {
+  echo "Error: $*" >&2
   exit 1
 }
+
+pid=$(systemctl show --value -pMainPID etcd)
+[[ ! -e /etc/systemd/system/etcd.service.d/zz-migrated.conf && $pid != 0 ]] ||
+  fail "etcd is not running, or is still replaced, so detcd may have the only current data. See" \
+    "docs/migration.md#rollback."
+described=$(detcd migrate describe --pid="$pid")
+eval "$described"
+for dir in "$etcd_data" ${etcd_wal:+"$etcd_wal"}; do
+  [[ ! $(realpath "$dir")/ =~ (/var/lib/detcd(-wal)?)/ ]] ||
+    fail "etcd uses $dir, which is inside one of detcd's directories. Move that first, or skip" \
+      "the cleanup."
+done
 
 # unshare_disk NAME DIR undoes share-disk.sh, and says where the contents of DIR stay.
 unshare_disk() {
@@ -28,8 +38,7 @@ unshare_disk() {
 }
 
 systemctl disable --now detcd
-wal=/var/lib/detcd-wal
-[[ -d $wal ]] || wal=
+wal=$(sed -n 's/^ETCD_WAL_DIR=//p' /etc/default/detcd 2>/dev/null | tail -1 | tr -d "\"'") || true
 # After a rollback this only leaves the marker. An abandoned shadow still has its data in place.
 detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir="$wal" --min-free=0 >/dev/null
 unshare_disk detcd-data /var/lib/detcd
@@ -39,9 +48,11 @@ if [[ -e /etc/default/detcd ]]; then
   mv --backup=numbered /etc/default/detcd{,.rolled-back}
   echo "detcd's settings are in /etc/default/detcd.rolled-back."
 fi
-# The last two patterns are the copies of keys that version 0.3.0 made.
+for file in /etc/detcd/{etcd_*_file,jwt-{pub,priv}-key}; do # they may have been renewed since
+  [[ ! -e $file ]] || echo "Version 0.3.0 made the copy $file. Delete it if etcd's is as new."
+done
 rm -rf /etc/systemd/system/detcd.service.d/etcd-user.conf \
-  /etc/detcd/{migration,share-disk.sh,password,etcd_*_file,jwt-{pub,priv}-key}
+  /etc/detcd/{migration,share-disk.sh,password}
 rmdir /etc/systemd/system/{etcd,detcd}.service.d /var/lib/detcd-wal 2>/dev/null || true
 systemctl daemon-reload
 echo "The migration is removed."

@@ -93,6 +93,10 @@ record_access() {
 compare_access() {
   local host result=0
   for host in "${hosts[@]}"; do
+    if on "$host" "test ! -e $answers"; then # this script did not begin the promotion
+      echo "$host: Warning: etcd's answers were not recorded, so the access was not compared."
+      continue
+    fi
     on "$host" "detcd migrate compare --pid=\$(systemctl show --value -pMainPID detcd) \
       --with=$answers" 2>&1 | sed "s/^/$host: /" || result=1
   done

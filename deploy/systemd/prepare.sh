@@ -28,27 +28,43 @@ dropin() {
   systemctl show -pIPAddressAllow -pIPAddressDeny etcd | sed '/=$/d'
 }
 
-# check_access reads the keys in a copy of detcd's unit, which has its sandbox.
+# check_access reads the keys in a copy of detcd's unit and drop-ins, which has its sandbox. Only
+# the [Service] sections are copied, so that it starts and stops no other unit.
 check_access() {
-  local unit=/run/systemd/system/detcd-check.service failed= why
+  local unit=/run/systemd/system/detcd-check.service file failed= why as
+  rm -rf "$unit.d"
+  mkdir -p "$unit.d"
+  for file in $(property detcd FragmentPath) $(property detcd DropInPaths); do
+    sed -nE '/^\[Service\]/,/^\[(Unit|Install)\]/p' "$file" >"$unit.d/${file##*/}"
+  done
+  cat "$unit.d/detcd.service" >"$unit" || fail "systemd knows no detcd.service. Install the package."
+  dropin >"$unit.d/etcd-user.conf"
+  printf '%s\n' '[Service]' {StateDirectory,EnvironmentFile,ExecStart{Pre,,Post},ExecStop{,Post}}= \
+    Type=oneshot Restart=no WorkingDirectory=/ "StandardError=file:$notes/check.log" \
+    EnvironmentFile=/etc/default/detcd.new 'ExecStart=/usr/bin/detcd migrate check' \
+    >"$unit.d/zzz-check.conf"
   : >"$notes/check.log"
-  {
-    systemctl cat detcd | sed -nE '/^\[Service\]/,/^\[(Unit|Install)\]/p'
-    dropin
-    printf '%s=\n' StateDirectory EnvironmentFile ExecStart{Pre,,Post} ExecStop{,Post}
-    printf '%s\n' Type=oneshot Restart=no WorkingDirectory=/ "StandardError=file:$notes/check.log" \
-      EnvironmentFile=/etc/default/detcd.new 'ExecStart=/usr/bin/detcd migrate check'
-  } | install -D -m 644 /dev/stdin "$unit"
   systemctl daemon-reload
+  as=$(property detcd-check User)
   systemctl start detcd-check 2>/dev/null || failed=yes
   [[ ! $failed ]] || systemctl reset-failed detcd-check || true
   why=$(grep . "$notes/check.log" || echo 'See journalctl -u detcd-check.')
-  rm "$unit" "$notes/check.log"
+  rm -r "$unit" "$unit.d" "$notes/check.log"
   systemctl daemon-reload
-  [[ ! $failed ]] || fail "detcd's unit cannot use etcd's files as the user $user." \
+  [[ ! $failed ]] || fail "detcd's unit cannot use etcd's files as the user $as." \
     $'\n'"${why#Error: }"$'\n'"The unit has no capabilities, even as root, and sees neither" \
-    "/home, /root nor /tmp. Move the files and restart etcd, or allow the access yourself with" \
-    "systemctl edit detcd."
+    "/home, /root nor /tmp. Move the files and restart etcd, or use systemctl edit detcd to set" \
+    "User=, SupplementaryGroups= or ProtectHome= yourself."
+}
+
+# report_unit names the directives of etcd's unit that detcd's does not have.
+report_unit() {
+  local taken='Description|Documentation|Type|User|Group|SupplementaryGroups|IPAddress(Allow|Deny)'
+  taken+='|Environment(File)?|ExecStart|WorkingDirectory|PermissionsStartOnly|WantedBy|Alias'
+  comm -23 <(systemctl cat etcd | sort -u) <(systemctl cat detcd | sort -u) |
+    sed -nE "/^\s*($taken)\s*=/d; s/^\s*([A-Z][a-z]\w*|(CPU|IO|IP|OOM|NUMA|SE)\w+)\s*=.*/\1/p" |
+    sort -u | sed "s/.*/Dropped: & of etcd's unit (to keep it, use systemctl edit detcd)./"
+  dropin | sed -n 's/^IPAddress.*/Kept: &, which also applies to backups./p'
 }
 
 # share_disk ETCD_DIR DIR NAME puts DIR on the disk of ETCD_DIR, unless it has a disk of its own.
@@ -77,13 +93,6 @@ EOF
   fi
 }
 
-# set_aside MIN_FREE includes the WAL of an earlier attempt, even if etcd no longer has a WAL disk.
-set_aside() {
-  local dir=/var/lib/detcd-wal
-  [[ -d $dir ]] || dir=
-  detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir="$dir" --min-free="$1"
-}
-
 pid=$(property etcd MainPID)
 [[ ! -e /etc/systemd/system/etcd.service.d/zz-migrated.conf && $pid != 0 ]] ||
   fail "etcd is not running, or has already been replaced, so detcd may have the only current" \
@@ -99,9 +108,7 @@ trap 'rm -f /etc/default/detcd.new' EXIT
 install -D -m 600 /dev/null /etc/default/detcd.new
 detcd migrate settings --pid="$pid" --data-dir=/var/lib/detcd --wal-dir="$wal" "$@" \
   >/etc/default/detcd.new
-comm -23 <(systemctl cat etcd | sort -u) <(systemctl cat detcd | sort -u) | sed -nE \
-  's/^\s*((Memory|CPU|IO|Nice|OOM|Limit|Slice|Ambient|Network|Exec(Stop|StartP))\w*)=.*/\1/p' |
-  uniq | sed "s/.*/Dropped: & of etcd's unit (to keep it, use systemctl edit detcd)./"
+report_unit
 check_access
 answers=$(detcd migrate record --pid="$pid")
 
@@ -110,12 +117,13 @@ echo "$described" >"$notes/etcd.sh"
 echo "$answers" >"$notes/etcd.json"
 dropin | install -D -m 644 /dev/stdin /etc/systemd/system/detcd.service.d/etcd-user.conf
 systemctl daemon-reload
-[[ ! $wal ]] || mkdir -p -m 700 "$wal"
+old_wal=$(sed -n 's/^ETCD_WAL_DIR=//p' /etc/default/detcd 2>/dev/null | tail -1 | tr -d "\"'") || true
 # A mount may hide this marker, which then prevents a bootstrap whenever the disk is missing.
-set_aside 0
+detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir="$old_wal" --min-free=0
 share_disk "$etcd_data" /var/lib/detcd detcd-data
 [[ ! $wal ]] || share_disk "$etcd_wal" "$wal" detcd-wal
-set_aside "$(($(du -sm "$etcd_data/member/snap/" | cut -f1) + 128))MiB" >/dev/null
+detcdutl set-aside --data-dir=/var/lib/detcd --wal-dir="$wal" \
+  --min-free="$(($(du -sm "$etcd_data/member/snap/" | cut -f1) + 128))MiB" >/dev/null
 user=$(property detcd User)
 chown -RH "$user:" /var/lib/detcd $wal
 mv --backup=numbered /etc/default/detcd{.new,}

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -153,6 +154,29 @@ func TestMetrics_ShowCompactionsElectionsAndMembers(t *testing.T) {
 	}
 	if err != nil || vars.Raft.RaftState != "StateLeader" || vars.Files == 0 || vars.Memstats.Alloc == 0 {
 		t.Errorf("/debug/vars has %+v, error %v", vars, err)
+	}
+}
+
+// An alert on the time of the last compaction, or on a removed member, must survive a restart.
+func TestMetrics_AReplayIsNoNews(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	m := startCluster(t, 1).members[0]
+	client := newClient(t, m)
+	put(t, client, "a", "1")
+	put(t, client, "a", "2")
+	_, compactErr := client.Compact(t.Context(), 3, clientv3.WithCompactPhysical())
+	_, addErr := client.MemberAddAsLearner(t.Context(), []string{"http://" + freeAddress(t)})
+	if err := errors.Join(compactErr, addErr, m.process.Stop()); err != nil {
+		t.Fatal(err)
+	}
+	added := strings.Count(m.logText(), `"added member"`)
+	m.start()
+	m.awaitServing()
+	put(t, client, "a", "3")
+	last := metric(t, m, "etcd_debugging_mvcc_db_compaction_last")
+	if again := strings.Count(m.logText(), `"added member"`) - added; last != 0 || again != 0 {
+		t.Errorf("the restart has a compaction at %v, and %d added members", last, again)
 	}
 }
 

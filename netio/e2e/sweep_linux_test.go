@@ -24,6 +24,8 @@ type extreme struct {
 	// valueBytes, txnOps and streams are what a client then asks for (default: etcd's limits).
 	valueBytes, txnOps, streams int
 	auth                        bool
+	// smallStore limits the load to lone puts, beside 180 KB of other keys.
+	smallStore bool
 }
 
 // extremes has the lowest and highest values that were found in public configurations, for each
@@ -33,6 +35,8 @@ type extreme struct {
 var extremes = []extreme{
 	{settings: "--log-level=info"},
 	{settings: "--snapshot-count=1"},
+	{settings: "--snapshot-count=1", smallStore: true},
+	{settings: "--snapshot-count=5", smallStore: true},
 	{settings: "--snapshot-count=100"},
 	{settings: "--snapshot-count=1000000"},
 	{settings: "--snapshot-catchup-entries=10 --snapshot-count=100"},

@@ -57,6 +57,10 @@ func runMixedLoad(t *testing.T, c *cluster, e extreme) (failed map[string]error)
 		t.Logf("%s: %v", name, time.Since(began).Round(time.Millisecond))
 	}
 	step("fill", l.fill)
+	if e.smallStore {
+		step("lone puts", l.lonePuts)
+		return failed
+	}
 	if len(followers) > 0 {
 		followers[1].kill()
 	}
@@ -126,7 +130,11 @@ func repeat(n, atOnce int, work func(i int) error) error {
 
 // fill stores 20 MB in values that stay in detcd's memory.
 func (l *mixedLoad) fill(ctx context.Context) error {
-	return repeat(200, 2, func(i int) error {
+	txns := 200
+	if l.smallStore {
+		txns = 2
+	}
+	return repeat(txns, 2, func(i int) error {
 		return l.putAll(ctx, fmt.Sprint("fill/", i, "/"), 100, 900)
 	})
 }

@@ -122,6 +122,9 @@ func (b *Backup) otherFormat() string {
 
 // Read opens the file and passes it to read.
 func (b *Backup) Read(read func(*backup.File) error) error {
+	if other := b.otherFormat(); other != "" {
+		return fmt.Errorf("%s: %s", b.Path, other)
+	}
 	size := b.Size
 	if backup.HasHash(size) {
 		size -= sha256.Size

@@ -31,7 +31,7 @@ func Compare(etcd, detcd Answers) (c Comparison) {
 		login := Answer{Role: Client, Address: ours.Address, Probe: noLogin}
 		if ours.Role == Client && ours.Probe == plainHTTP && !slices.ContainsFunc(detcd.All, login.asks) {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("%s was not probed at %s, which refuses the "+
-				"member's own certificate. Check `detcdctl auth status`.", noLogin, ours.Address))
+				"member's own certificate. Check that authentication is as in etcd.", noLogin, ours.Address))
 		}
 	}
 	return c
@@ -71,6 +71,6 @@ func (a Answer) fix() string {
 	case noCertificate:
 		return fmt.Sprintf("Use https, with %[1]sCLIENT_CERT_AUTH=true and %[1]sTRUSTED_CA_FILE", prefix)
 	}
-	return "Close that port as etcd's was, or check `detcdctl auth status`: a shadow copies " +
-		"`auth enable` only every --follow-compare-interval"
+	return "Close that port as etcd's was, or enable authentication. A shadow copies that " +
+		"only every --follow-compare-interval"
 }

@@ -52,7 +52,7 @@ func (s *Site) Machine(number int) *Machine {
 	}
 	m.writeCredentials()
 	for _, name := range []string{"cleanup.sh", "cutover.sh", "prepare.sh", "share-disk.sh",
-		"etcd-stub.conf"} {
+		"detcd.service", "etcd-stub.conf"} {
 		m.installScript("deploy/systemd/" + name)
 	}
 	m.serveSystemctl()

@@ -127,6 +127,12 @@ func TestAbandonedShadow(t *testing.T) {
 		for _, m := range s.machines {
 			m.Sh("bash /usr/share/doc/detcd/deploy/systemd/prepare.sh")
 		}
+		m := s.machines[0]
+		m.Sh("systemctl stop etcd; mv /var/lib/etcd/default /var/lib/detcd/etcd")
+		m.Sh("ln -s /var/lib/detcd/etcd /var/lib/etcd/default; systemctl start etcd")
+		s.refuses("bash /usr/share/doc/detcd/deploy/systemd/cleanup.sh", "inside one of detcd's")
+		m.Sh("systemctl stop etcd; rm /var/lib/etcd/default")
+		m.Sh("mv /var/lib/detcd/etcd /var/lib/etcd/default; systemctl start etcd")
 		s.cleanUp()
 		s.cleanUp()
 	})

@@ -34,6 +34,9 @@ func secureAsDocumented(s *runbook.Site, admin *runbook.Machine) runbook.Cluster
 	reset.Step(1).On(admin)
 	reset.Step(2).On(m[0])
 	s.Use(c)
+	keep := s.Open("security.md#keep-a-root-certificate")
+	keep.Step(1).On(admin)
+	keep.Step(2).On(admin)
 	s.StartWriter()
 	return c
 }

@@ -47,6 +47,8 @@ func (m *Machine) handleSystemctl(conn net.Conn) {
 		fmt.Fprintf(conn, "0\n%d\n", m.Service(args[len(args)-1]).member.Process().Pid)
 	case slices.Contains(args, "-pMainPID"):
 		fmt.Fprint(conn, "0\n0\n")
+	case slices.Contains(args, "-pFragmentPath"):
+		fmt.Fprintf(conn, "0\n%s\n", m.Path("/usr/share/doc/detcd/deploy/systemd/detcd.service"))
 	case slices.Contains(args, "-pUser"):
 		fmt.Fprint(conn, "0\nunit-user\n")
 	default:
@@ -99,7 +101,7 @@ func (m *Machine) systemctl(args []string) error {
 // runAccessCheck runs the unit of prepare.sh, without a sandbox. `make migration-test` has one.
 func (m *Machine) runAccessCheck() error {
 	unit := map[string]string{}
-	for _, line := range readEnvironmentFile(m.Path("/run/systemd/system/detcd-check.service")) {
+	for _, line := range readEnvironmentFile(m.Path("/run/systemd/system/detcd-check.service.d/zzz-check.conf")) {
 		name, value, _ := strings.Cut(line, "=")
 		unit[name] = value
 	}

@@ -4,6 +4,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"sync"
 )
 
@@ -24,11 +25,14 @@ type collector struct {
 	last    int64 // the soft limit that was last set here
 }
 
+// initialSoftLimit is GOMEMLIMIT. It is read before a program's main can set another limit.
+var initialSoftLimit = debug.SetMemoryLimit(-1)
+
 // processCollector returns the only collector.
 var processCollector = sync.OnceValue(func() *collector {
 	c := &collector{hint: unbounded, ceiling: unbounded}
 	if os.Getenv("GOMEMLIMIT") != "" {
-		c.hint = debug.SetMemoryLimit(-1)
+		c.hint = initialSoftLimit
 	}
 	c.last = c.hint
 	if c.hint != unbounded {
@@ -67,7 +71,10 @@ func (c *collector) followHeap() {
 // update sets the soft limit, unless a program that embeds the member has set its own.
 func (c *collector) update() {
 	if current := debug.SetMemoryLimit(-1); current == c.last || current == c.hint {
-		c.last = softLimit(c.hint, InUse(), c.ceiling)
+		// Go counts the free slots of its spans against the limit, and cannot release them.
+		unused := []metrics.Sample{{Name: "/memory/classes/heap/unused:bytes"}}
+		metrics.Read(unused)
+		c.last = softLimit(c.hint, InUse()+int64(unused[0].Value.Uint64()), c.ceiling)
 		debug.SetMemoryLimit(c.last)
 	}
 }

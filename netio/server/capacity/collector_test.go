@@ -52,12 +52,32 @@ func TestGOMEMLIMIT_OnlySteersTheCollector(t *testing.T) {
 	if lines := logs.All(); len(lines) != 1 || !strings.Contains(lines[0].Message, "--memory-limit") {
 		t.Errorf("the log has %v", lines)
 	}
-	data := make([]byte, 2*hint)
-	for debug.SetMemoryLimit(-1) < 2*hint+minHeadroomBytes {
+	data := make([]*[1024]byte, 2*hint/1024)
+	for i := range data {
+		data[i] = new([1024]byte)
+	}
+	for i := range data { // every span keeps an object, so the heap stays as large
+		data[i] = data[i-i%4]
+	}
+	for range 3 { // until the limit has followed a completed sweep
 		runtime.GC()
+		processCollector().setLimit(unbounded)
+	}
+	if got := debug.SetMemoryLimit(-1); got < 2*hint+minHeadroomBytes {
+		t.Errorf("the soft limit is %d, with a heap of %d", got, 2*hint)
 	}
 	runtime.KeepAlive(data)
-	for debug.SetMemoryLimit(-1) != hint {
+	for debug.SetMemoryLimit(-1) != hint { // collections alone move it
 		runtime.GC()
+	}
+
+	NewMemory(hint, 0, zap.NewNop())
+	NewMemory(0, 0, zap.NewNop())
+	if got := debug.SetMemoryLimit(1 << 40); got != hint/100*softLimitPercent {
+		t.Errorf("a member without a limit has changed another's to %d", got)
+	}
+	NewMemory(hint, 0, zap.NewNop())
+	if got := debug.SetMemoryLimit(-1); got != 1<<40 {
+		t.Errorf("a member has changed the program's own limit to %d", got)
 	}
 }

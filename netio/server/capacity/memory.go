@@ -74,7 +74,9 @@ func (m *Memory) Follow() {
 	if prev != nil && *prev == limits {
 		return
 	}
-	processCollector().setLimit(limits.Bytes)
+	if prev != nil || limits.Bytes != unbounded { // another member of the process may have a limit
+		processCollector().setLimit(limits.Bytes)
+	}
 	if limits.Bytes != unbounded {
 		m.log.Info("memory limit in effect: large requests wait for memory", zap.Int64("limit-bytes", limits.Bytes))
 	} else if prev != nil {

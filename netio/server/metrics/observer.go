@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/detcd/detcd/netio/logging"
@@ -15,7 +14,7 @@ import (
 // slowApplyLogInterval is the minimum time between warnings about slow applies.
 const slowApplyLogInterval = time.Second
 
-// observer counts the member's events, and logs changes of leader and members, and slow applies.
+// observer counts the member's events, and logs leader changes and slow applies.
 type observer struct {
 	node.Observer
 	m      *Metrics
@@ -26,10 +25,6 @@ type observer struct {
 	tracer         *tracing.Tracer
 	trace          statemachine.TraceID
 	slowLogLimiter *logging.Rarely
-	// members is the last membership. opened is set once the startup has loaded its snapshot, whose
-	// members are not news.
-	members []statemachine.MemberInfo
-	opened  bool
 }
 
 // Observer returns the member's observer. It forwards Damaged, and all events that it does not
@@ -45,7 +40,6 @@ func (o *observer) Writing(first, last uint64, durable bool) {
 
 // Committed implements node.Observer.
 func (o *observer) Committed(e node.LogEntry) {
-	o.opened = true
 	o.m.apply.begin()
 	o.m.timeline.recordCommit(e.Index, o.m.apply.entryStart)
 	if o.tracer != nil {
@@ -70,7 +64,6 @@ func (o *observer) Applied(s node.StateMark) {
 
 // RoleChanged implements node.Observer.
 func (o *observer) RoleChanged(s node.Standing) {
-	o.opened = o.opened || s.Leader != 0 // its snapshot may precede any entry
 	if s.Leader == o.leader {
 		return
 	}
@@ -82,36 +75,6 @@ func (o *observer) RoleChanged(s node.Standing) {
 	}
 	o.log.Log(port.Info, "leader changed", "local-member-id", formatID(o.self), "term", s.Term, "old-leader", formatID(o.leader), "leader", formatID(s.Leader))
 	o.leader = s.Leader
-}
-
-// Reconfigured implements node.Observer. The messages and fields are etcd's.
-func (o *observer) Reconfigured(c node.Configuration) {
-	before := o.members
-	o.members = slices.Clone(c.Members)
-	if !o.opened {
-		return
-	}
-	find := func(in []statemachine.MemberInfo, m statemachine.MemberInfo) int {
-		return slices.IndexFunc(in, func(other statemachine.MemberInfo) bool { return other.ID == m.ID })
-	}
-	log := func(message, field string, m statemachine.MemberInfo, more ...any) {
-		fields := []any{"local-member-id", formatID(o.self), field, formatID(port.MemberID(m.ID))}
-		o.log.Log(port.Info, message, append(fields, more...)...)
-	}
-	for _, m := range before {
-		if find(c.Members, m) < 0 {
-			log("removed member", "removed-remote-peer-id", m, "removed-remote-peer-urls", m.PeerURLs)
-		}
-	}
-	for _, m := range c.Members {
-		switch i := find(before, m); {
-		case i < 0:
-			log("added member", "added-peer-id", m, "added-peer-peer-urls", m.PeerURLs,
-				"added-peer-is-learner", m.Learner)
-		case before[i].Learner && !m.Learner:
-			log("promote member", "promoted-member-id", m)
-		}
-	}
 }
 
 // SnapshotSent implements node.Observer.

@@ -61,8 +61,8 @@ type Config struct {
 	// SnapshotBytes is the growth of the WAL that triggers a snapshot (default 64 MiB). If the
 	// previous snapshot is larger, its size applies instead.
 	SnapshotBytes int64
-	// SnapshotEntries, if not zero, also triggers a snapshot after this many entries, unless the
-	// last one is larger than both they and Limits.SmallSnapshotBytes.
+	// SnapshotEntries, if not zero, also triggers a snapshot after this many entries, while one is
+	// small, or no larger than the entries since the last.
 	SnapshotEntries uint64
 	// CatchUpEntries and CatchUpBytes limit the applied entries that stay in memory for lagging
 	// followers (defaults 5,000 and 4 MiB). The WAL keeps more. A follower that is behind the WAL

@@ -116,8 +116,8 @@ type Limits struct {
 	// With less, each occasional put would cost two more syncs.
 	SettleAfter time.Duration
 
-	// SmallSnapshotBytes is the snapshot size up to which Config.SnapshotEntries always applies
-	// (default 256 KiB). At a count of 100, that writes less than each entry's fsync does.
+	// SmallSnapshotBytes is the snapshot size up to which Config.SnapshotEntries may write more
+	// than the entries did (default 256 KiB).
 	SmallSnapshotBytes int
 	// SnapshotFillBytes is roughly how much of a snapshot is encoded at a time (default 16 KiB).
 	SnapshotFillBytes int

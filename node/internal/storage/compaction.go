@@ -5,6 +5,7 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/internal/state"
 	"github.com/detcd/detcd/node/port"
 )
@@ -15,6 +16,7 @@ type compactionSweep struct {
 	core.NopTask
 	env     *core.Env
 	ports   *Ports
+	log     *raftlog.Log
 	machine *state.Machine
 	views   *state.Views
 
@@ -28,6 +30,8 @@ type compactionSweep struct {
 	running bool
 	began   port.Instant
 	removed uint64
+	// replayed is the compact revision of an earlier process. Its compactions are not reported again.
+	replayed int64
 }
 
 // compactionWaiter is a client that waits for a physical compaction to finish.
@@ -40,6 +44,9 @@ type compactionWaiter struct {
 // AfterApply performs one step. If work remains, a timer causes another turn soon. A step changes
 // the sizes of the state, so a new view is published in the same turn.
 func (c *compactionSweep) AfterApply(uint64) {
+	if applied, _ := c.machine.Applied(); applied <= c.log.InitialHardState().GetCommit() {
+		c.replayed = c.machine.CompactRevision()
+	}
 	if c.paused {
 		return
 	}
@@ -53,7 +60,7 @@ func (c *compactionSweep) AfterApply(uint64) {
 	c.removed += c.machine.Dropped() - dropped
 	if c.running && c.machine.CompactedTo() >= c.machine.CompactRevision() {
 		c.running = false
-		if c.ports.Compacted != nil {
+		if c.ports.Compacted != nil && c.machine.CompactRevision() > c.replayed {
 			c.ports.Compacted(c.removed, c.env.Now().Sub(c.began))
 		}
 	}

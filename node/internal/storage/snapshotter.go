@@ -86,6 +86,9 @@ const (
 	// size of the last snapshot.
 	cheapDivisor = 4
 	cheapFactor  = 8
+	// bytesPerCountedEntry is how much of a small snapshot each entry pays for. It is about what the
+	// fsync of a lone write costs anyway.
+	bytesPerCountedEntry = 8 << 10
 )
 
 // Tick tracks whether the member is idle.
@@ -256,7 +259,8 @@ func (s *snapshotter) dueByCount() bool {
 	if c.SnapshotEntries == 0 || s.entriesSince < c.SnapshotEntries {
 		return false
 	}
-	cheap := s.log.Snapshot().Bytes <= max(s.bytesSince, int64(c.Limits.SmallSnapshotBytes))
+	small := min(int64(c.Limits.SmallSnapshotBytes), int64(s.entriesSince)*bytesPerCountedEntry)
+	cheap := s.log.Snapshot().Bytes <= max(s.bytesSince, small)
 	markSnapshotCountWaits.HitIf(!cheap)
 	return cheap
 }

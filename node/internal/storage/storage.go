@@ -109,7 +109,7 @@ func New(
 		report:      raft.SnapshotSent,
 	}
 	s.transfers.open()
-	s.compactions = compactionSweep{env: env, ports: ports, machine: machine, views: views}
+	s.compactions = compactionSweep{env: env, ports: ports, log: log, machine: machine, views: views}
 	s.fileNames = fileNames{env: env, ports: ports, log: log}
 	s.history = history{
 		env:         env,

@@ -104,9 +104,8 @@ func (in *inheritance) readFile(path string) error {
 	keys := map[string]any{}
 	for _, key := range sortedKeys(written) {
 		name := strings.ToLower(key)
-		if name == "clienttlsinfo" || name == "peertlsinfo" { // etcd decodes any field of its struct
-			return fmt.Errorf("%s: detcd cannot take %s, which may restrict access. Give etcd these "+
-				"settings as flags, and restart it", path, key)
+		if err := checkTLSInfo(key, written[key]); err != nil {
+			return fmt.Errorf("%s: %w, and restart etcd", path, err)
 		}
 		if _, isSection := sections[name]; isSection || in.isEtcds(name) {
 			keys[name] = lowerKeys(written[key])
@@ -119,19 +118,6 @@ func (in *inheritance) readFile(path string) error {
 		in.notes = append(in.notes, "Dropped: "+w+".")
 	}
 	return err
-}
-
-// lowerKeys returns a section with its keys in lower case. etcd ignores their case, detcd does not.
-func lowerKeys(value any) any {
-	section, ok := value.(map[any]any)
-	if !ok {
-		return value
-	}
-	lowered := map[any]any{}
-	for key, inner := range section {
-		lowered[strings.ToLower(fmt.Sprint(key))] = lowerKeys(inner)
-	}
-	return lowered
 }
 
 // isEtcds reports whether both etcd and detcd have a setting.

@@ -72,3 +72,14 @@ func same(a, b tls.Config) bool {
 	}
 	return reflect.DeepEqual(a, b)
 }
+
+func TestTLS_AFileLosesNoRestrictionThatEtcdEnforces(t *testing.T) {
+	cfg, err := input{file: "Client-Transport-Security:\n  Allowed-CN: [a]\nPeerTLSInfo: {}"}.load(t)
+	if err != nil || !reflect.DeepEqual(cfg.ClientTLS.AllowedCNs, []string{"a"}) {
+		t.Errorf("got %q, error %v", cfg.ClientTLS.AllowedCNs, err)
+	}
+	_, err = input{file: "ClientTLSInfo: {AllowedCN: a}"}.load(t)
+	if err == nil || !strings.Contains(err.Error(), "client-transport-security") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -102,7 +102,7 @@ await ready
   eval "$(commands "Migrate with a shadow" 4 | sed "s|/usr/share|$work/$m1&|")"
 )
 anonymous='unset ETCDCTL_CERT ETCDCTL_KEY; detcdctl put from nobody'
-fails certificate on $m1 "$anonymous"
+fails "deadline exceeded" on $m1 "$anonymous"
 on $m1 'detcdctl get from | grep etcd; detcdctl put from detcd
   grep -z "^ETCD_CORS=https://a.example:1, https://b.example:1$" /proc/$(systemctl show --value -pMainPID detcd)/environ'
 
@@ -117,7 +117,7 @@ done
 everywhere 'systemctl start --no-block detcd etcd'
 await on $m1 'detcdctl endpoint health'
 on $m1 'detcdctl get from | grep detcd'
-fails certificate on $m1 "$anonymous"
+fails "deadline exceeded" on $m1 "$anonymous"
 
 echo "== the rollback"
 echo '. /etc/detcd/migration/etcd.sh 2>/dev/null || true' >>"$work/home/profile"

@@ -14,12 +14,16 @@ pid=$(systemctl show --value -pMainPID etcd)
 [[ ! -e /etc/systemd/system/etcd.service.d/zz-migrated.conf && $pid != 0 ]] ||
   fail "etcd is not running, or is still replaced, so detcd may have the only current data. See" \
     "docs/migration.md#rollback."
-described=$(detcd migrate describe --pid="$pid")
+# An etcd that prepare.sh would refuse may still have been migrated by an earlier version.
+described=$(detcd migrate describe --pid="$pid" 2>/dev/null) ||
+  echo "Warning: etcd's settings cannot be read. Delete no directory below that etcd uses."
 eval "$described"
-for dir in "$etcd_data" ${etcd_wal:+"$etcd_wal"}; do
-  [[ ! $(realpath "$dir")/ =~ (/var/lib/detcd(-wal)?)/ ]] ||
-    fail "etcd uses $dir, which is inside one of detcd's directories. Move that first, or skip" \
-      "the cleanup."
+for dir in ${etcd_data:+"$etcd_data"} ${etcd_wal:+"$etcd_wal"}; do
+  for own in /var/lib/detcd{,-wal}; do
+    [[ $(realpath "$dir")/ != "$(realpath -m "$own")"/* ]] ||
+      fail "etcd uses $dir, which is inside one of detcd's directories. Move that first, or skip" \
+        "the cleanup."
+  done
 done
 
 # unshare_disk NAME DIR undoes share-disk.sh, and says where the contents of DIR stay.

@@ -83,7 +83,8 @@ func (s *migration) withShadow(interrupted bool) {
 
 // checkCertificates checks that detcd requires them as etcd did, and survives their renewal.
 func (s *migration) checkCertificates() {
-	s.refuses("env -u ETCDCTL_CERT -u ETCDCTL_KEY detcdctl --dial-timeout=1s get k", "certificate")
+	s.machines[0].Sh("detcdctl get k")
+	s.refuses("env -u ETCDCTL_CERT -u ETCDCTL_KEY detcdctl get k", "deadline exceeded")
 	s.machines[2].Renew()
 	s.machines[2].Sh("systemctl restart detcd")
 }

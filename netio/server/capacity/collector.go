@@ -43,8 +43,9 @@ var processCollector = sync.OnceValue(func() *collector {
 
 // softLimit returns Go's soft limit. etcd's data is outside the heap, so operators set GOMEMLIMIT
 // far below its size. Go would then collect without pause, so the limit rises with the data.
-func softLimit(hint, inUse, ceiling int64) int64 {
-	floor := inUse + max(inUse/headroomDivisor, minHeadroomBytes)
+// unused is the free slots in the heap's spans, which Go counts too, and cannot release.
+func softLimit(hint, inUse, unused, ceiling int64) int64 {
+	floor := inUse + unused + max(inUse/headroomDivisor, minHeadroomBytes)
 	return min(max(hint, floor), ceiling)
 }
 
@@ -71,10 +72,9 @@ func (c *collector) followHeap() {
 // update sets the soft limit, unless a program that embeds the member has set its own.
 func (c *collector) update() {
 	if current := debug.SetMemoryLimit(-1); current == c.last || current == c.hint {
-		// Go counts the free slots of its spans against the limit, and cannot release them.
 		unused := []metrics.Sample{{Name: "/memory/classes/heap/unused:bytes"}}
 		metrics.Read(unused)
-		c.last = softLimit(c.hint, InUse()+int64(unused[0].Value.Uint64()), c.ceiling)
+		c.last = softLimit(c.hint, InUse(), int64(unused[0].Value.Uint64()), c.ceiling)
 		debug.SetMemoryLimit(c.last)
 	}
 }

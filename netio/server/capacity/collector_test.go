@@ -25,7 +25,7 @@ func TestSoftLimit(t *testing.T) {
 		"the data nears the limit":   {800 * mb, 800 * mb, 900 * mb, 900 * mb},
 		"the hint exceeds the limit": {2000 * mb, 400 * mb, 900 * mb, 900 * mb},
 	} {
-		if got := softLimit(c.hint, c.inUse, c.ceiling); got != c.want {
+		if got := softLimit(c.hint, c.inUse, 0, c.ceiling); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}

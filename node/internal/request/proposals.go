@@ -29,7 +29,7 @@ var (
 	markAppliedLate   = mark.New("a batch is applied after its requests have failed")
 	markRetired       = mark.Rare(
 		"requests are pending when their member applies its own removal")
-	markSuspicionEnded    = mark.Rare("a follower sends its batches once its log has proved current")
+	markSuspicionEnded    = mark.Rare("a follower sends its batches once it no longer doubts its log")
 	markAppliedInSnapshot = mark.Rare(
 		"a received snapshot contains a batch that awaits its response")
 )

@@ -48,7 +48,7 @@ func (in *inheritance) carryOver(dataDir, walDir string) (variables []string, er
 		in.warn([]string{"auto-tls creates a new certificate, which clients must trust"})
 	}
 	if len(cfg.ClientTLS.AllowedCNs) > 0 {
-		in.warn([]string{"the clients' allowed-cn applies, though etcd 3.4 ignores it"})
+		in.warn([]string{"the clients' allowed-cn applies, though etcd before 3.5.14 ignores it"})
 	}
 	if in.getBool("peer-skip-client-san-verification") {
 		in.warn([]string{"peer-skip-client-san-verification applies, though each version of etcd " +

@@ -87,42 +87,18 @@ func (o options) parseFile(path string) (warnings []string, err error) {
 	if err := o.checkHiddenKeys(data, keys); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	folded := map[string]any{}
 	for _, key := range sortedKeys(keys) { // a restriction that etcd enforces must not be ignored
 		if err := checkTLSInfo(key, keys[key]); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
-		if name := strings.ToLower(key); strings.HasSuffix(name, "-transport-security") {
-			section := lowerKeys(keys[key])
-			delete(keys, key)
-			keys[name] = section
+		if name := strings.ToLower(key); tlsKey.MatchString(name) {
+			folded[name] = mergeFolded(folded[name], keys[key])
+		} else {
+			folded[key] = keys[key]
 		}
 	}
-	return o.setFromKeys(path, keys)
-}
-
-// checkTLSInfo refuses two undocumented sections, which etcd decodes into fields of its struct.
-func checkTLSInfo(key string, value any) error {
-	fields, _ := value.(map[any]any)
-	name := strings.ToLower(key)
-	if len(fields) > 0 && (name == "clienttlsinfo" || name == "peertlsinfo") {
-		return fmt.Errorf("%s may restrict access in etcd, and detcd cannot read it: move its "+
-			"settings to client-transport-security or peer-transport-security, or replace the whole "+
-			"file by flags", key)
-	}
-	return nil
-}
-
-// lowerKeys returns a section with its keys in lower case, as etcd ignores their case.
-func lowerKeys(value any) any {
-	section, ok := value.(map[any]any)
-	if !ok {
-		return value
-	}
-	lowered := map[any]any{}
-	for key, inner := range section {
-		lowered[strings.ToLower(fmt.Sprint(key))] = lowerKeys(inner)
-	}
-	return lowered
+	return o.setFromKeys(path, folded)
 }
 
 // setFromKeys replaces all settings by a file's top-level keys.

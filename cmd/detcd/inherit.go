@@ -88,7 +88,8 @@ func (in *inheritance) readEnvironment() error {
 func (in *inheritance) readFile(path string) error {
 	in.notes = append(in.notes, fmt.Sprintf("Read %s as it is now.", in.process.Abs(path)))
 	for _, s := range flagTable {
-		given := in.options[s.name].source != fromDefault || in.process.Getenv(environmentName(s.name)) != ""
+		given := in.options[s.name].source != fromDefault ||
+			in.process.Getenv(environmentName(s.name)) != ""
 		if given && s.name != "config-file" {
 			in.drop("the flag or variable "+s.name, "etcd ignores it beside a configuration file")
 		}
@@ -105,10 +106,10 @@ func (in *inheritance) readFile(path string) error {
 	for _, key := range sortedKeys(written) {
 		name := strings.ToLower(key)
 		if err := checkTLSInfo(key, written[key]); err != nil {
-			return fmt.Errorf("%s: %w, and restart etcd", path, err)
+			return fmt.Errorf("%s: %w. Then restart etcd", path, err)
 		}
 		if _, isSection := sections[name]; isSection || in.isEtcds(name) {
-			keys[name] = lowerKeys(written[key])
+			keys[name] = mergeFolded(keys[name], written[key])
 		} else if written[key] != nil {
 			in.dropUnknown(key, name, fmt.Sprint(written[key]))
 		}

@@ -29,14 +29,16 @@ func TestCarryOver(t *testing.T) {
 			want: []string{"ETCD_NAME=b", "ETCD_CLIENT_CERT_AUTH=true",
 				"ETCD_LISTEN_CLIENT_URLS=http://10.0.0.1:2379",
 				"ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379"},
-			notes: []string{"variable max-txn-ops", "variable name", "Dropped: proxy", "Dropped: ui", "other"},
+			notes: []string{"variable max-txn-ops", "variable name", "Dropped: proxy",
+				"Dropped: ui", "other"},
 		},
 		"variables that only detcd would act on": {
 			environ: "ETCD_ROOT_PASSWORD=secret ETCD_BACKUP_TO=secret ETCD_CFG_NAME=secret OTHER=secret",
 			notes:   []string{"ETCD_ROOT_PASSWORD", "ETCD_BACKUP_TO", "ETCD_CFG_NAME", "OTHER"},
 		},
 		"the runtime's variables": {
-			environ: "GOMEMLIMIT=65MiB SSL_CERT_FILE=/ca", want: []string{"GOMEMLIMIT=65MiB", "SSL_CERT_FILE=/ca"},
+			environ: "GOMEMLIMIT=65MiB SSL_CERT_FILE=/ca",
+			want:    []string{"GOMEMLIMIT=65MiB", "SSL_CERT_FILE=/ca"},
 		},
 		"flags of older versions": {
 			args:  "--enable-v2=false --debug --logger=capnslog --experimental-max-learners 3 --max-wals=9",
@@ -44,9 +46,10 @@ func TestCarryOver(t *testing.T) {
 			notes: []string{"--enable-v2", "--debug", "Changed: logger", "Dropped: max-wals"},
 		},
 		"what would harm the new cluster": {
-			args:  "--force-new-cluster --discovery-srv=a.example --wal-dir=/wal --log-outputs=/log,stderr",
-			want:  []string{"ETCD_LOG_OUTPUTS=stderr"},
-			notes: []string{"force-new-cluster", "discovery-srv", "Changed: wal-dir", "Changed: log-outputs"},
+			args: "--force-new-cluster --discovery-srv=a.example --wal-dir=/wal --log-outputs=/log,stderr",
+			want: []string{"ETCD_LOG_OUTPUTS=stderr"},
+			notes: []string{"force-new-cluster", "discovery-srv", "Changed: wal-dir",
+				"Changed: log-outputs"},
 		},
 		"relative keys": {
 			args: "--cert-file=c --key-file=/k", want: []string{"ETCD_CERT_FILE=/cwd/c", "ETCD_KEY_FILE=/k"},
@@ -57,17 +60,20 @@ func TestCarryOver(t *testing.T) {
 		"repeated gates": {
 			args: "--feature-gates=InitialCorruptCheck=true --feature-gates=CompactHashCheck=true",
 			want: []string{"ETCD_FEATURE_GATES=InitialCorruptCheck=true,CompactHashCheck=true"}},
-		"an empty value":           {args: "--auto-compaction-mode=", notes: []string{`mode from "" to "periodic"`}},
+		"an empty value": {args: "--auto-compaction-mode=",
+			notes: []string{`mode from "" to "periodic"`}},
 		"a field of etcd's struct": {file: "ClientTLSInfo:\n  CRLFile: /crl", refusal: "ClientTLSInfo"},
 		"an unknown flag":          {args: "--vendor-patch", refusal: "-vendor-patch"},
 		"a missing feature":        {args: "--experimental-enable-v2v3=/v2", refusal: "no v2 API"},
-		"a relative socket":        {args: "--listen-metrics-urls=unix://socket", refusal: "absolute path"},
+		"a relative socket": {args: "--listen-metrics-urls=unix://socket",
+			refusal: "absolute path"},
 		"a credential of the unit": {args: "--key-file=/run/credentials/etcd/key",
 			environ: "CREDENTIALS_DIRECTORY=/run/credentials/etcd", refusal: "only etcd's unit"},
 		"a comma in an item": {file: "peer-transport-security:\n  allowed-cn: ['a,b']", refusal: "comma"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := &migrate.Process{Args: strings.Fields(c.args), Environ: strings.Fields(c.environ), Dir: "/cwd"}
+			p := &migrate.Process{Args: strings.Fields(c.args), Environ: strings.Fields(c.environ),
+				Dir: "/cwd"}
 			if c.file != "" {
 				path := filepath.Join(t.TempDir(), "etcd.yaml")
 				if err := os.WriteFile(path, []byte(c.file), 0o600); err != nil {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,8 +35,9 @@ func TestMigrate_ComparesAccessWithStockEtcd(t *testing.T) {
 			opened: "without a certificate at the peer port"},
 		"a separate HTTP port":          {flags: "--listen-client-http-urls=http://OTHER"},
 		"a separate HTTP port with TLS": {flags: tls + "--listen-client-http-urls=https://OTHER"},
-		"both schemes on one port":      {flags: tls + "--listen-client-urls=https://CLIENT,http://CLIENT"},
-		"a login":                       {auth: true, opened: "a read without a login"},
+		"both schemes on one port": {
+			flags: tls + "--listen-client-urls=https://CLIENT,http://CLIENT"},
+		"a login": {auth: true, opened: "a read without a login"},
 		"a login behind mutual TLS": {flags: tls + "--trusted-ca-file=CA --client-cert-auth", auth: true,
 			opened: "a read without a login"},
 	} {
@@ -86,8 +88,9 @@ func TestMigrate_ComparesAccessWithStockEtcd(t *testing.T) {
 			}
 
 			// The unit's main process is a wrapper script.
-			pid := start(`"$0" "$@" & trap 'kill $!; wait' TERM; wait`, append(append(
-				[]string{processtest.StockEtcd.Binary(t, "etcd")}, flags...), strings.Fields(fill(c.flags))...)...)
+			etcd := []string{processtest.StockEtcd.Binary(t, "etcd")}
+			pid := start(`"$0" "$@" & trap 'kill $!; wait' TERM; wait`,
+				slices.Concat(etcd, flags, strings.Fields(fill(c.flags)))...)
 			t.Cleanup(stop)
 			if c.auth {
 				enableAuth()

@@ -74,9 +74,12 @@ func same(a, b tls.Config) bool {
 }
 
 func TestTLS_AFileLosesNoRestrictionThatEtcdEnforces(t *testing.T) {
-	cfg, err := input{file: "Client-Transport-Security:\n  Allowed-CN: [a]\nPeerTLSInfo: {}"}.load(t)
-	if err != nil || !reflect.DeepEqual(cfg.ClientTLS.AllowedCNs, []string{"a"}) {
-		t.Errorf("got %q, error %v", cfg.ClientTLS.AllowedCNs, err)
+	cfg, err := input{file: "Client-Transport-Security: {Allowed-CN: [a]}\n" +
+		"client-transport-security: {client-cert-auth: true, Client-Cert-Auth: false}\n" +
+		"TLS-Min-Version: TLS1.3\nPeerTLSInfo: {}"}.load(t)
+	want := tls.Config{AllowedCNs: []string{"a"}, ClientCertAuth: true, MinVersion: 0x304, AutoYears: 1}
+	if err != nil || !reflect.DeepEqual(cfg.ClientTLS, want) {
+		t.Errorf("got %+v, error %v", cfg.ClientTLS, err)
 	}
 	_, err = input{file: "ClientTLSInfo: {AllowedCN: a}"}.load(t)
 	if err == nil || !strings.Contains(err.Error(), "client-transport-security") {

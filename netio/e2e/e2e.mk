@@ -13,7 +13,7 @@ oracle: ## run random operator actions, with etcd as the judge (FROM=1 SEEDS=200
 		-oracle.jobs=$(or $(CLUSTERS),6) -oracle.sequence='$(SEQUENCE)'
 
 sweep: ## run a mixed load beside etcd, under the extreme settings that people use (SETTING=regexp)
-	$(GO) test $(VETTED) -count=1 -v -timeout 60m -run '^TestSweep_/$(SETTING)' ./netio/e2e -sweep
+	$(GO) test $(VETTED) -count=1 -v -timeout 60m -run '^TestSweep_/($(SETTING))' ./netio/e2e -sweep
 
 # The directory of kube-apiserver, kube-controller-manager and kube-scheduler, and their conda-forge
 # package.

@@ -152,7 +152,8 @@ func TestMetrics_ShowCompactionsElectionsAndMembers(t *testing.T) {
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &vars)
 	}
-	if err != nil || vars.Raft.RaftState != "StateLeader" || vars.Files == 0 || vars.Memstats.Alloc == 0 {
+	if err != nil || vars.Raft.RaftState != "StateLeader" ||
+		vars.Files == 0 || vars.Memstats.Alloc == 0 {
 		t.Errorf("/debug/vars has %+v, error %v", vars, err)
 	}
 }

@@ -9,7 +9,9 @@ import (
 )
 
 func TestCompare_MatchesPortsByWhoCanReachThem(t *testing.T) {
-	plain := func(address string, accepted bool) Answer { return Answer{Peer, address, plainHTTP, accepted} }
+	plain := func(address string, accepted bool) Answer {
+		return Answer{Peer, address, plainHTTP, accepted}
+	}
 	etcd := Answers{All: []Answer{plain("127.0.0.1:2380", true), plain("10.0.0.1:2380", false)}}
 	for _, c := range []struct {
 		detcd            Answer

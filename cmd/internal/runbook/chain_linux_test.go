@@ -102,7 +102,8 @@ func TestFailedMigrationSteps_OnMountPoints(t *testing.T) {
 		s.PlantFailures = true
 		s.follow(s.bySnapshot, s.rollBackBySnapshot, s.withShadow, s.rollBackByExport)
 		for _, m := range s.machines { // nothing is mounted any more, and the data can be deleted
-			m.Sh(`ls /var/lib/etcd/default/detcd-data/live/*/member/IDENTITY /srv/wal/detcd-wal/live/*/wal/*.seg
+			m.Sh(`ls /var/lib/etcd/default/detcd-data/live/*/member/IDENTITY
+				ls /srv/wal/detcd-wal/live/*/wal/*.seg
 				rm -r /var/lib/etcd/default/detcd-data /srv/wal/detcd-wal /var/lib/detcd`)
 		}
 	})

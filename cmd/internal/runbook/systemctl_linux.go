@@ -101,7 +101,8 @@ func (m *Machine) systemctl(args []string) error {
 // runAccessCheck runs the unit of prepare.sh, without a sandbox. `make migration-test` has one.
 func (m *Machine) runAccessCheck() error {
 	unit := map[string]string{}
-	for _, line := range readEnvironmentFile(m.Path("/run/systemd/system/detcd-check.service.d/zzz-check.conf")) {
+	path := m.Path("/run/systemd/system/detcd-check.service.d/zzz-check.conf")
+	for _, line := range readEnvironmentFile(path) {
 		name, value, _ := strings.Cut(line, "=")
 		unit[name] = value
 	}

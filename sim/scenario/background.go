@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -45,9 +46,7 @@ func BackgroundWork(r *Run) {
 		revision = -1 // an auto-compaction was faster
 	}
 
-	awaitEach(r, "a snapshot", func(p *cluster.Process) bool {
-		return p.Member.Status().SnapshotIndex >= first
-	})
+	awaitSnapshots(r, first)
 	awaitEach(r, "the compaction", func(p *cluster.Process) bool {
 		return p.Member.CompactedTo() >= revision
 	})
@@ -75,11 +74,14 @@ func BackgroundWork(r *Run) {
 
 const backgroundLease = 0xb6_0000_0001
 
+// maxCountedEntries is the highest snapshot count that a run reaches by writes.
+const maxCountedEntries = 40
+
 // writeUntilSnapshotIsDue writes one entry after the other. If that takes too many, or the quota
 // refuses one, it defragments the members instead.
 func writeUntilSnapshotIsDue(r *Run, c *client.Client) {
 	entries := r.Setup.Node.SnapshotEntries
-	few := entries > 0 && entries <= 40
+	few := entries > 0 && entries <= maxCountedEntries
 	if !few {
 		entries = 3
 	}
@@ -97,6 +99,28 @@ func writeUntilSnapshotIsDue(r *Run, c *client.Client) {
 			s.Host.Do(r.Setup.Ticks(3), world.Request, p.Member.Tidy)
 		}
 	}
+}
+
+// awaitSnapshots waits until each member has a snapshot of the entry first. The count of entries
+// promises one only while snapshots are small, so a member with a larger one is defragmented.
+func awaitSnapshots(r *Run, first uint64) {
+	config := &r.Setup.Node
+	small := min(int64(cmp.Or(config.Limits.SmallSnapshotBytes, 256<<10)),
+		int64(config.SnapshotEntries)*8<<10)
+	defragmented := map[*cluster.Process]bool{}
+	awaitEach(r, "a snapshot", func(p *cluster.Process) bool {
+		status := p.Member.Status()
+		if status.SnapshotIndex >= first {
+			return true
+		}
+		counted := config.SnapshotEntries > 0 && config.SnapshotEntries <= maxCountedEntries
+		if counted && !defragmented[p] && status.Applied >= first &&
+			p.Member.Books().SnapshotBytes > small {
+			defragmented[p] = true
+			p.Seat.Host.Do(r.Setup.Ticks(3), world.Request, p.Member.Tidy)
+		}
+		return false
+	})
 }
 
 // awaitAutoCompaction waits for the leader to compact the history that its setting does not keep.

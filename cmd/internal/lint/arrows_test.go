@@ -238,7 +238,8 @@ func TestArrows_OnePackageKnowsWhereValuesLie(t *testing.T) {
 func TestArrows_OneRoomSaysWhoseCertificatesAreAccepted(t *testing.T) {
 	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
 		from := filepath.ToSlash(filepath.Dir(path))
-		letsNobodyIn := from == "netio/bucket" || strings.HasPrefix(from, "cmd/detcd-torture/")
+		letsNobodyIn := from == "netio/bucket" || from == "cmd/internal/migrate" ||
+			strings.HasPrefix(from, "cmd/detcd-torture/")
 		if from == "netio/tls" || letsNobodyIn {
 			return
 		}

@@ -90,8 +90,10 @@ var composed = map[string]string{
 	// These pass a message on.
 	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "env.go: msg": "fixed texts",
 	"logging.go: msg": "fixed texts", "valuerepair.go: msg": "fixed texts",
-	"admission.go: message": "fixed texts",
-	"startlog.go: msg":      "what the member logs",
+	"admission.go: message":  "fixed texts",
+	"membership.go: message": "fixed texts",
+	"observer.go: elected":   "member IDs and a term",
+	"startlog.go: msg":       "what the member logs",
 }
 
 // A report shows messages as they are. So whatever is asked of a server, or stored there, has to be in a field.

@@ -70,8 +70,9 @@ func (o *observer) RoleChanged(s node.Standing) {
 	if s.Leader != 0 {
 		o.m.leaderChanges.Add(1)
 		// Log queries and scripts that were written for etcd look for this text.
-		o.log.Log(port.Info, fmt.Sprintf("raft.node: %s elected leader %s at term %d",
-			formatID(o.self), formatID(s.Leader), s.Term))
+		elected := fmt.Sprintf("raft.node: %s elected leader %s at term %d",
+			formatID(o.self), formatID(s.Leader), s.Term)
+		o.log.Log(port.Info, elected)
 	}
 	o.log.Log(port.Info, "leader changed", "local-member-id", formatID(o.self), "term", s.Term, "old-leader", formatID(o.leader), "leader", formatID(s.Leader))
 	o.leader = s.Leader

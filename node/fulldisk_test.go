@@ -249,10 +249,7 @@ func TestFullDisk_AFarLeaderLeaves(t *testing.T) {
 			c.run(50 * time.Millisecond)
 		}
 	}
-	for step := range time.Duration(5) {
-		c.delay(1, (step+1)*240*time.Millisecond)
-		load(4)
-	}
+	c.moveFarAway(1)
 	load(300)
 	if !l.leads() || l.timesLogged("transferring leadership") > 0 {
 		t.Fatal("a far leader that serves has tried to leave")

@@ -13,7 +13,6 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -25,77 +24,28 @@ func (c *cluster) moveFarAway(id port.MemberID) {
 	}
 }
 
-func TestHandover_OnlyToAFasterMember(t *testing.T) {
-	for slow, transfers := range map[port.MemberID]uint64{0: 0, 1: 1, 2: 0} {
+func TestHandover_DistanceMovesNoLeader(t *testing.T) {
+	for _, slow := range []port.MemberID{0, 1, 2} {
 		c := newCluster(t, 3, nil)
 		term := c.elect(1).raised().member.Status().Term
 		c.delay(slow, 300*time.Millisecond)
 		c.run(2 * time.Minute)
-		if got := c.leader().member.Status().Term - term; got != transfers {
+		if got := c.leader().member.Status().Term - term; got != 0 {
 			t.Errorf("with slow links at member %d, there were %d elections", slow, got)
 		}
 	}
 }
 
-func TestHandover_OutlastsTheBacklogOfASlowLeader(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
-		c.Limits.AppendBytes = 1
-		c.Limits.AppendsUnderWay = 1
-	})
-	l := c.elect(1).raised()
-	c.delay(1, 300*time.Millisecond)
-	for range 80 { // until a write takes over 3 s
-		l.propose(put("k", 0))
-		c.run(200 * time.Millisecond)
-	}
-	if l.leads() {
-		t.Error("the slow member still leads")
-	}
-}
-
 func TestHandover_AMemberThatHasSteppedDownIsNoSuccessor(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
-		c.Limits.AppendBytes = 1
-		c.Limits.AppendsUnderWay = 1
-	})
+	c := newCluster(t, 3, nil)
 	l := c.elect(1).raised()
-	c.delay(1, 400*time.Millisecond)
-	for i := 0; l.leads() && i < 200; i++ {
-		l.propose(put("k", 0))
-		c.run(100 * time.Millisecond)
-	}
-	c.delay(1, 2*hop)
+	c.lose = func(from, _ port.MemberID, p []byte) bool { return from == l.id && isAppend(p) }
+	l.propose(put("k", 0))
+	c.until("it steps down, as nothing commits", func() bool { return !l.leads() })
+	c.lose = nil
 	c.run(5 * time.Second)
 	if to := c.leader().member.handover.Successor(); to == l.id || to == 0 {
 		t.Errorf("the successor is %v", to)
-	}
-}
-
-// An election would fail writes for seconds, and leave this member's own clients behind for longer.
-func TestHandover_AFarLeaderThatStillServesStays(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.elect(1).raised()
-	c.moveFarAway(1)
-	for range 300 {
-		l.propose(put("k", 0))
-		c.run(50 * time.Millisecond)
-		if l.member.env.Leader() == 0 {
-			t.Fatal("the leader has stepped down")
-		}
-	}
-}
-
-// Between two writes the follower's log is complete, so a transfer can finish.
-func TestHandover_AFarLeaderUnderLightLoadTransfers(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.elect(1).raised()
-	c.moveFarAway(1)
-	for range 30 {
-		c.seat(2).propose(put("k", 0))
-		c.run(530 * time.Millisecond)
-	}
-	if l.leads() || l.timesLogged("stepping down") > 0 {
-		t.Errorf("it leads: %v; its warnings are %q", l.leads(), l.lines[port.Warn])
 	}
 }
 
@@ -106,8 +56,9 @@ func TestHandover_AFarLeaderThatStaysDoesNotRedirect(t *testing.T) {
 		rtts         []time.Duration // each for a second, in turn
 		followerDisk time.Duration
 	}{
-		"no follower can lead":  {[]time.Duration{1600 * ms}, 900 * ms},
-		"the round trip varies": {[]time.Duration{1300 * ms, 1700 * ms, 1700 * ms}, 0},
+		"the followers are near": {[]time.Duration{1200 * ms}, 0},
+		"no follower can lead":   {[]time.Duration{1600 * ms}, 900 * ms},
+		"the round trip varies":  {[]time.Duration{1300 * ms, 1700 * ms, 1700 * ms}, 0},
 	} {
 		c := newCluster(t, 3, nil)
 		l := c.elect(1).raised()
@@ -125,71 +76,6 @@ func TestHandover_AFarLeaderThatStaysDoesNotRedirect(t *testing.T) {
 		if !l.leads() || redirects > 100 {
 			t.Errorf("%s: it leads: %v, and redirected in %d of 1200 ticks", name, l.leads(), redirects)
 		}
-	}
-}
-
-func TestHandover_AFarLeaderWithHungCatchUpReadsLeaves(t *testing.T) {
-	c := newCluster(t, 3, keepOnDisk)
-	l, f := c.elect(1).raised(), c.seat(3)
-	lagBehind(l, f, time.Hour, l)
-	for i := time.Duration(0); l.leads(); i++ {
-		if i == 1200 {
-			t.Fatalf("it still leads; the follower has %+v", f.health())
-		}
-		c.delay(1, min((i+1)*60, 1200)*time.Millisecond)
-		c.seat(2).propose(put("k", 0))
-		c.run(50 * time.Millisecond)
-	}
-}
-
-// The entries that a leader has sent on a slow link keep arriving after it has stepped down.
-func TestHandover_OldEntriesDoNotDelayTheElection(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.elect(1).raised()
-	c.run(time.Second)
-	var late [4][]byte
-	c.lose = func(from, to port.MemberID, p []byte) bool {
-		if from == 1 && isRaft(p, raftpb.MsgApp) {
-			late[to] = slices.Clone(p)
-		}
-		return to == 1
-	}
-	l.propose(put("k", 0))
-	c.until("it steps down", func() bool { return !l.leads() })
-	for range 50 {
-		c.deliver(1, 2, late[2])
-		c.deliver(1, 3, late[3])
-		c.run(tick / 10)
-	}
-	if !c.seat(2).leads() && !c.seat(3).leads() {
-		t.Error("there is no new leader within half an election timeout")
-	}
-}
-
-// Replication saturates the uplink of any leader, which only the second leader can tell.
-func TestHandover_ADelayThatFollowsTheRoleMovesItOnce(t *testing.T) {
-	suite.Long(t, suite.Deterministic)
-	const step = 100 * time.Millisecond
-	c := newCluster(t, 3, nil)
-	term := c.elect(1).raised().member.Status().Term
-	var queues [4]time.Duration
-	for range 900 {
-		for _, s := range c.seats {
-			queue := max(queues[s.id]-step, 0)
-			if s.leads() {
-				queue = min(queues[s.id]+step/2, 16*step)
-				s.propose(putValue("k", strings.Repeat("v", 20<<10)))
-			}
-			queues[s.id] = queue
-			uplink := world.Weather{DelayLeast: hop + queue, DelayMost: hop + queue}
-			for _, to := range c.seats {
-				c.world.Net().SetLinkWeather(s.host, to.host, uplink)
-			}
-		}
-		c.run(step)
-	}
-	if elections := c.leader().member.Status().Term - term; elections > 1 {
-		t.Errorf("%d elections", elections)
 	}
 }
 
@@ -213,69 +99,6 @@ func TestHandover_ARemovedLeadersLastMessageCounts(t *testing.T) {
 	c.run(10 * time.Millisecond)
 	l.kill()
 	c.until("the other member leads", c.seat(2).leads)
-}
-
-func TestHandover_AFarLeaderRedirectsBeforeItStepsDown(t *testing.T) {
-	const rtt = 1600 * time.Millisecond
-	c := newCluster(t, 3, nil)
-	l := c.elect(1).raised()
-	var servedAt time.Duration
-	for i := time.Duration(0); i < 400 && l.leads(); i++ {
-		if !l.health().Redirects(time.Minute) {
-			servedAt = c.now()
-		}
-		c.delay(1, min(i*50*time.Millisecond, rtt))
-		l.propose(put("k", 0))
-		c.run(50 * time.Millisecond)
-	}
-	if notice := c.now() - servedAt; l.leads() || notice < rtt {
-		t.Errorf("it leads: %v, and has redirected for %v", l.leads(), notice)
-	}
-}
-
-// The links take one entry per round trip, so no transfer can finish.
-func TestHandover_ALongBacklogEndsALeaderThatIsNotNeeded(t *testing.T) {
-	mark.Named("a leader steps down for a quorum without it").Expect(t)
-	for _, test := range []struct {
-		name      string
-		slow      port.MemberID
-		deadVoter bool
-		stays     bool
-	}{
-		{name: "the leader is slow", slow: 1},
-		{name: "all are slow", stays: true},
-		{name: "the target has no other quorum", deadVoter: true, stays: true},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			c := newCluster(t, 3, func(c *Config) {
-				c.Limits.AppendBytes = 1
-				c.Limits.AppendsUnderWay = 1
-				c.RequestTimeout = time.Minute
-			})
-			l := c.elect(1).raised()
-			c.run(10 * time.Second) // until the followers count as stable
-			c.delay(test.slow, 400*time.Millisecond)
-			if test.deadVoter {
-				c.seat(3).kill()
-				l.member.env.Config().AvoidLeadership = true
-			}
-			const writes = 75
-			before := l.member.machine.Revision()
-			for range writes {
-				l.propose(put("k", 0))
-				c.run(20 * time.Millisecond)
-			}
-			c.run(5 * time.Second)
-			replaced := c.seat(2).leads() || !test.deadVoter && c.seat(3).leads()
-			if l.leads() != test.stays || replaced == test.stays {
-				t.Errorf("the old leader leads: %v; another does: %v", l.leads(), replaced)
-			}
-			c.run(40 * time.Second)
-			if n := l.member.machine.Revision() - before; n != writes {
-				t.Errorf("%d writes were applied, want %d", n, writes)
-			}
-		})
-	}
 }
 
 // Handovers that are merely preferred must not use up the attempts for an emergency.
@@ -317,24 +140,6 @@ func TestHandover_ADistantLeaderAvoidsLeadershipUnderLoad(t *testing.T) {
 	}
 }
 
-// A saturated uplink delays the leader's heartbeats, but would delay its successor's too.
-func TestHandover_TheLeaderDiscountsItsOwnTraffic(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.elect(1).raised()
-	term := l.member.Status().Term
-	for i := range 300 {
-		l.propose(putValue("k", strings.Repeat("x", 20_000))) // 3.2 Mbit/s to both followers
-		if i == 10 {
-			c.delay(l.id, 500*time.Millisecond)
-		}
-		c.run(tick)
-	}
-	if got := c.leader().member.Status().Term; got != term {
-		t.Fatalf("under load there were %d elections", got-term)
-	}
-	c.until("the idle leader, which is still slow, hands over", func() bool { return !l.leads() })
-}
-
 func TestHandover_HealthOutranksAvoidance(t *testing.T) {
 	mark.Named("a leader that avoids leadership hands it over").Expect(t)
 	c := newCluster(t, 3, nil)
@@ -342,7 +147,8 @@ func TestHandover_HealthOutranksAvoidance(t *testing.T) {
 	c.seat(1).member.env.Config().AvoidLeadership = true
 	c.seat(3).member.env.Config().AvoidLeadership = true
 	c.until("the preferred member leads", c.seat(2).leads)
-	c.delay(2, 300*time.Millisecond)
+	c.seat(2).stall(time.Hour)
+	c.seat(2).propose(put("k", 0))
 	c.until("it hands over", func() bool { return c.seat(1).leads() || c.seat(3).leads() })
 	c.run(time.Second) // until the old leader knows
 	term := c.leader().member.Status().Term
@@ -363,20 +169,8 @@ func lagBehind(leader, follower *seat, read time.Duration, slow ...*seat) {
 	follower.cut = false
 }
 
-func TestHandover_ALeaderWithHungCatchUpReadsLeaves(t *testing.T) {
-	c := newCluster(t, 3, keepOnDisk)
-	l, f := c.elect(1).raised(), c.seat(3)
-	lagBehind(l, f, time.Hour, l)
-	c.run(13 * time.Second)
-	if !c.seat(2).leads() || !level(l, f)() {
-		t.Errorf("member %d leads; the follower has %+v", c.leader().id, f.health())
-	}
-	if h := l.health(); h.Cause != Healthy {
-		t.Errorf("the former leader can serve its clients, but has %+v", h)
-	}
-}
-
 func TestHandover_ALeaderThatCannotCatchUpAQuorumStepsDown(t *testing.T) {
+	mark.Named("a leader steps down for a quorum without it").Expect(t)
 	for _, walHangs := range []bool{false, true} {
 		c := newCluster(t, 3, keepOnDisk)
 		l, f := c.elect(1).raised(), c.seat(3)

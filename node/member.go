@@ -57,7 +57,6 @@ type Member struct {
 	health        *health.Monitor
 	handover      *health.Handover
 	electionTimer *health.ElectionTimer
-	catchUpLane   health.CatchUpLane
 
 	scrubber         *integrity.Scrubber
 	valueRepair      *integrity.ValueRepair

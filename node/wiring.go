@@ -43,8 +43,6 @@ func (m *Member) splitPorts() {
 	p := m.ports
 	m.network = m.history.Network(p.Network)
 	p.Network = m.network
-	m.catchUpLane.Lane = p.HistoryLane
-	p.HistoryLane = &m.catchUpLane
 	m.layers = layerPorts{
 		log: raftlog.Ports{
 			WALDisk:      p.WALDisk,
@@ -175,8 +173,7 @@ func (m *Member) wirePeers(env *core.Env) {
 				!m.spaceMonitor.Admit(msg)
 		},
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
-			return m.storage.Transfers().Obsolete(from, msg) || m.departures.TakeResponse(from, msg) ||
-				m.failover.Obsolete(msg)
+			return m.storage.Transfers().Obsolete(from, msg) || m.departures.TakeResponse(from, msg)
 		},
 		Heartbeat: func(from port.MemberID, msg *raftpb.Message, report []byte) error {
 			return m.health.Observe(from, msg, report)
@@ -268,17 +265,15 @@ func (m *Member) wireServices(env *core.Env) {
 
 func (m *Member) wireHealth(env *core.Env) {
 	hooks := health.Hooks{
-		SteppedDown: m.failover.SteppedDown,
 		WALWait:     m.log.WriteWait,
 		ReadTicks:   func() int { return m.storage.ValueFiles().ReadTicks() },
 		Proposing:   func() bool { return m.proposals.Pending() > 0 },
 		RenewalWait: func() time.Duration { return m.leaseClient.Wait() },
 	}
-	m.health = health.NewMonitor(env, m.network, &m.catchUpLane, m.spaceMonitor, hooks)
+	m.health = health.NewMonitor(env, m.network, m.spaceMonitor, hooks)
 	m.electionTimer = health.NewElectionTimer(env, hooks)
-	sender := m.storage.Transfers().Sender()
 	m.handover = health.NewHandover(env, m.health, m.electionTimer, &m.raft, health.Replication{
-		LastIndex: m.log.LastIndex, Chunks: sender.Acknowledged, Sending: sender.Active,
+		LastIndex: m.log.LastIndex, Chunks: m.storage.Transfers().Sender().Acknowledged,
 	})
 }
 

@@ -9,8 +9,8 @@ import (
 )
 
 // HungCatchUp makes a follower miss more entries than the leader has in memory, and then hangs the
-// leader's catch-up reads. In half the runs the leader also loses its link to the third member, so
-// it has no successor and must step down. The follower must catch up in either case.
+// leader's catch-up reads. The leader also loses its link to the third member, so nothing commits,
+// and it must step down. The follower must then catch up.
 func HungCatchUp(r *Run) {
 	const maxCached = 50
 	config := &r.Setup.Node
@@ -34,12 +34,10 @@ func HungCatchUp(r *Run) {
 		}
 	}
 	target := leader.Process.Member.Status().Applied + 1
-	faults := r.Effects.StallLane(leader.Host, slices.Index(cluster.Lanes, "HistoryLane"))
-	if rng.Permille(500) {
-		r.Story.Say("%s and %s lose their link", leader.Name, third.Name)
-		faults = slices.Concat(faults, r.Effects.Cut(leader.Host, third.Host),
-			r.Effects.Cut(third.Host, leader.Host))
-	}
+	r.Story.Say("%s and %s lose their link", leader.Name, third.Name)
+	faults := slices.Concat(
+		r.Effects.StallLane(leader.Host, slices.Index(cluster.Lanes, "HistoryLane")),
+		r.Effects.Cut(leader.Host, third.Host), r.Effects.Cut(third.Host, leader.Host))
 	isolation.Release()
 	proposeNoop(leader.Process, func(node.Applied, error) {})
 

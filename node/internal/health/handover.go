@@ -12,13 +12,11 @@ import (
 // Handover is the task that moves leadership away from a member that still sends heartbeats, so
 // that no election would start. It has two rules:
 //
-//   - The leader transfers to a follower that has a lesser handicap, or is twice as near to a
-//     quorum.
+//   - The leader transfers to a follower that has a lesser handicap.
 //   - It steps down if it cannot store writes in time, no transfer can work, and a survey shows a
 //     quorum without it that can. Otherwise it stays: it still serves.
 //
-// Load should trigger neither, as it would follow the role. So the leader discounts the delay that
-// its own messages may cause, within the limit of baseRTT.
+// Latency triggers neither: a distant leader stays, as in etcd.
 type Handover struct {
 	core.NopTask
 	env     *core.Env
@@ -29,37 +27,23 @@ type Handover struct {
 
 	// transfers and stepDowns outlast a term, so that members cannot pass leadership back and forth.
 	transfers, stepDowns backoff
-	// falseStarts spaces the redirects of a leader whose round trip keeps recovering in time.
-	falseStarts backoff
 	// transferred is set if a transfer was attempted for the current need.
 	transferred bool
 
 	// queueing is how long the entries sent so far would occupy the slowest supported link.
 	queueing time.Duration
-	// rtt is the round trip to a quorum. fastAt is when it was last short, apart from queueing.
-	rtt    time.Duration
-	fastAt port.Instant
-	// nearAt is when it was last within a healthy member's lag. TCP's bursts make it vary widely.
-	nearAt port.Instant
 	// progress is the most that followers have received of the log up to commit. progressAt is when
 	// either last grew, or the whole log was committed.
 	commit, progress uint64
 	progressAt       port.Instant
-	// awaited is an uncommitted entry, which was the last at awaitedAt.
-	awaited   uint64
-	awaitedAt port.Instant
-	// lastAt is when the log was first seen to end at last.
-	last   uint64
-	lastAt port.Instant
 }
 
 // Replication is the leader's state outside Raft.
 type Replication struct {
 	// LastIndex returns the end of this member's log.
 	LastIndex func() uint64
-	// Chunks returns a follower's progress in a snapshot transfer, and Sending whether any runs.
-	Chunks  func(port.MemberID) uint32
-	Sending func() bool
+	// Chunks returns a follower's progress in a snapshot transfer.
+	Chunks func(port.MemberID) uint32
 }
 
 // Durations in election timeouts.
@@ -89,7 +73,7 @@ type handicap int
 const (
 	noHandicap handicap = iota
 	avoids
-	// impaired is a member that is low on disk space, or cannot catch up a follower.
+	// impaired is a member that is low on disk space.
 	impaired
 	// failing is a member whose WAL is stalled or about to fail.
 	failing
@@ -99,7 +83,7 @@ func handicapOf(cause Cause, f flags) handicap {
 	switch {
 	case cause == WALStalled || cause == DiskFull || f.has(outOfSpace):
 		return failing
-	case f.has(lowOnDisk | catchUpStalled):
+	case f.has(lowOnDisk):
 		return impaired
 	case f.has(avoidsLeadership):
 		return avoids
@@ -116,21 +100,17 @@ func NewHandover(
 
 var (
 	markStalledLeader = mark.Rare("a leader whose disk stalls hands leadership over")
-	markSlowLeader    = mark.Rare("a slow leader hands leadership to a faster member")
 	markAvoidLeader   = mark.Staged("a leader that avoids leadership hands it over")
-	markNoneBetter    = mark.Rare("a slow or stalled leader finds no better member")
+	markNoneBetter    = mark.Rare("a stalled or full leader finds no better member")
 	markStepDown      = mark.Rare("a leader steps down for a quorum without it")
 )
 
 // BeginTerm implements core.Task.
 func (h *Handover) BeginTerm(uint64) {
 	h.transferred = false
-	h.monitor.leaving = false
 	h.queueing = 0
 	h.progress = 0
-	h.awaited = 0
 	h.progressAt = h.env.Now()
-	h.fastAt = h.env.Now()
 }
 
 // EntrySent records the size of an entry that was sent to a follower.
@@ -143,78 +123,34 @@ func (h *Handover) Tick(now port.Instant) {
 	}
 	h.measure(now)
 	timeout := h.env.ElectionTimeout()
-	own := h.ownHandicap()
+	own := handicapOf(h.monitor.verdict.Cause, h.monitor.ownFlags())
 	stuck := now.Sub(h.progressAt) > stuckTimeouts*timeout+h.queueing
 	lacksSpace := h.needsLowVoter()
-	needsSurvey := own > avoids || stuck || lacksSpace || h.fastAt != now ||
-		own == avoids && h.successor(h.isPreferred) != 0
-	h.monitor.survey.set(needsSurvey && !h.monitor.anyPeer(h.isOlderVoter), now)
-	h.transferred = h.transferred && needsSurvey
-	h.updateLeaving(now, own)
-	if !needsSurvey || h.env.Raft().BasicStatus().LeadTransferee != 0 {
+	troubled := own > avoids || stuck || lacksSpace
+	h.monitor.surveying = troubled && !h.monitor.anyPeer(h.isOlderVoter)
+	h.transferred = h.transferred && troubled
+	if !troubled && own != avoids || h.env.Raft().BasicStatus().LeadTransferee != 0 {
 		return
 	}
 
 	to := h.successor(func(id port.MemberID) bool { return h.improves(id, own) != "" })
 	markNoneBetter.HitIf(to == 0 && own != avoids)
 	recent := now.Sub(h.transfers.at) < retryTimeouts*timeout
-	var reason string
-	if to != 0 {
-		reason = h.improves(to, own)
-	}
-	due := to != 0 && (h.transfers.due(now) || own == failing && !recent)
-	// Raft blocks writes until the target has the whole log, and gives up after an election timeout.
-	futile := due && reason == reasonSlow && h.rtt-now.Sub(h.lastAt) >= timeout &&
-		h.env.MatchIndex(to) < h.log.LastIndex()
-	serves := own < failing && !h.blocksCatchUp() && h.stillServes(reason)
-	failed := !serves && (futile || h.transferred && to != 0 && (recent || reason == reasonSlow))
+	failed := own > avoids && h.transferred && to != 0 && recent
 	stuck = stuck || lacksSpace && h.anyReports(otherQuorumHasSpace)
 	switch {
 	case (failed || stuck && h.stepDowns.due(now)) && h.anyReports(otherQuorum):
 		h.stepDown(now, failed)
-	case due && !(futile && serves):
-		h.transfer(now, to, reason)
+	case to != 0 && (h.transfers.due(now) || own == failing && !recent):
+		h.transfer(now, to, h.improves(to, own))
 	}
 }
 
-// updateLeaving makes a far leader redirect its clients during the survey that will depose it.
-func (h *Handover) updateLeaving(now port.Instant, own handicap) {
-	m := h.monitor
-	if m.leaving && h.nearAt == now {
-		h.falseStarts.record(now, h.env.ElectionTimeout())
-	}
-	far := h.fastAt != now && h.nearAt != now && m.verdict.Cause != WALStalled
-	m.leaving = far && h.transfers.due(now) && h.falseStarts.due(now) && h.anyReports(otherQuorum) &&
-		h.successor(func(id port.MemberID) bool { return h.isNearer(id, own) }) != 0
-}
-
-// measure updates queueing, rtt and progress.
+// measure updates queueing and progress.
 func (h *Handover) measure(now port.Instant) {
-	m, timeout, tick := h.monitor, h.env.ElectionTimeout(), h.env.Config().TickInterval
+	timeout, tick := h.env.ElectionTimeout(), h.env.Config().TickInterval
 	h.queueing = min(max(h.queueing-tick, 0), maxQueueing*timeout)
-	// It is measured in ticks, so less than two would be noise.
-	slowRTT := max(timeout/5, 2*tick)
-	h.rtt = m.quorumRTT(now, m.termAt)
-	if now < m.loadUntil && h.rtt > timeout {
-		m.loadUntil = now.Add(calmTimeouts * timeout)
-	}
-	if h.baseRTT() <= slowRTT || h.log.Sending() {
-		h.fastAt = now
-	}
-
-	if h.rtt <= m.maxLag() {
-		h.nearAt = now
-	}
-
 	commit := h.env.Raft().BasicStatus().GetCommit()
-	if commit >= h.awaited {
-		h.awaited = h.log.LastIndex()
-		h.awaitedAt = now
-	}
-	if last := h.log.LastIndex(); last != h.last {
-		h.last = last
-		h.lastAt = now
-	}
 	var progress uint64
 	for _, id := range h.env.ConfState().GetVoters() {
 		follower := port.MemberID(id)
@@ -227,44 +163,16 @@ func (h *Handover) measure(now port.Instant) {
 	}
 }
 
-// baseRTT is the part of rtt that this member's own traffic does not explain. Queueing for most of
-// an election timeout is blamed on the link, unless the previous leader was in trouble too.
-func (h *Handover) baseRTT() time.Duration {
-	if h.env.Now() < h.monitor.loadUntil {
-		return h.rtt - h.queueing
-	}
-	return h.rtt - min(h.queueing, h.env.ElectionTimeout()*4/5)
-}
-
-// ownHandicap ignores hung catch-up reads until a follower needs them.
-func (h *Handover) ownHandicap() handicap {
-	f := h.monitor.ownFlags()
-	if !h.blocksCatchUp() {
-		f &^= catchUpStalled
-	}
-	return handicapOf(h.monitor.verdict.Cause, f)
-}
-
-// blocksCatchUp reports that a follower waits for this member's hung reads.
-func (h *Handover) blocksCatchUp() bool {
-	lags := func(id port.MemberID, p *peer) bool {
-		return p.report.cause == Lagging && h.env.MatchIndex(id) < h.commit
-	}
-	return h.monitor.ownFlags().has(catchUpStalled) && h.monitor.anyPeer(lags)
-}
-
 // The reasons for a transfer, as they are logged.
 const (
 	reasonStalled  = "this member is unhealthy"
-	reasonImpaired = "this member's disk is low on space, or its reads for a lagging follower hang"
-	reasonSlow     = "this member is slow"
+	reasonImpaired = "this member's disk is low on space"
 	reasonAvoids   = "this member avoids it"
 )
 
-// improves returns why a follower would lead better than this member, or "". The margins keep the
-// reasons from alternating: a preferred follower will not find this member twice as fast.
+// improves returns why a follower would lead better than this member, or "".
 func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
-	m, p, timeout := h.monitor, h.monitor.peer(id), h.env.ElectionTimeout()
+	m, p := h.monitor, h.monitor.peer(id)
 	r := &p.report
 	theirs := handicapOf(r.cause, r.flags)
 	if m.verdict.Cause == WALStalled {
@@ -275,16 +183,11 @@ func (h *Handover) improves(id port.MemberID, own handicap) (reason string) {
 		}
 		return ""
 	}
-	// The followers of a slow leader may be unhealthy because of it.
-	slow := h.env.Now().Sub(h.fastAt) >= surveyTimeouts*timeout
 	switch {
-	case !h.isCandidate(p, own):
-	case slow && r.flags.has(surveyed) && h.isNearer(id, own):
-		return reasonSlow
-	case r.cause != Healthy || theirs >= own:
+	case !h.isCandidate(p, own) || r.cause != Healthy || theirs >= own:
 	case own > avoids:
 		return reasonImpaired
-	case h.isPreferred(id) && r.flags.has(surveyed) && r.quorumRTT < max(timeout/10, h.rtt*3/2):
+	case h.isPreferred(id):
 		return reasonAvoids
 	}
 	return ""
@@ -295,31 +198,15 @@ func (h *Handover) isCandidate(p *peer, own handicap) bool {
 	return p.hasReport && p.heardAt >= h.monitor.termAt && (own == failing || h.hasFastDisk(p))
 }
 
-// isNearer reports whether a follower could replace this slow member, by its survey so far.
-func (h *Handover) isNearer(id port.MemberID, own handicap) bool {
-	p := h.monitor.peer(id)
-	return h.isCandidate(p, own) && handicapOf(p.report.cause, p.report.flags) <= max(own, avoids) &&
-		2*p.report.quorumRTT < h.baseRTT()
-}
-
-// stillServes reports whether the reason for a transfer is not worth an election, which stops all
-// writes and leaves this member far behind. A slow leader serves while its writes commit in time.
-func (h *Handover) stillServes(reason string) bool {
-	now, limit := h.env.Now(), 2*h.monitor.maxLag()
-	return reason == reasonAvoids ||
-		reason == reasonSlow && now.Sub(h.nearAt) <= limit && now.Sub(h.awaitedAt) <= limit
-}
-
 func (h *Handover) transfer(now port.Instant, to port.MemberID, reason string) {
 	markStalledLeader.HitIf(reason == reasonStalled)
-	markSlowLeader.HitIf(reason == reasonSlow)
 	markAvoidLeader.HitIf(reason == reasonAvoids)
 	level := port.Warn
 	if reason == reasonAvoids {
 		level = port.Info
 	}
 	h.env.Log(level, "transferring leadership because "+reason, "to", to,
-		"cause", h.monitor.verdict.Cause.String(), "quorum-rtt", h.rtt)
+		"cause", h.monitor.verdict.Cause.String())
 	h.transfers.record(now, h.env.ElectionTimeout())
 	h.transferred = true
 	h.raft.TransferLeadership(to)
@@ -331,13 +218,10 @@ func (h *Handover) stepDown(now port.Instant, transferFailed bool) {
 	if !transferFailed {
 		reason = "nothing commits, or only with a disk that is low on space"
 		h.stepDowns.record(now, h.env.ElectionTimeout())
-	} else if !h.transferred {
-		reason = "this member is too slow to transfer leadership"
-		h.transfers.record(now, h.env.ElectionTimeout())
 	}
 	h.env.Log(port.Warn, "stepping down for a quorum of the other members; check this member's "+
 		"disk and network", "reason", reason)
-	h.monitor.survey = survey{}
+	h.monitor.surveying = false
 	h.monitor.avoidUntil = now.Add(stableTimeouts * h.env.ElectionTimeout())
 	h.timer.resumeAt = now.Add(abstainTimeouts * h.env.ElectionTimeout())
 	h.raft.StepDown()

@@ -10,8 +10,6 @@ import (
 
 // Hooks are the calls that Monitor makes to other layers.
 type Hooks struct {
-	// SteppedDown takes the news that the leader of a term has stepped down.
-	SteppedDown func(leader port.MemberID, term uint64)
 	// WALWait returns how long the WAL write in flight has taken so far.
 	WALWait func() time.Duration
 	// ReadTicks returns for how many calls a read of a value file has been in flight. It is called
@@ -41,7 +39,6 @@ type Monitor struct {
 	network port.Network
 	hooks   Hooks
 	disk    Disk
-	lane    *CatchUpLane
 	peers   map[port.MemberID]*peer // looked up, never ranged
 
 	verdict Verdict
@@ -49,8 +46,6 @@ type Monitor struct {
 	// termAt is when the leader of term became known.
 	termAt port.Instant
 	term   uint64
-	// led is set while this member leads.
-	led bool
 	// contactAt is when the last round trip to a quorum began: directly, or through the leader.
 	contactAt port.Instant
 	// slowUntil is until when a late round trip to the leader shows that the link is slow, not dead.
@@ -70,11 +65,6 @@ type Monitor struct {
 
 	// avoidUntil keeps the next leader from transferring back to a member that has stepped down.
 	avoidUntil port.Instant
-	// loadUntil is until when this member, as leader, puts any delay down to its own traffic. Its
-	// predecessor was in trouble too, so the delay may follow the role.
-	loadUntil port.Instant
-	// leaving is set while this leader expects to step down, which would strand its own calls.
-	leaving bool
 	// hopeless is for how long calls were expected to time out beside a better quorum. It counts
 	// ticks, so that a member that resumes after a pause gets time to catch up.
 	hopeless time.Duration
@@ -87,7 +77,8 @@ type Monitor struct {
 	readWait time.Duration
 	// diskLatency covers WAL writes and reads of values.
 	walLatency, diskLatency peak
-	survey                  survey
+	// surveying is set during a survey: see survey.go.
+	surveying bool
 
 	buffer   []byte
 	measures []time.Duration
@@ -125,11 +116,9 @@ func (p *peak) observe(value time.Duration, now port.Instant, electionTimeout ti
 }
 
 // NewMonitor returns the task that judges the member's health.
-func NewMonitor(
-	env *core.Env, network port.Network, lane *CatchUpLane, disk Disk, hooks Hooks,
-) *Monitor {
+func NewMonitor(env *core.Env, network port.Network, disk Disk, hooks Hooks) *Monitor {
 	return &Monitor{
-		env: env, network: network, lane: lane, disk: disk, hooks: hooks,
+		env: env, network: network, disk: disk, hooks: hooks,
 		peers: map[port.MemberID]*peer{}, summary: report{delay: Forever},
 	}
 }
@@ -150,11 +139,6 @@ func (m *Monitor) QuorumGoesOn() bool { return m.summary.flags.has(quorumGoesOn)
 // BeginTerm implements core.Task. An election shows that there is a quorum, so its members get time
 // for their first round trips. One that had lost contact may only hear the leader, and gets none.
 func (m *Monitor) BeginTerm(term uint64) {
-	// The followers of a removed leader need its last commit index.
-	if m.led && !m.env.IsLeader() && term == m.term && !m.env.Machine().Removed(uint64(m.env.ID())) {
-		m.announceStepDown()
-	}
-	m.led = m.env.IsLeader()
 	if m.env.Leader() == 0 || term == m.term {
 		return
 	}
@@ -165,7 +149,7 @@ func (m *Monitor) BeginTerm(term uint64) {
 	}
 	m.term = term
 	m.termAt = now
-	m.survey = survey{}
+	m.surveying = false
 	if m.ticked {
 		m.judge(now)
 	}
@@ -183,12 +167,11 @@ func (m *Monitor) Tick(now port.Instant) {
 	}
 	m.readWait = time.Duration(m.hooks.ReadTicks()) * m.env.Config().TickInterval
 	m.hopeless += m.env.Config().TickInterval
-	m.lane.running += min(m.lane.pending, 1)
 	m.walLatency.observe(m.hooks.WALWait(), now, m.env.ElectionTimeout())
 	m.diskLatency.observe(max(m.hooks.WALWait(), m.readWait), now, m.env.ElectionTimeout())
 	if m.env.IsLeader() {
 		m.lead(now)
-	} else if m.survey.active {
+	} else if m.surveying {
 		m.continueSurvey(now)
 	}
 	m.judge(now)
@@ -249,10 +232,7 @@ func (m *Monitor) followLeader(r *report) {
 	m.summary = *r
 	m.summary.flags &= quorumHealthy | quorumHasSpace | quorumGoesOn
 	m.summaryAt = now
-	m.survey.set(r.flags.has(surveying), now)
-	if m.survey.active {
-		m.loadUntil = now.Add(calmTimeouts * m.env.ElectionTimeout())
-	}
+	m.surveying = r.flags.has(surveying)
 }
 
 func (m *Monitor) addTarget(commit uint64) {
@@ -351,9 +331,6 @@ func (m *Monitor) hearsLeader(now port.Instant) bool {
 func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
 	if v.Cause == Healthy {
 		return 0
-	}
-	if m.leaving && m.env.IsLeader() {
-		return Forever
 	}
 	// After an election, the reports still show the lag that it has caused at every member.
 	informed := (v.Cause != NoQuorum || m.hearsLeader(now)) && now.Sub(m.termAt) > m.maxLag()

@@ -20,9 +20,8 @@ type peer struct {
 	heardAt port.Instant
 	// healthySince is when its reports last began to say so, without a gap.
 	healthySince port.Instant
-	// echoedAt is when the last complete round trip to it began, and rtt how long that took.
+	// echoedAt is when the last complete round trip to it began.
 	echoedAt port.Instant
-	rtt      time.Duration
 	// unreportedSince is when its first heartbeat or response since its last report arrived, or 0.
 	// unreportedAt is when the last such message did.
 	unreportedSince, unreportedAt port.Instant
@@ -91,7 +90,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		walLatency: m.walLatency.value,
 	}
 	if msg.GetType() == raftpb.MsgHeartbeat {
-		r.flags |= m.summary.flags | surveying.when(m.survey.active)
+		r.flags |= m.summary.flags | surveying.when(m.surveying)
 		r.commit = m.env.Raft().BasicStatus().GetCommit()
 		r.silence = now.Sub(m.contactAt)
 		r.delay = m.summary.delay
@@ -104,7 +103,6 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		if r.cause == DiskFull && !m.RefusesEntries() {
 			r.cause = Healthy // or the leader would withhold them
 		}
-		r.quorumRTT = m.survey.rtt.value
 		r.delay = m.delay(m.verdict.Lag)
 	}
 	m.buffer = r.appendTo(mark.Recycle(m.buffer))
@@ -115,7 +113,6 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 func (m *Monitor) ownFlags() flags {
 	config := m.env.Config()
 	return lowOnDisk.when(m.disk.LowOnDisk()) | outOfSpace.when(m.disk.OutOfSpace()) |
-		catchUpStalled.when(m.lane.running > catchUpTimeouts*config.ElectionTicks) |
 		avoidsLeadership.when(config.AvoidLeadership || m.env.Now() < m.avoidUntil)
 }
 
@@ -181,7 +178,6 @@ func (m *Monitor) isFresh(p *peer) bool {
 func (p *peer) noteEcho(echo, now port.Instant) {
 	if echo > p.echoedAt && echo <= now {
 		p.echoedAt = echo
-		p.rtt = now.Sub(echo)
 	}
 }
 

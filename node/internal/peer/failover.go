@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
@@ -28,7 +27,7 @@ var (
 //
 // When the network reports the exit, a follower forgets its leader, because a follower with a
 // leader rejects all vote requests. The followers then campaign one after another until there is a
-// leader. They do the same if their leader tells them that it has stepped down.
+// leader.
 //
 // A silent leader gets a whole election timeout. Then the followers campaign in the same order,
 // instead of waiting for Raft's random timeout, which takes up to twice as long.
@@ -54,8 +53,6 @@ type Failover struct {
 	// silentTicks counts the ticks since heardAt, when the last message from the leader arrived.
 	silentTicks int
 	heardAt     port.Instant
-	// steppedDown is the last term whose leader is known to have stepped down, or 0.
-	steppedDown uint64
 	handleReady func()
 }
 
@@ -80,29 +77,6 @@ func (f *Failover) PeerExited(peer port.MemberID) {
 	f.env.Log(port.Info, "the leader's process exited; an election will start soon",
 		"leader", peer, "term", s.GetTerm())
 	f.replace(peer, s.GetTerm())
-}
-
-var markSteppedDown = mark.New("a follower learns that its leader has stepped down")
-
-// SteppedDown handles a leader's notice that it has stepped down in a term.
-func (f *Failover) SteppedDown(leader port.MemberID, term uint64) {
-	s := f.raft.BasicStatus() // env lacks the messages of this turn
-	if term != s.GetTerm() {
-		return
-	}
-	f.steppedDown = term
-	if s.RaftState == raft.StateFollower && s.Lead == uint64(leader) {
-		markSteppedDown.Hit()
-		f.env.Log(port.Info, "the leader has stepped down; an election will start soon",
-			"leader", leader, "term", term)
-		f.replace(leader, term)
-	}
-}
-
-// Obsolete reports whether a message is from a leader that has since stepped down.
-func (f *Failover) Obsolete(msg *raftpb.Message) bool {
-	return f.steppedDown != 0 && msg.GetTerm() == f.steppedDown &&
-		(msg.GetType() == raftpb.MsgApp || msg.GetType() == raftpb.MsgHeartbeat)
 }
 
 // replace forgets the leader, and schedules a campaign.

@@ -50,7 +50,7 @@ type Hooks struct {
 	// Backpressure reports that the member cannot take a message's entries now.
 	Backpressure func(*raftpb.Message) bool
 	// Obsolete reports that a snapshot transfer or a removal has made a follower's response
-	// obsolete, or a step-down a leader's message.
+	// obsolete.
 	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
 	// AnswerReadIndex answers a follower's MsgReadIndex without Raft, and reports whether it did.
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool

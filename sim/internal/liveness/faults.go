@@ -101,12 +101,6 @@ func (c *core) makeDistant(s *cluster.Seat, chance *prng.Source) {
 			c.delay(other, s, rtt-out)
 		}
 	}
-	// Raft abandons a transfer after an election timeout. A leader that still serves then stays.
-	transfers := rtt < c.Setup.ElectionTimeout()-c.Setup.Ticks(2)
-	tooFar := rtt > c.Setup.ElectionTimeout()*3/2+c.Setup.Ticks(3)
-	if rtt >= max(c.Setup.ElectionTimeout()/2, c.Setup.Ticks(3)) && (transfers || tooFar) {
-		c.unfit = append(c.unfit, s)
-	}
 }
 
 func (c *core) delay(from, to *cluster.Seat, by time.Duration) {

@@ -81,6 +81,8 @@ var (
 		"only one class of a member's messages is delayed, which heartbeats may not show")
 	HungCompaction = exemption("hung compaction",
 		"a member whose snapshot writes hang keeps NOSPACE raised, and is stopped")
+	HungCatchUp = exemption("hung catch-up reads",
+		"a leader that still commits cannot catch up a follower, and is stopped")
 	SeveralFaulty = exemption("several faulty members",
 		"the healthy ones must serve, but a call at a faulty one may fail")
 	CutFromLeader = exemption("cut from the leader",

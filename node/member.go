@@ -66,7 +66,6 @@ type Member struct {
 
 	history    *membership.History
 	bootstrap  *membership.Bootstrap // nil once the log is initialized
-	adoption   *membership.Adoption
 	admission  *membership.Admission
 	changes    *membership.Changes
 	removal    *membership.Removal
@@ -131,9 +130,7 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 	case kind == wire.KindProbe:
 		return m.admission.ReceiveProbe(from, payload)
 	case kind == wire.KindProbeResp:
-		return m.adoption.ReceiveProbeResp(from, payload)
-	case m.adoption.Intercept(from, payload, identity.HistoryID(historyID)):
-		return nil
+		return nil // a late response: the log is already initialized
 	}
 	if !m.history.Accept(from, payload, identity.HistoryID(historyID)) {
 		return nil

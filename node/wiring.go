@@ -220,7 +220,6 @@ func (m *Member) wireStorage(env *core.Env) {
 
 func (m *Member) wireMembership(env *core.Env) {
 	ports := &m.layers.membership
-	m.adoption = membership.NewAdoption(env, ports, m.log, m.history, m.formats.Announce)
 	m.admission = membership.NewAdmission(env, ports, m.log, m.history, m.proposals)
 	m.changes = membership.NewChanges(env, ports, m.proposals, m.admission, m.formats.ExpectRemoval,
 		func(id port.MemberID) bool { return m.health.IsFull(id) })

@@ -27,6 +27,8 @@ type Hooks struct {
 	Refused hook[func(*Seat, error)]
 	Started hook[func(*Process)]
 	Failed  hook[func(*Process, error)]
+	// Logged gets the messages of a server log. Those of the Raft library come only with a story.
+	Logged hook[func(*Seat, string)]
 	// Crashing runs before the disks lose unsynced data, and Crashed afterwards.
 	Crashing, Crashed hook[func(*Seat)]
 

@@ -266,4 +266,5 @@ func (l logger) Muted() bool { return !l.Cluster.Story.Telling }
 // Log implements port.Logger.
 func (l logger) Log(level port.Level, msg string, kv ...any) {
 	l.Cluster.Story.Log(l.Name, level, msg, kv)
+	notify2(l.Cluster.On.Logged, l.Seat, msg)
 }

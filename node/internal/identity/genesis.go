@@ -62,20 +62,6 @@ func (g Genesis) DiskOf(member port.MemberID) DiskID {
 	return 0
 }
 
-// MayAdopt reports whether g's history, once it has had a leader, can take a member whose log has
-// only the entries that add the initial members. initial is their number.
-//
-// Members that lack g's Envelopes must never form a majority of the initial members, or they could
-// elect a leader without those entries. The members that are not founders never do. If founders
-// lack them too, only those that elected the first leader are sure to have them.
-func (g Genesis) MayAdopt(member port.MemberID, initial int) bool {
-	if g.Base != 0 || len(g.Founders) < 2 {
-		return false // restored, forced, or begun with other initial members
-	}
-	electors := len(g.Founders)/2 + 1
-	return g.DiskOf(member) == 0 || initial-electors <= initial/2
-}
-
 // compare orders proposals. The zero Genesis is the lowest.
 func (g Genesis) compare(other Genesis) int {
 	return cmp.Or(

@@ -2,8 +2,7 @@
 //
 //   - [Bootstrap] decides how a member with an empty or restored data directory initializes its
 //     log, and [Admission] responds to its probes at the other members.
-//   - [History] keeps members with different data apart. [Adoption] lets one without data change
-//     sides.
+//   - [History] keeps members with different data apart.
 //   - [Startup] makes a member ready for clients, and [TokenKeys] replaces the token signing key
 //     of a restored cluster.
 //   - [Changes] validates and proposes membership changes, and [Promotions] promotes learners.

@@ -182,7 +182,14 @@ func isRaft(message []byte, t raftpb.MessageType) bool {
 func (h *History) recordForeign(from port.MemberID) {
 	n := h.foreign[from].messages + 1
 	h.foreign[from] = foreignPeer{messages: n, lastHeard: h.env.Now()}
-	if n >= foreignMessagesMin && core.IsPowerOfTwo(n) { // log with exponential backoff
+	switch {
+	case n < foreignMessagesMin || !core.IsPowerOfTwo(n): // log with exponential backoff
+	case h.id == 0 && h.log.LastTerm() == core.FirstTerm && !isLegacyBuild(h.env):
+		// A bootstrap by the rules before data format 13 binds no peer.
+		h.env.Log(port.Error, "this member has no data, and its peers have bootstrapped the "+
+			"cluster without it. Set its data directory aside, and replace it; see "+
+			"docs/disaster-recovery.md#keep-the-majoritys-history", "member", from)
+	default:
 		h.env.Log(port.Error, "rejecting a peer with a different history: members have "+
 			"bootstrapped a new cluster after losing their data, or were not all restored from "+
 			"the same backup. Both sides keep their data. Do not delete a data directory; see "+

@@ -43,6 +43,21 @@ func (t tasks) stop() {
 	}
 }
 
+// spaceTask is all that passes between the quota and health layers, once per turn.
+type spaceTask struct {
+	core.NopTask
+	space  *quota.SpaceMonitor
+	health *health.Monitor
+}
+
+// AfterApply implements core.Applier. A leader's own level is part of the quorum's.
+func (t spaceTask) AfterApply(uint64) {
+	t.space.Measure()
+	t.health.SetSpace(t.space.Level())
+	t.space.Decide(t.health.Quorum())
+	t.health.SetFull(t.space.DiskFull(), t.space.WantsSnapshot())
+}
+
 // listTasks orders the background tasks. The order matters only for those with a comment.
 func (m *Member) listTasks() tasks {
 	store := m.storage.Tasks()
@@ -75,8 +90,8 @@ func (m *Member) listTasks() tasks {
 		m.promotions,
 		m.autoCompactor,
 		m.alarmClearer,
-		m.spaceMonitor,
-		m.health,   // after the stall task and the space monitor, whose results it reads
+		spaceTask{space: m.spaceMonitor, health: m.health},
+		m.health,   // after the stall task, whose result it reads
 		m.handover, // after health
 		m.electionTimer,
 		m.startup,
@@ -101,7 +116,7 @@ var _ = [...]core.Applier{
 	(*membership.Removal)(nil),
 	(*membership.Startup)(nil),
 	(*membership.TokenKeys)(nil),
-	(*quota.SpaceMonitor)(nil),
 	(*shadow.SourceReads)(nil),
 	(*shipper.Shipper)(nil),
+	spaceTask{},
 }

@@ -241,12 +241,10 @@ func (m *Member) wireServices(env *core.Env) {
 	})
 
 	m.spaceMonitor = quota.NewSpaceMonitor(env, &m.layers.quota, m.log, m.proposals, quota.Hooks{
-		Joining:        m.startup.Pending,
-		StateMemory:    func() int64 { return m.machine.Memory() },
-		ReplayBytes:    m.storage.ReplayBytes,
-		QuorumHasSpace: func() (has, known bool) { return m.health.QuorumHasSpace() },
-		QuorumGoesOn:   func() bool { return m.health.QuorumGoesOn() },
-		TakeSnapshot:   m.storage.RenewSnapshot,
+		Joining:      m.startup.Pending,
+		StateMemory:  func() int64 { return m.machine.Memory() },
+		ReplayBytes:  m.storage.ReplayBytes,
+		TakeSnapshot: m.storage.RenewSnapshot,
 	})
 	m.space = m.spaceMonitor
 	m.alarmClearer = quota.NewAlarmClearer(env, m.proposals, func() bool { return m.space.KeepsAlarm() },
@@ -269,7 +267,7 @@ func (m *Member) wireHealth(env *core.Env) {
 		Proposing:   func() bool { return m.proposals.Pending() > 0 },
 		RenewalWait: func() time.Duration { return m.leaseClient.Wait() },
 	}
-	m.health = health.NewMonitor(env, m.network, m.spaceMonitor, hooks)
+	m.health = health.NewMonitor(env, m.network, hooks)
 	m.electionTimer = health.NewElectionTimer(env, hooks)
 	m.handover = health.NewHandover(env, m.health, m.electionTimer, &m.raft, health.Replication{
 		LastIndex: m.log.LastIndex, Chunks: m.storage.Transfers().Sender().Acknowledged,

@@ -292,8 +292,7 @@ func (h *Handover) needsLowVoter() bool {
 		low = low || fresh && p.report.flags.has(lowOnDisk)
 		missing = missing || !fresh && port.MemberID(id) != h.env.ID()
 	}
-	hasSpace, _ := h.monitor.QuorumHasSpace()
-	return !hasSpace && low && missing
+	return h.monitor.Quorum().Space != core.Enough && low && missing
 }
 
 func (h *Handover) anyReports(f flags) bool {

@@ -21,24 +21,12 @@ type Hooks struct {
 	RenewalWait func() time.Duration
 }
 
-// Disk is the member's latest verdict on its free disk space.
-type Disk interface {
-	// LowOnDisk reports a shortage. OutOfSpace reports one at which writes will soon fail.
-	LowOnDisk() bool
-	OutOfSpace() bool
-	// DiskFull reports that the member takes no entries for that reason.
-	DiskFull() bool
-	// GainsBySnapshot reports whether a leader's state of this size fits, and would free space.
-	GainsBySnapshot(stored int64) bool
-}
-
 // Monitor is the task that keeps the member's Verdict.
 type Monitor struct {
 	core.NopTask
 	env     *core.Env
 	network port.Network
 	hooks   Hooks
-	disk    Disk
 	peers   map[port.MemberID]*peer // looked up, never ranged
 
 	verdict Verdict
@@ -72,6 +60,10 @@ type Monitor struct {
 	busyUntil port.Instant
 	// deleted counts the keys that this turn has deleted.
 	deleted int
+	// space is the member's level of disk space.
+	space core.Level
+	// wantsSnapshot is set if the member is full, and the leader's state would free space.
+	wantsSnapshot bool
 	// fullAt is since when the disk is full, or 0.
 	fullAt   port.Instant
 	readWait time.Duration
@@ -116,9 +108,9 @@ func (p *peak) observe(value time.Duration, now port.Instant, electionTimeout ti
 }
 
 // NewMonitor returns the task that judges the member's health.
-func NewMonitor(env *core.Env, network port.Network, disk Disk, hooks Hooks) *Monitor {
+func NewMonitor(env *core.Env, network port.Network, hooks Hooks) *Monitor {
 	return &Monitor{
-		env: env, network: network, disk: disk, hooks: hooks,
+		env: env, network: network, hooks: hooks,
 		peers: map[port.MemberID]*peer{}, summary: report{delay: Forever},
 	}
 }
@@ -126,15 +118,19 @@ func NewMonitor(env *core.Env, network port.Network, disk Disk, hooks Hooks) *Mo
 // Verdict returns the member's health.
 func (m *Monitor) Verdict() Verdict { return m.verdict }
 
-// QuorumHasSpace reports whether a quorum of working voters is not low on disk space, as the last
-// leader saw it. known is false until there was one.
-func (m *Monitor) QuorumHasSpace() (has, known bool) {
-	return m.summary.flags.has(quorumHasSpace), m.summaryAt != 0
+// Quorum returns the space of the cluster, as the last leader saw it.
+func (m *Monitor) Quorum() core.Quorum {
+	q := core.Quorum{Space: core.Low, Stored: m.summary.stored}
+	switch {
+	case m.summaryAt == 0:
+		q.Space = core.Unknown
+	case !m.summary.flags.has(quorumGoesOn):
+		q.Space = core.Exhausted
+	case m.summary.flags.has(quorumHasSpace):
+		q.Space = core.Enough
+	}
+	return q
 }
-
-// QuorumGoesOn reports whether the last leader saw a quorum of working voters that are not out of
-// disk space.
-func (m *Monitor) QuorumGoesOn() bool { return m.summary.flags.has(quorumGoesOn) }
 
 // BeginTerm implements core.Task. An election shows that there is a quorum, so its members get time
 // for their first round trips. One that had lost contact may only hear the leader, and gets none.
@@ -177,13 +173,23 @@ func (m *Monitor) Tick(now port.Instant) {
 	m.judge(now)
 }
 
-// AfterApply implements core.Applier. A full member refuses calls before it refuses entries.
-func (m *Monitor) AfterApply(uint64) {
-	m.deleted = 0
-	if m.fullAt == 0 && m.disk.DiskFull() && m.env.IsLeader() {
+// AfterApply implements core.Applier.
+func (m *Monitor) AfterApply(uint64) { m.deleted = 0 }
+
+// SetSpace takes the level that the member reports to its peers.
+func (m *Monitor) SetSpace(level core.Level) {
+	ranOut := level == core.Exhausted && m.space != level
+	m.space = level
+	if ranOut && m.env.IsLeader() {
 		m.summarize(m.env.Now()) // the last summary still counts on this member's space
 	}
-	if !m.disk.DiskFull() {
+}
+
+// SetFull takes the decision whether the member stops taking entries for lack of space. It refuses
+// calls before it refuses entries.
+func (m *Monitor) SetFull(full, wantsSnapshot bool) {
+	m.wantsSnapshot = wantsSnapshot
+	if !full {
 		m.fullAt = 0
 	} else if m.fullAt == 0 && m.ticked {
 		m.fullAt = m.env.Now()
@@ -306,12 +312,12 @@ func (m *Monitor) judge(now port.Instant) {
 
 func (m *Monitor) cause(now port.Instant, lag time.Duration) Cause {
 	switch {
-	case now < m.busyUntil && m.verdict.Cause == Healthy && !m.disk.DiskFull():
+	case now < m.busyUntil && m.verdict.Cause == Healthy && m.fullAt == 0:
 	case now.Sub(m.contactAt) > m.maxLag():
 		return NoQuorum
 	case m.hooks.WALWait() >= m.env.ElectionTimeout():
 		return WALStalled
-	case m.disk.DiskFull():
+	case m.fullAt != 0:
 		return DiskFull
 	case lag > m.maxLag() && len(m.targets) > 0:
 		return Lagging

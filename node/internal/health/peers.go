@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -98,8 +99,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		r.stored = m.summary.stored
 		r.full = m.summary.full
 	} else {
-		gains := m.disk.DiskFull() && m.disk.GainsBySnapshot(m.summary.stored)
-		r.flags |= m.surveyFlags(now) | wantsSnapshot.when(gains && m.summary.stored > 0)
+		r.flags |= m.surveyFlags(now) | wantsSnapshot.when(m.wantsSnapshot)
 		if r.cause == DiskFull && !m.RefusesEntries() {
 			r.cause = Healthy // or the leader would withhold them
 		}
@@ -112,7 +112,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 // ownFlags returns the flags that describe this member in any role.
 func (m *Monitor) ownFlags() flags {
 	config := m.env.Config()
-	return lowOnDisk.when(m.disk.LowOnDisk()) | outOfSpace.when(m.disk.OutOfSpace()) |
+	return lowOnDisk.when(m.space >= core.Low) | outOfSpace.when(m.space == core.Exhausted) |
 		avoidsLeadership.when(config.AvoidLeadership || m.env.Now() < m.avoidUntil)
 }
 
@@ -185,7 +185,7 @@ func (p *peer) noteEcho(echo, now port.Instant) {
 func (m *Monitor) IsFull(id port.MemberID) bool {
 	switch {
 	case id == m.env.ID():
-		return m.disk.DiskFull()
+		return m.fullAt != 0
 	case !m.env.IsLeader():
 		return slices.Contains(m.summary.full, id)
 	}

@@ -46,10 +46,6 @@ type Hooks struct {
 	StateMemory func() int64
 	// ReplayBytes returns how many bytes of entries a restart would apply.
 	ReplayBytes func() int64
-	// QuorumHasSpace reports whether a quorum of healthy voters has disk space, once that is known.
-	QuorumHasSpace func() (has, known bool)
-	// QuorumGoesOn reports whether a quorum of healthy voters is at least not out of disk space.
-	QuorumGoesOn func() bool
 	// TakeSnapshot requests a snapshot, after which the older WAL segments can be deleted.
 	TakeSnapshot func()
 }
@@ -67,14 +63,13 @@ type walUsage interface {
 // A low disk needs no alarm while a quorum has space. The member goes on until it is out of space.
 // Then it takes no more entries, as long as the cluster can continue without it.
 type SpaceMonitor struct {
-	core.NopTask
 	env     *core.Env
 	ports   *Ports
 	log     *raftlog.Log
 	hooks   Hooks
 	propose func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
 
-	lowOnSpace   bool // see LowOnSpace
+	unknown      bool // the space is not measured, or the state is that of an earlier run
 	lowOnMemory  bool // see LowOnMemory
 	shortage     shortage
 	pins         pinState
@@ -84,6 +79,9 @@ type SpaceMonitor struct {
 	replayTarget int64  // see ReplayTarget
 	nextSnapshot int64  // see NextSnapshotBytes
 	proposing    bool   // a proposal to raise the alarm is in flight
+	quorum       core.Quorum
+	checked      bool // since the last Decide
+	reserve      int64
 
 	// disks is the last measurement.
 	disks space.Disks
@@ -106,17 +104,17 @@ func NewSpaceMonitor(
 	env *core.Env, ports *Ports, log *raftlog.Log, proposer core.Proposer, hooks Hooks,
 ) *SpaceMonitor {
 	return &SpaceMonitor{
-		env:        env,
-		ports:      ports,
-		log:        log,
-		hooks:      hooks,
-		propose:    proposer.Propose,
-		lowOnSpace: ports.Space != nil, // until it is measured
+		env:     env,
+		ports:   ports,
+		log:     log,
+		hooks:   hooks,
+		propose: proposer.Propose,
+		unknown: ports.Space != nil,
 	}
 }
 
 // LowOnSpace reports that the member is not known to have space for more data.
-func (m *SpaceMonitor) LowOnSpace() bool { return m.lowOnSpace }
+func (m *SpaceMonitor) LowOnSpace() bool { return m.unknown || m.shortage != shortage{} }
 
 // LowOnMemory reports that a restart may lack the memory to replay the WAL.
 func (m *SpaceMonitor) LowOnMemory() bool { return m.lowOnMemory }
@@ -130,18 +128,27 @@ func (m *SpaceMonitor) NextSnapshotBytes() int64 { return m.nextSnapshot }
 // shortage is the resources that a member lacks.
 type shortage struct{ memory, disk bool }
 
-// LowOnDisk reports that the last measurement found too little disk space.
-func (m *SpaceMonitor) LowOnDisk() bool { return m.shortage.disk }
-
-// OutOfSpace reports that the disk will soon fail writes.
-func (m *SpaceMonitor) OutOfSpace() bool { return m.outOfSpace }
+// Level returns the level that the member reports to its peers.
+func (m *SpaceMonitor) Level() core.Level {
+	switch {
+	case m.outOfSpace:
+		return core.Exhausted
+	case m.shortage.disk:
+		return core.Low
+	}
+	return core.Enough
+}
 
 // DiskFull reports that the member must take no entries until it has disk space again.
-func (m *SpaceMonitor) DiskFull() bool { return m.diskFull && m.hooks.QuorumGoesOn() }
+func (m *SpaceMonitor) DiskFull() bool { return m.diskFull }
 
-// GainsBySnapshot reports whether a leader's state of this size fits on the disk, and is smaller
-// than this member's by enough to end its shortage.
-func (m *SpaceMonitor) GainsBySnapshot(stored int64) bool {
+// WantsSnapshot reports whether the member is full, and the leader's state fits on the disk, and is
+// smaller than this member's by enough to end its shortage.
+func (m *SpaceMonitor) WantsSnapshot() bool {
+	stored := m.quorum.Stored
+	if !m.diskFull || stored <= 0 {
+		return false
+	}
 	view := m.env.Machine().Published()
 	own, _ := view.Sizes()
 	own -= view.PinnedBytes() // a snapshot would not release them
@@ -161,7 +168,7 @@ func (m *SpaceMonitor) Admit(msg *raftpb.Message) bool {
 	entries := msg.GetEntries()
 	hangs := m.measuring && m.env.Now().Sub(m.measuringAt) > hungAfter
 	admit := m.intake <= limit || msg.GetCommit() <= msg.GetIndex() || hangs ||
-		!m.hooks.QuorumGoesOn()
+		!m.quorum.GoesOn()
 	markIntakeUsed.HitIf(!admit)
 	for i := 0; admit && i < len(entries); i++ {
 		m.intake += raftlog.EntryBytes(entries[i])
@@ -176,14 +183,14 @@ func (m *SpaceMonitor) Admit(msg *raftpb.Message) bool {
 
 // NeedsAlarm reports that the whole cluster must stop storing data for this member's sake.
 func (m *SpaceMonitor) NeedsAlarm() bool {
-	has, known := m.hooks.QuorumHasSpace()
-	return m.shortage.memory || m.shortage.disk && known && !has && !m.DiskFull()
+	return !m.hooks.Joining() &&
+		(m.shortage.memory || m.shortage.disk && m.quorum.Space >= core.Low && !m.diskFull)
 }
 
 // KeepsAlarm reports that this member must not clear an alarm: it needs one, or may.
 func (m *SpaceMonitor) KeepsAlarm() bool {
-	has, _ := m.hooks.QuorumHasSpace()
-	return m.lowOnSpace && !(m.shortage == shortage{disk: true} && has)
+	return m.unknown || m.diskFull || m.shortage.memory ||
+		m.shortage.disk && m.quorum.Space != core.Enough
 }
 
 const (
@@ -195,8 +202,8 @@ const (
 	hungAfter = 30 * time.Second
 )
 
-// AfterApply measures the disks or checks the state against the last measurement, if either is due.
-func (m *SpaceMonitor) AfterApply(uint64) {
+// Measure measures the disks or checks the state against the last measurement, if either is due.
+func (m *SpaceMonitor) Measure() {
 	if m.ports.Space == nil || m.env.Stopping() {
 		return
 	}
@@ -265,7 +272,7 @@ func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
 	return d
 }
 
-// check updates the verdict from the last measurement, and raises the alarm if space is low.
+// check updates the verdict from the last measurement.
 func (m *SpaceMonitor) check() {
 	view := m.env.Machine().Published()
 	limit := m.ports.Space.MemoryLimit()
@@ -280,8 +287,7 @@ func (m *SpaceMonitor) check() {
 	sizes := diskspace.Sizes{Snapshot: use.Snapshot, Replay: use.Log, Stored: use.Stored}
 	m.nextSnapshot = sizes.MaxSnapshot()
 	m.checkPins(use, limit)
-	wasLow := m.reason != ""
-	disk := m.disks.Shortage(&use, wasLow)
+	disk := m.disks.Shortage(&use, m.shortage.disk)
 	wasOut := m.outOfSpace
 	segment := m.env.Config().SegmentBytes
 	// Without the space for a snapshot, the WAL must not outgrow the memory for a restart either.
@@ -290,47 +296,50 @@ func (m *SpaceMonitor) check() {
 	if m.outOfSpace && !wasOut && diskspace.Disks(m.disks).GainsByOwnSnapshot() {
 		m.hooks.TakeSnapshot()
 	}
-	if m.hooks.Joining() {
-		// It cannot raise the alarm yet, but catching up must not use up its reserve.
-		m.setShortage(view, "", disk)
-		// A slow member may never finish joining, and must still clear an earlier run's alarm. Its
-		// state is recent enough for that once it has a request of this run.
-		if m.env.Machine().LastIncarnation(uint64(m.env.ID())) == m.env.Incarnation() {
-			m.lowOnSpace = disk != "" || limit.Shortage(&use, true) != ""
-		}
-		return
+	if m.outOfSpace {
+		disk = cmp.Or(disk, "disk: less than half a WAL segment is free")
 	}
-	m.setShortage(view, limit.Shortage(&use, wasLow), disk)
-	m.lowOnSpace = m.reason != ""
-	m.replayTarget = (limit.Bytes - use.Memory) / 3
-	m.lowOnMemory = limit.Crowded(&use) || use.Log > m.replayTarget
-	if m.NeedsAlarm() && !m.proposing && view.LacksAlarm(uint64(m.env.ID()), use.Reserve) {
-		m.raiseAlarm(view, use.Reserve)
+	if disk != "" && !m.shortage.disk {
+		m.env.Log(port.Warn, "this member is low on disk space", "short-of", disk)
+	}
+	// A slow member may never finish joining, and must still clear an earlier run's alarm. Its
+	// state is recent enough for that once it has a request of this run.
+	m.unknown = m.hooks.Joining() &&
+		m.env.Machine().LastIncarnation(uint64(m.env.ID())) != m.env.Incarnation()
+	memory := limit.Shortage(&use, m.shortage.memory)
+	m.shortage = shortage{memory: memory != "", disk: disk != ""}
+	m.reason = cmp.Or(memory, disk)
+	m.reserve = use.Reserve
+	m.checked = true
+	if !m.hooks.Joining() {
+		m.replayTarget = (limit.Bytes - use.Memory) / 3
+		m.lowOnMemory = limit.Crowded(&use) || use.Log > m.replayTarget
 	}
 }
 
 var markDiskFull = mark.Rare("a member with a full disk takes no entries, and raises no alarm")
 
-// setShortage records the descriptions of the shortages. A member with an alarm of its own keeps
-// taking entries: the alarm bounds them, and it must apply the one that clears the alarm.
-func (m *SpaceMonitor) setShortage(view *statemachine.View, memory, disk string) {
-	if disk != "" && !m.shortage.disk {
-		m.env.Log(port.Warn, "this member is low on disk space", "short-of", disk)
-	}
-	m.shortage = shortage{memory: memory != "", disk: disk != ""}
-	m.reason = cmp.Or(memory, disk)
+// Decide acts on the last check. A member with an alarm of its own keeps taking entries: the alarm
+// bounds them, and it must apply the one that clears the alarm.
+func (m *SpaceMonitor) Decide(quorum core.Quorum) {
+	m.quorum = quorum
+	view, self := m.env.Machine().Published(), uint64(m.env.ID())
 	own := func(a *pb.AlarmMember) bool {
-		return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == uint64(m.env.ID())
+		return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == self
 	}
 	wasFull := m.diskFull
-	m.diskFull = m.outOfSpace && !m.shortage.memory && m.hooks.QuorumGoesOn() && !m.proposing &&
-		!slices.ContainsFunc(view.Alarms(), own)
+	m.diskFull = m.outOfSpace && (!m.shortage.memory || m.hooks.Joining()) && quorum.GoesOn() &&
+		!m.proposing && !slices.ContainsFunc(view.Alarms(), own)
 	if m.diskFull && !wasFull {
 		markDiskFull.Hit()
 		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
 			"is freed on its disk; it closes client connections, and the other members go on",
-			"short-of", cmp.Or(disk, "disk: less than half a WAL segment is free"))
+			"short-of", m.reason)
 	}
+	if m.checked && m.NeedsAlarm() && !m.proposing && view.LacksAlarm(self, m.reserve) {
+		m.raiseAlarm(view, m.reserve)
+	}
+	m.checked = false
 }
 
 var markAlarmRaised = mark.Rare(

@@ -21,7 +21,7 @@ func (m *SpaceMonitor) MustUnpin() bool {
 	view := m.env.Machine().Published()
 	stored, _ := view.Sizes()
 	quota := cmp.Or(m.env.Config().QuotaBytes, m.env.Config().AlarmQuota)
-	return view.PinnedBytes() > 0 && (m.lowOnSpace || m.pins.halfUsed ||
+	return view.PinnedBytes() > 0 && (m.LowOnSpace() || m.pins.halfUsed ||
 		quota > 0 && stored/(statemachine.MaxPinFactor-1) > quota)
 }
 

@@ -1,0 +1,30 @@
+package core
+
+// Level is how much of a resource is left. Each level implies the shortage of the one before.
+type Level uint8
+
+// The levels, in order.
+const (
+	// Unknown is the level before the first measurement.
+	Unknown Level = iota
+	// Enough leaves room for more data.
+	Enough
+	// Low leaves only the room to delete data, and to compact.
+	Low
+	// Exhausted means that writes will soon fail.
+	Exhausted
+)
+
+// String returns the name of the level.
+func (l Level) String() string { return [...]string{"unknown", "enough", "low", "exhausted"}[l] }
+
+// Quorum is what a member knows of the others' space, as the last leader saw it.
+type Quorum struct {
+	// Space is the level of the best quorum of working voters. It is Exhausted if none works.
+	Space Level
+	// Stored is the size of the leader's state, or 0 if that is unknown.
+	Stored int64
+}
+
+// GoesOn reports whether the cluster can continue without a member that is Exhausted.
+func (q Quorum) GoesOn() bool { return q.Space == Enough || q.Space == Low }

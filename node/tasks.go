@@ -55,7 +55,7 @@ func (t spaceTask) AfterApply(uint64) {
 	t.space.Measure()
 	t.health.SetSpace(t.space.Level())
 	t.space.Decide(t.health.Quorum())
-	t.health.SetFull(t.space.DiskFull(), t.space.WantsSnapshot())
+	t.health.SetFull(t.space.Full(), t.space.WantsSnapshot())
 }
 
 // listTasks orders the background tasks. The order matters only for those with a comment.

@@ -86,7 +86,7 @@ var composed = map[string]string{
 	"bootstrap.go: msg":          "fixed texts, and as quorumwarning.go",
 	"takeover.go: FrozenWarning": "a fixed text",
 
-	`handover.go: "transferring leadership because " + reason`: "fixed texts",
+	`handover.go: "transferring leadership because " + m.reason`: "fixed texts",
 	// These pass a message on.
 	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "env.go: msg": "fixed texts",
 	"logging.go: msg": "fixed texts", "valuerepair.go: msg": "fixed texts",

@@ -1,6 +1,9 @@
 package core
 
 import (
+	"cmp"
+	"slices"
+
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
@@ -17,33 +20,29 @@ import (
 //
 // Raft's RecentActive would not do: each quorum check clears it for all followers.
 func (e *Env) Successor(minMatch uint64) port.MemberID {
-	return e.SuccessorAmong(minMatch, func(port.MemberID) bool { return true })
+	if all := e.Successors(); len(all) > 0 && e.MatchIndex(all[0]) >= minMatch {
+		return all[0]
+	}
+	return 0
 }
 
-// SuccessorAmong is Successor for the eligible voters.
-func (e *Env) SuccessorAmong(minMatch uint64, eligible func(port.MemberID) bool) port.MemberID {
+// Successors returns all targets that Successor chooses from, the best one first.
+func (e *Env) Successors() (all []port.MemberID) {
 	if e.role != Leader {
-		return 0
+		return nil
 	}
-	var best port.MemberID
-	var bestMatch uint64
 	e.raft.WithProgress(func(peer uint64, _ raft.ProgressType, pr tracker.Progress) {
-		id := port.MemberID(peer)
-		responseTick, responded := e.respondedAt[id]
-		if !responded || e.ticks-responseTick > e.config.ElectionTicks ||
-			pr.IsLearner || pr.Match < minMatch {
-			return
-		}
-		if !eligible(id) {
-			return
-		}
-		if pr.Match > bestMatch ||
-			best != 0 && pr.Match == bestMatch && responseTick > e.respondedAt[best] {
-			best = id
-			bestMatch = pr.Match
+		responseTick, responded := e.respondedAt[port.MemberID(peer)]
+		if responded && e.ticks-responseTick <= e.config.ElectionTicks &&
+			!pr.IsLearner && pr.Match > 0 {
+			all = append(all, port.MemberID(peer))
 		}
 	})
-	return best
+	slices.SortStableFunc(all, func(a, b port.MemberID) int {
+		return cmp.Or(cmp.Compare(e.MatchIndex(b), e.MatchIndex(a)),
+			cmp.Compare(e.respondedAt[b], e.respondedAt[a]))
+	})
+	return all
 }
 
 // MatchIndex returns the last index that a member is known to have durably. It is valid only on the

@@ -2,9 +2,14 @@
 // node/DESIGN.md lists the rules.
 //
 // Members add a report to one heartbeat per tick, and to its response. A report echoes the
-// receiver's last timestamp, so it proves a round trip without a message of its own. From these and
-// from its disks, Monitor derives the member's Verdict. Handover moves leadership to a better
-// member, and ElectionTimer gives slow elections the time to finish.
+// receiver's last timestamp, so it proves a round trip without a message of its own.
+//
+// Three tasks measure and act. The decisions see no Env, and testdata has a script for each rule:
+//
+//	Monitor        judgment     the member's Verdict
+//	               quorumSpace  whether a quorum goes on without a full member
+//	Handover       tenure       whether a leader transfers its role, or steps down
+//	ElectionTimer  pace         how much time a slow election gets
 //
 // Invariants:
 //   - A verdict affects availability only. No write or read is correct because of it.

@@ -21,7 +21,7 @@ type Hooks struct {
 	RenewalWait func() time.Duration
 }
 
-// Monitor is the task that keeps the member's Verdict.
+// Monitor is the task that measures the member's vitals, and keeps its Verdict.
 type Monitor struct {
 	core.NopTask
 	env     *core.Env
@@ -29,7 +29,7 @@ type Monitor struct {
 	hooks   Hooks
 	peers   map[port.MemberID]*peer // looked up, never ranged
 
-	verdict Verdict
+	verdict judgment
 	ticked  bool
 	// termAt is when the leader of term became known.
 	termAt port.Instant
@@ -42,20 +42,14 @@ type Monitor struct {
 	// The member has applied all that was committed at currentAt. targets will advance that.
 	currentAt port.Instant
 	targets   []target
-	// samples are earlier lags, at least an election timeout apart, the older one first.
-	samples [2]sample
 	// summary is the part of the leader's last report that describes the cluster. summaryAt is when
 	// it was made or heard; 0: never.
-	summary   report
-	summaryAt port.Instant
-	// spaceAt and goesOnAt are when this leader last saw a quorum for those flags.
-	spaceAt, goesOnAt port.Instant
+	summary     report
+	summaryAt   port.Instant
+	quorumSpace quorumSpace
 
 	// avoidUntil keeps the next leader from transferring back to a member that has stepped down.
 	avoidUntil port.Instant
-	// hopeless is for how long calls were expected to time out beside a better quorum. It counts
-	// ticks, so that a member that resumes after a pause gets time to catch up.
-	hopeless time.Duration
 	// busyUntil is when all members should have applied the last deletion; see KeysDeleted.
 	busyUntil port.Instant
 	// deleted counts the keys that this turn has deleted.
@@ -74,6 +68,7 @@ type Monitor struct {
 
 	buffer   []byte
 	measures []time.Duration
+	reports  []report
 }
 
 // target is a commit index, and a time at which no later entry was committed.
@@ -84,11 +79,6 @@ type target struct {
 
 // maxTargets bounds the memory of a member that applies nothing.
 const maxTargets = 256
-
-type sample struct {
-	lag time.Duration
-	at  port.Instant
-}
 
 // peak is the largest value of a measurement in the current period, and in the one before.
 type peak struct {
@@ -116,20 +106,14 @@ func NewMonitor(env *core.Env, network port.Network, hooks Hooks) *Monitor {
 }
 
 // Verdict returns the member's health.
-func (m *Monitor) Verdict() Verdict { return m.verdict }
+func (m *Monitor) Verdict() Verdict { return m.verdict.Verdict }
 
 // Quorum returns the space of the cluster, as the last leader saw it.
 func (m *Monitor) Quorum() core.Quorum {
-	q := core.Quorum{Space: core.Low, Stored: m.summary.stored}
-	switch {
-	case m.summaryAt == 0:
-		q.Space = core.Unknown
-	case !m.summary.flags.has(quorumGoesOn):
-		q.Space = core.Exhausted
-	case m.summary.flags.has(quorumHasSpace):
-		q.Space = core.Enough
+	if m.summaryAt == 0 {
+		return core.Quorum{}
 	}
-	return q
+	return core.Quorum{Space: m.summary.flags.quorumLevel(), Stored: m.summary.stored}
 }
 
 // BeginTerm implements core.Task. An election shows that there is a quorum, so its members get time
@@ -147,7 +131,7 @@ func (m *Monitor) BeginTerm(term uint64) {
 	m.termAt = now
 	m.surveying = false
 	if m.ticked {
-		m.judge(now)
+		m.judge(false)
 	}
 }
 
@@ -162,7 +146,6 @@ func (m *Monitor) Tick(now port.Instant) {
 		return
 	}
 	m.readWait = time.Duration(m.hooks.ReadTicks()) * m.env.Config().TickInterval
-	m.hopeless += m.env.Config().TickInterval
 	m.walLatency.observe(m.hooks.WALWait(), now, m.env.ElectionTimeout())
 	m.diskLatency.observe(max(m.hooks.WALWait(), m.readWait), now, m.env.ElectionTimeout())
 	if m.env.IsLeader() {
@@ -170,7 +153,7 @@ func (m *Monitor) Tick(now port.Instant) {
 	} else if m.surveying {
 		m.continueSurvey(now)
 	}
-	m.judge(now)
+	m.judge(true)
 }
 
 // AfterApply implements core.Applier.
@@ -193,7 +176,7 @@ func (m *Monitor) SetFull(full, wantsSnapshot bool) {
 		m.fullAt = 0
 	} else if m.fullAt == 0 && m.ticked {
 		m.fullAt = m.env.Now()
-		m.judge(m.fullAt)
+		m.judge(false)
 	}
 }
 
@@ -228,7 +211,7 @@ func (m *Monitor) lead(now port.Instant) {
 func (m *Monitor) followLeader(r *report) {
 	now := m.env.Now()
 	rtt := now.Sub(r.echo)
-	if r.echo > m.contactAt && rtt > m.env.ElectionTimeout() && rtt < m.maxRenewalWait() {
+	if r.echo > m.contactAt && rtt > m.env.ElectionTimeout() && rtt < m.timing().maxRenewalWait() {
 		m.slowUntil = now.Add(m.env.Config().RequestTimeout / 2)
 	}
 	if r.echo <= now {
@@ -260,43 +243,34 @@ func (m *Monitor) advance() {
 	m.targets = m.targets[:copy(m.targets, m.targets[n:])]
 }
 
-// maxLag is the lag from which a member is unhealthy. It exceeds the duration of an election, and
-// leaves half of three election timeouts for clients to move. Reports alone take two heartbeat
-// intervals, and the leader's may be the longer one.
-func (m *Monitor) maxLag() time.Duration {
-	timeout := m.env.ElectionTimeout()
-	return timeout + max(timeout/2, 3*max(m.env.Config().TickInterval, m.summary.interval))
+func (m *Monitor) timing() timing {
+	config := m.env.Config()
+	return timing{
+		tick: config.TickInterval, election: m.env.ElectionTimeout(), request: config.RequestTimeout,
+		leaderTick: m.summary.interval,
+	}
 }
-
-// maxRenewalWait is a wait after which a lease of 10 s can usually still be renewed elsewhere.
-func (m *Monitor) maxRenewalWait() time.Duration { return m.env.Config().RequestTimeout / 3 * 2 }
-
-// delay is the measure by which members are compared: how long a call may have to wait here.
-func (m *Monitor) delay(lag time.Duration) time.Duration { return max(lag, m.diskLatency.value) }
 
 var (
 	markUnhealthy = mark.New("a member finds that it is unhealthy")
 	markLagging   = mark.New("a member that hears from the leader lags too far to serve")
-	markAllSick   = mark.New("an unhealthy member keeps its clients, as no quorum is better")
 )
 
-// judge updates the verdict.
-func (m *Monitor) judge(now port.Instant) {
+// judge updates the verdict, and logs a change.
+func (m *Monitor) judge(ticked bool) {
 	m.advance()
-	v := Verdict{Lag: now.Sub(m.currentAt)}
-	v.Cause = m.cause(now, v.Lag)
-	v.Wait = m.expectedWait(now, v)
-	patience := m.env.Config().RequestTimeout / 2
-	if v.Wait != Forever || now.Sub(m.summaryAt) > patience {
-		m.hopeless = 0
-	}
-	v.Stuck = m.hopeless > patience && m.delay(v.Lag) > patience
-	v.SlowLink = now < m.slowUntil && m.hooks.RenewalWait() < m.maxRenewalWait()
-	if now.Sub(m.samples[1].at) >= m.env.ElectionTimeout() {
-		m.samples = [2]sample{m.samples[1], {v.Lag, now}}
-	}
-	was := m.verdict.Cause
-	m.verdict = v
+	now, was := m.env.Now(), m.verdict.Cause
+	m.verdict = m.verdict.next(&vitals{
+		timing: m.timing(), now: now, ticked: ticked,
+		silence: now.Sub(m.contactAt), lag: now.Sub(m.currentAt), behind: len(m.targets) > 0,
+		walWait: m.hooks.WALWait(), readWait: m.readWait, diskLatency: m.diskLatency.value,
+		full: m.fullAt != 0, busy: now < m.busyUntil,
+		slowLink: now < m.slowUntil, renewalWait: m.hooks.RenewalWait(),
+		hasLeader: m.env.Leader() != 0, termAge: now.Sub(m.termAt),
+		summaryAge: now.Sub(m.summaryAt), quorumDelay: m.summary.delay,
+	})
+
+	v := m.verdict
 	behind := func(c Cause) bool { return c == NoQuorum || c == Lagging } // they alternate by the tick
 	switch {
 	case v.Cause == was || behind(v.Cause) && behind(was) || m.summaryAt == 0 || m.env.Stopping():
@@ -308,48 +282,4 @@ func (m *Monitor) judge(now port.Instant) {
 		m.env.Log(port.Warn, "this member is unhealthy", "cause", v.Cause.String(),
 			"reason", v.Cause.Description(), "lag", v.Lag)
 	}
-}
-
-func (m *Monitor) cause(now port.Instant, lag time.Duration) Cause {
-	switch {
-	case now < m.busyUntil && m.verdict.Cause == Healthy && m.fullAt == 0:
-	case now.Sub(m.contactAt) > m.maxLag():
-		return NoQuorum
-	case m.hooks.WALWait() >= m.env.ElectionTimeout():
-		return WALStalled
-	case m.fullAt != 0:
-		return DiskFull
-	case lag > m.maxLag() && len(m.targets) > 0:
-		return Lagging
-	case m.readWait >= m.env.ElectionTimeout():
-		return ReadStalled
-	}
-	return Healthy
-}
-
-func (m *Monitor) hearsLeader(now port.Instant) bool {
-	return m.env.Leader() != 0 && now.Sub(m.summaryAt) <= m.maxLag()
-}
-
-// expectedWait returns Verdict.Wait. A quorum is better if it has under half of this member's
-// delay. A member with a steady lag still serves calls, only late. If the lag grows by a quarter of
-// the time that passes, they will soon time out.
-func (m *Monitor) expectedWait(now port.Instant, v Verdict) time.Duration {
-	if v.Cause == Healthy {
-		return 0
-	}
-	// After an election, the reports still show the lag that it has caused at every member.
-	informed := (v.Cause != NoQuorum || m.hearsLeader(now)) && now.Sub(m.termAt) > m.maxLag()
-	reportAge := 2 * m.env.Config().TickInterval
-	if informed && v.Cause != DiskFull && (m.delay(v.Lag)-reportAge)/2 <= m.summary.delay {
-		markAllSick.Hit()
-		return 0
-	}
-	earlier := m.samples[0]
-	steady := v.Lag-earlier.lag < now.Sub(earlier.at)/4
-	if steady && (v.Cause == NoQuorum || v.Cause == Lagging) &&
-		v.Lag < m.env.Config().RequestTimeout/4*3 {
-		return v.Lag
-	}
-	return Forever
 }

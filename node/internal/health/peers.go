@@ -53,16 +53,6 @@ func (m *Monitor) members(yield func(port.MemberID, *peer) bool) {
 	}
 }
 
-// anyPeer reports whether a member that was heard recently matches.
-func (m *Monitor) anyPeer(match func(port.MemberID, *peer) bool) bool {
-	for id, p := range m.members {
-		if m.isFresh(p) && match(id, p) {
-			return true
-		}
-	}
-	return false
-}
-
 // Forget drops what is known of a removed peer.
 func (m *Monitor) Forget(id port.MemberID) { delete(m.peers, id) }
 
@@ -83,13 +73,8 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 	}
 	p.due = false
 	now := m.env.Now()
-	r := report{
-		stamp:      now,
-		echo:       p.report.stamp,
-		cause:      m.verdict.Cause,
-		flags:      m.ownFlags(),
-		walLatency: m.walLatency.value,
-	}
+	r := m.ownReport()
+	r.stamp, r.echo = now, p.report.stamp
 	if msg.GetType() == raftpb.MsgHeartbeat {
 		r.flags |= m.summary.flags | surveying.when(m.surveying)
 		r.commit = m.env.Raft().BasicStatus().GetCommit()
@@ -103,17 +88,21 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		if r.cause == DiskFull && !m.RefusesEntries() {
 			r.cause = Healthy // or the leader would withhold them
 		}
-		r.delay = m.delay(m.verdict.Lag)
 	}
 	m.buffer = r.appendTo(mark.Recycle(m.buffer))
 	return m.buffer
 }
 
-// ownFlags returns the flags that describe this member in any role.
-func (m *Monitor) ownFlags() flags {
-	config := m.env.Config()
-	return lowOnDisk.when(m.space >= core.Low) | outOfSpace.when(m.space == core.Exhausted) |
-		avoidsLeadership.when(config.AvoidLeadership || m.env.Now() < m.avoidUntil)
+// ownReport returns the part of a report that describes this member in any role.
+func (m *Monitor) ownReport() report {
+	avoids := m.env.Config().AvoidLeadership || m.env.Now() < m.avoidUntil
+	return report{
+		cause: m.verdict.Cause,
+		flags: lowOnDisk.when(m.space >= core.Low) | outOfSpace.when(m.space == core.Exhausted) |
+			avoidsLeadership.when(avoids),
+		walLatency: m.walLatency.value,
+		delay:      max(m.verdict.Lag, m.diskLatency.value),
+	}
 }
 
 // Observe takes a heartbeat or its response, after Raft has. encoded is its report, or nil.
@@ -197,13 +186,14 @@ func (m *Monitor) IsFull(id port.MemberID) bool {
 // follower hears only the leader's verdict, and which voters are full.
 func (m *Monitor) PeerCauses() map[port.MemberID]Cause {
 	known := map[port.MemberID]Cause{}
+	hearsLeader := m.env.Leader() != 0 && m.env.Now().Sub(m.summaryAt) <= m.timing().maxLag()
 	for id, p := range m.members {
 		switch {
 		case id == m.env.ID():
 			known[id] = m.verdict.Cause
 		case p.hasReport && m.isFresh(p) && int(p.report.cause) < len(causes):
 			known[id] = p.report.cause
-		case !m.env.IsLeader() && m.hearsLeader(m.env.Now()) && m.IsFull(id):
+		case !m.env.IsLeader() && hearsLeader && m.IsFull(id):
 			known[id] = DiskFull
 		}
 	}
@@ -213,9 +203,12 @@ func (m *Monitor) PeerCauses() map[port.MemberID]Cause {
 // WantingSnapshot yields the full followers that would regain space by this leader's state. That
 // replaces their uncompacted history, which they have no space to compact by the log.
 func (m *Monitor) WantingSnapshot(yield func(port.MemberID) bool) {
-	m.anyPeer(func(id port.MemberID, p *peer) bool {
-		return m.env.IsLeaderIn(m.env.Term()) && p.report.flags.has(wantsSnapshot) && !yield(id)
-	})
+	for id, p := range m.members {
+		wants := m.isFresh(p) && p.report.flags.has(wantsSnapshot)
+		if wants && m.env.IsLeaderIn(m.env.Term()) && !yield(id) {
+			return
+		}
+	}
 }
 
 // quorumMax returns the largest measure among the quorum of voters with the smallest ones.
@@ -236,9 +229,6 @@ func (m *Monitor) quorumMax(own time.Duration, measure func(*peer) time.Duration
 	return all[len(all)/2]
 }
 
-// spaceTimeouts is for how many election timeouts a quorum with space may be unhealthy.
-const spaceTimeouts = 3
-
 // summarize derives a leader's summary from the voters' reports. A build without reports counts as
 // unhealthy, so that clients and alarms are handled as it expects.
 func (m *Monitor) summarize(now port.Instant) {
@@ -252,44 +242,22 @@ func (m *Monitor) summarize(now port.Instant) {
 		}
 		return report{cause: NoQuorum, delay: Forever}
 	}
-	voters := m.env.ConfState().GetVoters()
-	hasQuorum := func(match func(report) bool) bool {
-		n := 0
-		for _, id := range voters {
-			r := report{cause: m.verdict.Cause, flags: m.ownFlags()}
-			if port.MemberID(id) != m.env.ID() {
-				r = latest(m.peer(port.MemberID(id)))
-			}
-			if match(r) {
-				n++
-			}
+	own, s := m.ownReport(), report{full: m.summary.full[:0]}
+	m.reports = m.reports[:0]
+	for _, voter := range m.env.ConfState().GetVoters() {
+		id, r := port.MemberID(voter), own
+		if id != m.env.ID() {
+			r = latest(m.peer(id))
 		}
-		return n > len(voters)/2
-	}
-	// A full member that resumes must take all that it has missed. So a voter with space may be
-	// away or slow for a moment.
-	worksWithout := func(shortage flags, seenAt *port.Instant) bool {
-		hasSpace := func(r report) bool { return !r.flags.has(shortage) && r.cause != DiskFull }
-		works := func(r report) bool { return r.cause == Healthy || r.cause == ReadStalled }
-		if hasQuorum(func(r report) bool { return hasSpace(r) && works(r) }) {
-			*seenAt = now
+		m.reports = append(m.reports, r)
+		if m.IsFull(id) {
+			s.full = append(s.full, id)
 		}
-		return now.Sub(*seenAt) < spaceTimeouts*timeout && hasQuorum(hasSpace)
 	}
-	s := report{full: m.summary.full[:0]}
-	s.flags = quorumHealthy.when(hasQuorum(func(r report) bool { return r.cause == Healthy })) |
-		quorumHasSpace.when(worksWithout(lowOnDisk, &m.spaceAt)) |
-		quorumGoesOn.when(worksWithout(outOfSpace, &m.goesOnAt))
-	s.delay = m.quorumMax(m.delay(m.verdict.Lag), func(p *peer) time.Duration {
-		return latest(p).delay
-	})
+	s.flags = m.quorumSpace.flags(m.reports, now, timeout)
+	s.delay = m.quorumMax(own.delay, func(p *peer) time.Duration { return latest(p).delay })
 	s.stored, _ = m.env.Machine().Published().Sizes()
 	s.stored -= m.env.Machine().Published().PinnedBytes() // a snapshot omits them
-	for _, id := range voters {
-		if m.IsFull(port.MemberID(id)) {
-			s.full = append(s.full, port.MemberID(id))
-		}
-	}
 	m.summary = s
 	m.summaryAt = now
 }

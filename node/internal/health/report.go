@@ -24,7 +24,7 @@ type report struct {
 
 	// The reports of version 0.2.0 lack the rest.
 
-	// delay is a follower's Monitor.delay, or the largest one in a leader's best quorum.
+	// delay is a follower's vitals.delay, or the largest one in a leader's best quorum.
 	delay time.Duration
 	// interval is a leader's heartbeat interval, and stored the size of its state.
 	interval time.Duration

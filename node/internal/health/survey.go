@@ -48,7 +48,8 @@ func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
 }
 
 func (m *Monitor) pong(echo port.Instant) report {
-	return report{echo: echo, flags: pong | m.ownFlags()&lowOnDisk, walLatency: m.walLatency.value}
+	own := m.ownReport()
+	return report{echo: echo, flags: pong | own.flags&lowOnDisk, walLatency: own.walLatency}
 }
 
 // surveyFlags returns a follower's surveyed, otherQuorum and otherQuorumHasSpace.

@@ -24,7 +24,9 @@ const (
 	ReadStalled
 )
 
-var causes = [...]struct{ name, description string }{
+type causeText struct{ name, description string }
+
+var causes = [...]causeText{
 	Healthy:     {"healthy", "the member is healthy"},
 	NoQuorum:    {"no_quorum", "the member has lost contact with the leader or a quorum"},
 	WALStalled:  {"wal_stalled", "a WAL write has been stalled for longer than the election timeout"},

@@ -1,22 +1,23 @@
-// Package quota keeps a member's data within its memory and disk space. It has three background
-// tasks:
+// Package quota keeps a member's data within its memory and disk space.
 //
-//   - SpaceMonitor measures memory and disks, and raises the NOSPACE alarm before they run out.
-//   - AlarmClearer clears that alarm once there is space again.
+//   - SpaceMonitor measures both. levels.go gives each a level, and the table in policy.go maps the
+//     levels to the NOSPACE alarm, the intake of entries and serving.
+//   - AlarmClearer clears that alarm once there is space again, as clearing.go decides.
 //   - AutoCompactor compacts the history on etcd's schedule.
+//
+// The three files of decisions see no Env, and testdata has a script for each.
 //
 // # Invariants
 //
 //   - The tasks change replicated state only by proposals, and each has at most one in flight.
-//   - A member that monitors its space counts as low on space until the first measurement. So it
-//     does not clear its alarm merely because it has restarted.
+//   - A member that monitors its space keeps its alarm until it has measured a recent state. So it
+//     does not clear it merely because it has restarted.
 //   - An alarm that names no member was raised by an operator, and is never cleared automatically.
 //
 // # Left to other packages
 //
-// Packages space and diskspace compute whether memory and disk space are low. Package call enforces
-// the storage quota, and the state machine rejects writes under the alarm. Package storage deletes
-// files to free space.
+// Packages space and diskspace have the thresholds. Package call enforces the storage quota, and
+// the state machine rejects writes under the alarm. Package storage deletes files to free space.
 //
 // # Concurrency
 //

@@ -56,12 +56,8 @@ type walUsage interface {
 	DiskUsage() (total, last int64)
 }
 
-// SpaceMonitor is the task that checks whether the member has the memory and disk space to store
-// more data, and raises the NOSPACE alarm if it does not. It runs only if Ports.Space is set.
-// AlarmClearer clears the alarm.
-//
-// A low disk needs no alarm while a quorum has space. The member goes on until it is out of space.
-// Then it takes no more entries, as long as the cluster can continue without it.
+// SpaceMonitor measures the member's memory and disks, and carries out the policy for their levels.
+// It measures only if Ports.Space is set. AlarmClearer clears the alarm that it raises.
 type SpaceMonitor struct {
 	env     *core.Env
 	ports   *Ports
@@ -69,19 +65,19 @@ type SpaceMonitor struct {
 	hooks   Hooks
 	propose func(core.Rank, *pb.InternalRaftRequest, func(core.Applied, error))
 
-	unknown      bool // the space is not measured, or the state is that of an earlier run
-	lowOnMemory  bool // see LowOnMemory
-	shortage     shortage
+	// The results of the last check.
+	memory, disk resource
 	pins         pinState
-	reason       string // describes the shortage, or is empty
-	outOfSpace   bool   // see OutOfSpace
-	diskFull     bool   // see DiskFull
-	replayTarget int64  // see ReplayTarget
-	nextSnapshot int64  // see NextSnapshotBytes
-	proposing    bool   // a proposal to raise the alarm is in flight
-	quorum       core.Quorum
-	checked      bool // since the last Decide
-	reserve      int64
+	reserve      int64 // see space.Disks.Reserve
+	lowOnMemory  bool  // see LowOnMemory
+	replayTarget int64 // see ReplayTarget
+	nextSnapshot int64 // see NextSnapshotBytes
+	// checked is set until Decide has seen them. It limits the rate of attempts to raise the alarm.
+	checked bool
+
+	quorum    core.Quorum
+	policy    policy
+	proposing bool // a proposal to raise the alarm is in flight
 
 	// disks is the last measurement.
 	disks space.Disks
@@ -99,22 +95,34 @@ type SpaceMonitor struct {
 	checkAt       port.Instant // the time of the next check
 }
 
-// NewSpaceMonitor returns the task that raises the NOSPACE alarm.
+// NewSpaceMonitor returns the monitor of a member.
 func NewSpaceMonitor(
 	env *core.Env, ports *Ports, log *raftlog.Log, proposer core.Proposer, hooks Hooks,
 ) *SpaceMonitor {
-	return &SpaceMonitor{
-		env:     env,
-		ports:   ports,
-		log:     log,
-		hooks:   hooks,
-		propose: proposer.Propose,
-		unknown: ports.Space != nil,
+	m := &SpaceMonitor{env: env, ports: ports, log: log, hooks: hooks, propose: proposer.Propose}
+	if ports.Space == nil {
+		m.memory.level, m.disk.level = core.Enough, core.Enough
 	}
+	m.policy = situation{memory: m.memory.level, disk: m.disk.level}.policy()
+	return m
 }
 
+// Level returns the level that the member reports to its peers.
+func (m *SpaceMonitor) Level() core.Level { return m.disk.level }
+
+// Full reports that the member must neither take entries nor serve, until it has space again.
+func (m *SpaceMonitor) Full() bool { return m.policy.full }
+
+// NeedsAlarm reports that the whole cluster must stop storing data for this member's sake.
+func (m *SpaceMonitor) NeedsAlarm() bool { return m.policy.alarm == raise }
+
+// KeepsAlarm reports that this member must not clear an alarm: it needs one, or may.
+func (m *SpaceMonitor) KeepsAlarm() bool { return m.policy.alarm != mayClear }
+
 // LowOnSpace reports that the member is not known to have space for more data.
-func (m *SpaceMonitor) LowOnSpace() bool { return m.unknown || m.shortage != shortage{} }
+func (m *SpaceMonitor) LowOnSpace() bool {
+	return m.memory.level != core.Enough || m.disk.level != core.Enough
+}
 
 // LowOnMemory reports that a restart may lack the memory to replay the WAL.
 func (m *SpaceMonitor) LowOnMemory() bool { return m.lowOnMemory }
@@ -125,28 +133,11 @@ func (m *SpaceMonitor) ReplayTarget() int64 { return cmp.Or(m.replayTarget, spac
 // NextSnapshotBytes returns the size that the last check assumed for the next snapshot.
 func (m *SpaceMonitor) NextSnapshotBytes() int64 { return m.nextSnapshot }
 
-// shortage is the resources that a member lacks.
-type shortage struct{ memory, disk bool }
-
-// Level returns the level that the member reports to its peers.
-func (m *SpaceMonitor) Level() core.Level {
-	switch {
-	case m.outOfSpace:
-		return core.Exhausted
-	case m.shortage.disk:
-		return core.Low
-	}
-	return core.Enough
-}
-
-// DiskFull reports that the member must take no entries until it has disk space again.
-func (m *SpaceMonitor) DiskFull() bool { return m.diskFull }
-
 // WantsSnapshot reports whether the member is full, and the leader's state fits on the disk, and is
 // smaller than this member's by enough to end its shortage.
 func (m *SpaceMonitor) WantsSnapshot() bool {
 	stored := m.quorum.Stored
-	if !m.diskFull || stored <= 0 {
+	if !m.policy.full || stored <= 0 {
 		return false
 	}
 	view := m.env.Machine().Published()
@@ -181,18 +172,6 @@ func (m *SpaceMonitor) Admit(msg *raftpb.Message) bool {
 	return admit
 }
 
-// NeedsAlarm reports that the whole cluster must stop storing data for this member's sake.
-func (m *SpaceMonitor) NeedsAlarm() bool {
-	return !m.hooks.Joining() &&
-		(m.shortage.memory || m.shortage.disk && m.quorum.Space >= core.Low && !m.diskFull)
-}
-
-// KeepsAlarm reports that this member must not clear an alarm: it needs one, or may.
-func (m *SpaceMonitor) KeepsAlarm() bool {
-	return m.unknown || m.diskFull || m.shortage.memory ||
-		m.shortage.disk && m.quorum.Space != core.Enough
-}
-
 const (
 	// checkInterval is the interval at which the size of the state is compared with the free space.
 	checkInterval = 100 * time.Millisecond
@@ -210,7 +189,7 @@ func (m *SpaceMonitor) Measure() {
 	// A member that catches up can write far more than its reserve in one interval.
 	grown := m.measured && !m.measuring &&
 		m.hooks.ReplayBytes()-m.replayBytes > diskspace.Disks(m.disks).Reserve()
-	if m.env.Now() < m.checkAt && !(grown && m.shortage.disk) {
+	if m.env.Now() < m.checkAt && !(grown && m.disk.level >= core.Low) {
 		return
 	}
 	m.checkAt = m.env.Now().Add(checkInterval)
@@ -272,96 +251,101 @@ func measureDisks(log walUsage, snapshots port.Disk) space.Disks {
 	return d
 }
 
-// check updates the verdict from the last measurement.
+// check updates the levels from the last measurement.
 func (m *SpaceMonitor) check() {
 	view := m.env.Machine().Published()
-	limit := m.ports.Space.MemoryLimit()
-	use := space.Use{
+	u := usage{
+		limit: m.ports.Space.MemoryLimit(), disks: m.disks, obsoleteWAL: m.obsoleteWAL,
+		segment: m.env.Config().SegmentBytes, replayTarget: m.ReplayTarget(), phase: m.phase(),
+	}
+	u.Use = space.Use{
 		Keys:     int64(view.Keys()),
 		Memory:   m.hooks.StateMemory(),
 		Snapshot: m.disks.Snapshot,
 		Log:      m.hooks.ReplayBytes(),
-		Reserve:  m.disks.Reserve(limit),
+		Reserve:  m.disks.Reserve(u.limit),
 	}
-	use.Stored, _ = view.Sizes()
-	sizes := diskspace.Sizes{Snapshot: use.Snapshot, Replay: use.Log, Stored: use.Stored}
-	m.nextSnapshot = sizes.MaxSnapshot()
-	m.checkPins(use, limit)
-	disk := m.disks.Shortage(&use, m.shortage.disk)
-	wasOut := m.outOfSpace
-	segment := m.env.Config().SegmentBytes
-	// Without the space for a snapshot, the WAL must not outgrow the memory for a restart either.
-	m.outOfSpace = diskspace.Disks(m.disks).Exhausted(m.obsoleteWAL, segment, wasOut) ||
-		disk != "" && use.Log > m.ReplayTarget()
-	if m.outOfSpace && !wasOut && diskspace.Disks(m.disks).GainsByOwnSnapshot() {
+	u.Stored, _ = view.Sizes()
+
+	was := m.disk.level
+	m.memory, m.disk = u.memory(m.memory.level), u.disk(was)
+	m.nextSnapshot = diskspace.Sizes{Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored}.MaxSnapshot()
+	m.reserve = u.Reserve
+	m.checked = true
+	m.checkPins(u)
+	if u.phase == joined {
+		m.replayTarget = (u.limit.Bytes - u.Memory) / 3
+		m.lowOnMemory = u.limit.Crowded(&u.Use) || u.Log > m.replayTarget
+	}
+
+	if m.disk.level == core.Exhausted && was != core.Exhausted &&
+		diskspace.Disks(m.disks).GainsByOwnSnapshot() {
 		m.hooks.TakeSnapshot()
 	}
-	if m.outOfSpace {
-		disk = cmp.Or(disk, "disk: less than half a WAL segment is free")
-	}
-	if disk != "" && !m.shortage.disk {
-		m.env.Log(port.Warn, "this member is low on disk space", "short-of", disk)
-	}
-	// A slow member may never finish joining, and must still clear an earlier run's alarm. Its
-	// state is recent enough for that once it has a request of this run.
-	m.unknown = m.hooks.Joining() &&
-		m.env.Machine().LastIncarnation(uint64(m.env.ID())) != m.env.Incarnation()
-	memory := limit.Shortage(&use, m.shortage.memory)
-	m.shortage = shortage{memory: memory != "", disk: disk != ""}
-	m.reason = cmp.Or(memory, disk)
-	m.reserve = use.Reserve
-	m.checked = true
-	if !m.hooks.Joining() {
-		m.replayTarget = (limit.Bytes - use.Memory) / 3
-		m.lowOnMemory = limit.Crowded(&use) || use.Log > m.replayTarget
+	if m.disk.level >= core.Low && was < core.Low {
+		m.env.Log(port.Warn, "this member is low on disk space", "short-of", m.disk.shortage)
 	}
 }
 
-var markDiskFull = mark.Rare("a member with a full disk takes no entries, and raises no alarm")
-
-// Decide acts on the last check. A member with an alarm of its own keeps taking entries: the alarm
-// bounds them, and it must apply the one that clears the alarm.
-func (m *SpaceMonitor) Decide(quorum core.Quorum) {
-	m.quorum = quorum
-	view, self := m.env.Machine().Published(), uint64(m.env.ID())
-	own := func(a *pb.AlarmMember) bool {
-		return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == self
+func (m *SpaceMonitor) phase() phase {
+	switch {
+	case !m.hooks.Joining():
+		return joined
+	case m.env.Machine().LastIncarnation(uint64(m.env.ID())) == m.env.Incarnation():
+		return joining
 	}
-	wasFull := m.diskFull
-	m.diskFull = m.outOfSpace && (!m.shortage.memory || m.hooks.Joining()) && quorum.GoesOn() &&
-		!m.proposing && !slices.ContainsFunc(view.Alarms(), own)
-	if m.diskFull && !wasFull {
+	return stale
+}
+
+var (
+	markDiskFull    = mark.Rare("a member with a full disk takes no entries, and raises no alarm")
+	markAlarmRaised = mark.Rare(
+		"a member that is low on memory or disk space raises the NOSPACE alarm")
+)
+
+// Decide looks up the policy for the last check, and acts on it.
+func (m *SpaceMonitor) Decide(quorum core.Quorum) {
+	view, self := m.env.Machine().Published(), uint64(m.env.ID())
+	s := situation{memory: m.memory.level, disk: m.disk.level, quorum: quorum, phase: joined}
+	if m.LowOnSpace() { // otherwise these change nothing, and a turn need not pay for them
+		s.phase = m.phase()
+		s.ownAlarm = m.proposing || slices.ContainsFunc(view.Alarms(), func(a *pb.AlarmMember) bool {
+			return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == self
+		})
+	}
+	was := m.policy
+	m.quorum, m.policy = quorum, s.policy()
+
+	shortage := cmp.Or(m.memory.shortage, m.disk.shortage)
+	if m.policy.full && !was.full {
 		markDiskFull.Hit()
 		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
 			"is freed on its disk; it closes client connections, and the other members go on",
-			"short-of", m.reason)
+			"short-of", shortage)
 	}
 	if m.checked && m.NeedsAlarm() && !m.proposing && view.LacksAlarm(self, m.reserve) {
-		m.raiseAlarm(view, m.reserve)
+		m.raiseAlarm(view, shortage)
 	}
 	m.checked = false
 }
 
-var markAlarmRaised = mark.Rare(
-	"a member that is low on memory or disk space raises the NOSPACE alarm")
-
 // raiseAlarm proposes the NOSPACE alarm. Under it the cluster stores no new keys, and at most
-// reserve bytes of updates.
-func (m *SpaceMonitor) raiseAlarm(view *statemachine.View, reserve int64) {
+// m.reserve bytes of updates.
+func (m *SpaceMonitor) raiseAlarm(view *statemachine.View, shortage string) {
 	markAlarmRaised.Hit()
 	self := uint64(m.env.ID())
-	reason := m.reason
 	first := view.LacksAlarm(self, math.MaxInt64)
+	details := []any{"short-of", shortage, "reason", m.policy.reason}
 	m.proposing = true
-	request := statemachine.RaiseNoSpace(self, view.Format(), reserve)
+	request := statemachine.RaiseNoSpace(self, view.Format(), m.reserve)
 	m.propose(core.InternalRank, request, func(_ core.Applied, err error) {
 		m.proposing = false
 		if err != nil {
 			m.env.Log(port.Warn, "this member is low on memory or disk space, and rejects new "+
-				"data; failed to raise the NOSPACE alarm", "short-of", reason, "error", err)
+				"data; failed to raise the NOSPACE alarm", append(details, "error", err)...)
 		} else if first {
 			m.env.Log(port.Warn, "this member is low on memory or disk space, and raised the "+
-				"NOSPACE alarm: new data is rejected until space is freed", "short-of", reason)
+				"NOSPACE alarm: new data is rejected until space is freed", details...)
 		}
 	})
 }

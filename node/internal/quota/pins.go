@@ -3,7 +3,6 @@ package quota
 import (
 	"cmp"
 
-	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -26,14 +25,13 @@ func (m *SpaceMonitor) MustUnpin() bool {
 }
 
 // checkPins updates m.pins from the current measurements.
-func (m *SpaceMonitor) checkPins(use space.Use, limit space.Limit) {
+func (m *SpaceMonitor) checkPins(u usage) {
 	machine := m.env.Machine()
 	if machine.Published().PinnedBytes() == 0 {
-		m.pins = pinState{memory: use.Memory, files: machine.ValuesInFiles()}
+		m.pins = pinState{memory: u.Memory, files: machine.ValuesInFiles()}
 		return
 	}
-	disks := m.disks
-	disks.DataFree -= max(0, machine.ValuesInFiles()-m.pins.files)
-	use.Memory += max(0, use.Memory-m.pins.memory)
-	m.pins.halfUsed = limit.Shortage(&use, false) != "" || disks.Shortage(&use, false) != ""
+	u.disks.DataFree -= max(0, machine.ValuesInFiles()-m.pins.files)
+	u.Memory += max(0, u.Memory-m.pins.memory)
+	m.pins.halfUsed = u.limit.Shortage(&u.Use, false) != "" || u.disks.Shortage(&u.Use, false) != ""
 }

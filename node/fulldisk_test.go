@@ -35,7 +35,7 @@ func newMeasuredCluster(t *testing.T, changes ...func(*Config)) *cluster {
 }
 
 // With WAL segments of 1 MiB, a disk with noSpace is full, and one with littleSpace only low.
-const noSpace, littleSpace = 1, 800 << 10
+const noSpace, littleSpace = 1, 560 << 10
 
 func (s *seat) leaveFree(bytes int64) { s.size = s.bytesOf("") + bytes }
 
@@ -115,6 +115,20 @@ func TestFullDisk_ALowMemberServesAndCounts(t *testing.T) {
 	}
 	if err := low.removeStrictly(3); err != nil {
 		t.Errorf("removing a member beside it: %v", err)
+	}
+}
+
+// 50 MB beside segments of 64 MiB would do for etcd too.
+func TestFullDisk_MostOfASegmentIsEnoughWhileAnotherMemberIsDown(t *testing.T) {
+	c := newMeasuredCluster(t)
+	c.seat(2).leaveFree(780 << 10)
+	c.seat(3).kill()
+	for range 20 {
+		c.run(500 * time.Millisecond)
+		c.seat(1).apply(put("k", 0))
+		if alarms := c.seat(1).alarms(); len(alarms) > 0 {
+			t.Fatalf("the alarms are %v", alarms)
+		}
 	}
 }
 

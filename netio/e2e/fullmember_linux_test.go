@@ -31,7 +31,7 @@ import (
 )
 
 // Free bytes at which a member's disk is low, and at which it is full.
-const lowDisk, fullDisk = 50 << 20, 16 << 20
+const lowDisk, fullDisk = 35 << 20, 16 << 20
 
 // newClusterOnDisks is newCluster with a file system of the given size for each member.
 func newClusterOnDisks(t *testing.T, sizes ...int) *cluster {

@@ -6,6 +6,7 @@
 package space
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -30,6 +31,7 @@ type Use struct {
 	Snapshot int64 // the newest on the disk
 	Log      int64 // the entries applied since
 	Reserve  int64 // see Disks.Reserve
+	Segment  int64 // the configured size of a WAL segment; 0: that of the last one
 }
 
 const (
@@ -123,7 +125,9 @@ func (d *Disks) Reserve(l Limit) int64 {
 
 // Shortage is Limit.Shortage for the disks.
 func (d *Disks) Shortage(u *Use, wasShort bool) string {
-	sizes := diskspace.Sizes{Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored}
+	sizes := diskspace.Sizes{
+		Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored, FullSegment: cmp.Or(u.Segment, d.Segment),
+	}
 	s, low := diskspace.Disks(*d).Shortage(sizes, u.Reserve, wasShort)
 	if !low {
 		return ""

@@ -41,15 +41,15 @@ func TestDisks_AreShortWhileASnapshotStillFits(t *testing.T) {
 		was  bool
 		want string
 	}{
-		{"room", Disks{DataFree: 270 * mb, Segment: 64 * mb}, false, ""},
-		{"none for the next snapshot", Disks{DataFree: 250 * mb, Segment: 64 * mb}, false, "disk: the next snapshot and the WAL until then need 264 MiB, but only 250 MiB"},
+		{"room", Disks{DataFree: 238 * mb, Segment: 64 * mb}, false, ""},
+		{"none for the next snapshot", Disks{DataFree: 218 * mb, Segment: 64 * mb}, false, "disk: the next snapshot and the WAL until then need 232 MiB, but only 218 MiB"},
 		{"an older snapshot, which goes", Disks{DataFree: 150 * mb, Older: 120 * mb, Segment: 64 * mb}, false, ""},
 		{"a log that only others may want", Disks{DataFree: 150 * mb, Log: 350 * mb, Segment: 64 * mb}, false, ""},
 		{"a log that is needed", Disks{DataFree: 150 * mb, Log: 228 * mb, Segment: 64 * mb}, false, "disk: "},
-		{"hardly enough again", Disks{DataFree: 270 * mb, Segment: 64 * mb}, true, "disk: "},
-		{"two disks with room", Disks{DataFree: 210 * mb, LogFree: 70 * mb, Apart: true, Segment: 64 * mb}, false, ""},
+		{"hardly enough again", Disks{DataFree: 238 * mb, Segment: 64 * mb}, true, "disk: "},
+		{"two disks with room", Disks{DataFree: 210 * mb, LogFree: 38 * mb, Apart: true, Segment: 64 * mb}, false, ""},
 		{"two disks, and none for the next snapshot", Disks{DataFree: 190 * mb, LogFree: 900 * mb, Apart: true, Segment: 64 * mb}, false, "disk: the next snapshot needs"},
-		{"two disks, and none for the log", Disks{DataFree: 900 * mb, LogFree: 60 * mb, Apart: true, Segment: 64 * mb}, false, "disk: the WAL needs"},
+		{"two disks, and none for the log", Disks{DataFree: 900 * mb, LogFree: 28 * mb, Apart: true, Segment: 64 * mb}, false, "disk: the WAL needs"},
 	} {
 		if why := c.d.Shortage(&e, c.was); (why == "") != (c.want == "") || !strings.Contains(why, c.want) {
 			t.Errorf("%s: %q", c.name, why)

@@ -36,13 +36,14 @@ type Shortage struct {
 // Reserve returns how much the disks allow to be stored under the alarm.
 func (d Disks) Reserve() int64 { return min((d.DataFree+d.Snapshot+d.Older+d.Log)/32, 64<<20) }
 
-// Shortage reports whether the member is low on disk space, and why. The segment sizes in s are not
-// used. reserve is the alarm's reserve, and wasLow the result of the previous check.
+// Shortage reports whether the member is low on disk space, and why. s.Segment is not used.
+// reserve is the alarm's reserve, and wasLow the result of the previous check.
 func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bool) {
 	oldWAL := d.oldWAL(s)
 	data := Shortage{For: ForSnapshot, Need: s.MaxSnapshot() + reserve}
 	data.Available = d.DataFree + d.Older
-	wal := Shortage{For: ForWAL, Need: d.Segment + reserve, Available: d.LogFree + oldWAL}
+	wal := Shortage{For: ForWAL, Need: walMargin(s.FullSegment) + reserve}
+	wal.Available = d.LogFree + oldWAL
 	if !d.Apart {
 		data.For = ForSnapshotAndWAL
 		data.Need += wal.Need
@@ -57,6 +58,9 @@ func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bo
 	return Shortage{}, false
 }
 
+// walMargin is the space that the WAL needs to go on. The next segment shrinks to fit into it.
+func walMargin(fullSegment int64) int64 { return fullSegment / 2 }
+
 // oldWAL estimates the size of the segments that can be deleted.
 func (d Disks) oldWAL(s Sizes) int64 { return max(0, d.Log-s.Replay-2*d.Segment) }
 
@@ -64,7 +68,7 @@ func (d Disks) oldWAL(s Sizes) int64 { return max(0, d.Log-s.Replay-2*d.Segment)
 // previous check. obsoleteWAL is the exact size of the segments that a restart does not need.
 // oldWAL would not do: its error can be a whole segment, once the newer ones have shrunk.
 func (d Disks) Exhausted(obsoleteWAL, fullSegment int64, was bool) bool {
-	return Lacks(fullSegment/2, d.available(d.Older, obsoleteWAL), was)
+	return Lacks(walMargin(fullSegment), d.available(d.Older, obsoleteWAL), was)
 }
 
 // Intake returns how many bytes of entries a follower may take until its next measurement. Old
@@ -88,7 +92,7 @@ func (d Disks) GainsByOwnSnapshot() bool {
 // GainsBySnapshot reports whether an Exhausted member with a state of own bytes can receive a
 // leader's of stored bytes, and would then be able to go on.
 func (d Disks) GainsBySnapshot(own, stored, fullSegment int64) bool {
-	return stored+stored/4 < d.DataFree+d.Older && own-stored > fullSegment/2
+	return stored+stored/4 < d.DataFree+d.Older && own-stored > walMargin(fullSegment)
 }
 
 // Lacks reports whether too little is available for the alarm to be off. wasLow is the result of

@@ -63,9 +63,9 @@
 //
 // The NOSPACE alarm:
 //
-//   - It is raised while the largest possible snapshot, 1 segment and the alarm's reserve still
-//     fit. Reclaimable data counts as free, except for 2 segments: those at both ends of the WAL
-//     that a restart needs are only partly used, and cannot be deleted (Disks.Shortage).
+//   - It is raised while the largest possible snapshot, 1/2 of a segment and the alarm's reserve
+//     still fit. Reclaimable data counts as free, except for 2 segments: those at both ends of the
+//     WAL that a restart needs are only partly used, and cannot be deleted (Disks.Shortage).
 //   - Its reserve is how much may be stored under the alarm, so that clients can clean up. It is
 //     1/32 of the member's space, and at most 64 MiB. It counts once for the snapshot and once for
 //     the WAL (Disks.Reserve).
@@ -73,7 +73,7 @@
 //
 // A member that is low on space, but needs no alarm:
 //
-//   - It goes on until less than 1/2 of a segment is free or reclaimable. That covers the writes
+//   - It goes on until less than that 1/2 segment is free or reclaimable. That covers the writes
 //     between two checks, and a small snapshot from the leader (Disks.Exhausted).
 //   - Between two measurements, a catch-up takes at most 1/4 of the free space, or it would fill
 //     the disk unnoticed. Each entry may be written twice: also to a value file (Disks.Intake).

@@ -119,8 +119,8 @@ func TestProperty_AlarmPrecedesAFailedSnapshot(t *testing.T) {
 		if !m.writeSnapshot(m.sizes.MaxSnapshot()) {
 			t.Fatalf("no alarm, but the snapshot fails: %+v", m)
 		}
-		if m.free.WAL < m.sizes.Segment+reserve {
-			t.Fatalf("no alarm, but no segment fits after the snapshot: %+v", m)
+		if m.free.WAL < m.sizes.FullSegment/2+reserve {
+			t.Fatalf("no alarm, but the WAL lacks its margin after the snapshot: %+v", m)
 		}
 	})
 }

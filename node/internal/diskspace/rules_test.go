@@ -144,21 +144,21 @@ func TestShortage(t *testing.T) {
 		wasLow bool
 		want   Shortage
 	}{
-		{"enough", Disks{DataFree: 192 * mb}, false, Shortage{}},
-		{"too little", Disks{DataFree: 191 * mb}, false,
-			Shortage{ForSnapshotAndWAL, 192 * mb, 191 * mb}},
-		{"too little to clear the alarm", Disks{DataFree: 203 * mb}, true,
-			Shortage{ForSnapshotAndWAL, 192 * mb, 203 * mb}},
-		{"enough to clear the alarm", Disks{DataFree: 204 * mb}, true, Shortage{}},
-		{"old snapshots count", Disks{DataFree: 92 * mb, Older: 100 * mb}, false, Shortage{}},
-		{"old segments count", Disks{DataFree: 92 * mb, Log: 248 * mb}, false, Shortage{}},
-		{"needed segments do not", Disks{DataFree: 92 * mb, Log: 148 * mb}, false,
-			Shortage{ForSnapshotAndWAL, 192 * mb, 92 * mb}},
-		{"two disks", Disks{Apart: true, DataFree: 124 * mb, LogFree: 68 * mb}, false, Shortage{}},
+		{"enough", Disks{DataFree: 160 * mb}, false, Shortage{}},
+		{"too little", Disks{DataFree: 159 * mb}, false,
+			Shortage{ForSnapshotAndWAL, 160 * mb, 159 * mb}},
+		{"too little to clear the alarm", Disks{DataFree: 169 * mb}, true,
+			Shortage{ForSnapshotAndWAL, 160 * mb, 169 * mb}},
+		{"enough to clear the alarm", Disks{DataFree: 170 * mb}, true, Shortage{}},
+		{"old snapshots count", Disks{DataFree: 60 * mb, Older: 100 * mb}, false, Shortage{}},
+		{"old segments count", Disks{DataFree: 60 * mb, Log: 248 * mb}, false, Shortage{}},
+		{"needed segments do not", Disks{DataFree: 60 * mb, Log: 148 * mb}, false,
+			Shortage{ForSnapshotAndWAL, 160 * mb, 60 * mb}},
+		{"two disks", Disks{Apart: true, DataFree: 124 * mb, LogFree: 36 * mb}, false, Shortage{}},
 		{"old segments on another disk", Disks{Apart: true, DataFree: 123 * mb, Log: 900 * mb},
 			false, Shortage{ForSnapshot, 124 * mb, 123 * mb}},
-		{"a full WAL disk", Disks{Apart: true, DataFree: 900 * mb, LogFree: 67 * mb}, false,
-			Shortage{ForWAL, 68 * mb, 67 * mb}},
+		{"a full WAL disk", Disks{Apart: true, DataFree: 900 * mb, LogFree: 35 * mb}, false,
+			Shortage{ForWAL, 36 * mb, 35 * mb}},
 	} {
 		c.disks.Segment = sizes.Segment
 		got, low := c.disks.Shortage(sizes, reserve, c.wasLow)

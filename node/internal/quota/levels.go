@@ -13,8 +13,8 @@ type usage struct {
 	space.Use
 	limit space.Limit
 	disks space.Disks
-	// obsoleteWAL is the size of the segments that could be deleted, and segment that of a new one.
-	obsoleteWAL, segment int64
+	// obsoleteWAL is the size of the segments that could be deleted.
+	obsoleteWAL int64
 	// replayTarget is SpaceMonitor.ReplayTarget.
 	replayTarget int64
 	phase        phase
@@ -43,7 +43,7 @@ func (u *usage) memory(was core.Level) resource {
 func (u *usage) disk(was core.Level) resource {
 	shortage := u.disks.Shortage(&u.Use, was >= core.Low)
 	switch {
-	case diskspace.Disks(u.disks).Exhausted(u.obsoleteWAL, u.segment, was == core.Exhausted):
+	case diskspace.Disks(u.disks).Exhausted(u.obsoleteWAL, u.Segment, was == core.Exhausted):
 		return resource{core.Exhausted, cmp.Or(shortage, "disk: less than half a WAL segment is free")}
 	case shortage == "":
 		return resource{level: core.Enough}

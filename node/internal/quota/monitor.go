@@ -256,7 +256,7 @@ func (m *SpaceMonitor) check() {
 	view := m.env.Machine().Published()
 	u := usage{
 		limit: m.ports.Space.MemoryLimit(), disks: m.disks, obsoleteWAL: m.obsoleteWAL,
-		segment: m.env.Config().SegmentBytes, replayTarget: m.ReplayTarget(), phase: m.phase(),
+		replayTarget: m.ReplayTarget(), phase: m.phase(),
 	}
 	u.Use = space.Use{
 		Keys:     int64(view.Keys()),
@@ -264,6 +264,7 @@ func (m *SpaceMonitor) check() {
 		Snapshot: m.disks.Snapshot,
 		Log:      m.hooks.ReplayBytes(),
 		Reserve:  m.disks.Reserve(u.limit),
+		Segment:  m.env.Config().SegmentBytes,
 	}
 	u.Stored, _ = view.Sizes()
 

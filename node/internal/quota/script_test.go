@@ -72,7 +72,7 @@ func (a arguments) usage() *usage {
 	const segment = 64 << 20
 	data, free := a.mib("data", 1), a.mib("free", 1<<20)
 	u := &usage{
-		limit: space.Limit{Bytes: a.mib("memory-limit", 1<<20)}, segment: segment, phase: a.phase(),
+		limit: space.Limit{Bytes: a.mib("memory-limit", 1<<20)}, phase: a.phase(),
 		disks: space.Disks{
 			DataFree: free, LogFree: free, Snapshot: data, Log: segment, Segment: segment,
 		},
@@ -80,7 +80,7 @@ func (a arguments) usage() *usage {
 	}
 	u.Use = space.Use{
 		Stored: data, Memory: data, Snapshot: data, Log: a.mib("wal", 0),
-		Reserve: u.disks.Reserve(u.limit),
+		Reserve: u.disks.Reserve(u.limit), Segment: segment,
 	}
 	return u
 }

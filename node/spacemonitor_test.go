@@ -109,6 +109,67 @@ func TestShortage_AJoiningMemberRaisesNoAlarmForAPastPeak(t *testing.T) {
 	}
 }
 
+// startBehind restarts member 2 with memory for less than one large value. It then catches up with
+// ten of them, one at a time.
+func startBehind(t *testing.T, limit *space.Limit) (c *cluster, joined *int) {
+	c = newCluster(t, 3, func(c *Config) {
+		c.AlarmQuota = 1 << 30
+		c.Limits.AppendBytes, c.Limits.AppendsUnderWay = 1, 1
+	})
+	l, f := c.elect(1).raised(), c.seat(2)
+	c.run(time.Second)
+	f.kill()
+	for range 10 {
+		l.apply(large("a"))
+	}
+	f.memoryLimit = func() space.Limit { return *limit }
+	f.open()
+	c.delayAppends(f.id, 300*time.Millisecond)
+	return c, f.join()
+}
+
+func TestShortage_AJoiningMemberStopsTakingData(t *testing.T) {
+	for name, relieve := range map[string]func(*cluster, *space.Limit){
+		"more memory": func(_ *cluster, limit *space.Limit) { limit.Bytes = 1 << 30 },
+		"a compaction": func(c *cluster, _ *space.Limit) {
+			c.seat(1).apply(put("a", 0))
+			c.seat(1).compactsAll()
+		},
+		"the quorum needs it": func(c *cluster, _ *space.Limit) { c.seat(3).kill() },
+	} {
+		limit := space.Limit{Bytes: 60_000}
+		c, joined := startBehind(t, &limit)
+		l, f := c.seat(1), c.seat(2)
+		for range 20 {
+			c.run(time.Second)
+			l.apply(put("k", 0))
+		}
+		if used := f.member.machine.Memory(); used > limit.Bytes || *joined != 0 ||
+			f.health().Cause != DiskFull || len(l.alarms()) > 0 {
+			t.Fatalf("it uses %d bytes, and has %+v; the alarms are %v", used, f.health(), l.alarms())
+		}
+		relieve(c, &limit)
+		c.run(time.Minute)
+		needed := c.seat(3).member == nil
+		if *joined != 1 || (len(l.alarms()) > 0) != needed {
+			t.Errorf("%s: it has joined %d times, and the alarms are %v", name, *joined, l.alarms())
+		}
+	}
+}
+
+func TestShortage_AJoiningMemberWithEnoughMemoryIsNotDelayed(t *testing.T) {
+	c, joined := startBehind(t, &space.Limit{Bytes: 1 << 20})
+	for range 100 {
+		c.run(tick)
+		if c.seat(2).health().Cause == DiskFull {
+			t.Fatal("it has stopped")
+		}
+	}
+	if *joined != 1 {
+		t.Errorf("it has joined %d times", *joined)
+	}
+}
+
 // delayAppends makes a member lag, while it answers heartbeats in time.
 func (c *cluster) delayAppends(id port.MemberID, delay time.Duration) {
 	c.lose = func(from, to port.MemberID, payload []byte) bool {

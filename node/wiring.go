@@ -201,7 +201,7 @@ func (m *Member) wireStorage(env *core.Env) {
 		BackedUp:     func() uint64 { return m.shipper.NeedsAfter() },
 		LowOnSpace:   m.lowOnSpace,
 		MustUnpin:    m.mustUnpin,
-		DiskFull:     func() bool { return m.spaceMonitor.Full() },
+		DiskFull:     func() bool { return m.spaceMonitor.DiskFull() },
 		LowOnMemory:  func() bool { return m.space.LowOnMemory() },
 		ValueDamaged: func(v *statemachine.ValueError) { m.valueRepair.ReportDamage(v) },
 	}

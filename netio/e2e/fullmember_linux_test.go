@@ -31,7 +31,7 @@ import (
 )
 
 // Free bytes at which a member's disk is low, and at which it is full.
-const lowDisk, fullDisk = 35 << 20, 16 << 20
+const lowDisk, fullDisk = 36 << 20, 16 << 20
 
 // newClusterOnDisks is newCluster with a file system of the given size for each member.
 func newClusterOnDisks(t *testing.T, sizes ...int) *cluster {
@@ -262,7 +262,7 @@ func compactionRecovers(t *testing.T, size int) {
 	client := newClient(t, c.others(m)...)
 	value := make([]byte, 512<<10)
 	// Its own snapshots can free WAL segments. Go on until it has missed more than would fit.
-	for i, missed := 0, int64(0); missed*int64(len(value)) < lowDisk; i++ {
+	for i, missed := 0, int64(0); missed*int64(len(value)) < 50<<20; i++ {
 		if !m.process.Runs() {
 			t.Fatalf("%s exited", m.name)
 		}

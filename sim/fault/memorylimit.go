@@ -2,6 +2,7 @@ package fault
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/node"
@@ -46,9 +47,12 @@ func newMemoryLimits(in *Injector) actions {
 		if m.limited == p.Seat || p.Seat.Host.Disk("snap").Bounded() {
 			*limited = true
 		}
-		if !bool(*limited) && p.Member.Status().Short {
-			in.Failf(invariantLowSpace, "%s reports low space, but has never had a limit", p.Seat.Name)
+		if !bool(*limited) {
+			if s := p.Member.Status(); s.Short || s.Health.Cause == node.DiskFull {
+				in.Failf(invariantLowSpace, "%s reports low space, but has never had a limit", p.Seat.Name)
+			}
 		}
+		m.checkJoiner(p)
 		return false
 	})
 	return actions{inject: m.inject, alwaysInPlan: true}
@@ -101,6 +105,33 @@ func (m *memoryLimits) inject(f *injection) bool {
 		}
 	})
 	return true
+}
+
+// overdrawnSince is since when a joining process should have stopped taking entries, or 0.
+type overdrawnSince time.Duration
+
+// checkJoiner fails if a member that has not joined keeps catching up beyond its memory limit,
+// although all others are healthy, and no alarm bounds the data.
+func (m *memoryLimits) checkJoiner(p *cluster.Process) {
+	since, now := cluster.Local[overdrawnSince](p), m.World.Now()
+	if m.limited != p.Seat || p.Published > 0 || !m.Setup.Publishing || !m.isSpareLaggard(p) {
+		*since = 0
+	} else if *since == 0 {
+		*since = overdrawnSince(now)
+	} else if d := now - time.Duration(*since); d > 2*time.Second && p.Seat.Host.Calm() > d {
+		m.Failf(invariantLowSpace, "%s has caught up for %v without the memory", p.Seat.Name, d)
+	}
+}
+
+func (m *memoryLimits) isSpareLaggard(p *cluster.Process) bool {
+	v := p.Member.AcquireView()
+	defer v.Release()
+	impaired := func(s *cluster.Seat) bool {
+		return s != p.Seat && (s.Process == nil || s.Unready() || s.Reads != 0 ||
+			s.Host.Disk("snap").Bounded() || s.Process.Member.Status().Health.Cause != node.Healthy)
+	}
+	return v.Keys() > 0 && len(v.Alarms()) == 0 && p.Member.Status().Health.Cause == node.Lagging &&
+		len(m.Voters()) >= 3 && !slices.ContainsFunc(m.Voters(), impaired)
 }
 
 func hasKeys(p *cluster.Process) bool {

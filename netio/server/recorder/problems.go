@@ -210,7 +210,7 @@ const slowDiskAdvice = "Check the disk and competing I/O. Put the WAL on a dedic
 var healthAdvice = map[node.HealthCause]string{
 	node.NoQuorum:    "Check that the other members are running, and the network between them.",
 	node.WALStalled:  slowDiskAdvice,
-	node.DiskFull:    "Free up disk space, or compact. If it stays full, replace the member.",
+	node.DiskFull:    "Free up what its log names, or compact. If it stays full, replace the member.",
 	node.Lagging:     "Check its network, CPU load and disk.",
 	node.ReadStalled: "Check the disk of the data directory, and competing I/O.",
 }

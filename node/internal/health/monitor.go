@@ -54,7 +54,7 @@ type Monitor struct {
 	busyUntil port.Instant
 	// deleted counts the keys that this turn has deleted.
 	deleted int
-	// space is the member's level of disk space.
+	// space is the level that the member reports.
 	space core.Level
 	// wantsSnapshot is set if the member is full, and the leader's state would free space.
 	wantsSnapshot bool

@@ -51,7 +51,7 @@ const (
 	_ // version 0.3.0: catch-up reads hang
 	// otherQuorum means that a surveyed follower reaches a quorum without the leader.
 	otherQuorum
-	// outOfSpace means that the sender's disk is about to fail its writes.
+	// outOfSpace means that the sender's space is core.Exhausted.
 	outOfSpace
 	// quorumGoesOn means that a quorum of working voters is not outOfSpace.
 	quorumGoesOn

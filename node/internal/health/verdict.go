@@ -16,7 +16,8 @@ const (
 	NoQuorum
 	// WALStalled means that a WAL write has been in flight for an election timeout.
 	WALStalled
-	// DiskFull means that the member takes no entries until it has disk space again.
+	// DiskFull means that the member takes no entries until it has disk space again, or, if it is
+	// still joining, memory.
 	DiskFull
 	// Lagging means that the member applies committed entries too late.
 	Lagging
@@ -30,7 +31,7 @@ var causes = [...]causeText{
 	Healthy:     {"healthy", "the member is healthy"},
 	NoQuorum:    {"no_quorum", "the member has lost contact with the leader or a quorum"},
 	WALStalled:  {"wal_stalled", "a WAL write has been stalled for longer than the election timeout"},
-	DiskFull:    {"disk_full", "the member is out of disk space"},
+	DiskFull:    {"disk_full", "the member is out of disk space, or of memory while it catches up"},
 	Lagging:     {"lagging", "the member is too far behind the leader"},
 	ReadStalled: {"read_stalled", "a disk read has been stalled for longer than the election timeout"},
 }

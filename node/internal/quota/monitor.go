@@ -108,10 +108,15 @@ func NewSpaceMonitor(
 }
 
 // Level returns the level that the member reports to its peers.
-func (m *SpaceMonitor) Level() core.Level { return m.disk.level }
+func (m *SpaceMonitor) Level() core.Level {
+	return situation{memory: m.memory.level, disk: m.disk.level, phase: m.phase()}.level()
+}
 
 // Full reports that the member must neither take entries nor serve, until it has space again.
 func (m *SpaceMonitor) Full() bool { return m.policy.full }
+
+// DiskFull reports that it is Full for lack of disk space, and must write no more than necessary.
+func (m *SpaceMonitor) DiskFull() bool { return m.policy.full && m.disk.level == core.Exhausted }
 
 // NeedsAlarm reports that the whole cluster must stop storing data for this member's sake.
 func (m *SpaceMonitor) NeedsAlarm() bool { return m.policy.alarm == raise }
@@ -133,8 +138,8 @@ func (m *SpaceMonitor) ReplayTarget() int64 { return cmp.Or(m.replayTarget, spac
 // NextSnapshotBytes returns the size that the last check assumed for the next snapshot.
 func (m *SpaceMonitor) NextSnapshotBytes() int64 { return m.nextSnapshot }
 
-// WantsSnapshot reports whether the member is full, and the leader's state fits on the disk, and is
-// smaller than this member's by enough to end its shortage.
+// WantsSnapshot reports whether the member is Full, and the leader's state is smaller than its own
+// by enough to help. That replaces the history which it has no space to compact by the log.
 func (m *SpaceMonitor) WantsSnapshot() bool {
 	stored := m.quorum.Stored
 	if !m.policy.full || stored <= 0 {
@@ -143,6 +148,9 @@ func (m *SpaceMonitor) WantsSnapshot() bool {
 	view := m.env.Machine().Published()
 	own, _ := view.Sizes()
 	own -= view.PinnedBytes() // a snapshot would not release them
+	if !m.DiskFull() {
+		return stored < own-own/16 // the margin by which a level falls
+	}
 	return diskspace.Disks(m.disks).GainsBySnapshot(own, stored, m.env.Config().SegmentBytes)
 }
 
@@ -274,10 +282,8 @@ func (m *SpaceMonitor) check() {
 	m.reserve = u.Reserve
 	m.checked = true
 	m.checkPins(u)
-	if u.phase == joined {
-		m.replayTarget = (u.limit.Bytes - u.Memory) / 3
-		m.lowOnMemory = u.limit.Crowded(&u.Use) || u.Log > m.replayTarget
-	}
+	m.replayTarget = (u.limit.Bytes - u.Memory) / 3
+	m.lowOnMemory = u.limit.Crowded(&u.Use) || u.Log > m.replayTarget
 
 	if m.disk.level == core.Exhausted && was != core.Exhausted &&
 		diskspace.Disks(m.disks).GainsByOwnSnapshot() {
@@ -300,6 +306,7 @@ func (m *SpaceMonitor) phase() phase {
 
 var (
 	markDiskFull    = mark.Rare("a member with a full disk takes no entries, and raises no alarm")
+	markMemoryFull  = mark.Rare("a joining member that is low on memory takes no entries")
 	markAlarmRaised = mark.Rare(
 		"a member that is low on memory or disk space raises the NOSPACE alarm")
 )
@@ -318,7 +325,13 @@ func (m *SpaceMonitor) Decide(quorum core.Quorum) {
 	m.quorum, m.policy = quorum, s.policy()
 
 	shortage := cmp.Or(m.memory.shortage, m.disk.shortage)
-	if m.policy.full && !was.full {
+	switch {
+	case !m.policy.full || was.full:
+	case !m.DiskFull():
+		markMemoryFull.Hit()
+		m.env.Log(port.Warn, "this member lacks the memory to catch up, and takes no entries until "+
+			"it has more, or the cluster's data shrinks; the other members go on", "short-of", shortage)
+	default:
 		markDiskFull.Hit()
 		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+
 			"is freed on its disk; it closes client connections, and the other members go on",

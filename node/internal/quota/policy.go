@@ -24,6 +24,15 @@ type situation struct {
 	ownAlarm bool
 }
 
+// level returns the level that the member reports to its peers. Before it has joined, no alarm of
+// its own limits the cluster's data, so low memory is about to run out.
+func (s situation) level() core.Level {
+	if s.memory == core.Low && s.phase != joined {
+		return core.Exhausted
+	}
+	return s.disk
+}
+
 // alarmAction is what a member does about the NOSPACE alarm.
 type alarmAction uint8
 
@@ -55,13 +64,21 @@ var policies = [...]struct {
 		func(s situation) bool { return s.memory == core.Low && s.phase == joined },
 		policy{raise, false, "memory is low"},
 	}, {
-		func(s situation) bool { return s.disk == core.Exhausted && s.quorum.GoesOn() && !s.ownAlarm },
-		policy{keep, true, "the disk is exhausted, and a quorum goes on"},
+		func(s situation) bool {
+			return s.level() == core.Exhausted && s.quorum.GoesOn() && !s.ownAlarm
+		},
+		policy{keep, true, "this member is out of space, and a quorum goes on"},
 	}, {
 		func(s situation) bool {
 			return s.disk >= core.Low && s.quorum.Space >= core.Low && s.phase == joined
 		},
 		policy{raise, false, "the disk is low, and no quorum has space"},
+	}, {
+		// A stale member takes no more than precedes its first request.
+		func(s situation) bool {
+			return s.level() >= core.Low && s.quorum.Space == core.Exhausted && s.phase == joining
+		},
+		policy{raise, false, "this member is short of space, and the quorum needs it"},
 	}, {
 		func(s situation) bool { return s.memory != core.Enough },
 		policy{keep, false, "memory may be low"},

@@ -50,8 +50,8 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Member {{ $labels.instance }} is out of disk space, and serves no clients.
-          description: Free space on its disk, or compact. If it stays full, replace the member. See docs/maintenance.md#full-disk.
+          summary: Member {{ $labels.instance }} is out of space, and serves no clients.
+          description: Its log says whether it lacks disk space or memory. Free that, or compact. If it stays full, replace the member. See docs/maintenance.md#full-disk.
 
       # The range bridges restarts. Both sides fire, as neither can tell which one is right.
       - alert: DetcdDifferentHistories
@@ -117,7 +117,7 @@ groups:
           description: The WAL grows until a snapshot succeeds. Check free disk space, and the server log for I/O errors.
 
       - alert: DetcdSpaceLow
-        expr: etcd_mvcc_db_total_size_in_bytes{job="detcd"} / etcd_server_quota_backend_bytes{job="detcd"} > 0.85
+        expr: etcd_mvcc_db_total_size_in_use_in_bytes{job="detcd"} / etcd_server_quota_backend_bytes{job="detcd"} > 0.85
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -125,12 +125,20 @@ groups:
           description: At the quota, the NOSPACE alarm rejects puts. Compact, delete keys, or raise --quota-backend-bytes. Defragmentation is not needed. See docs/maintenance.md.
 
       - alert: DetcdSpaceRunsOut
-        expr: predict_linear(etcd_mvcc_db_total_size_in_bytes{job="detcd"}[4h], 4 * 3600) > etcd_server_quota_backend_bytes{job="detcd"}
+        expr: predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes{job="detcd"}[4h], 4 * 3600) > etcd_server_quota_backend_bytes{job="detcd"}
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.instance }} is predicted to reach its storage quota within four hours.
           description: Find the clients that write most, and check that compaction runs (--auto-compaction-retention).
+
+      - alert: DetcdDataPinned
+        expr: detcd_mvcc_pinned_bytes{job="detcd"} > etcd_server_quota_backend_bytes{job="detcd"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.instance }} keeps {{ $value | humanize1024 }}B of compacted data for a slow reader.
+          description: Check for a stalled snapshot save, full backup or snapshot transfer. The member ends it before space runs out. See docs/sizing.md#large-stores.
 
       - alert: DetcdSlowRequests
         expr: histogram_quantile(0.99, sum by (job, instance, type, le) (rate(etcd_server_request_duration_seconds_bucket{job="detcd"}[5m]))) > 1

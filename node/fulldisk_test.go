@@ -304,7 +304,7 @@ func TestPins_AreGivenUpBeforeTheDiskIsLow(t *testing.T) {
 	view := l.member.views.AcquireView()
 	defer view.Release()
 	written := 0
-	for ; !l.member.spaceMonitor.MustUnpin(); written += 64 << 10 {
+	for ; !l.member.spaceMonitor.MustUnpin(view.CompactRevision()); written += 64 << 10 {
 		l.apply(putValue("churn", noiseOf(written>>16, 64<<10)))
 		l.compactsAll()
 		c.run(time.Second)

@@ -41,6 +41,9 @@ type Status struct {
 	// Short reports that NOSPACE is needed: this member is low on memory, or low on disk space
 	// while the quorum needs it.
 	Short bool
+	// UnpinBelow is 0, or a compaction that older views delay at too high a cost. Their readers must
+	// then end.
+	UnpinBelow int64
 	// Backpressure reports that storage lags behind the writes, so large ones should wait.
 	Backpressure bool
 	// Installing reports that a peer's snapshot is being received or installed.
@@ -131,6 +134,7 @@ func (m *Member) Status() Status {
 		Stalled:          m.log.Stalled(),
 		Unsynced:         applied - min(applied, m.log.SyncedIndex()),
 		Short:            m.spaceMonitor.NeedsAlarm(),
+		UnpinBelow:       m.spaceMonitor.UnpinBelow(),
 		Backpressure:     m.storage.Lags(m.spaceMonitor.ReplayTarget()),
 		Installing:       m.storage.Transfers().Installing(),
 		Leases:           m.leaseLeader.Counts(),

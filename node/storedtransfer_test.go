@@ -10,7 +10,6 @@ import (
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/transfer"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -119,7 +118,7 @@ func TestTransfers_AStalledFollowerReleasesTheView(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	for written, wait := range map[int]time.Duration{
 		1 << 20: 2 * time.Minute,
-		3 << 20: transfer.GiveUpTicks * tick, // the leader needs the space
+		3 << 20: 0, // the leader needs the space
 	} {
 		c, l, f := withHistory(t)
 		f.stallTransfer(l)

@@ -130,7 +130,7 @@ func (m *Member) paused() bool { return m.pause.Active() }
 
 func (m *Member) lowOnSpace() bool { return m.space.LowOnSpace() }
 
-func (m *Member) mustUnpin() bool { return m.spaceMonitor.MustUnpin() }
+func (m *Member) mustUnpin(compacted int64) bool { return m.spaceMonitor.MustUnpin(compacted) }
 
 func (m *Member) wireRequests(env *core.Env) {
 	ports := &m.layers.request

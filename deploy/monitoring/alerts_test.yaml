@@ -17,7 +17,9 @@ tests:
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd", instance="a", le="0.008"}', values: 0+6000x60}
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="detcd", instance="a", le="+Inf"}', values: 0+6000x60}
       - {series: 'detcd_damaged_files_total{job="detcd", instance="a"}', values: 0x60}
-      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="detcd", instance="a"}', values: 100x60}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="detcd", instance="a"}', values: 1000x60}
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="detcd", instance="a"}', values: 100x60}
+      - {series: 'detcd_mvcc_pinned_bytes{job="detcd", instance="a"}', values: 900x60}
       - {series: 'etcd_server_quota_backend_bytes{job="detcd", instance="a"}', values: 1000x60}
       - {series: 'etcd_server_request_duration_seconds_bucket{job="detcd", instance="a", type="Put", success="true", le="0.016"}', values: 0+6000x60}
       - {series: 'etcd_server_request_duration_seconds_bucket{job="detcd", instance="a", type="Put", success="true", le="+Inf"}', values: 0+6000x60}
@@ -83,8 +85,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: detcd, instance: a, cause: disk_full, severity: critical}
             exp_annotations:
-              summary: Member a is out of disk space, and serves no clients.
-              description: Free space on its disk, or compact. If it stays full, replace the member. See docs/maintenance.md#full-disk.
+              summary: Member a is out of space, and serves no clients.
+              description: Its log says whether it lacks disk space or memory. Free that, or compact. If it stays full, replace the member. See docs/maintenance.md#full-disk.
 
   - name: a client floods one member; another one waits for a leader, as all do
     interval: 1m
@@ -153,7 +155,7 @@ tests:
   - name: data that grows towards the quota, and beyond 85 %
     interval: 1m
     input_series:
-      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="detcd", instance="a"}', values: 0+3x300}
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="detcd", instance="a"}', values: 0+3x300}
       - {series: 'etcd_server_quota_backend_bytes{job="detcd", instance="a"}', values: 1000x300}
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 1h, exp_samples: []}
@@ -163,6 +165,14 @@ tests:
         exp_samples:
           - {labels: '{alertname="DetcdSpaceRunsOut"}', value: 1}
           - {labels: '{alertname="DetcdSpaceLow"}', value: 1}
+
+  - name: a slow reader keeps more than the quota
+    interval: 1m
+    input_series:
+      - {series: 'detcd_mvcc_pinned_bytes{job="detcd", instance="a"}', values: 1100x10}
+      - {series: 'etcd_server_quota_backend_bytes{job="detcd", instance="a"}', values: 1000x10}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{alertname="DetcdDataPinned"}', value: 1}]}
 
   - name: requests that are slow or fail, and descriptors that run out
     interval: 1m

@@ -29,13 +29,13 @@ var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 	May:      requireUser[*pb.StatusRequest],
 	Finish: func(_ *pb.StatusRequest, o Outcome) (*pb.StatusResponse, error) {
 		s := o.Status
-		size := o.View.QuotaBytes() + emptyStoreBytes
+		stored, _ := o.View.Sizes()
 		resp := &pb.StatusResponse{
 			Header:           newHeader(s, o.View.Revision()),
 			Version:          Version,
 			StorageVersion:   StorageVersion,
-			DbSize:           size,
-			DbSizeInUse:      size,
+			DbSize:           stored + emptyStoreBytes,
+			DbSizeInUse:      o.View.QuotaBytes() + emptyStoreBytes,
 			Leader:           uint64(s.Leader),
 			RaftIndex:        s.Committed,
 			RaftTerm:         s.ShownTerm(),

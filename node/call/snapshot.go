@@ -38,8 +38,8 @@ var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 }
 
 // Snapshot is a backup being streamed to a client. It is generated on demand from one view, which
-// stays pinned until the end. A slow client thus keeps compacted revisions in memory, but delays no
-// other call.
+// stays pinned until the end. A slow client thus keeps compacted revisions in memory, until package
+// frontend ends the call. It delays no other call.
 type Snapshot struct {
 	view       *statemachine.View // nil once released
 	version    string

@@ -4,8 +4,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/serve"
 )
@@ -23,6 +26,7 @@ const (
 	lockCall
 	observeCall
 	healthWatchCall
+	snapshotCall
 )
 
 var longLivedKinds = map[string]callKind{
@@ -32,6 +36,7 @@ var longLivedKinds = map[string]callKind{
 	v3electionpb.Election_Campaign_FullMethodName: lockCall,
 	serve.Observe.Path:                            observeCall,
 	healthpb.Health_Watch_FullMethodName:          healthWatchCall,
+	serve.Snapshot.Path:                           snapshotCall,
 }
 
 // phase is how far a Server has come in stopping.
@@ -42,6 +47,12 @@ const (
 	draining
 	stopped
 )
+
+var errSnapshotPins = status.Error(codes.Aborted, "detcd: the snapshot was read too slowly: the "+
+	"compacted revisions that it kept took too much of this member's space. Check the destination "+
+	"and retry, or add memory, disk space or quota")
+
+var markSnapshotEnded = mark.Staged("a client's snapshot ends, as it keeps too much compacted data")
 
 // Tick must be called once per election timeout.
 func (s *Server) Tick() {
@@ -56,6 +67,11 @@ func (s *Server) Tick() {
 	for l := range s.links {
 		l.cameBack = l.cameBack && (status.Health.Cause != node.Healthy || status.Health.SlowLink)
 		switch {
+		case l.kind == snapshotCall:
+			if l.compacted < status.UnpinBelow {
+				markSnapshotEnded.Hit()
+				l.Call.End(errSnapshotPins)
+			}
 		case l.requiresLeader && s.noLeaderTicks >= maxNoLeaderTicks:
 			l.Call.End(rpctypes.ErrGRPCNoLeader)
 		case l.kind == healthWatchCall:
@@ -88,7 +104,7 @@ func (s *Server) enter(p phase) {
 // follow ends the call if it must not last into a phase.
 func (l *Link) follow(p phase) {
 	switch {
-	case p == running:
+	case p == running || l.kind == snapshotCall:
 	case l.kind == lockCall && l.retries:
 		l.Call.Drain(node.ErrElsewhere)
 	case l.kind == lockCall:

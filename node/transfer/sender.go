@@ -299,6 +299,17 @@ func (s *Sender) finish(to port.MemberID, delivered bool) {
 	s.leader.Sent(to, delivered)
 }
 
+// Abort ends the transfers of the snapshots that match, and logs the reason. Raft retries them.
+func (s *Sender) Abort(reason string, match func(*Snapshot) bool) {
+	for _, o := range slices.Clone(s.outgoing) {
+		if match(&o.Snapshot) {
+			s.options.Logger.Log(port.Warn, "aborted sending a snapshot; will retry", "to", o.to,
+				"snapshot-index", o.Index, "reason", reason)
+			s.finish(o.to, false)
+		}
+	}
+}
+
 // drop discards the stream to a follower.
 func (s *Sender) drop(to port.MemberID) {
 	s.outgoing = slices.DeleteFunc(s.outgoing, func(o *outgoing) bool {

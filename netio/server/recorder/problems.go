@@ -44,6 +44,8 @@ type diagnosis struct {
 	members []*inspectpb.Peer
 	alarms  []*pb.AlarmMember
 	points  []point // the last hour, newest last
+	// exemptBytes is the part of the data that does not count towards the quota.
+	exemptBytes int64
 	// turnDuration is how long the current turn of the event loop has run.
 	turnDuration time.Duration
 	// filesMissing is set if the member's files are out of place (disk.ErrAstray).
@@ -67,8 +69,10 @@ type diagnosis struct {
 func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diagnosis {
 	v := r.source.Driver.View()
 	defer v.Release()
+	stored, _ := v.Sizes()
 	return &diagnosis{
-		now: time.Now(), status: r.source.Driver.Status(), members: members, alarms: v.Alarms(), points: points,
+		exemptBytes: stored - v.QuotaBytes(),
+		now:         time.Now(), status: r.source.Driver.Status(), members: members, alarms: v.Alarms(), points: points,
 		filesMissing: r.source.Astray() != nil, damagedFiles: r.source.Metrics.Damaged(), certExpiries: r.source.Certificates(),
 		maxConnections: r.source.Descriptors.MaxClients, manualDisarm: r.source.Config.KeepAlarms,
 		turnDuration: r.source.Turns.currentDuration(time.Now()), starting: r.source.Starting != nil && r.source.Starting(),
@@ -235,7 +239,7 @@ func (d *diagnosis) memberName(id uint64) string {
 }
 
 func (d *diagnosis) checkQuota() {
-	data, quota := d.latest(dataBytes), d.latest(quotaBytes)
+	data, quota := d.latest(dataBytes)-float64(d.exemptBytes), d.latest(quotaBytes)
 	switch {
 	case slices.ContainsFunc(d.alarms, func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_NOSPACE }):
 		advice := "Delete unused keys and compact the history. The alarm then clears automatically."

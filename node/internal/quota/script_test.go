@@ -18,6 +18,7 @@ import (
 //
 //	levels  the levels that follow the last ones, from sizes in MiB
 //	policy  the policy for a situation. Levels are "enough" by default
+//	pins    whether a reader that keeps compacted versions must end, from sizes in MiB
 //	alarm   a new alarm, as a member with space sees it at each tick for a minute
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -31,6 +32,10 @@ func TestScripts(t *testing.T) {
 				return fmt.Sprintf("memory %v, disk %v", memory.level, disk.level)
 			case "policy":
 				return a.policy()
+			case "pins":
+				ends := pinsTooMuch(a.mib("pinned", 0), a.mib("pinned", 0)+a.mib("data", 1),
+					a.mib("quota", 2048), a.mib("reserve", 64), d.HasArg("half-used"))
+				return map[bool]string{true: "the reader ends", false: "the reader goes on"}[ends]
 			case "alarm":
 				return a.alarm()
 			}

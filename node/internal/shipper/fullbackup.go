@@ -17,7 +17,7 @@ const retryDelayFactor = 2
 type baseUploader struct {
 	env       *core.Env
 	ports     *Ports
-	mustUnpin func() bool
+	mustUnpin func(compacted int64) bool
 
 	// busy is set while the lane has a job, or is reserved for one.
 	busy bool
@@ -84,10 +84,7 @@ var markBaseAborted = mark.Staged(
 // maybeAbort aborts an upload whose view pins compacted versions, before they exhaust the memory or
 // the disk. Otherwise a slow bucket would stop writes.
 func (u *baseUploader) maybeAbort() {
-	if u.pinned == nil || u.env.Machine().CompactRevision() <= u.pinned.compacted {
-		return
-	}
-	if u.mustUnpin() {
+	if u.pinned != nil && u.mustUnpin(u.pinned.compacted) {
 		aborted := u.abort()
 		markBaseAborted.HitIf(aborted)
 	}

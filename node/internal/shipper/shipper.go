@@ -81,8 +81,8 @@ func (p *Ports) object(history string, kind archive.Kind, end position) archive.
 type Hooks struct {
 	// FormatObstacle explains why the format version stays too old for backups, or returns nil.
 	FormatObstacle func() error
-	// MustUnpin reports that the versions that views keep in place will soon stop writes.
-	MustUnpin func() bool
+	// MustUnpin reports whether a view with this CompactRevision keeps too many compacted versions.
+	MustUnpin func(compacted int64) bool
 	// StateHashAt returns this member's state hash at a recent entry.
 	StateHashAt func(index uint64) (hash uint64, known bool)
 }

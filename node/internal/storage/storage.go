@@ -55,8 +55,8 @@ type Hooks struct {
 	BackedUp func() uint64
 	// LowOnSpace reports that the member is not known to have space for more data.
 	LowOnSpace func() bool
-	// MustUnpin reports that the versions that views keep in place will soon stop writes.
-	MustUnpin func() bool
+	// MustUnpin reports whether a view with this CompactRevision keeps too many compacted versions.
+	MustUnpin func(compacted int64) bool
 	// DiskFull reports that the member takes no entries, and must keep its last free space.
 	DiskFull func() bool
 	// LowOnMemory reports that a restart may lack the memory to replay the WAL.

@@ -38,7 +38,7 @@ type Transfers struct {
 	// peerFormat is Hooks.PeerFormat.
 	peerFormat func(port.MemberID) format.Version
 	// mustUnpin is Hooks.MustUnpin.
-	mustUnpin func() bool
+	mustUnpin func(compacted int64) bool
 	// saving reports whether a local snapshot is being written or recorded.
 	saving func() bool
 	// stepPeer is Hooks.StepPeer.
@@ -81,6 +81,11 @@ func (t *Transfers) BeginTerm(uint64) {
 
 // Tick implements core.Task.
 func (t *Transfers) Tick(port.Instant) {
+	t.sender.Abort("the compacted revisions that it keeps take too much space",
+		func(s *transfer.Snapshot) bool {
+			state, open := s.State.(*countedSnapshot)
+			return open && t.mustUnpin(state.compacted)
+		})
 	t.sender.Tick()
 	t.receiver.Tick()
 	if !t.receiver.Installing() {
@@ -110,6 +115,7 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 	}
 	t.ports.Observer.CatchingUp(to, true)
 	state := &countedSnapshot{SnapshotReader: t.env.Config().Limits.SnapshotOf(view)}
+	state.compacted = view.CompactRevision()
 	stored := view.Format() >= format.StoredValues && !t.sender.WantsWhole(to)
 	if stored {
 		// The budget is at most half of the memory.
@@ -133,6 +139,8 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 type countedSnapshot struct {
 	*statemachine.SnapshotReader
 	reads int
+	// compacted is the CompactRevision of the reader's view.
+	compacted int64
 }
 
 // DiskReads is called on the lane that reads the snapshot.
@@ -416,9 +424,9 @@ func (t *Transfers) open() {
 	})
 }
 
-// MayWaitForFollower reports whether a stalled transfer is worth the view that it pins.
+// MayWaitForFollower reports whether a stalled transfer may resume.
 func (t *Transfers) MayWaitForFollower(to port.MemberID) bool {
-	return !t.mustUnpin() && !t.env.Machine().Removed(uint64(to))
+	return !t.env.Machine().Removed(uint64(to))
 }
 
 // MayWaitForLeader reports whether a stalled transfer may resume, and is still needed.

@@ -24,7 +24,7 @@ import (
 var (
 	// ourCommand stands where a shell expects a command. It begins with one of detcd's programs, or with etcd's name of it, and goes on to where the shell would end it.
 	ourCommand = regexp.MustCompile(`(?:^|[;&|({] ?|(?:until|then|if|!) |[A-Z]=\S+ )(?:\S*/)?((?:detcd|etcd)(?:ctl|utl)?)((?: +(?:'[^']*'|"[^"]*"|\$\([^)]*\)|[^\s'"|;&()<>#])+)+)`)
-	variable   = regexp.MustCompile(`\$(\w+|\{\w+\})`)
+	variable   = regexp.MustCompile(`\$(\w+|\{\w+\}|\([^)]*\))`)
 	words      = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\$\([^)]*\)|[^\s'"])+`)
 	toMake     = regexp.MustCompile(`(?:^|&& )make ([a-z][a-z0-9-]*)`)
 	toGo       = regexp.MustCompile(`(?:^|&& )go (?:run|test|build) (?:-[^ ]+ )*(\./[^ ]*)`)

@@ -79,7 +79,7 @@ func TestHandover_AFarLeaderThatStaysDoesNotRedirect(t *testing.T) {
 	}
 }
 
-// The step-down of a removed leader must not make its follower drop that commit index.
+// A follower needs the commit index of its leader's removal, however late that arrives.
 func TestHandover_ARemovedLeadersLastMessageCounts(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	l := c.elect(1).raised()
@@ -137,6 +137,27 @@ func TestHandover_ADistantLeaderAvoidsLeadershipUnderLoad(t *testing.T) {
 		}
 		l.propose(putValue("k", strings.Repeat("x", 20_000)))
 		c.run(tick)
+	}
+}
+
+// Its elections would fail, again and again.
+func TestHandover_AvoidanceNeedsAFollowerThatCanWin(t *testing.T) {
+	for name, impair := range map[string]func(*cluster){
+		"distant": func(c *cluster) { c.moveFarAway(2) },
+		"reaches only the leader": func(c *cluster) {
+			c.lose = func(from, to port.MemberID, _ []byte) bool { return min(from, to) == 2 }
+		},
+	} {
+		c := newCluster(t, 5, nil)
+		term := c.elect(1).raised().member.Status().Term
+		impair(c)
+		for _, s := range c.seats {
+			s.member.env.Config().AvoidLeadership = s.id != 2
+		}
+		c.run(30 * time.Second)
+		if got := c.leader().member.Status().Term; got != term {
+			t.Errorf("%s: there were %d elections", name, got-term)
+		}
 	}
 }
 

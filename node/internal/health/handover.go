@@ -73,7 +73,7 @@ func (h *Handover) Tick(now port.Instant) {
 	h.tenure, m = h.tenure.next(&l)
 	h.sent = 0
 
-	h.monitor.surveying = m.survey
+	h.monitor.survey.set(m.survey, now)
 	switch {
 	case m.stepDown:
 		markStepDown.Hit()
@@ -121,5 +121,6 @@ func (h *Handover) measure() leadership {
 		}
 	}
 	l.self = follower{report: m.ownReport(), match: h.env.MatchIndex(h.env.ID())}
+	l.self.quorumRTT = m.quorumRTT(l.now, m.termAt)
 	return l
 }

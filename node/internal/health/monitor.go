@@ -63,8 +63,7 @@ type Monitor struct {
 	readWait time.Duration
 	// diskLatency covers WAL writes and reads of values.
 	walLatency, diskLatency peak
-	// surveying is set during a survey: see survey.go.
-	surveying bool
+	survey                  survey
 
 	buffer   []byte
 	measures []time.Duration
@@ -129,7 +128,7 @@ func (m *Monitor) BeginTerm(term uint64) {
 	}
 	m.term = term
 	m.termAt = now
-	m.surveying = false
+	m.survey = survey{}
 	if m.ticked {
 		m.judge(false)
 	}
@@ -150,7 +149,7 @@ func (m *Monitor) Tick(now port.Instant) {
 	m.diskLatency.observe(max(m.hooks.WALWait(), m.readWait), now, m.env.ElectionTimeout())
 	if m.env.IsLeader() {
 		m.lead(now)
-	} else if m.surveying {
+	} else if m.survey.active {
 		m.continueSurvey(now)
 	}
 	m.judge(true)
@@ -221,7 +220,7 @@ func (m *Monitor) followLeader(r *report) {
 	m.summary = *r
 	m.summary.flags &= quorumHealthy | quorumHasSpace | quorumGoesOn
 	m.summaryAt = now
-	m.surveying = r.flags.has(surveying)
+	m.survey.set(r.flags.has(surveying), now)
 }
 
 func (m *Monitor) addTarget(commit uint64) {

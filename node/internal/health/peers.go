@@ -21,8 +21,9 @@ type peer struct {
 	heardAt port.Instant
 	// healthySince is when its reports last began to say so, without a gap.
 	healthySince port.Instant
-	// echoedAt is when the last complete round trip to it began.
+	// echoedAt is when the last complete round trip to it began, and rtt how long that took.
 	echoedAt port.Instant
+	rtt      time.Duration
 	// unreportedSince is when its first heartbeat or response since its last report arrived, or 0.
 	// unreportedAt is when the last such message did.
 	unreportedSince, unreportedAt port.Instant
@@ -76,7 +77,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 	r := m.ownReport()
 	r.stamp, r.echo = now, p.report.stamp
 	if msg.GetType() == raftpb.MsgHeartbeat {
-		r.flags |= m.summary.flags | surveying.when(m.surveying)
+		r.flags |= m.summary.flags | surveying.when(m.survey.active)
 		r.commit = m.env.Raft().BasicStatus().GetCommit()
 		r.silence = now.Sub(m.contactAt)
 		r.delay = m.summary.delay
@@ -88,6 +89,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		if r.cause == DiskFull && !m.RefusesEntries() {
 			r.cause = Healthy // or the leader would withhold them
 		}
+		r.quorumRTT = m.survey.rtt.value
 	}
 	m.buffer = r.appendTo(mark.Recycle(m.buffer))
 	return m.buffer
@@ -167,6 +169,7 @@ func (m *Monitor) isFresh(p *peer) bool {
 func (p *peer) noteEcho(echo, now port.Instant) {
 	if echo > p.echoedAt && echo <= now {
 		p.echoedAt = echo
+		p.rtt = now.Sub(echo)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // report is what a member tells a peer about itself. It is encoded as uvarints, in the order of the
-// fields, with a 0 before and after walLatency. A later build may append more.
+// fields, with a 0 after walLatency. A later build may append more.
 type report struct {
 	// stamp is the sender's time. echo is the last stamp that it has of the receiver, or 0.
 	stamp, echo port.Instant
@@ -19,6 +19,8 @@ type report struct {
 	commit uint64
 	// silence is the time since a leader's last round trip to a quorum began.
 	silence time.Duration
+	// quorumRTT is the result of a follower's survey. It is valid with surveyed.
+	quorumRTT time.Duration
 	// walLatency is the longest recent WAL write, including the one in flight.
 	walLatency time.Duration
 
@@ -42,9 +44,8 @@ const (
 	quorumHealthy
 	// quorumHasSpace means that a quorum of working voters is not lowOnDisk.
 	quorumHasSpace
-	// surveying asks the followers whether they have a quorum without their leader.
+	// surveying asks the followers to measure their round trip to a quorum.
 	surveying
-	// surveyed confirms that. A leader of version 0.3.0 that avoids leadership waits for it.
 	surveyed
 	// pong marks the response to a ping.
 	pong
@@ -78,7 +79,7 @@ const minFields, allFields = 8, 13
 func (r *report) appendTo(b []byte) []byte {
 	for _, n := range [allFields]uint64{
 		uint64(r.stamp), uint64(r.echo), uint64(r.cause), uint64(r.flags), r.commit,
-		uint64(r.silence), 0, uint64(r.walLatency), 0,
+		uint64(r.silence), uint64(r.quorumRTT), uint64(r.walLatency), 0,
 		uint64(r.delay), uint64(r.interval), uint64(r.stored), uint64(len(r.full)),
 	} {
 		b = binary.AppendUvarint(b, n)
@@ -110,6 +111,7 @@ func decodeReport(b []byte, fromLeader bool) (report, error) {
 		flags:      flags(n[3]),
 		commit:     n[4],
 		silence:    time.Duration(n[5]),
+		quorumRTT:  time.Duration(n[6]),
 		walLatency: time.Duration(n[7]),
 	}
 	if len(n) < allFields {

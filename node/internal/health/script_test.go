@@ -147,6 +147,8 @@ func (s *script) members() (all []follower) {
 				f.flags |= flagNames[name]
 			case name == "wal":
 				f.walLatency = s.parse(value)
+			case name == "quorum-rtt":
+				f.flags, f.quorumRTT = f.flags|surveyed, s.parse(value)
 			case name == "healthy-for":
 				f.healthyFor = s.parse(value)
 			case name == "match":

@@ -8,19 +8,36 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// A survey is a time in which followers ping each other, to show whether they have a quorum without
-// their leader. They exchange no messages otherwise. The leader asks for it in its reports.
+// survey is a time in which followers ping each other, to show whether they could lead. They
+// exchange no messages otherwise. The leader asks for it in its reports.
+type survey struct {
+	active bool
+	since  port.Instant
+	// rtt is a follower's longest recent round trip to a quorum.
+	rtt peak
+}
 
-// maxWALTimeouts is the longest WAL write of a member that counts towards another quorum, in
-// election timeouts.
-const maxWALTimeouts = 2
+// Durations in election timeouts.
+const (
+	// surveyTimeouts is how long a follower measures before its round trip counts.
+	surveyTimeouts = 2
+	// maxWALTimeouts is the longest WAL write of a member that counts towards another quorum.
+	maxWALTimeouts = 2
+)
+
+func (s *survey) set(active bool, now port.Instant) {
+	if active != s.active {
+		*s = survey{active: active, since: now}
+	}
+}
 
 // continueSurvey is a follower's part. It ends the survey if the leader has gone silent.
 func (m *Monitor) continueSurvey(now port.Instant) {
 	if now.Sub(m.summaryAt) > m.env.ElectionTimeout() {
-		m.surveying = false
+		m.survey = survey{}
 		return
 	}
+	m.survey.rtt.observe(m.quorumRTT(now, m.survey.since), now, m.env.ElectionTimeout())
 	for _, id := range m.env.ConfState().GetVoters() {
 		if to := port.MemberID(id); to != m.env.ID() {
 			m.sendPing(to, report{stamp: now})
@@ -52,9 +69,21 @@ func (m *Monitor) pong(echo port.Instant) report {
 	return report{echo: echo, flags: pong | own.flags&lowOnDisk, walLatency: own.walLatency}
 }
 
+// quorumRTT returns the round trip time to a quorum, by those that began at each tick after since.
+// One that is overdue counts too.
+func (m *Monitor) quorumRTT(now, since port.Instant) time.Duration {
+	return m.quorumMax(0, func(p *peer) time.Duration {
+		overdue := now.Sub(max(p.echoedAt, since)) - m.env.Config().TickInterval
+		if p.echoedAt < since {
+			return max(overdue, 0)
+		}
+		return max(overdue, p.rtt)
+	})
+}
+
 // surveyFlags returns a follower's surveyed, otherQuorum and otherQuorumHasSpace.
 func (m *Monitor) surveyFlags(now port.Instant) flags {
-	if !m.surveying || !slices.Contains(m.env.ConfState().GetVoters(), uint64(m.env.ID())) {
+	if !m.survey.active || !slices.Contains(m.env.ConfState().GetVoters(), uint64(m.env.ID())) {
 		return 0
 	}
 	timeout, leader := m.env.ElectionTimeout(), m.peer(m.env.Leader())
@@ -70,5 +99,6 @@ func (m *Monitor) surveyFlags(now port.Instant) flags {
 		})
 		return silence <= timeout && counts(m.pong(0))
 	}
-	return surveyed | otherQuorum.when(reaches(0)) | otherQuorumHasSpace.when(reaches(lowOnDisk))
+	return surveyed.when(now.Sub(m.survey.since) >= surveyTimeouts*timeout) |
+		otherQuorum.when(reaches(0)) | otherQuorumHasSpace.when(reaches(lowOnDisk))
 }

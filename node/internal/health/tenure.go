@@ -88,7 +88,7 @@ type tenure struct {
 
 // move is what a leader does at a tick. The zero value stays.
 type move struct {
-	// survey asks the followers whether they have a quorum without the leader.
+	// survey asks the followers whether they reach a quorum, also without the leader.
 	survey bool
 	// transferTo is 0 unless the leader transfers.
 	transferTo port.MemberID
@@ -143,9 +143,10 @@ func (t tenure) next(l *leadership) (tenure, move) {
 	lacksSpace := l.needsLowVoter()
 	troubled := own > avoids || stuck || lacksSpace
 	t.transferred = t.transferred && troubled
+	wantsOut := troubled || own == avoids && l.successor(l.isPreferred) != nil
 	// A voter without reports would get pings, and not understand them.
-	m := move{survey: troubled && !l.any(func(f *follower) bool { return f.voter && !f.hasReport })}
-	if !troubled && own != avoids || l.transferring {
+	m := move{survey: wantsOut && !l.any(func(f *follower) bool { return f.voter && !f.hasReport })}
+	if !wantsOut || l.transferring {
 		return t, m
 	}
 
@@ -181,10 +182,16 @@ func (l *leadership) improves(f *follower) (reason string) {
 	case !f.hasReport || !f.inTerm || f.handicap() >= own || own != failing && !l.hasFastDisk(f):
 	case own > avoids:
 		return reasonImpaired
-	case f.healthyFor >= stableTimeouts*l.election:
-		return reasonAvoids
+	case l.isPreferred(f) && f.flags.has(surveyed) &&
+		f.quorumRTT < max(l.election/10, l.self.quorumRTT*3/2):
+		return reasonAvoids // the follower reaches a quorum, and about as fast
 	}
 	return ""
+}
+
+// isPreferred reports whether a follower is worth leaving a working leader for.
+func (l *leadership) isPreferred(f *follower) bool {
+	return f.hasReport && f.handicap() == noHandicap && f.healthyFor >= stableTimeouts*l.election
 }
 
 // heir returns the best follower to lead after the leader stops or is removed, or 0.

@@ -66,7 +66,9 @@ func runMigrate(args, environ []string, stdout, stderr io.Writer) int {
 		fs.Usage()
 		return exitUsage
 	}
-	if fs.Parse(args[1:]) != nil {
+	if err := fs.Parse(args[1:]); errors.Is(err, flag.ErrHelp) {
+		return exitOK
+	} else if err != nil {
 		return exitUsage
 	}
 	if fs.NArg() > 0 || args[0] == "settings" && m.dataDir == "" {

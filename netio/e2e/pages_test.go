@@ -136,7 +136,7 @@ func checkCommand(t *testing.T, page, program, command string, args []string) {
 	help := "--help"
 	if len(args) > 0 && slices.Contains([]string{"grpc-proxy", "gateway"}, args[0]) {
 		needsProxy(t)
-	} else if program == serverBinary {
+	} else if program == serverBinary && !slices.Contains(args, "migrate") {
 		help = "--version"
 	}
 	said, err := exec.Command(program, append(args, help)...).CombinedOutput()

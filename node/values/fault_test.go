@@ -234,7 +234,7 @@ func TestFailure_AtEveryOperation(t *testing.T) {
 		}
 		for _, file := range f.List() {
 			size := int64(len(d.Content(Name(file.Number))))
-			if file.Bytes != size && failed != "write" {
+			if file.Bytes != size {
 				t.Fatalf("failure of %q: %v has %d bytes", failed, file, size)
 			}
 		}

@@ -223,13 +223,13 @@ var markFileAbandoned = mark.Rare("a value file is abandoned after a failed writ
 func (f *Files) abandonFile() error {
 	w := &f.writer
 	markFileAbandoned.Hit()
+	vf, name := w.file, Name(w.file.number)
+	size, _ := w.out.Size()             // an estimate is enough
+	vf.bytes.Store(max(size, w.offset)) // what the write has left is garbage, as after a restart
 	if w.published {
 		return f.finishFile()
 	}
-	vf, name := w.file, Name(w.file.number)
-	size, _ := w.out.Size() // an estimate is enough
 	if err := errors.Join(w.close(), f.disk.Remove(name)); err != nil {
-		vf.bytes.Store(size)
 		f.publish(vf) // as garbage, so that its removal is retried
 		return fmt.Errorf("values: remove %s: %w", name, err)
 	}

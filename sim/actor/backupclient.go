@@ -66,6 +66,7 @@ func (c *backupClient) takeBackup() {
 	download := &backupDownload{backupClient: c, member: c.At}
 	r := &pb.SnapshotRequest{}
 	call := c.Prepare(c.Chance.Duration(time.Second, 20*time.Second), r, func(reply client.Reply) {
+		c.Run.Checks.Saving = nil
 		if client.Is[*pb.SnapshotResponse](reply.Value) {
 			download.restore()
 		}
@@ -77,6 +78,7 @@ func (c *backupClient) takeBackup() {
 			call.Link.StallFor(c.Chance.Duration(0, 400*time.Millisecond))
 		}
 	}
+	c.Run.Checks.Saving = c.At
 	call.Planned(r)
 	call.SetOut()
 }

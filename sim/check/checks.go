@@ -31,6 +31,8 @@ type Checks struct {
 	Older format.Version
 	// OnPutOff is called for each request that is aborted on a read-set conflict, to be retried.
 	OnPutOff func(linearizability.Applied)
+	// Saving is the member from which a client is reading a snapshot, or nil.
+	Saving *cluster.Seat
 
 	downAtElection []downMember
 	imageRNG       *prng.Source // see crashimage.go

@@ -50,6 +50,8 @@ type garbageState struct {
 	dueAt              time.Duration
 	newest             uint32
 	referenced, stored int64
+	// savesOldState is set while a client reads a state that a peer's snapshot has replaced.
+	savesOldState bool
 	// margin is that of the last lane job: see checkCleaningMargin.
 	margin spaceMargin
 }
@@ -128,6 +130,7 @@ func (ps *processState) detectCollectorDelays() {
 	s, c, g := ps.Seat, ps.checks, &ps.garbage
 	slowBefore := c.World.Now() - c.Setup.Ticks(slowTicks)
 	status := ps.Member.Status()
+	g.savesOldState = g.savesOldState && c.Saving == s
 	switch ioErrors := s.Refusals(); {
 	case LacksValues(s) || s.MayBeDamaged:
 		ps.deferGarbageCheck(stuckTicks)
@@ -139,7 +142,7 @@ func (ps *processState) detectCollectorDelays() {
 		}
 	case g.checkedAt < slowBefore, len(g.pendingSince) > 0 && g.pendingSince[0] < slowBefore,
 		status.Installing, status.SnapshotOverdue, ps.roots.slowView != nil, s.Stopping, s.Removed, ps.Failed,
-		ps.lacksSpaceToCollect(), ps.isRestoredCandidate():
+		g.savesOldState, ps.lacksSpaceToCollect(), ps.isRestoredCandidate():
 		ps.deferGarbageCheck(0)
 	}
 }

@@ -152,7 +152,10 @@ func (c *Checks) addLogChecks() {
 		c.stateOf(p).checkNoDiskReads()
 		c.checkState(c.stateOf(p), s, false)
 	})
-	c.On.Installed.Add(func(p *cluster.Process, s node.StateMark) { c.checkState(c.stateOf(p), s, true) })
+	c.On.Installed.Add(func(p *cluster.Process, s node.StateMark) {
+		c.checkState(c.stateOf(p), s, true)
+		c.stateOf(p).garbage.savesOldState = c.Saving == p.Seat
+	})
 	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {
 		c.Violated(c.Changes.Now(change.Index, change.Now))
 		// Only a removal from a live cluster counts: a recovered cluster starts without the old

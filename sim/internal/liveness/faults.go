@@ -101,6 +101,9 @@ func (c *core) makeDistant(s *cluster.Seat, chance *prng.Source) {
 			c.delay(other, s, rtt-out)
 		}
 	}
+	if rtt > c.Setup.ElectionTimeout()/2 {
+		c.distant = append(c.distant, s)
+	}
 }
 
 func (c *core) delay(from, to *cluster.Seat, by time.Duration) {

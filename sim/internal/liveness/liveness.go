@@ -63,6 +63,8 @@ type core struct {
 	promisedFrom time.Duration
 	// unfit are the members whose fault must end their leadership.
 	unfit []*cluster.Seat
+	// distant are the members whose round trip exceeds half the election timeout.
+	distant []*cluster.Seat
 	// processes counts the running members.
 	processes int
 	// changedAt is when the members or the core last changed.
@@ -316,6 +318,10 @@ func (c *core) checkBalancer(mixed bool) {
 	failed := c.promisedFrom != 0 && c.balancer.failedFrom >= c.promisedFrom
 	if failed && !verdict.SeveralFaulty.If(&c.Counts, c.faultyMembers() > 1) &&
 		!verdict.MixedBuilds.If(&c.Counts, mixed) {
+		if verdict.DistantLeader.If(&c.Counts, slices.Contains(c.distant, c.Leader())) {
+			c.promisedFrom = c.balancer.failedFrom + 1 // each failed call is judged by its own leader
+			return
+		}
 		c.balancer.fail(promiseRedirect,
 			"%v are healthy, but a client with all endpoints %s (last at %s)",
 			c.members, c.balancer.problem, c.balancer.seat.Name)

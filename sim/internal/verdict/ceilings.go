@@ -37,6 +37,7 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	SlowConnection:     {20, 20},
 	HungCompaction:     {20, 20},
 	HungCatchUp:        {20, 20},
+	DistantLeader:      {20, 20},
 	SeveralFaulty:      {20, 20},
 	CutFromLeader:      {170, 310},
 	WriteInSnapshot:    {20, 20},

@@ -83,6 +83,8 @@ var (
 		"a member whose snapshot writes hang keeps NOSPACE raised, and is stopped")
 	HungCatchUp = exemption("hung catch-up reads",
 		"a leader that still commits cannot catch up a follower, and is stopped")
+	DistantLeader = exemption("distant leader",
+		"a call may time out while the leader's round trip exceeds half the election timeout")
 	SeveralFaulty = exemption("several faulty members",
 		"the healthy ones must serve, but a call at a faulty one may fail")
 	CutFromLeader = exemption("cut from the leader",

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -154,6 +155,43 @@ func TestShortage_AJoiningMemberStopsTakingData(t *testing.T) {
 		if *joined != 1 || (len(l.alarms()) > 0) != needed {
 			t.Errorf("%s: it has joined %d times, and the alarms are %v", name, *joined, l.alarms())
 		}
+	}
+}
+
+// Values on disk keep the stored size up, while the keys that took the memory are gone.
+func TestShortage_DeletingSmallKeysRescuesAJoiningMember(t *testing.T) {
+	c := newCluster(t, 3, func(c *Config) {
+		c.AlarmQuota = 1 << 30
+		c.Limits.AppendBytes, c.Limits.AppendsUnderWay = 1, 1
+	})
+	l, f := c.elect(1).raised(), c.seat(2)
+	for i := range 60 {
+		l.apply(putValue(fmt.Sprint("large", i), noiseOf(i, 60_000)))
+	}
+	c.run(5 * time.Second)
+	f.turn(f.member.storage.RenewSnapshot)
+	c.run(2 * time.Second)
+	f.kill()
+	for i := range 40 {
+		txn := &pb.TxnRequest{}
+		for j := range 100 {
+			r := &pb.RequestOp_RequestPut{RequestPut: put(fmt.Sprint("small", i, j), 0).Put}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: r})
+		}
+		l.apply(&pb.InternalRaftRequest{Txn: txn})
+	}
+	f.memoryLimit = func() space.Limit { return space.Limit{Bytes: 1_000_000} }
+	f.open()
+	c.delayAppends(f.id, 300*time.Millisecond)
+	joined := f.join()
+	if c.run(time.Minute); f.health().Cause != DiskFull {
+		t.Fatalf("it has %+v", f.health())
+	}
+	small := &pb.DeleteRangeRequest{Key: []byte("s"), RangeEnd: []byte("t")}
+	l.apply(&pb.InternalRaftRequest{DeleteRange: small})
+	l.compactsAll()
+	if c.run(time.Minute); *joined != 1 || l.snapshotsSent != 1 {
+		t.Errorf("it has %+v, after %d snapshots", f.health(), l.snapshotsSent)
 	}
 }
 

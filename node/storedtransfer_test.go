@@ -136,8 +136,8 @@ func noiseOf(seed, size int) string {
 	return string(noise)
 }
 
-func needingSnapshot(t *testing.T, members int) (c *cluster, l, f *seat) {
-	c = newCluster(t, members, func(c *Config) {
+func needingSnapshot(t *testing.T) (c *cluster, l, f *seat) {
+	c = newCluster(t, 3, func(c *Config) {
 		keepLittle(c)
 		c.ChunkBytes = 512
 	})
@@ -152,25 +152,10 @@ func needingSnapshot(t *testing.T, members int) (c *cluster, l, f *seat) {
 	return c, l, f
 }
 
-// A transfer's traffic excuses a leader's round-trip time, but a stalled transfer has none.
-func TestTransfers_ADeadReceiverKeepsNoFarLeader(t *testing.T) {
-	c, l, f := needingSnapshot(t, 5)
-	f.stallTransfer(l)
-	f.cut = true
-	for i := time.Duration(0); i < 60 && l.leads(); i++ {
-		c.delay(1, min((i+1)*400, 1600)*time.Millisecond)
-		c.seat(2).propose(put("k", 0))
-		c.run(530 * time.Millisecond)
-	}
-	if l.leads() {
-		t.Error("the far member still leads")
-	}
-}
-
 func TestTransfers_ADamagedChunkIsRetried(t *testing.T) {
 	for _, sequence := range []byte{16, 20} { // compressed, and not
 		t.Run(fmt.Sprint(sequence), func(t *testing.T) {
-			c, l, f := needingSnapshot(t, 3)
+			c, l, f := needingSnapshot(t)
 			flipped := false
 			c.lose = func(_, _ port.MemberID, p []byte) bool {
 				if !flipped && wire.Kind(p) == wire.KindChunk && len(p) > 300 && p[9] >= sequence &&

@@ -242,7 +242,6 @@ func (m *Member) wireServices(env *core.Env) {
 
 	m.spaceMonitor = quota.NewSpaceMonitor(env, &m.layers.quota, m.log, m.proposals, quota.Hooks{
 		Joining:      m.startup.Pending,
-		StateMemory:  func() int64 { return m.machine.Memory() },
 		ReplayBytes:  m.storage.ReplayBytes,
 		TakeSnapshot: m.storage.RenewSnapshot,
 	})

@@ -45,6 +45,9 @@ func (m Machine) Compacting() bool       { return m.machine.Compacting() }
 func (m Machine) ValuesOutside() int64   { return m.machine.ValuesOutside() }
 func (m Machine) ValuesInFiles() int64   { return m.machine.ValuesInFiles() }
 
+// Memory is statemachine.Machine.Memory.
+func (m Machine) Memory() int64 { return m.machine.Memory() }
+
 func (m Machine) Unpublished() bool { return m.machine.Unpublished() }
 
 // The read sets ("findings") of requests.

@@ -22,8 +22,26 @@ func (l Level) String() string { return [...]string{"unknown", "enough", "low", 
 type Quorum struct {
 	// Space is the level of the best quorum of working voters. It is Exhausted if none works.
 	Space Level
-	// Stored is the size of the leader's state, or 0 if that is unknown.
-	Stored int64
+	// Leader describes the leader's state.
+	Leader Footprint
+}
+
+// Footprint is the space that a state takes. A field is 0 if it is unknown.
+type Footprint struct {
+	// Stored excludes pinned versions, as a snapshot neither has nor releases them.
+	Stored, Memory, Keys int64
+	// Compacted is the revision of the last compaction.
+	Compacted int64
+}
+
+// Footprint returns that of this member's state.
+func (e *Env) Footprint() Footprint {
+	view := e.machine.Published()
+	stored, _ := view.Sizes()
+	return Footprint{
+		Stored: stored - view.PinnedBytes(), Memory: e.machine.Memory(), Keys: int64(view.Keys()),
+		Compacted: max(view.CompactRevision(), 0),
+	}
 }
 
 // GoesOn reports whether the cluster can continue without a member that is Exhausted.

@@ -112,7 +112,7 @@ func (m *Monitor) Quorum() core.Quorum {
 	if m.summaryAt == 0 {
 		return core.Quorum{}
 	}
-	return core.Quorum{Space: m.summary.flags.quorumLevel(), Stored: m.summary.stored}
+	return core.Quorum{Space: m.summary.flags.quorumLevel(), Leader: m.summary.state}
 }
 
 // BeginTerm implements core.Task. An election shows that there is a quorum, so its members get time

@@ -82,7 +82,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		r.silence = now.Sub(m.contactAt)
 		r.delay = m.summary.delay
 		r.interval = m.env.Config().TickInterval
-		r.stored = m.summary.stored
+		r.state = m.summary.state
 		r.full = m.summary.full
 	} else {
 		r.flags |= m.surveyFlags(now) | wantsSnapshot.when(m.wantsSnapshot)
@@ -259,8 +259,7 @@ func (m *Monitor) summarize(now port.Instant) {
 	}
 	s.flags = m.quorumSpace.flags(m.reports, now, timeout)
 	s.delay = m.quorumMax(own.delay, func(p *peer) time.Duration { return latest(p).delay })
-	s.stored, _ = m.env.Machine().Published().Sizes()
-	s.stored -= m.env.Machine().Published().PinnedBytes() // a snapshot omits them
+	s.state = m.env.Footprint()
 	m.summary = s
 	m.summaryAt = now
 }

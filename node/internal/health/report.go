@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 )
@@ -28,9 +29,10 @@ type report struct {
 
 	// delay is a follower's vitals.delay, or the largest one in a leader's best quorum.
 	delay time.Duration
-	// interval is a leader's heartbeat interval, and stored the size of its state.
+	// interval is a leader's heartbeat interval.
 	interval time.Duration
-	stored   int64
+	// state describes a leader's. Only its Stored is here: the rest follows full, after 0.3.0.
+	state core.Footprint
 	// full are the voters that a leader knows to be DiskFull. Their number precedes them.
 	full []port.MemberID
 }
@@ -80,19 +82,22 @@ func (r *report) appendTo(b []byte) []byte {
 	for _, n := range [allFields]uint64{
 		uint64(r.stamp), uint64(r.echo), uint64(r.cause), uint64(r.flags), r.commit,
 		uint64(r.silence), uint64(r.quorumRTT), uint64(r.walLatency), 0,
-		uint64(r.delay), uint64(r.interval), uint64(r.stored), uint64(len(r.full)),
+		uint64(r.delay), uint64(r.interval), uint64(r.state.Stored), uint64(len(r.full)),
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
 	for _, id := range r.full {
 		b = binary.AppendUvarint(b, uint64(id))
 	}
+	for _, n := range [...]int64{r.state.Memory, r.state.Keys, r.state.Compacted} {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
 	return b
 }
 
 // decodeReport decodes a report. If it is from version 0.2.0, it derives the missing fields.
 func decodeReport(b []byte, fromLeader bool) (report, error) {
-	n := make([]uint64, 0, allFields)
+	n := make([]uint64, 0, allFields+3)
 	for len(b) > 0 {
 		value, size := binary.Uvarint(b)
 		if size <= 0 {
@@ -124,9 +129,12 @@ func decodeReport(b []byte, fromLeader bool) (report, error) {
 	}
 	r.delay = time.Duration(n[9])
 	r.interval = time.Duration(n[10])
-	r.stored = int64(n[11])
+	r.state.Stored = int64(n[11])
 	for _, id := range n[allFields:][:n[12]] {
 		r.full = append(r.full, port.MemberID(id))
+	}
+	if rest := n[allFields:][n[12]:]; len(rest) >= 3 {
+		r.state.Memory, r.state.Keys, r.state.Compacted = int64(rest[0]), int64(rest[1]), int64(rest[2])
 	}
 	return r, nil
 }

@@ -8,7 +8,10 @@ import (
 )
 
 func TestReport_DecodesAcrossBuilds(t *testing.T) {
-	current := report{stamp: 7, commit: 9, delay: 3, interval: 4, stored: 5, full: []port.MemberID{6}}
+	current := report{stamp: 7, commit: 9, delay: 3, interval: 4, full: []port.MemberID{6}}
+	current.state.Stored = 5
+	previous := current
+	current.state.Memory, current.state.Keys, current.state.Compacted = 8, 1, 2
 	encoded := current.appendTo(nil)
 	const working = quorumHealthy | quorumHasSpace
 	for name, test := range map[string]struct {
@@ -18,6 +21,7 @@ func TestReport_DecodesAcrossBuilds(t *testing.T) {
 	}{
 		"this build":                {encoded, true, current},
 		"a later build":             {append(current.appendTo(nil), 5), true, current},
+		"0.3.0":                     {encoded[:len(encoded)-3], true, previous},
 		"0.2.0, a healthy follower": {[]byte{7, 0, 0, 0, 0, 0, 0, 0}, false, report{stamp: 7}},
 		"0.2.0, a stalled follower": {[]byte{7, 0, 2, 0, 0, 0, 0, 0}, false,
 			report{stamp: 7, cause: WALStalled, delay: Forever}},
@@ -31,7 +35,7 @@ func TestReport_DecodesAcrossBuilds(t *testing.T) {
 			t.Errorf("%s: got %+v, %v; want %+v", name, got, err, test.want)
 		}
 	}
-	for _, short := range [][]byte{encoded[:minFields-1], encoded[:len(encoded)-1], {0x80}} {
+	for _, short := range [][]byte{encoded[:minFields-1], encoded[:len(encoded)-4], {0x80}} {
 		if _, err := decodeReport(short, true); err == nil {
 			t.Errorf("the truncated report %v is accepted", short)
 		}

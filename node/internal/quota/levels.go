@@ -27,9 +27,9 @@ type resource struct {
 }
 
 // memory returns the level that follows was. A level falls only with a margin, so that the alarm
-// does not flap.
+// does not flap. A joining member gets none: it has stopped growing, and might never resume.
 func (u *usage) memory(was core.Level) resource {
-	shortage := u.limit.Shortage(&u.Use, was >= core.Low)
+	shortage := u.limit.Shortage(&u.Use, was >= core.Low && u.phase == joined)
 	switch {
 	case shortage != "":
 		return resource{core.Low, shortage}
@@ -52,4 +52,13 @@ func (u *usage) disk(was core.Level) resource {
 		return resource{core.Exhausted, shortage}
 	}
 	return resource{core.Low, shortage}
+}
+
+// freesMemory reports whether a member would need notably less memory for the leader's state.
+// Values on disk can hide that in its size. Equal states differ in memory too, so that counts only
+// after a compaction.
+func freesMemory(own, leader core.Footprint) bool {
+	less := func(theirs, ours int64) bool { return theirs < ours-ours/16 }
+	return less(leader.Stored, own.Stored) || leader.Compacted > own.Compacted &&
+		(less(leader.Memory, own.Memory) || less(leader.Keys, own.Keys))
 }

@@ -42,8 +42,6 @@ type Ports struct {
 type Hooks struct {
 	// Joining reports that the member's state may still be far behind.
 	Joining func() bool
-	// StateMemory estimates the memory of the state machine, in bytes.
-	StateMemory func() int64
 	// ReplayBytes returns how many bytes of entries a restart would apply.
 	ReplayBytes func() int64
 	// TakeSnapshot requests a snapshot, after which the older WAL segments can be deleted.
@@ -141,17 +139,16 @@ func (m *SpaceMonitor) NextSnapshotBytes() int64 { return m.nextSnapshot }
 // WantsSnapshot reports whether the member is Full, and the leader's state is smaller than its own
 // by enough to help. That replaces the history which it has no space to compact by the log.
 func (m *SpaceMonitor) WantsSnapshot() bool {
-	stored := m.quorum.Stored
-	if !m.policy.full || stored <= 0 {
+	leader := m.quorum.Leader
+	if !m.policy.full || leader.Stored <= 0 {
 		return false
 	}
-	view := m.env.Machine().Published()
-	own, _ := view.Sizes()
-	own -= view.PinnedBytes() // a snapshot would not release them
+	own := m.env.Footprint()
 	if !m.DiskFull() {
-		return stored < own-own/16 // the margin by which a level falls
+		return freesMemory(own, leader)
 	}
-	return diskspace.Disks(m.disks).GainsBySnapshot(own, stored, m.env.Config().SegmentBytes)
+	segment := m.env.Config().SegmentBytes
+	return diskspace.Disks(m.disks).GainsBySnapshot(own.Stored, leader.Stored, segment)
 }
 
 var markIntakeUsed = mark.Rare("a follower takes no more entries until it has measured its disk")
@@ -268,7 +265,7 @@ func (m *SpaceMonitor) check() {
 	}
 	u.Use = space.Use{
 		Keys:     int64(view.Keys()),
-		Memory:   m.hooks.StateMemory(),
+		Memory:   m.env.Machine().Memory(),
 		Snapshot: m.disks.Snapshot,
 		Log:      m.hooks.ReplayBytes(),
 		Reserve:  m.disks.Reserve(u.limit),

@@ -16,10 +16,11 @@ import (
 
 // TestScripts runs the decisions on testdata. -rewrite accepts new output.
 //
-//	levels  the levels that follow the last ones, from sizes in MiB
-//	policy  the policy for a situation. Levels are "enough" by default
-//	pins    whether a reader that keeps compacted versions must end, from sizes in MiB
-//	alarm   a new alarm, as a member with space sees it at each tick for a minute
+//	levels    the levels that follow the last ones, from sizes in MiB
+//	policy    the policy for a situation. Levels are "enough" by default
+//	pins      whether a reader that keeps compacted versions must end, from sizes in MiB
+//	snapshot  whether a member that lacks memory wants the leader's state
+//	alarm     a new alarm, as a member with space sees it at each tick for a minute
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var memory, disk resource
@@ -36,6 +37,13 @@ func TestScripts(t *testing.T) {
 				ends := pinsTooMuch(a.mib("pinned", 0), a.mib("pinned", 0)+a.mib("data", 1),
 					a.mib("quota", 2048), a.mib("reserve", 64), d.HasArg("half-used"))
 				return map[bool]string{true: "the reader ends", false: "the reader goes on"}[ends]
+			case "snapshot":
+				own := core.Footprint{Stored: 1000 << 20, Memory: 100 << 20, Keys: 1000, Compacted: 1}
+				leader := core.Footprint{Stored: a.mib("stored", 1000), Memory: a.mib("memory", 100)}
+				leader.Keys = own.Keys
+				d.MaybeScanArgs(t, "keys", &leader.Keys)
+				d.MaybeScanArgs(t, "compacted", &leader.Compacted)
+				return map[bool]string{true: "wanted", false: "not wanted"}[freesMemory(own, leader)]
 			case "alarm":
 				return a.alarm()
 			}

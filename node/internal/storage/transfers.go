@@ -81,7 +81,8 @@ func (t *Transfers) BeginTerm(uint64) {
 
 // Tick implements core.Task.
 func (t *Transfers) Tick(port.Instant) {
-	t.sender.Abort("the compacted revisions that it keeps take too much space",
+	t.sender.Abort("it keeps too many compacted revisions; if this repeats, pause writes, or add "+
+		"memory, disk space or quota",
 		func(s *transfer.Snapshot) bool {
 			state, open := s.State.(*countedSnapshot)
 			return open && t.mustUnpin(state.compacted)

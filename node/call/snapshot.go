@@ -39,7 +39,7 @@ var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 
 // Snapshot is a backup being streamed to a client. It is generated on demand from one view, which
 // stays pinned until the end. A slow client thus keeps compacted revisions in memory, until package
-// frontend ends the call. It delays no other call.
+// serve ends the call. It delays no other call.
 type Snapshot struct {
 	view       *statemachine.View // nil once released
 	version    string
@@ -82,6 +82,12 @@ func (s *Snapshot) Next() *pb.SnapshotResponse {
 
 // Revision returns the revision of the backup.
 func (s *Snapshot) Revision() int64 { return s.view.Revision() }
+
+// Precedes reports whether the backup still has its view, and that is older than a compaction. None
+// precedes 0.
+func (s *Snapshot) Precedes(compaction int64) bool {
+	return s.view != nil && max(s.view.CompactRevision(), 0) < compaction
+}
 
 // Close releases the view. It is idempotent.
 func (s *Snapshot) Close() {

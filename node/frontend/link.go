@@ -44,7 +44,6 @@ type Link struct {
 	element       *list.Element   // in Server.longLived
 	growing       *growingRequest // nil unless a message waits for memory
 	address       string          // call.Caller.Address
-	compacted     int64           // for a snapshot: the last compaction before it began, or 0
 	responseBytes uint32
 	requestBytes  int32
 	methodIndex   uint8

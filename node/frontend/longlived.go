@@ -4,11 +4,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
-	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/serve"
 )
@@ -48,12 +45,6 @@ const (
 	stopped
 )
 
-var errSnapshotPins = status.Error(codes.Aborted, "detcd: the snapshot was read too slowly: the "+
-	"compacted revisions that it kept took too much of this member's space. Check the destination "+
-	"and retry, or add memory, disk space or quota")
-
-var markSnapshotEnded = mark.Staged("a client's snapshot ends, as it keeps too much compacted data")
-
 // Tick must be called once per election timeout.
 func (s *Server) Tick() {
 	status := s.Member.Status()
@@ -68,9 +59,8 @@ func (s *Server) Tick() {
 		l.cameBack = l.cameBack && (status.Health.Cause != node.Healthy || status.Health.SlowLink)
 		switch {
 		case l.kind == snapshotCall:
-			if l.compacted < status.UnpinBelow {
-				markSnapshotEnded.Hit()
-				l.Call.End(errSnapshotPins)
+			if status.UnpinBelow != 0 {
+				l.Call.Wake() // it checks its view, although its client may have stalled
 			}
 		case l.requiresLeader && s.noLeaderTicks >= maxNoLeaderTicks:
 			l.Call.End(rpctypes.ErrGRPCNoLeader)

@@ -97,11 +97,6 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 		caller.RequiresLeader = false
 		l.redirected = true
 	}
-	if l.kind == snapshotCall {
-		v := s.Member.AcquireView()
-		l.compacted = max(v.CompactRevision(), 0)
-		v.Release()
-	}
 	s.Carrier.Open(&l.Call, &s.handlers[m.Index], caller, interceptor)
 	b.Own(&l.Call)
 	if l.kind != finiteCall {

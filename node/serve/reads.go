@@ -2,7 +2,10 @@ package serve
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/call"
 )
 
@@ -121,6 +124,22 @@ func (s *snapshotJob) step(c *Call) (stepResult, error) {
 		return stepContinue, nil
 	}
 	return stepDone, s.source.Err()
+}
+
+var errSnapshotPins = status.Error(codes.Aborted, "detcd: the snapshot was read too slowly: the "+
+	"compacted revisions that it kept took too much of this member's space. Check the destination "+
+	"and retry, or add memory, disk space or quota")
+
+var markSnapshotEnded = mark.Staged("a client's snapshot ends, as it keeps too much compacted data")
+
+// maybeAbort ends a snapshot that pins too much. It releases the view at once: the client may never
+// take the current chunk, which does not need it.
+func (s *snapshotJob) maybeAbort(c *Call) {
+	if s.source != nil && s.source.Precedes(c.carrier.Member.Status().UnpinBelow) {
+		markSnapshotEnded.Hit()
+		s.source.Close()
+		c.End(errSnapshotPins)
+	}
 }
 
 func (s *snapshotJob) release(c *Call) {

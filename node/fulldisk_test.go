@@ -110,7 +110,8 @@ func TestFullDisk_ALowMemberServesAndCounts(t *testing.T) {
 	low.leaveFree(littleSpace)
 	c.run(6 * time.Second)
 	low.apply(put("k", 0))
-	if low.member.spaceMonitor.Level() != core.Low || low.health().Cause != Healthy || len(low.alarms()) > 0 {
+	if low.member.spaceMonitor.Level() != core.Low || low.health().Cause != Healthy ||
+		len(low.alarms()) > 0 {
 		t.Fatalf("the low member has %+v, and the alarms are %v", low.health(), low.alarms())
 	}
 	if err := low.removeStrictly(3); err != nil {

@@ -342,7 +342,8 @@ var flagTable = []spec{
 	{group: groupDetcd, name: "avoid-leadership", kind: kindBool, def: "false",
 		field: "AvoidLeadership",
 		help: "Campaign last, and as leader transfer leadership to a healthy member without this " +
-			"flag. For a member in a distant site. It still leads if no such member is healthy."},
+			"flag. For a member in a distant site. It still leads if no such member is healthy " +
+			"and as near."},
 	{group: groupDetcd, name: "client-cert-allowed-cn", kind: kindList, def: "",
 		help: "Comma-separated common names. A client certificate must have one of them. etcd has " +
 			"this only in its configuration file, as allowed-cn of client-transport-security."},

@@ -78,19 +78,28 @@ func (f flags) when(condition bool) flags {
 // Every report has minFields numbers, and those of this build have allFields before report.full.
 const minFields, allFields = 8, 13
 
+// appendTo omits what would exceed wire.MaxReportBytes: the rest of state, and then full members.
+// So many are full only for a moment, as no quorum goes on without them.
 func (r *report) appendTo(b []byte) []byte {
-	for _, n := range [allFields]uint64{
+	limit := len(b) + wire.MaxReportBytes
+	for _, n := range [allFields - 1]uint64{
 		uint64(r.stamp), uint64(r.echo), uint64(r.cause), uint64(r.flags), r.commit,
 		uint64(r.silence), uint64(r.quorumRTT), uint64(r.walLatency), 0,
-		uint64(r.delay), uint64(r.interval), uint64(r.state.Stored), uint64(len(r.full)),
+		uint64(r.delay), uint64(r.interval), uint64(r.state.Stored),
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
-	for _, id := range r.full {
+	full := r.full[:min(len(r.full), (limit-len(b)-1)/binary.MaxVarintLen64)]
+	b = binary.AppendUvarint(b, uint64(len(full)))
+	for _, id := range full {
 		b = binary.AppendUvarint(b, uint64(id))
 	}
+	short := len(b)
 	for _, n := range [...]int64{r.state.Memory, r.state.Keys, r.state.Compacted} {
 		b = binary.AppendUvarint(b, uint64(n))
+	}
+	if len(b) > limit {
+		return b[:short]
 	}
 	return b
 }

@@ -1,9 +1,12 @@
 package health
 
 import (
+	"math"
 	"reflect"
 	"testing"
 
+	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -39,5 +42,21 @@ func TestReport_DecodesAcrossBuilds(t *testing.T) {
 		if _, err := decodeReport(short, true); err == nil {
 			t.Errorf("the truncated report %v is accepted", short)
 		}
+	}
+}
+
+func TestReport_FitsIntoAHeartbeat(t *testing.T) {
+	const most = math.MaxInt64
+	r := report{
+		stamp: most, echo: most, commit: most, silence: most, walLatency: most, delay: most,
+		interval: most, state: core.Footprint{Stored: most, Memory: most, Keys: most, Compacted: most},
+	}
+	for n := range 10 {
+		encoded := r.appendTo(nil)
+		got, err := decodeReport(encoded, true)
+		if len(encoded) > wire.MaxReportBytes || err != nil || len(got.full) < min(n, 4) {
+			t.Errorf("with %d full members, %d bytes give %+v, %v", n, len(encoded), got, err)
+		}
+		r.full = append(r.full, math.MaxUint64)
 	}
 }

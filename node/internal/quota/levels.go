@@ -18,6 +18,8 @@ type usage struct {
 	// replayTarget is SpaceMonitor.ReplayTarget.
 	replayTarget int64
 	phase        phase
+	// full is policy.full.
+	full bool
 }
 
 // resource is the level of memory or disk space. From Low on, shortage has the figures and remedy.
@@ -27,9 +29,9 @@ type resource struct {
 }
 
 // memory returns the level that follows was. A level falls only with a margin, so that the alarm
-// does not flap. A joining member gets none: it has stopped growing, and might never resume.
+// does not flap. A full member needs none: it has stopped growing, and might never resume.
 func (u *usage) memory(was core.Level) resource {
-	shortage := u.limit.Shortage(&u.Use, was >= core.Low && u.phase == joined)
+	shortage := u.limit.Shortage(&u.Use, was >= core.Low && !u.full)
 	switch {
 	case shortage != "":
 		return resource{core.Low, shortage}
@@ -54,11 +56,12 @@ func (u *usage) disk(was core.Level) resource {
 	return resource{core.Low, shortage}
 }
 
-// freesMemory reports whether a member would need notably less memory for the leader's state.
-// Values on disk can hide that in its size. Equal states differ in memory too, so that counts only
-// after a compaction.
-func freesMemory(own, leader core.Footprint) bool {
-	less := func(theirs, ours int64) bool { return theirs < ours-ours/16 }
-	return less(leader.Stored, own.Stored) || leader.Compacted > own.Compacted &&
-		(less(leader.Memory, own.Memory) || less(leader.Keys, own.Keys))
+// freesMemory reports whether the leader's state would end a member's shortage of memory. Equal
+// states differ in memory too, so only one with a later compaction counts.
+func freesMemory(own, leader core.Footprint, limit space.Limit, reserve int64) bool {
+	if leader.Memory == 0 { // version 0.3.0 reports only its size
+		return leader.Stored < own.Stored-own.Stored/16
+	}
+	use := space.Use{Memory: leader.Memory, Keys: leader.Keys, Reserve: reserve}
+	return leader.Compacted > own.Compacted && limit.Shortage(&use, false) == ""
 }

@@ -136,8 +136,8 @@ func (m *SpaceMonitor) ReplayTarget() int64 { return cmp.Or(m.replayTarget, spac
 // NextSnapshotBytes returns the size that the last check assumed for the next snapshot.
 func (m *SpaceMonitor) NextSnapshotBytes() int64 { return m.nextSnapshot }
 
-// WantsSnapshot reports whether the member is Full, and the leader's state is smaller than its own
-// by enough to help. That replaces the history which it has no space to compact by the log.
+// WantsSnapshot reports whether the member is Full, and the leader's state would end its shortage.
+// That replaces the history which it has no space to compact by the log.
 func (m *SpaceMonitor) WantsSnapshot() bool {
 	leader := m.quorum.Leader
 	if !m.policy.full || leader.Stored <= 0 {
@@ -145,7 +145,7 @@ func (m *SpaceMonitor) WantsSnapshot() bool {
 	}
 	own := m.env.Footprint()
 	if !m.DiskFull() {
-		return freesMemory(own, leader)
+		return freesMemory(own, leader, m.ports.Space.MemoryLimit(), m.reserve)
 	}
 	segment := m.env.Config().SegmentBytes
 	return diskspace.Disks(m.disks).GainsBySnapshot(own.Stored, leader.Stored, segment)
@@ -261,7 +261,7 @@ func (m *SpaceMonitor) check() {
 	view := m.env.Machine().Published()
 	u := usage{
 		limit: m.ports.Space.MemoryLimit(), disks: m.disks, obsoleteWAL: m.obsoleteWAL,
-		replayTarget: m.ReplayTarget(), phase: m.phase(),
+		replayTarget: m.ReplayTarget(), phase: m.phase(), full: m.policy.full,
 	}
 	u.Use = space.Use{
 		Keys:     int64(view.Keys()),
@@ -275,7 +275,8 @@ func (m *SpaceMonitor) check() {
 
 	was := m.disk.level
 	m.memory, m.disk = u.memory(m.memory.level), u.disk(was)
-	m.nextSnapshot = diskspace.Sizes{Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored}.MaxSnapshot()
+	sizes := diskspace.Sizes{Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored}
+	m.nextSnapshot = sizes.MaxSnapshot()
 	m.reserve = u.Reserve
 	m.checked = true
 	m.checkPins(u)

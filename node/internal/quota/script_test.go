@@ -38,12 +38,7 @@ func TestScripts(t *testing.T) {
 					a.mib("quota", 2048), a.mib("reserve", 64), d.HasArg("half-used"))
 				return map[bool]string{true: "the reader ends", false: "the reader goes on"}[ends]
 			case "snapshot":
-				own := core.Footprint{Stored: 1000 << 20, Memory: 100 << 20, Keys: 1000, Compacted: 1}
-				leader := core.Footprint{Stored: a.mib("stored", 1000), Memory: a.mib("memory", 100)}
-				leader.Keys = own.Keys
-				d.MaybeScanArgs(t, "keys", &leader.Keys)
-				d.MaybeScanArgs(t, "compacted", &leader.Compacted)
-				return map[bool]string{true: "wanted", false: "not wanted"}[freesMemory(own, leader)]
+				return a.snapshot()
 			case "alarm":
 				return a.alarm()
 			}
@@ -89,7 +84,7 @@ func (a arguments) usage() *usage {
 		disks: space.Disks{
 			DataFree: free, LogFree: free, Snapshot: data, Log: segment, Segment: segment,
 		},
-		replayTarget: a.mib("replay-target", 1<<20),
+		replayTarget: a.mib("replay-target", 1<<20), full: a.HasArg("full"),
 	}
 	u.Use = space.Use{
 		Stored: data, Memory: data, Snapshot: data, Log: a.mib("wal", 0),
@@ -108,6 +103,17 @@ func (a arguments) policy() string {
 		does = append(does, "takes no entries", "sheds its clients")
 	}
 	return strings.Join(does, ", ") + ": " + p.reason
+}
+
+func (a arguments) snapshot() string {
+	own := core.Footprint{Stored: 10_000 << 20, Compacted: 1}
+	leader := core.Footprint{Stored: a.mib("stored", 10_000), Memory: a.mib("memory", 0)}
+	a.MaybeScanArgs(a.t, "keys", &leader.Keys)
+	a.MaybeScanArgs(a.t, "compacted", &leader.Compacted)
+	if freesMemory(own, leader, space.Limit{Bytes: 1 << 30}, 32<<20) {
+		return "wanted"
+	}
+	return "not wanted"
 }
 
 func (a arguments) alarm() string {

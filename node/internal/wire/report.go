@@ -6,15 +6,15 @@ import "bytes"
 // 100, and the first of the message. Builds without reports skip it as an unknown field.
 var reportTag = []byte{0xa2, 0x06}
 
-// maxReportBytes keeps the field's length in one byte.
-const maxReportBytes = 127
+// MaxReportBytes keeps the field's length in one byte.
+const MaxReportBytes = 127
 
 // AddReport returns a KindRaft message with a health report. It returns payload if report is nil.
 func AddReport(payload, report []byte) []byte {
 	if report == nil {
 		return payload
 	}
-	if len(report) > maxReportBytes {
+	if len(report) > MaxReportBytes {
 		panic("node: a health report is too long")
 	}
 	b := make([]byte, 0, len(payload)+len(reportTag)+1+len(report)+SealBytes)
@@ -27,7 +27,7 @@ func AddReport(payload, report []byte) []byte {
 // health report, which is nil if there is none.
 func CutReport(b []byte) (message, report []byte) {
 	rest, found := bytes.CutPrefix(b, reportTag)
-	if !found || len(rest) == 0 || rest[0] > maxReportBytes || int(rest[0]) >= len(rest) {
+	if !found || len(rest) == 0 || rest[0] > MaxReportBytes || int(rest[0]) >= len(rest) {
 		return b, nil
 	}
 	end := 1 + int(rest[0])

@@ -318,7 +318,8 @@ func (c *core) checkBalancer(mixed bool) {
 	failed := c.promisedFrom != 0 && c.balancer.failedFrom >= c.promisedFrom
 	if failed && !verdict.SeveralFaulty.If(&c.Counts, c.faultyMembers() > 1) &&
 		!verdict.MixedBuilds.If(&c.Counts, mixed) {
-		if verdict.DistantLeader.If(&c.Counts, slices.Contains(c.distant, c.Leader())) {
+		distant := slices.Contains(c.distant, c.Leader()) && c.isFaulty(c.Leader())
+		if verdict.DistantLeader.If(&c.Counts, distant) {
 			c.promisedFrom = c.balancer.failedFrom + 1 // each failed call is judged by its own leader
 			return
 		}

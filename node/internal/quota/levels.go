@@ -56,12 +56,14 @@ func (u *usage) disk(was core.Level) resource {
 	return resource{core.Low, shortage}
 }
 
-// freesMemory reports whether the leader's state would end a member's shortage of memory. Equal
-// states differ in memory too, so only one with a later compaction counts.
+// freesMemory reports whether the leader's state relieves a member's shortage of memory. A leader
+// with a larger budget keeps more values in memory, so its figure can only show that a state fits.
+// Equal states differ in it too, so it counts only after a compaction.
 func freesMemory(own, leader core.Footprint, limit space.Limit, reserve int64) bool {
-	if leader.Memory == 0 { // version 0.3.0 reports only its size
-		return leader.Stored < own.Stored-own.Stored/16
+	if leader.Stored < own.Stored-own.Stored/16 && leader.Keys <= own.Keys {
+		return true
 	}
 	use := space.Use{Memory: leader.Memory, Keys: leader.Keys, Reserve: reserve}
+	// Version 0.3.0 reports only its size, and so no compaction.
 	return leader.Compacted > own.Compacted && limit.Shortage(&use, false) == ""
 }

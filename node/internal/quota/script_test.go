@@ -106,7 +106,7 @@ func (a arguments) policy() string {
 }
 
 func (a arguments) snapshot() string {
-	own := core.Footprint{Stored: 10_000 << 20, Compacted: 1}
+	own := core.Footprint{Stored: 10_000 << 20, Compacted: 1, Keys: 1_000_000}
 	leader := core.Footprint{Stored: a.mib("stored", 10_000), Memory: a.mib("memory", 0)}
 	a.MaybeScanArgs(a.t, "keys", &leader.Keys)
 	a.MaybeScanArgs(a.t, "compacted", &leader.Compacted)

@@ -42,7 +42,7 @@ func (d Disks) Shortage(s Sizes, reserve int64, wasLow bool) (_ Shortage, low bo
 	oldWAL := d.oldWAL(s)
 	data := Shortage{For: ForSnapshot, Need: s.MaxSnapshot() + reserve}
 	data.Available = d.DataFree + d.Older
-	wal := Shortage{For: ForWAL, Need: walMargin(s.FullSegment) + reserve}
+	wal := Shortage{For: ForWAL, Need: min(d.Segment, walMargin(s.FullSegment)) + reserve}
 	wal.Available = d.LogFree + oldWAL
 	if !d.Apart {
 		data.For = ForSnapshotAndWAL

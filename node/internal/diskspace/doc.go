@@ -64,8 +64,9 @@
 // The NOSPACE alarm:
 //
 //   - It is raised while the largest possible snapshot, 1/2 of a segment and the alarm's reserve
-//     still fit. Reclaimable data counts as free, except for 2 segments: those at both ends of the
-//     WAL that a restart needs are only partly used, and cannot be deleted (Disks.Shortage).
+//     still fit. On a small disk, 1 shrunk segment will do. Reclaimable data counts as free, except
+//     for 2 segments: those at both ends of the WAL that a restart needs are only partly used, and
+//     cannot be deleted (Disks.Shortage).
 //   - Its reserve is how much may be stored under the alarm, so that clients can clean up. It is
 //     1/32 of the member's space, and at most 64 MiB. It counts once for the snapshot and once for
 //     the WAL (Disks.Reserve).

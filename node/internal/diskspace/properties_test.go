@@ -119,7 +119,7 @@ func TestProperty_AlarmPrecedesAFailedSnapshot(t *testing.T) {
 		if !m.writeSnapshot(m.sizes.MaxSnapshot()) {
 			t.Fatalf("no alarm, but the snapshot fails: %+v", m)
 		}
-		if m.free.WAL < m.sizes.FullSegment/2+reserve {
+		if m.free.WAL < min(m.sizes.Segment, m.sizes.FullSegment/2)+reserve {
 			t.Fatalf("no alarm, but the WAL lacks its margin after the snapshot: %+v", m)
 		}
 	})

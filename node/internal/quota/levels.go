@@ -1,8 +1,6 @@
 package quota
 
 import (
-	"cmp"
-
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/space"
@@ -23,6 +21,7 @@ type usage struct {
 }
 
 // resource is the level of memory or disk space. From Low on, shortage has the figures and remedy.
+// It is empty for a small disk that is exhausted, but still has room for shrunk WAL segments.
 type resource struct {
 	level    core.Level
 	shortage string
@@ -42,11 +41,11 @@ func (u *usage) memory(was core.Level) resource {
 }
 
 // disk is like memory.
-func (u *usage) disk(was core.Level) resource {
-	shortage := u.disks.Shortage(&u.Use, was >= core.Low)
+func (u *usage) disk(was resource) resource {
+	shortage := u.disks.Shortage(&u.Use, was.shortage != "")
 	switch {
-	case diskspace.Disks(u.disks).Exhausted(u.obsoleteWAL, u.Segment, was == core.Exhausted):
-		return resource{core.Exhausted, cmp.Or(shortage, "disk: less than half a WAL segment is free")}
+	case diskspace.Disks(u.disks).Exhausted(u.obsoleteWAL, u.Segment, was.level == core.Exhausted):
+		return resource{core.Exhausted, shortage}
 	case shortage == "":
 		return resource{level: core.Enough}
 	case u.Log > u.replayTarget:

@@ -273,7 +273,7 @@ func (m *SpaceMonitor) check() {
 	}
 	u.Stored, _ = view.Sizes()
 
-	was := m.disk.level
+	was := m.disk
 	m.memory, m.disk = u.memory(m.memory.level), u.disk(was)
 	sizes := diskspace.Sizes{Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored}
 	m.nextSnapshot = sizes.MaxSnapshot()
@@ -283,11 +283,11 @@ func (m *SpaceMonitor) check() {
 	m.replayTarget = (u.limit.Bytes - u.Memory) / 3
 	m.lowOnMemory = u.limit.Crowded(&u.Use) || u.Log > m.replayTarget
 
-	if m.disk.level == core.Exhausted && was != core.Exhausted &&
+	if m.disk.level == core.Exhausted && was.level != core.Exhausted &&
 		diskspace.Disks(m.disks).GainsByOwnSnapshot() {
 		m.hooks.TakeSnapshot()
 	}
-	if m.disk.level >= core.Low && was < core.Low {
+	if m.disk.shortage != "" && was.shortage == "" {
 		m.env.Log(port.Warn, "this member is low on disk space", "short-of", m.disk.shortage)
 	}
 }
@@ -315,6 +315,7 @@ func (m *SpaceMonitor) Decide(quorum core.Quorum) {
 	s := situation{memory: m.memory.level, disk: m.disk.level, quorum: quorum, phase: joined}
 	if m.LowOnSpace() { // otherwise these change nothing, and a turn need not pay for them
 		s.phase = m.phase()
+		s.smallSegmentsFit = m.disk.level == core.Exhausted && m.disk.shortage == ""
 		s.ownAlarm = m.proposing || slices.ContainsFunc(view.Alarms(), func(a *pb.AlarmMember) bool {
 			return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == self
 		})
@@ -322,7 +323,7 @@ func (m *SpaceMonitor) Decide(quorum core.Quorum) {
 	was := m.policy
 	m.quorum, m.policy = quorum, s.policy()
 
-	shortage := cmp.Or(m.memory.shortage, m.disk.shortage)
+	shortage := cmp.Or(m.memory.shortage, m.disk.shortage, "disk: under half a WAL segment is free")
 	switch {
 	case !m.policy.full || was.full:
 	case !m.DiskFull():

@@ -47,6 +47,6 @@ func (m *SpaceMonitor) checkPins(u usage) {
 	}
 	u.disks.DataFree -= max(0, machine.ValuesInFiles()-m.pins.files)
 	u.Memory += max(0, u.Memory-m.pins.memory)
-	m.pins.halfUsed = m.memory.level >= core.Low || m.disk.level >= core.Low ||
+	m.pins.halfUsed = m.memory.level >= core.Low || m.disk.shortage != "" ||
 		u.limit.Shortage(&u.Use, false) != "" || u.disks.Shortage(&u.Use, false) != ""
 }

@@ -22,6 +22,9 @@ type situation struct {
 	phase        phase
 	// ownAlarm is set if the member's state has its NOSPACE alarm, or it is proposing that.
 	ownAlarm bool
+	// smallSegmentsFit is set if an exhausted disk has room for a snapshot and a shrunk WAL segment.
+	// That is the normal state of a very small disk.
+	smallSegmentsFit bool
 }
 
 // level returns the level that the member reports to its peers. Before it has joined, no alarm of
@@ -68,6 +71,9 @@ var policies = [...]struct {
 			return s.level() == core.Exhausted && s.quorum.GoesOn() && !s.ownAlarm
 		},
 		policy{keep, true, "this member is out of space, and a quorum goes on"},
+	}, {
+		func(s situation) bool { return s.smallSegmentsFit && s.memory == core.Enough },
+		policy{mayClear, false, "the quorum needs this member, and its WAL goes on in small segments"},
 	}, {
 		func(s situation) bool {
 			return s.disk >= core.Low && s.quorum.Space >= core.Low && s.phase == joined

@@ -13,7 +13,11 @@ func allSituations(yield func(situation) bool) {
 			for p := range joined + 1 {
 				for _, ownAlarm := range []bool{false, true} {
 					quorum := core.Quorum{Space: pair / levels}
-					if !yield(situation{memory, pair % levels, quorum, p, ownAlarm}) {
+					s := situation{memory, pair % levels, quorum, p, ownAlarm, false}
+					if !yield(s) {
+						return
+					}
+					if s.smallSegmentsFit = true; s.disk == core.Exhausted && !yield(s) {
 						return
 					}
 				}
@@ -28,7 +32,7 @@ func TestPolicy_EveryAlarmCanClear(t *testing.T) {
 			t.Errorf("%+v: it would never apply the entries that free space", s)
 		}
 		freed := s
-		freed.memory, freed.disk = core.Enough, core.Enough
+		freed.memory, freed.disk, freed.smallSegmentsFit = core.Enough, core.Enough, false
 		if p := freed.policy(); p.alarm != mayClear || p.full {
 			t.Errorf("%+v has space, but %+v", freed, p)
 		}
@@ -40,7 +44,7 @@ func TestPolicy_EveryAlarmCanClear(t *testing.T) {
 func TestPolicy_NoMemberTakesDataWithoutRoom(t *testing.T) {
 	for s := range allSituations {
 		p := s.policy()
-		lacksRoom := s.memory == core.Low || s.disk == core.Exhausted
+		lacksRoom := s.memory == core.Low || s.disk == core.Exhausted && !s.smallSegmentsFit
 		alarmed := p.alarm == raise || p.alarm == keep && s.ownAlarm
 		noNewData := s.quorum.Space == core.Unknown ||
 			s.quorum.Space == core.Exhausted && s.phase == stale

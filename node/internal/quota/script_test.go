@@ -29,7 +29,10 @@ func TestScripts(t *testing.T) {
 			switch d.Cmd {
 			case "levels":
 				u := a.usage()
-				memory, disk = u.memory(memory.level), u.disk(disk.level)
+				memory, disk = u.memory(memory.level), u.disk(disk)
+				if disk.level == core.Exhausted && disk.shortage == "" {
+					return fmt.Sprintf("memory %v, disk exhausted, but small segments fit", memory.level)
+				}
 				return fmt.Sprintf("memory %v, disk %v", memory.level, disk.level)
 			case "policy":
 				return a.policy()
@@ -78,11 +81,11 @@ func (a arguments) phase() phase {
 // usage returns a member with one WAL segment, and a snapshot of all its data.
 func (a arguments) usage() *usage {
 	const segment = 64 << 20
-	data, free := a.mib("data", 1), a.mib("free", 1<<20)
+	data, free, last := a.mib("data", 1), a.mib("free", 1<<20), a.mib("last-segment", 64)
 	u := &usage{
 		limit: space.Limit{Bytes: a.mib("memory-limit", 1<<20)}, phase: a.phase(),
 		disks: space.Disks{
-			DataFree: free, LogFree: free, Snapshot: data, Log: segment, Segment: segment,
+			DataFree: free, LogFree: free, Snapshot: data, Log: last, Segment: last,
 		},
 		replayTarget: a.mib("replay-target", 1<<20), full: a.HasArg("full"),
 	}
@@ -96,7 +99,7 @@ func (a arguments) usage() *usage {
 func (a arguments) policy() string {
 	p := situation{
 		memory: a.level("memory"), disk: a.level("disk"), quorum: core.Quorum{Space: a.level("quorum")},
-		phase: a.phase(), ownAlarm: a.HasArg("own-alarm"),
+		phase: a.phase(), ownAlarm: a.HasArg("own-alarm"), smallSegmentsFit: a.HasArg("small-fit"),
 	}.policy()
 	does := []string{[...]string{"may clear", "keeps", "raises"}[p.alarm] + " the alarm"}
 	if p.full {

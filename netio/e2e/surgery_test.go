@@ -19,8 +19,13 @@ func TestForceNewCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.kill()
 	left := c.members[0]
+	// A quorum may have the last write without this member. Once it has an entry in its WAL, it has
+	// all earlier ones, and it applies a membership change only then.
+	_, err = newClient(t, left).MemberUpdate(t.Context(), before.Header.MemberId,
+		[]string{left.peerURL()})
+	noError(t, err)
+	c.kill()
 	c.members = c.members[:1]
 	left.flags = append(left.flags, "--force-new-cluster")
 	left.start()

@@ -73,20 +73,25 @@ func TestServer_LeasesOverFollowers(t *testing.T) {
 	ctx := bounded(t)
 	var leases []clientv3.LeaseID
 	for i, s := range servers {
-		c := dial(t, s)
-		lease, err := c.Grant(ctx, 1)
-		if err != nil || lease.TTL != 1 {
-			t.Fatalf("member %d: %v, error %v", i, lease, err)
-		}
-		if _, err := c.Put(ctx, fmt.Sprint("leased", i), "v", clientv3.WithLease(lease.ID)); err != nil {
+		c, other := dial(t, s), dial(t, servers[(i+1)%len(servers)])
+		long, err := c.Grant(ctx, 3600)
+		if err != nil {
 			t.Fatal(err)
 		}
-		leases = append(leases, lease.ID)
-	}
-	for i, s := range servers {
-		other := leases[(i+1)%len(leases)]
-		if kept, err := dial(t, s).KeepAliveOnce(ctx, other); err != nil || kept.TTL != 1 {
-			t.Errorf("member %d: %v, error %v", i, kept, err)
+		if kept, err := other.KeepAliveOnce(ctx, long.ID); err != nil || kept.TTL != 3600 {
+			t.Errorf("the lease of member %d: %v, error %v", i, kept, err)
+		}
+		for len(leases) == i { // on a busy machine, a lease may expire before its put
+			lease, err := c.Grant(ctx, 1)
+			if err != nil || lease.TTL != 1 {
+				t.Fatalf("member %d: %v, error %v", i, lease, err)
+			}
+			_, err = c.Put(ctx, fmt.Sprint("leased", i), "v", clientv3.WithLease(lease.ID))
+			if err == nil {
+				leases = append(leases, lease.ID)
+			} else if !errors.Is(err, rpctypes.ErrLeaseNotFound) {
+				t.Fatal(err)
+			}
 		}
 	}
 	gone := dial(t, servers[0]).Watch(ctx, "leased", clientv3.WithPrefix(), clientv3.WithRev(1), clientv3.WithFilterPut())
@@ -222,11 +227,11 @@ func TestServer_Metrics(t *testing.T) {
 	c := dial(t, servers[0])
 	w := c.Watch(ctx, "k", clientv3.WithCreatedNotify())
 	<-w
-	lease, err := c.Grant(ctx, 1)
-	if err != nil {
+	if _, err := c.Put(ctx, "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Put(ctx, "k", "v", clientv3.WithLease(lease.ID)); err != nil {
+	lease, err := c.Grant(ctx, 5) // it must outlast the next write on a busy machine
+	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Txn(ctx).Then(clientv3.OpPut("k", "w", clientv3.WithLease(lease.ID)), clientv3.OpGet("k")).Commit(); err != nil {
@@ -247,7 +252,7 @@ func TestServer_Metrics(t *testing.T) {
 		"etcd_debugging_mvcc_slow_watcher_total 0", "etcd_debugging_mvcc_pending_events_total 0",
 		"etcd_mvcc_put_total 2", "etcd_mvcc_range_total 1", "etcd_mvcc_txn_total 1", "etcd_mvcc_delete_total 0",
 		"etcd_mvcc_hash_rev_duration_seconds_count 1", "etcd_mvcc_hash_duration_seconds_count 0",
-		"etcd_debugging_lease_ttl_total_sum 1", "etcd_debugging_lease_granted_total 1", "etcd_debugging_lease_revoked_total 1",
+		"etcd_debugging_lease_ttl_total_sum 5", "etcd_debugging_lease_granted_total 1", "etcd_debugging_lease_revoked_total 1",
 		"etcd_server_proposals_failed_total 0", "etcd_server_slow_read_indexes_total 0",
 		"etcd_server_slow_apply_total 0", "etcd_server_read_indexes_failed_total 0", "etcd_server_snapshot_apply_in_progress_total 0",
 		`etcd_server_range_duration_seconds_count{success="true"} 0`,

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
@@ -124,11 +125,13 @@ func (r *Run) request(c *client.Client, m proto.Message, group string) *lineariz
 }
 
 // persist is request for a client that may have to log in first, or finds its member still
-// redirecting. It reports whether the request has succeeded.
+// redirecting or busy. It reports whether the request has succeeded.
 func (r *Run) persist(c *client.Client, m proto.Message, group string) bool {
 	for deadline := r.World.Now() + client.ServeWithin; ; r.sleep(r.Setup.Ticks(1)) {
 		op := r.request(c, m, group)
-		if r.Failure != nil || !client.OfIdentity(op.Err) && !errors.Is(op.Err, node.ErrElsewhere) {
+		busy := errors.Is(rpctypes.Error(op.Err), rpctypes.ErrTooManyRequests)
+		retry := busy || client.OfIdentity(op.Err) || errors.Is(op.Err, node.ErrElsewhere)
+		if r.Failure != nil || !retry {
 			return op.Outcome == linearizability.Answered
 		}
 		if r.World.Now() > deadline {

@@ -10,7 +10,8 @@
 //		return
 //	}
 //
-// Recycle marks the release of a reused buffer, which tests and seeds then overwrite.
+// Recycle marks the release of a reused buffer, which tests and seeds then overwrite. A Threshold
+// is a constant of production that seeds lower.
 //
 // The product's behaviour may not depend on a mark. In production, a hit only reads a variable that
 // is always false. The simulator times some faults by marks (see Listen).

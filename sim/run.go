@@ -101,7 +101,9 @@ func Simulate(o Options) Result {
 		o.Kind = ""
 	}
 	config, err := o.setup()
-	if err != nil {
+	restore, thresholdErr := config.ApplyThresholds()
+	defer restore()
+	if err = errors.Join(err, thresholdErr); err != nil {
 		return Result{
 			Plan:    o.Plan,
 			Failure: &cluster.Failure{Promise: plan.Promise, Story: err.Error()},

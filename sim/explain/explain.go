@@ -98,5 +98,8 @@ func setupSummary(c *setup.Setup, mixed bool) string {
 	if len(c.Scaled) > 0 {
 		text += "\nrandomized limits: " + strings.Join(c.Scaled, ", ")
 	}
+	if c.Thresholds != "" {
+		text += "\nlowered thresholds: " + c.Thresholds
+	}
 	return text
 }

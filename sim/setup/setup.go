@@ -104,6 +104,8 @@ type Setup struct {
 	Rough RoughSetup
 	// Watches holds the limits of watch streams.
 	Watches WatchBounds
+	// Thresholds has NAME=VALUE for each mark.Threshold that the run lowers, separated by spaces.
+	Thresholds string
 	// Scaled describes the drawn limits, for the story.
 	Scaled []string
 }
@@ -136,6 +138,7 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	c.pickLag()
 	c.pickExitDetection()
 	c.pickMemberLimits()
+	c.pickThresholds()
 	c.pickFirstSequence()
 	c.pickValueFiles()
 	c.pickHistoryMemory()

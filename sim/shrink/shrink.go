@@ -83,6 +83,7 @@ func (s *shrinker) shrink() *plan.Plan {
 		s.dropEvents()
 		s.shortenGaps()
 		s.deltaDebug(len(s.plan.Set), func(p *plan.Plan, from, to int) { p.Set = slices.Delete(p.Set, from, to) })
+		s.dropThresholds()
 		s.reduceCounts(defaultChanceTrials)
 		s.halveSettings()
 		s.simplifyChoices()
@@ -368,6 +369,14 @@ func (s *shrinker) reduceCounts(trials int) {
 			}
 		}
 	}
+}
+
+// dropThresholds gives as many thresholds as possible production's value.
+func (s *shrinker) dropThresholds() {
+	s.deltaDebug(len(strings.Fields(s.setting("Thresholds"))), func(p *plan.Plan, from, to int) {
+		kept := slices.Delete(strings.Fields(s.setting("Thresholds")), from, to)
+		p.Set = s.withSetting("Thresholds", strings.Join(kept, " ")).Set
+	})
 }
 
 // halveSettings halves the numeric settings, so that fewer requests reach a threshold.

@@ -32,6 +32,9 @@ fingerprints: ## check that 300 seeds and all plans run as at a commit (BASE=HEA
 	@$(GO) run ./sim/internal/fingerprints -base=$(or $(BASE),HEAD) \
 		$(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS))
 
+coverage: ## list the statements of the core that 500 seeds do not reach; fail below a package's share
+	@$(GO) run ./sim/internal/coverage $(COVERAGE)
+
 sim-profile: ## regenerate the simulator's PGO profile
 	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=$(PROFILE) >/dev/null
 
@@ -100,4 +103,4 @@ unit-mutants: ## mutation testing: list small code changes that no unit test not
 	@for p in $(PKG); do nice $(GO) run ./sim/mutants/unit -for=$(FOR) $$p || exit 1; done
 
 FORCE:
-.PHONY: sim sim-test soak fingerprints sim-profile sim-wasm sim-wasm-test sim-wasm-compare detcdtest-test canary interleave model mutants unit-mutants FORCE
+.PHONY: sim sim-test soak coverage fingerprints sim-profile sim-wasm sim-wasm-test sim-wasm-compare detcdtest-test canary interleave model mutants unit-mutants FORCE

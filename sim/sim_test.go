@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim"
@@ -115,15 +114,13 @@ func runOne(seed uint64, trace string) error {
 	return fmt.Errorf("%s", sim.Explain(r, inDir(os.TempDir())))
 }
 
-// shrinkWithin is how long the failure of a seed is made smaller before it is told. (detcd-sim
-// shrink takes longer, and all processors.)
-const shrinkWithin = 10 * time.Second
+// shrinkRuns bounds the minimization of a seed's failure. detcd-sim shrink tries more, on all CPUs.
+const shrinkRuns = 300
 
 // shrunk returns a small run that fails as another one; that one itself if there is none.
 func shrunk(r sim.Result) sim.Result {
-	end := time.Now().Add(shrinkWithin)
-	small, err := shrink.Small(sim.Options{Seed: r.Seed, Kind: r.Kind}, nil,
-		func() bool { return time.Now().After(end) })
+	small, err := shrink.Bounded(sim.Options{Seed: r.Seed, Kind: r.Kind}, shrinkRuns, nil,
+		func() bool { return false })
 	if err == nil {
 		small.Path = filepath.Join(os.TempDir(), fmt.Sprintf("detcd-seed-%d.plan", r.Seed))
 		err = os.WriteFile(small.Path, []byte(small.String()), 0o644)
@@ -260,6 +257,31 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 	for _, m := range sum.Marks.Missing(false) {
 		t.Errorf("no seed has reached this (%s): %s. If `detcd-sim -marks` says that many seeds reach it, add one of them to the list above; if few do, declare it with mark.Rare; "+
 			"if none does any more, something has stopped doing its work", m.Where, m.Name)
+	}
+}
+
+// In the plans of testdata/slow, several faults at once slow the recovery too much. One that passes
+// is no longer a known limit, and belongs in testdata/plans.
+func TestSimulate_SlowPlansStillFail(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
+	files, err := filepath.Glob("testdata/*/*.plan")
+	if err != nil || len(files) == 0 {
+		t.Fatal("there are no plans", err)
+	}
+	for _, file := range files {
+		switch filepath.Base(filepath.Dir(file)) {
+		case "plans": // the test above runs it
+		case "slow":
+			p, err := sim.ReadPlanFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r := sim.Simulate(sim.Options{Plan: p}); r.Failure == nil {
+				t.Errorf("%s passes: move it to testdata/plans", file)
+			}
+		default:
+			t.Errorf("no test runs %s: move it to testdata/plans or testdata/slow", file)
+		}
 	}
 }
 

@@ -51,7 +51,18 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
-      - run: go run -pgo=cmd/detcd-sim/soak.pgo ./cmd/detcd-sim -keep-going -seeds=25000 -from=${{ github.run_number }}00000
+      - run: go run -pgo=cmd/detcd-sim/soak.pgo ./cmd/detcd-sim -keep-going -for=150m -from=${{ github.run_number }}00000
+  coverage:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: make coverage
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with: {name: unreached, path: tmp/coverage/unreached.txt}
   detcdtest:
     runs-on: ubuntu-latest
     timeout-minutes: 90

@@ -32,12 +32,18 @@ func runMany(f flags, out io.Writer) error {
 	c.sum.Focused = map[string]*sim.Totals{}
 	c.progress = startProgress(f)
 	start := time.Now()
+	if f.duration > 0 {
+		c.deadline = start.Add(f.duration)
+	}
 	var wg sync.WaitGroup
 	for range max(1, f.procs) {
 		wg.Go(c.work)
 	}
 	wg.Wait()
 	c.sum.Seconds = time.Since(start).Seconds()
+	if f.duration > 0 && !c.stop {
+		c.flags.seeds = c.next - f.from
+	}
 	c.progress.clear()
 	missed := c.missedMarks()
 	for _, mark := range missed {
@@ -106,6 +112,7 @@ type coordinator struct {
 	flags      flags
 	executable string
 	out        io.Writer
+	deadline   time.Time // of -for, or zero
 
 	mu       sync.Mutex
 	next     uint64
@@ -133,16 +140,29 @@ func (s speed) ratio() float64 {
 	return s.simulated.Seconds() / s.cpu.Seconds()
 }
 
+// takeSeeds returns the next seeds for a worker, or none at the end. Seeds that were taken before
+// the deadline still run, so the batch leaves no holes.
+func (c *coordinator) takeSeeds() (from, n uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	timed := !c.deadline.IsZero()
+	if c.stop || timed && c.next > c.flags.from && time.Now().After(c.deadline) {
+		return 0, 0
+	}
+	remaining := c.flags.from + c.flags.seeds - c.next
+	n = min(maxBatch, remaining/uint64(2*max(1, c.flags.procs)))
+	if timed || n < minBatch {
+		n = min(remaining, minBatch)
+	}
+	from = c.next
+	c.next += n
+	return from, n
+}
+
 func (c *coordinator) work() {
 	for {
-		c.mu.Lock()
-		remaining := c.flags.from + c.flags.seeds - c.next
-		share := remaining / uint64(2*max(1, c.flags.procs))
-		from, n := c.next, min(remaining, max(minBatch, min(maxBatch, share)))
-		c.next += n
-		stop := c.stop
-		c.mu.Unlock()
-		if n == 0 || stop {
+		from, n := c.takeSeeds()
+		if n == 0 {
 			return
 		}
 		for n > 0 && !c.stopped() {

@@ -22,6 +22,7 @@ Usage:
   detcd-sim -seed=42                 print its result; minimize and explain a failure
   detcd-sim -seed=42 -kind=disk      run a short one that stresses one subsystem
   detcd-sim [-from=1] [-seeds=1000]  run every kind for many seeds, on all CPUs
+  detcd-sim -for=1h -keep-going      the same for an hour; group failures by invariant
   detcd-sim -plan=FILE               run a plan
 
 Commands (add -h for their flags):
@@ -50,10 +51,12 @@ const (
 	mixedHelp   = "start clusters with mixed builds, one format version apart"
 	withoutHelp = "disable this `invariant`, to see whether another one catches the same bug"
 	procsHelp   = "`number` of parallel processes"
+	runsHelp    = "`number` of runs to spend minimizing a failure"
 )
 
 type flags struct {
 	from, seeds uint64
+	duration    time.Duration
 	procs       int
 	asJSON      bool
 	keepGoing   bool
@@ -62,6 +65,7 @@ type flags struct {
 	plan        string
 	plans       bool
 	shrinkTime  time.Duration
+	shrinkRuns  int
 	stopAt      uint64
 	trace       string
 	story       string
@@ -85,6 +89,8 @@ func (f *flags) define() *flag.FlagSet {
 	}
 	set.Uint64Var(&f.from, "from", 1, "first `seed`")
 	set.Uint64Var(&f.seeds, "seeds", 1000, "`number` of seeds")
+	set.Var(parse.DurationFlag(&f.duration, 0), "for",
+		"start no more seeds after this `time`; without -seeds, that is the only limit")
 	set.IntVar(&f.procs, "procs", runtime.NumCPU(), procsHelp)
 	set.BoolVar(&f.asJSON, "json", false, "print the summary of many seeds as JSON")
 	set.BoolVar(&f.keepGoing, "keep-going", false, "continue after a seed fails")
@@ -99,8 +105,9 @@ func (f *flags) define() *flag.FlagSet {
 		"with -seed or -plan: print the setup, main events, checks and verdict")
 	set.StringVar(&f.story, "story", "", "with -seed or -plan: write a readable log to this `file`")
 	set.StringVar(&f.trace, "trace", "", "with -seed or -plan: write every event to this `file`")
-	set.Var(parse.DurationFlag(&f.shrinkTime, 30*time.Second), "shrink",
-		"with -seed: `time` to spend minimizing a failure; 0 skips it")
+	set.IntVar(&f.shrinkRuns, "runs", 1000, "with -seed: "+runsHelp)
+	set.Var(parse.DurationFlag(&f.shrinkTime, noTimeLimit), "shrink",
+		"with -seed: also stop minimizing after this `time`; 0 skips it")
 
 	set.StringVar(&f.outputDir, "pictures", os.TempDir(),
 		"`directory` for minimized plans and diagrams of non-linearizable histories")

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -61,10 +62,13 @@ func run(args []string, out io.Writer) error {
 	if f.stopAt == 0 { // a debugger may pause indefinitely
 		go watchForLoops(f.limit)
 	}
-	seedSet := false
-	set.Visit(func(g *flag.Flag) { seedSet = seedSet || g.Name == "seed" })
+	given := map[string]bool{}
+	set.Visit(func(g *flag.Flag) { given[g.Name] = true })
+	if f.duration > 0 && !given["seeds"] {
+		f.seeds = math.MaxInt32
+	}
 	switch {
-	case seedSet || f.plan != "":
+	case given["seed"] || f.plan != "":
 		return runOne(f, out)
 	case f.trace != "" || f.story != "" || f.timeline:
 		return errors.New("-timeline, -story and -trace describe one run: add -seed=N or -plan=FILE")
@@ -120,8 +124,8 @@ func runOne(f flags, out io.Writer) error {
 
 // explainMinimized minimizes a failure, and reports on the resulting plan. Minimizing can fail.
 func explainMinimized(o sim.Options, f flags, out io.Writer) error {
-	fmt.Fprintf(out, "minimizing the failure for up to %v (-shrink=0 skips this)\n", f.shrinkTime)
-	plan, _, err := minimize(o, f.procs, f.shrinkTime)
+	fmt.Fprintf(out, "minimizing the failure in up to %d runs (-shrink=0 skips this)\n", f.shrinkRuns)
+	plan, _, err := minimize(o, shrinkBound{procs: f.procs, runs: f.shrinkRuns, time: f.shrinkTime})
 	if err == nil {
 		err = savePlan(plan, filepath.Join(f.outputDir, fmt.Sprintf("detcd-seed-%d.plan", o.Seed)))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/cluster"
 )
 
 // asCommand makes the test binary act as detcd-sim, also for the workers that it starts.
@@ -75,6 +76,7 @@ func TestCommandLine(t *testing.T) {
 		{"-plan=bad.plan", 1, `^seed=[^\n]*\nthe plan violated the invariant: `, "^$"},
 		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,30}PASS: 2 of 2 seeds \(32 to 33\)\n$`,
 			`^0/2 seeds.*\n1/2 seeds.*\n2/2 seeds, 0 failed\n$`},
+		{"-from=32 -for=1ns -kind=liveness", 0, `PASS: 20 of 20 seeds \(32 to 51\)\n$`, "left"},
 		{"-from=32 -seeds=1 -marks", 0, `^marks +\d+ of \d+ reached.*\nPASS[^\n]*\n$`, "1/1"},
 		{"-seed=42 -limit=1ns", 1, "^$", `loop at event \d+.*debug -at=\d+ -seed=42\n.*sim.Simulate`},
 		{"-from=4 -seeds=2 -limit=1ns -kind=whole", 1,
@@ -88,6 +90,20 @@ func TestCommandLine(t *testing.T) {
 			!regexp.MustCompile("(?s)"+c.stderr).MatchString(stderr) {
 			t.Errorf("want %+v, got exit code %d\nstdout: %s\nstderr: %s", c, code, stdout, stderr)
 		}
+	}
+}
+
+func TestGroupByInvariant_ListsTheLargestGroupFirst(t *testing.T) {
+	got := groupByInvariant([]sim.Result{
+		{Seed: 1, Failure: &cluster.Failure{Promise: "durability"}},
+		{Seed: 2, Kind: "disk", Failure: &cluster.Failure{Promise: "liveness"}},
+		{Seed: 3},
+		{Seed: 4, Failure: &cluster.Failure{Promise: "liveness"}},
+	})
+	const want = "\nFailed runs by invariant:\n" +
+		"     2  liveness: 2/disk 4\n     1  durability: 1\n     1  no result: 3\n"
+	if got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

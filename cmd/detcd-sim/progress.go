@@ -16,11 +16,12 @@ type progress struct {
 	terminal       bool
 	done, total    uint64
 	start, printed time.Time
+	duration       time.Duration // of -for, or 0
 }
 
 func startProgress(f flags) *progress {
 	p := &progress{out: os.Stderr, terminal: term.IsTerminal(int(os.Stderr.Fd())),
-		total: f.seeds, start: time.Now()}
+		total: f.seeds, duration: f.duration, start: time.Now()}
 	if f.asJSON && !p.terminal {
 		p.out = io.Discard // a script may read both streams as JSON
 	}
@@ -40,7 +41,10 @@ func (p *progress) print(failed int) {
 	p.clear()
 	p.printed = time.Now()
 	line := fmt.Sprintf("%d/%d seeds, %d failed", p.done, p.total, failed)
-	if p.done > 0 && p.done < p.total {
+	if p.duration > 0 {
+		remaining := max(0, p.duration-time.Since(p.start)).Round(time.Second)
+		line = fmt.Sprintf("%d seeds, %d failed, about %v left", p.done, failed, remaining)
+	} else if p.done > 0 && p.done < p.total {
 		remaining := float64(time.Since(p.start)) / float64(p.done) * float64(p.total-p.done)
 		line += fmt.Sprintf(", about %v left", time.Duration(remaining).Round(time.Second))
 	}

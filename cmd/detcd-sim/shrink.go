@@ -23,6 +23,15 @@ import (
 // defaultRunTimeout is the time after which a run counts as hung.
 const defaultRunTimeout = 2 * time.Minute
 
+// shrinkBound limits the effort of a minimization.
+type shrinkBound struct {
+	procs, runs int
+	time        time.Duration
+}
+
+// noTimeLimit leaves a minimization bounded by its runs.
+const noTimeLimit = 24 * time.Hour
+
 // shrinkCommand minimizes the failure of a seed or plan, and writes the resulting plan.
 func shrinkCommand(args []string, out io.Writer) error {
 	set := flag.NewFlagSet("detcd-sim shrink", flag.ContinueOnError)
@@ -30,10 +39,11 @@ func shrinkCommand(args []string, out io.Writer) error {
 	set.Uint64Var(&o.Seed, "seed", 0, "shrink the failure of this `seed`")
 	path := set.String("plan", "", "shrink the failure of the plan in this `file`")
 	output := set.String("o", "", "write the minimized plan to this `file` (default: print it)")
-	procs := set.Int("procs", runtime.NumCPU(), procsHelp)
-	var timeout time.Duration
-	set.Var(parse.DurationFlag(&timeout, time.Minute), "within",
-		"`time` limit; the smallest plan so far is kept")
+	var bound shrinkBound
+	set.IntVar(&bound.procs, "procs", runtime.NumCPU(), procsHelp)
+	set.IntVar(&bound.runs, "runs", 3000, runsHelp)
+	set.Var(parse.DurationFlag(&bound.time, noTimeLimit), "within",
+		"also stop after this `time`; the plan then depends on the machine")
 	defineKind(set, &o.Kind)
 	set.BoolVar(&o.Mixed, "mixed", false, mixedHelp)
 	set.StringVar(&o.Without, "without", "", withoutHelp)
@@ -48,7 +58,7 @@ func shrinkCommand(args []string, out io.Writer) error {
 		}
 	}
 	go watchForLoops(defaultRunTimeout)
-	plan, runs, err := minimize(o, *procs, timeout)
+	plan, runs, err := minimize(o, bound)
 	if err != nil {
 		return err
 	}
@@ -66,15 +76,15 @@ func shrinkCommand(args []string, out io.Writer) error {
 }
 
 // minimize returns a minimized plan that fails like the run of o, and the number of runs used.
-func minimize(o sim.Options, procs int, timeout time.Duration) (*plan.Plan, int, error) {
-	deadline := time.Now().Add(timeout)
+func minimize(o sim.Options, bound shrinkBound) (*plan.Plan, int, error) {
+	deadline := time.Now().Add(bound.time)
 	pool := &workerPool{}
-	for range max(1, procs) {
+	for range max(1, bound.procs) {
 		flags := []string{"-plans", fmt.Sprintf("-mixed=%v", o.Mixed), "-without=" + o.Without}
 		pool.workers = append(pool.workers, &worker{flags: flags})
 	}
 	defer pool.stop()
-	plan, err := shrink.Small(o, func(kind string) shrink.Trial {
+	plan, err := shrink.Bounded(o, bound.runs, func(kind string) shrink.Trial {
 		pool.failureKind = kind
 		return pool.try
 	}, func() bool { return pool.err != nil || time.Now().After(deadline) })
@@ -164,9 +174,6 @@ type worker struct {
 	out   *bufio.Reader
 }
 
-// planTimeout limits a plan's run. A slower plan is no improvement.
-const planTimeout = 20 * time.Second
-
 // run runs a plan, and returns its Failure.Kind, or "" if it passes or times out.
 func (w *worker) run(p *plan.Plan) (kind string, err error) {
 	if w.cmd == nil {
@@ -180,7 +187,7 @@ func (w *worker) run(p *plan.Plan) (kind string, err error) {
 	}
 	process := w.cmd.Process              // stop clears w.cmd while the timer may still fire
 	kill := func() { _ = process.Kill() } // it may have just exited
-	timer := time.AfterFunc(planTimeout, kill)
+	timer := time.AfterFunc(defaultRunTimeout, kill)
 	defer timer.Stop()
 	if _, err = w.in.Write(append(text, '\n')); err == nil {
 		var line string

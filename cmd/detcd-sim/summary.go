@@ -130,23 +130,53 @@ func (c *coordinator) verdict() string {
 		ran, c.flags.seeds, c.flags.from, c.flags.from+ran-1)
 }
 
+// listRuns names the first runs, as SEED or SEED/KIND.
+func listRuns(runs []sim.Result) string {
+	var names []string
+	for _, r := range runs[:min(len(runs), maxFailedListed)] {
+		names = append(names, strings.TrimSuffix(fmt.Sprint(r.Seed, "/", r.Kind), "/"))
+	}
+	if len(runs) > maxFailedListed {
+		names = append(names, "…")
+	}
+	return strings.Join(names, " ")
+}
+
+// groupByInvariant lists failed runs by what they violate, the largest group first. One bug often
+// fails many runs, and would hide the others.
+func groupByInvariant(failed []sim.Result) (text string) {
+	groups := map[string][]sim.Result{}
+	for _, r := range failed {
+		kind := "no result"
+		if r.Failure != nil {
+			kind = r.Failure.Kind()
+		}
+		groups[kind] = append(groups[kind], r)
+	}
+	kinds := slices.SortedFunc(maps.Keys(groups), func(a, b string) int {
+		return cmp.Or(cmp.Compare(len(groups[b]), len(groups[a])), cmp.Compare(a, b))
+	})
+	text = "\nFailed runs by invariant:\n"
+	for _, kind := range kinds {
+		text += fmt.Sprintf("%6d  %s: %s\n", len(groups[kind]), kind, listRuns(groups[kind]))
+	}
+	return text
+}
+
 // failures lists the failed runs of so many seeds.
 func (c *coordinator) failures(ran uint64) string {
 	slices.SortStableFunc(c.failed, func(a, b sim.Result) int { return cmp.Compare(a.Seed, b.Seed) })
-	text := fmt.Sprintf("\nReproduce: %s\n", c.failed[0].Replay())
-	if ran < c.flags.seeds {
+	text := groupByInvariant(c.failed) + fmt.Sprintf("\nReproduce: %s\n", c.failed[0].Replay())
+	if c.stop && c.flags.duration > 0 {
+		text += "Stopped early; -keep-going continues after a failure.\n"
+	} else if ran < c.flags.seeds {
 		text += fmt.Sprintf("Stopped early; -keep-going runs all %d seeds.\n", c.flags.seeds)
 	}
-	var names []string
 	seeds := map[uint64]bool{}
 	for _, r := range c.failed {
 		seeds[r.Seed] = true
-		names = append(names, strings.TrimSuffix(fmt.Sprint(r.Seed, "/", r.Kind), "/"))
 	}
-	list := strings.Join(names[:min(len(names), maxFailedListed)], " ")
-	if len(names) > maxFailedListed {
-		list += " …"
-	}
+	list := listRuns(c.failed)
 	if c.sum.Hung > 0 {
 		list += fmt.Sprintf(" (%d timed out or crashed)", c.sum.Hung)
 	}

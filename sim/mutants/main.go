@@ -64,7 +64,7 @@ func main() {
 	flag.StringVar(&o.scoreFile, "score", "",
 		"update this score `file` from all results; with -only='^$', run nothing")
 	flag.BoolVar(&o.anew, "anew", false, "do not resume: also run the mutants that have a result")
-	flag.BoolVar(&o.shrink, "shrink", true, "minimize each failure, for up to a minute")
+	flag.BoolVar(&o.shrink, "shrink", true, "minimize each failure")
 	flag.Uint64Var(&o.alone, "alone", 0,
 		"run this `number` of seeds without the violated invariant, to see if another one fails")
 	flag.BoolVar(&o.separate, "separate", false, "compile each mutant by itself, which is slow")

@@ -7,11 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"time"
 )
-
-// shrinkTime limits the minimization of one failure.
-const shrinkTime = time.Minute
 
 // planSize matches the size in the first line of a minimized plan.
 var planSize = regexp.MustCompile(`: (\d+) members, (\d+) requests, (\d+) faults(?:, with (.*))?\n`)
@@ -34,7 +30,7 @@ func (r *runner) shrinkFailure(m mutant, run simRun, mutated, baseline program) 
 		return "", err
 	}
 	shrink := mutated.command("shrink", fmt.Sprint("-seed=", run.seed), "-kind="+run.kind, "-o="+path,
-		fmt.Sprint("-procs=", r.procs), fmt.Sprint("-within=", shrinkTime))
+		fmt.Sprint("-procs=", r.procs))
 	if out, err := shrink.CombinedOutput(); err != nil {
 		fmt.Printf("  %s\n", strings.TrimSpace(string(out)))
 		return "?", nil

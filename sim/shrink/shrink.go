@@ -9,6 +9,7 @@ package shrink
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,9 +27,18 @@ import (
 // may run them in parallel.
 type Trial func(plans []*plan.Plan) int
 
-// Small returns a minimized plan that fails like the run of o. newTrial returns the Trial for a
-// Failure.Kind. If newTrial is nil, plans run sequentially in this process.
+// Small is Bounded without a limit on runs.
 func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bool) (*plan.Plan, error) {
+	return Bounded(o, math.MaxInt, newTrial, shouldStop)
+}
+
+// Bounded returns a minimized plan that fails like the run of o. It stops after about maxRuns
+// trials, counted as if they ran in sequence, so the result is the same on every machine unless
+// shouldStop ends it sooner. newTrial returns the Trial for a Failure.Kind. If newTrial is nil,
+// plans run in this process.
+func Bounded(
+	o sim.Options, maxRuns int, newTrial func(kind string) Trial, shouldStop func() bool,
+) (*plan.Plan, error) {
 	o.Noted = o.Plan == nil
 	r := sim.Simulate(o)
 	if r.Failure == nil {
@@ -48,7 +58,8 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 	if failedAt := r.Failure.At; !r.Failure.Judged {
 		p.Until = failedAt + failedAt/4 + 2*time.Second // with other random choices the failure may come later
 	}
-	s := &shrinker{failureKind: r.Failure.Kind(), plan: p, try: try, shouldStop: shouldStop}
+	s := &shrinker{failureKind: r.Failure.Kind(), plan: p, try: try}
+	s.shouldStop = func() bool { return s.runs >= maxRuns || shouldStop() }
 	s.recordRequests = func(p *plan.Plan) map[string][]plan.Event {
 		recording := sim.Options{Plan: p, Noted: true, Mixed: o.Mixed, Without: o.Without}
 		return sim.Simulate(recording).Noted.Spare
@@ -131,6 +142,8 @@ type shrinker struct {
 	plan        *plan.Plan
 	try         Trial
 	shouldStop  func() bool
+	// runs counts the plans up to the first failing one of each Trial.
+	runs int
 	// rejected has the texts of the plans that did not fail. Later rounds generate them again.
 	rejected map[string]bool
 	// recordRequests runs a plan, and returns the requests that its parts generate, by part name.
@@ -164,6 +177,7 @@ func (s *shrinker) firstFailing(plans []*plan.Plan) int {
 		s.rejected = make(map[string]bool)
 	}
 	for i, text := range texts {
+		s.runs++
 		if found >= 0 && i >= found {
 			return indexes[found]
 		}

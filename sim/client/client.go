@@ -142,6 +142,7 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 	r.History = append(r.History, linearizability.Operation{Client: c.ID, By: cred.caller, Call: r.Stamp(), Return: linearizability.Never,
 		Request: unwrapRequest(msg), Outcome: linearizability.Unknown, Member: uint64(s.Peer.ID)})
 	r.Groups = append(r.Groups, group)
+	r.Methods = append(r.Methods, methodPath(msg))
 	if !c.isLoad && !isInspectRequest(msg) {
 		r.sent++
 	}

@@ -100,8 +100,9 @@ type records struct {
 	// sent and succeeded count the requests that use up Setup.OpsMost: all but detcd's own calls
 	// and the load.
 	sent, succeeded int
-	// Groups has the key group of each operation in the history.
-	Groups     []string
+	// Groups and Methods have the key group and the gRPC method of each operation in the history.
+	Groups, Methods []string
+
 	Watches    []*watches.Record
 	Leases     []*leases.Record
 	leaseLists []leases.List

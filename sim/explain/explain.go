@@ -50,6 +50,7 @@ func (na *Narrator) Account() string {
 	na.Story.Finish(na.Checks.Truth)
 	var b strings.Builder
 	w := na.newWindow(na.Failure)
+	na.writeCalls(&b)
 	fmt.Fprintf(&b, "\n%s\n", setupSummary(&na.Setup, na.Checks.Older != 0))
 	w.writeEntries(&b)
 	fmt.Fprintf(&b, "the members at %s:\n", linearizability.Clock(int64(w.end)))
@@ -67,6 +68,16 @@ func (na *Narrator) Account() string {
 // FailedAt returns when a failed run went wrong. History checks detect that only at the end.
 func FailedAt(c *client.Clients) time.Duration {
 	return (&Narrator{Clients: c}).newWindow(c.Failure).end
+}
+
+// writeCalls names the RPC and the member of each operation that the failure concerns.
+func (na *Narrator) writeCalls(b *strings.Builder) {
+	for _, op := range na.Failure.Ops[:min(len(na.Failure.Ops), maxEntries)] {
+		if op < len(na.History) { // other requests originate in a member
+			fmt.Fprintf(b, "  op %d is a call of %s at %s\n", op, na.Methods[op],
+				na.NameOf(port.MemberID(na.History[op].Member)))
+		}
+	}
 }
 
 // writePending lists the pending requests of a run that failed before the final checks.

@@ -22,7 +22,8 @@ import (
 // that is nearly everything.
 type window struct {
 	narrator       *Narrator
-	subjectPattern *regexp.Regexp // matches the ops, watches, clients, leases and entries involved
+	subjectPattern *regexp.Regexp // matches the ops, watches, leases and entries involved
+	clientPattern  *regexp.Regexp // matches the clients involved
 	memberPattern  *regexp.Regexp // matches the members involved
 	entries        map[uint64]bool
 	namedEntries   map[uint64]bool // the entries that the failure's text names
@@ -40,6 +41,9 @@ const (
 	maxRepeats = 4
 	// minFoldedLines is the shortest run of omitted lines that gets a marker.
 	minFoldedLines = 100
+	// lookBack is how long before its end the window of a long history begins, except for the
+	// lines about its subjects. Older faults that still matter are listed as active.
+	lookBack = 10 * time.Second
 	// windowTail is how far a window extends past its end time.
 	windowTail = 200 * time.Millisecond
 )
@@ -72,11 +76,13 @@ func (na *Narrator) newWindow(f *cluster.Failure) *window {
 			w.extendTo(responses[len(responses)-1].Stamp)
 		}
 	}
+	var clients []string
 	for _, id := range f.Clients {
 		if len(f.Ops) == 0 { // otherwise Ops selects the relevant requests
-			subjects = append(subjects, fmt.Sprintf("(client|watcher|observer) %d", id))
+			clients = append(clients, fmt.Sprintf("(client|watcher|observer) %d", id))
 		}
 	}
+	w.clientPattern = wordsPattern(clients)
 	for _, id := range f.Leases {
 		subjects = append(subjects, fmt.Sprintf("lease %x", id))
 	}
@@ -143,6 +149,10 @@ func (w *window) rank(l *story.Line) int {
 		return rankOmitted
 	case l.Event == w.failureEvent && w.failureEvent != 0, w.subjectPattern.MatchString(l.Text):
 		return 0
+	case l.At < w.end-lookBack && len(w.narrator.History) > maxOpsShown:
+		return rankOmitted
+	case w.clientPattern.MatchString(l.Text):
+		return 1
 	case (l.Kind == story.OfClients || l.Kind == story.OfDisk) &&
 		len(w.narrator.History) > maxOpsShown:
 		return rankOmitted // successful requests would crowd out the faults

@@ -154,13 +154,14 @@ type Span struct {
 	Since time.Duration
 }
 
-// ActiveAt returns the effects that were active at a time.
+// ActiveAt returns the effects that were active at a time. That includes those which end then, as
+// a failed run heals its faults at the instant of the failure.
 func (t *Table) ActiveAt(at time.Duration) []Span { return t.ActiveWithin(at, at) }
 
 // ActiveWithin returns the effects that were active at any time of an interval.
 func (t *Table) ActiveWithin(from, to time.Duration) (spans []Span) {
 	for _, e := range t.history {
-		if e.since <= to && (e.until == 0 || e.until > from) {
+		if e.since <= to && (e.until == 0 || e.until >= from) {
 			spans = append(spans, Span{e.Target, e.value, e.since})
 		}
 	}

@@ -16,7 +16,10 @@ func (ch *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 		}
 	}
 	deadline := ch.bounds.expiryDeadline(lt.ttl, lastRenewal)
-	if ch.bounds.Expired != nil && ch.endTime(lt) != Forever && !ch.mayBeRevoked(lt, end) {
+	// An expiry that is prompt even for a steady leader needs no excuse.
+	late := end > lastRenewal+ch.bounds.maxTrueDuration(min(lt.ttl, maxTTL)*1e9)+ch.bounds.Slack
+	decided := deadline != Forever || lastRenewal == Forever || late
+	if ch.bounds.Expired != nil && decided && ch.endTime(lt) != Forever && !ch.mayBeRevoked(lt, end) {
 		ch.bounds.Expired(deadline != Forever)
 	}
 	if end > deadline {

@@ -90,7 +90,7 @@ type Bounds struct {
 	Slack int64
 	// Now is the end of the run.
 	Now int64
-	// Expired, if set, is called for each expiry, with whether the check had a deadline for it.
+	// Expired, if set, is called for each expiry that had a deadline, and each late one without.
 	Expired func(hadDeadline bool)
 }
 

@@ -21,13 +21,16 @@ type backupState struct {
 	owners map[string]uint64
 	// noted has the entries of each series that committed notes have called restorable or uploaded.
 	noted map[string][]uint64
+	// orphans are the objects whose last upload has failed. They may still arrive.
+	orphans map[string]bool
 }
 
 func (c *Checks) addBucketChecks() {
 	if c.Bucket == nil {
 		return
 	}
-	c.backups = backupState{map[string]*archive.Catalog{}, map[string]uint64{}, map[string][]uint64{}}
+	c.backups = backupState{catalogs: map[string]*archive.Catalog{}, owners: map[string]uint64{},
+		noted: map[string][]uint64{}, orphans: map[string]bool{}}
 	c.Bucket.Changed = c.handleBucketChange
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Seat, c.Counts.LastOnes}
@@ -56,6 +59,10 @@ func (c *Checks) LastNoted(history string, index uint64) (last uint64) {
 	}
 	return last
 }
+
+// Orphaned reports whether an object is in the bucket although its uploader saw a failure. No
+// leader need continue it.
+func (c *Checks) Orphaned(o archive.Object) bool { return c.backups.orphans[o.Name()] }
 
 // isRestorable reports whether an entry of a backup series can be restored, or could until it was
 // pruned.
@@ -150,7 +157,9 @@ type checkedBucket struct {
 
 func (b checkedBucket) Put(name string, write func(io.Writer) error) (int64, error) {
 	b.checkOwner(name)
-	return b.Bucket.Put(name, write)
+	stored, err := b.Bucket.Put(name, write)
+	b.checks.backups.orphans[name] = err != nil
+	return stored, err
 }
 
 func (b checkedBucket) Remove(name string) error {

@@ -36,7 +36,9 @@ func (cl *Clients) Judge() (visualize func(io.Writer) error) {
 	c := cl.Checks
 	cl.Judging = true
 	cl.Violated(requests.CheckWitnessServing(c.Log, cl.History, func(in *pb.InternalRaftRequest) bool {
-		return verdict.MemberRequest.If(&cl.Counts,
+		// The checks of leases and of the revision history judge each of these.
+		judged := in.GetLeaseRevoke() != nil || in.GetCompaction() != nil && isAutomaticRequest(&cl.Setup, in)
+		return judged || verdict.MemberRequest.If(&cl.Counts,
 			isServiceRequest(in) || cl.Counts.Floods > 0 && IsFlood(in) || isAutomaticRequest(&cl.Setup, in))
 	}))
 	if cl.Failure == nil {
@@ -103,6 +105,7 @@ func (cl *Clients) Judge() (visualize func(io.Writer) error) {
 	verdict.Replay.Pass(&cl.Counts)
 	verdict.Porcupine.Add(&cl.Counts, cl.Counts.PorcupineChecked, cl.Counts.PorcupineSkipped,
 		verdict.BeyondPorcupine)
+	verdict.SearchLimit.If(&cl.Counts, report.Undecided+report.LeftOut > 0)
 	return report.Picture
 }
 
@@ -125,12 +128,9 @@ func (cl *Clients) leaseBounds() leases.Bounds {
 		Promotion: int64(config.TickInterval) * int64(config.ElectionTicks), Slack: leaseSlack, Now: cl.Now()}
 }
 
-// isServiceRequest reports whether a member may have proposed r for a lock or election call, or a
-// lease expiry.
+// isServiceRequest reports whether a member may have proposed r for a lock or election call.
 func isServiceRequest(r *pb.InternalRaftRequest) bool {
 	switch {
-	case r.GetLeaseRevoke() != nil: // leases expire
-		return true
 	case r.GetTxn() != nil:
 		return comparesQueueKey(r.GetTxn().GetCompare())
 	case r.GetDeleteRange() != nil:

@@ -23,7 +23,8 @@ type pendingWait struct {
 	link      *Link
 	name      string
 	startedAt time.Duration // in waitTracker.runTime
-	timeout   time.Duration // 0: see waitBound
+	timeout   time.Duration
+	unbounded bool // it may exceed the timeout, except in the steady state
 	answered  bool
 }
 
@@ -56,10 +57,11 @@ func waitBound(need call.Need) (name string, timeouts int) {
 // trackWait records a call's wait. answered must be called once the call has its result.
 func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
 	name, timeouts := waitBound(need)
-	verdict.UnboundedWait.If(&rt.clients.Counts, name != "" && timeouts == 0)
 	config := &rt.clients.Setup
 	wait := &pendingWait{link: l, name: name, startedAt: rt.runTime,
-		timeout: time.Duration(timeouts) * max(config.RequestTimeout(), 2*config.ElectionTimeout())}
+		unbounded: timeouts == 0,
+		timeout: time.Duration(max(timeouts, 1)) *
+			max(config.RequestTimeout(), 2*config.ElectionTimeout())}
 	l.pendingWaits++
 	if name != "" {
 		rt.waits = append(rt.waits, wait)
@@ -87,7 +89,9 @@ func (rt *callRuntime) checkPendingWaits() {
 	rt.checkLockWaits()
 	for _, wait := range rt.unanswered() {
 		// The extra second allows for ticks and a slow clock.
-		if waited := rt.runTime - wait.startedAt; wait.timeout > 0 && waited > wait.timeout+time.Second {
+		waited := rt.runTime - wait.startedAt
+		overdue := waited > wait.timeout+time.Second
+		if overdue && !verdict.UnboundedWait.If(&rt.clients.Counts, wait.unbounded) {
 			rt.fail(wait.link, PromiseAnswered, "%s has no result after the member has run for %v",
 				wait.name, waited.Round(time.Millisecond))
 		}

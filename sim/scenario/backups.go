@@ -122,12 +122,8 @@ func ShippedLeads(r *Run) {
 	all, _ := archive.List(r.Bucket) // the bucket is healthy
 	for _, catalog := range all {
 		from := &offline.Shipped{Bucket: r.Bucket, Catalog: catalog}
-		spans := catalog.Spans()
-		for i, s := range spans {
-			if i > 0 && r.Checks.Noted(catalog.History, spans[i-1].To.Index) &&
-				!mayLoseLog(r, catalog.History, spans[i-1].To.Index, s.From.Index) {
-				r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
-			}
+		checkGaps(r, catalog)
+		for _, s := range catalog.Spans() {
 			checkRestoreAt(r, from, offline.Moment{Index: s.To.Index})
 			for range restoreSamples {
 				index := rng.Between(int64(s.From.Index), int64(s.To.Index))
@@ -143,6 +139,20 @@ func ShippedLeads(r *Run) {
 		found, err := from.Verify(offlineMeans(r))
 		if err != nil || len(found.Bad) > 0 {
 			r.Failf(invariantRestorable, "history %s does not verify: %v %v", catalog.History, err, found.Bad)
+		}
+	}
+}
+
+// checkGaps requires a cause for each gap between restorable intervals. An interval that only
+// orphaned full backups begin is ignored: one may arrive after its neighbours were pruned.
+func checkGaps(r *Run, catalog *archive.Catalog) {
+	spans := slices.DeleteFunc(catalog.Spans(), func(s archive.Span) bool {
+		return !slices.ContainsFunc(s.Bases, func(o archive.Object) bool { return !r.Checks.Orphaned(o) })
+	})
+	for i := 1; i < len(spans); i++ {
+		from, to := spans[i-1].To.Index, spans[i].From.Index
+		if r.Checks.Noted(catalog.History, from) && !mayLoseLog(r, catalog.History, from, to) {
+			r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
 		}
 	}
 }
@@ -262,13 +272,8 @@ func mayLoseLog(r *Run, series string, from, to uint64) bool {
 		return *cluster.Local[ledUntil](s) >= ledUntil(since) &&
 			(s.Installed > from || wasFull || r.Setup.TightDisks || s.Host.FailedReads() > 0)
 	}
-	// An upload whose response is lost, or that arrives after its neighbours were pruned, leaves an
-	// object that the leader does not continue.
-	badBucket := slices.ContainsFunc(faults, func(e effect.Span) bool {
-		return e.Part == fault.BucketEffect && e.Since <= time.Duration(r.Checks.First[to-1].Time)
-	})
-	return verdict.BackupGap.If(&r.Counts, int64(size) > r.Setup.Node.RetainBytes || badBucket ||
-		slices.ContainsFunc(r.Seats, lacksLog))
+	return verdict.BackupGap.If(&r.Counts,
+		int64(size) > r.Setup.Node.RetainBytes || slices.ContainsFunc(r.Seats, lacksLog))
 }
 
 // ledUntil is when a member last ended a turn as leader.

@@ -136,8 +136,9 @@ func (se *Setup) scaleFiles(scaler *limitScaler) {
 func (se *Setup) scaleReplication(scaler *limitScaler) {
 	l := &se.Node.Limits
 	scale(scaler, "append bytes", &l.AppendBytes, 1, 1<<20)
-	scale(scaler, "appends under way", &l.AppendsUnderWay, 1, 512)
-	scale(scaler, "append bytes under way", &l.AppendsUnderWayBytes, 1, 32<<20)
+	// Every server's window holds several entries. With one, each commit would take a round trip.
+	scale(scaler, "appends under way", &l.AppendsUnderWay, 8, 512)
+	scale(scaler, "append bytes under way", &l.AppendsUnderWayBytes, 4<<10, 32<<20)
 	if inflight := l.AppendsUnderWayBytes; inflight > 0 {
 		l.AppendBytes = min(cmp.Or(l.AppendBytes, 1<<20), inflight)
 	}

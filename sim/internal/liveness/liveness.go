@@ -7,7 +7,8 @@
 //
 // If only one member is faulty, a client with all endpoints must be served too, although it also
 // calls that member. In half of the runs the last fault comes only after the core has settled. That
-// client's calls must then succeed from three election timeouts later on.
+// client's calls must then succeed from three election timeouts later on, and its lease of 10 s
+// must last throughout.
 //
 // CheckShort does the same on a new cluster under load, and also gives all members one fault. What
 // a member owes follows from the injected faults, never from its own verdict.
@@ -22,7 +23,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/internal/damage"
@@ -36,6 +39,7 @@ const (
 	promiseServes   = "a healthy quorum serves"
 	promiseLeader   = "a healthy quorum keeps its leader"
 	promiseRedirect = "one sick member fails no client"
+	promiseLease    = "one sick member ends no lease"
 	promiseAlarm    = "a full disk stops no quorum that has space"
 	promiseHandover = "a sick leader hands over"
 
@@ -55,6 +59,7 @@ type core struct {
 	members    []*cluster.Seat
 	probes     []*probe
 	balancer   *balancer
+	keeper     *keeper
 	// stepDeadline is how long each step of a probe may take.
 	stepDeadline time.Duration
 	// progressOnly lets a core whose probe has failed settle again, until the run's deadline.
@@ -123,6 +128,7 @@ func newCore(clients *client.Clients, chance *prng.Source, leaderLast int) *core
 // startBalancer starts the client with all endpoints. Only its promised calls count as verdicts.
 func (c *core) startBalancer() {
 	c.balancer = newBalancer(c.Clients, c.endpoints)
+	c.keeper = newKeeper(c.Clients, c.endpoints)
 	c.balancer.binding = func(began time.Duration) bool {
 		return c.promisedFrom != 0 && began >= c.promisedFrom && c.faultyMembers() <= 1 && !c.isMixed()
 	}
@@ -153,6 +159,7 @@ func (c *core) judge(deadline time.Duration) {
 
 // judgeNewFaults is judge for faults that have just begun.
 func (c *core) judgeNewFaults() {
+	c.keeper.promise()
 	c.adapt()
 	c.changedAt = c.World.Now()
 	c.promisedFrom = c.changedAt + redirectWithin*c.Setup.ElectionTimeout()
@@ -161,6 +168,7 @@ func (c *core) judgeNewFaults() {
 
 func (c *core) stop() {
 	c.balancer.stop()
+	c.keeper.stop()
 	for _, p := range c.probes {
 		p.stop()
 	}
@@ -219,6 +227,9 @@ func (c *core) add(s *cluster.Seat) {
 func (c *core) noteChange() {
 	c.changedAt = c.World.Now()
 	c.promisedFrom = 0
+	if c.keeper != nil {
+		c.keeper.release()
+	}
 }
 
 // endpoints returns the voters that the balancer calls. A frozen process cannot redirect a client.
@@ -304,6 +315,7 @@ func (c *core) adapt() {
 		}
 	}
 	c.checkBalancer(mixed)
+	c.checkKeeper(mixed)
 }
 
 // checkBalancer fails the run if a promised call has failed. A member's exit is a new fault.
@@ -329,6 +341,25 @@ func (c *core) checkBalancer(mixed bool) {
 	}
 }
 
+// checkKeeper fails the run if a renewed lease has been lost beside one faulty member.
+func (c *core) checkKeeper(mixed bool) {
+	leader := c.Leader()
+	k := c.keeper
+	k.distant = k.distant || leader != nil && slices.Contains(c.distant, leader) && c.isFaulty(leader)
+	k.several = k.several || c.faultyMembers() > 1
+	if !k.isLost() {
+		return
+	}
+	if verdict.SeveralFaulty.If(&c.Counts, k.several) || verdict.MixedBuilds.If(&c.Counts, mixed) ||
+		verdict.DistantLeader.If(&c.Counts, k.distant) {
+		k.release()
+		return
+	}
+	k.fail(promiseLease, "%v are healthy, but a client with all endpoints has not renewed its lease "+
+		"of %v since %s; at %s it %s", c.members, keeperTTL, linearizability.Clock(int64(k.renewedAt)),
+		k.seat.Name, k.problem)
+}
+
 func (c *core) isFaulty(s *cluster.Seat) bool { return s.Absent && len(c.Effects.On(s.Host)) > 0 }
 
 // faultyMembers counts the members that are down, damaged or have a fault.
@@ -351,7 +382,7 @@ func (c *core) mustHandOver(s *cluster.Seat) bool {
 // leader is cut from it or distant, and may stay.
 func (c *core) owes(p *probe) bool {
 	leader := c.Leader()
-	cut := leader != nil && c.isFaulty(leader) && c.isLinkFaulty(leader, p.seat)
+	cut := leader != nil && c.isFaulty(leader) && c.isOutOfReach(leader, p.seat)
 	if verdict.CutFromLeader.If(&c.Counts, cut) {
 		p.excusedAt = c.World.Now()
 		return false
@@ -359,11 +390,20 @@ func (c *core) owes(p *probe) bool {
 	return !p.seat.Removed
 }
 
-// isLinkFaulty reports whether a fault affects the messages between two members.
-func (c *core) isLinkFaulty(a, b *cluster.Seat) bool {
-	return slices.ContainsFunc(c.Effects.On(a.Host), func(e effect.Target) bool {
-		return e.Host == b.Host || e.Peer == b.Host
-	})
+// isOutOfReach reports whether a fault cuts a link between two members, or makes their round trip
+// exceed half the election timeout.
+func (c *core) isOutOfReach(a, b *cluster.Seat) bool {
+	var roundTrip time.Duration
+	for _, e := range c.Effects.ActiveAt(c.World.Now()) {
+		switch between := e.Host == a.Host && e.Peer == b.Host || e.Host == b.Host && e.Peer == a.Host; {
+		case !between:
+		case e.Kind == effect.CutLink || e.Kind == effect.Undialable:
+			return true
+		case e.Kind == effect.SlowLink && e.Part == port.Urgent:
+			roundTrip += e.Value.(time.Duration)
+		}
+	}
+	return roundTrip > c.Setup.ElectionTimeout()/2
 }
 
 // campaigns reports whether a member's term is ahead of the leader's, or about to be.
@@ -424,6 +464,7 @@ func (c *core) observe() (decided bool) {
 	if c.promisedFrom == 0 {
 		c.promisedFrom = began
 	}
+	c.keeper.promise()
 	c.Story.Say("the core has settled under %s", leader.Seat.Name)
 	ahead := slices.ContainsFunc(c.outsiders(), func(s *cluster.Seat) bool {
 		return s.Process.Term > term && !s.Host.Paused()
@@ -432,7 +473,8 @@ func (c *core) observe() (decided bool) {
 	waits := func(p *probe) bool {
 		return c.owes(p) && (p.roundAt < end || p.succeededAt < began)
 	}
-	for c.Failure == nil && (slices.ContainsFunc(c.probes, waits) || c.balancer.roundAt < end) {
+	for c.Failure == nil && (slices.ContainsFunc(c.probes, waits) || c.balancer.roundAt < end ||
+		c.keeper.awaitsRenewal(began)) {
 		c.Advance(c.World.Now()+c.Setup.Ticks(1), nil)
 		c.adapt()
 		deposed := leader.Seat.Process != leader || leader.Role != node.Leader || leader.Term != term

@@ -31,6 +31,7 @@ type probe struct {
 	cancelWatch func()
 	check       verdict.Check
 	deadline    time.Duration // of each step
+	ttl         int64         // of its lease, in seconds
 	retries     bool          // see client.Connection.Retries
 	// round begins a round.
 	round func()
@@ -77,6 +78,7 @@ func newSession(c *client.Clients, name string, id int, key string) *probe {
 		Session:     c.AddSession(name, client.SessionIDs+id),
 		check:       verdict.CoreRequest,
 		deadline:    client.CalmWithin,
+		ttl:         3600,
 		key:         []byte(probeGroup + "/" + key),
 		cancelWatch: func() {},
 		problem:     "has not finished a round",
@@ -190,7 +192,7 @@ func (p *probe) outcome(op int, ok bool) error {
 
 func (p *probe) grant(done func(error)) {
 	op := len(p.Run.History)
-	p.Grant(&pb.LeaseGrantRequest{TTL: 3600}, func(ok bool) {
+	p.Grant(&pb.LeaseGrantRequest{TTL: p.ttl}, func(ok bool) {
 		p.Abandon() // the rounds renew it
 		done(p.outcome(op, ok))
 	})
@@ -205,7 +207,7 @@ func (p *probe) renew(done func(error)) {
 		response, _ := reply.Value.(*pb.LeaseKeepAliveResponse)
 		p.Renewed(lease, &lease.Renewals[i], reply, response)
 		if response != nil && response.GetTTL() == 0 {
-			p.Lease = nil // another client has revoked it, which the check of leases confirms
+			p.Lease = nil // the check of leases confirms that it has expired or was revoked
 		}
 		err, _ := reply.Value.(error)
 		if reply.Got {

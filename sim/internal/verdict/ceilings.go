@@ -1,8 +1,9 @@
 package verdict
 
 // ceilings limit in how many of 1,000 runs an exemption may apply: of whole runs, and of any one
-// kind of focused run. Each allows for the variance of MinRuns seeds. One that nearly every run has
-// is limited by the Percent of its check's floor. Never raise a ceiling to make a batch pass.
+// kind of focused run. Each allows for the variance of MinRuns seeds. Only one that follows from a
+// run's setup alone may apply in every run; the Percent of its check's floor limits it. Never raise
+// a ceiling to make a batch pass.
 var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	Removed:            {460, 510},
 	PeersUnavailable:   {220, 70},
@@ -29,6 +30,7 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	ForcedCommit:       {200, 20},
 	MemberRequest:      {1000, 970},
 	BeyondPorcupine:    {1000, 1000},
+	SearchLimit:        {999, 999},
 	SuccessorCluster:   {510, 20},
 	LateAttach:         {160, 60},
 	StuckAlarm:         {20, 20},

@@ -56,13 +56,15 @@ var (
 	RetentionGap = exemption("retention gap",
 		"history is lost before a received snapshot, to corruption, or on a full disk")
 	BackupGap = exemption("backup gap",
-		"the bucket failed, or a leader had a snapshot, a bad disk or too long a backlog")
+		"a leader had a snapshot, a bad disk or too long a backlog")
 	ForcedCommit = exemption("forced commit",
 		"a recovery commits the survivor's log without a quorum")
 	MemberRequest = exemption("member's request",
-		"expiries, lock keys, compactions, alarms and floods have no caller")
+		"lock keys, alarms and floods have no caller")
 	BeyondPorcupine = exemption("beyond porcupine",
-		"outside its model or search limit; the log replay checks it")
+		"every workload has requests outside its model; the log replay checks them")
+	SearchLimit = exemption("search limit",
+		"porcupine gives up on a window of the history; the log replay checks it")
 	SuccessorCluster = exemption("successor cluster",
 		"sequels and migrations have their own checks, without porcupine")
 	LateAttach = exemption("late attach",
@@ -88,7 +90,7 @@ var (
 	SeveralFaulty = exemption("several faulty members",
 		"the healthy ones must serve, but a call at a faulty one may fail")
 	CutFromLeader = exemption("cut from the leader",
-		"a faulty leader that may stay does not reach a healthy member, which then serves nothing")
+		"a leader that may stay is cut off or distant from a healthy member, which serves nothing")
 	WriteInSnapshot = exemption("write in a snapshot",
 		"a member that receives a forwarded write within a snapshot does not learn its result")
 	MixedBuilds = exemption("mixed builds",
@@ -108,7 +110,7 @@ var (
 	Backpressure = exemption("tiny backpressure limit",
 		"one unwritten value makes a follower drop entries until the next heartbeat")
 	ShortTenure = exemption("short tenure",
-		"no leader could commit for long enough to owe the lease's expiry")
+		"a lease expires late, as no leader could commit for long enough")
 	BusyCollector = exemption("busy collector",
 		"a slow, full or damaged disk, or a snapshot, delays the collection")
 	Stranded = exemption("stranded member",

@@ -15,6 +15,7 @@ const (
 	FaultyOutsider Check = "beside a faulty member"
 	CoreRequest    Check = "core requests"
 	AllEndpoints   Check = "all endpoints"
+	ShortLease     Check = "short leases"
 	EqualMembers   Check = "equal members"
 	Recovery       Check = "recovery"
 	Replay         Check = "log replay"
@@ -28,6 +29,8 @@ const (
 	SyncClaim      Check = "fsync claims"
 	Garbage        Check = "garbage bound"
 	PointInTime    Check = "past states"
+	Copies         Check = "copies"
+	Removals       Check = "file removals"
 )
 
 // MinRuns is the smallest batch to which the floors apply. In fewer runs, chance could miss them.
@@ -49,6 +52,7 @@ var Floors = []Floor{
 	{FaultyOutsider, 600, 100},
 	{CoreRequest, 100000, 98},
 	{AllEndpoints, 30000, 95},
+	{ShortLease, 1000, 100},
 	{Recovery, 3000, 100},
 	{Replay, 1000, 100},
 	{Porcupine, 600000, 75},
@@ -59,11 +63,14 @@ var Floors = []Floor{
 	{DamagedStart, 500, 97},
 	{SnapshotClaim, 50000, 100},
 	{SyncClaim, 50000, 100},
+	{Copies, 100000, 100},
+	{Removals, 20000, 100},
 	{Garbage, 18000, 50},
 	{PointInTime, 4000, 75},
 	{"calm", 400, 100},
 	{"expiries", 950, 100},
 	{"ships", 200, 95},
+	{"invalid requests", 300, 100},
 	{"background work", 1000, 100},
 	{"latency", 400, 100},
 	{"remains", 1000, 100},
@@ -115,9 +122,10 @@ var restFloors = []Floor{
 // focusFloors has the further floors of each kind of focused run.
 var focusFloors = map[string][]Floor{
 	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95},
-		{EqualMembers, 200, 100}},
-	setup.KindDisk:   {{SnapshotClaim, 20000, 100}},
-	setup.KindBackup: {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},
+		{ShortLease, 1000, 100}, {EqualMembers, 200, 100}},
+	setup.KindCatchUp: {{"damaged stream", 800, 100}},
+	setup.KindDisk:    {{SnapshotClaim, 20000, 100}},
+	setup.KindBackup:  {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},
 }
 
 // Reported returns Floors, and those of the focused runs' own checks that have given verdicts.

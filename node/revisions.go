@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 )
@@ -16,8 +17,9 @@ type Lately struct {
 
 const (
 	revisionSampleInterval = 10 * time.Second
-	maxRevisionSamples     = 30 // five minutes
 )
+
+var maxRevisionSamples = mark.NewThreshold("node.maxRevisionSamples", 1, 30) // five minutes
 
 // revisionSampler records the revision periodically, for reports on frequently written keys.
 type revisionSampler struct {
@@ -36,7 +38,7 @@ func (s *revisionSampler) Tick(now port.Instant) {
 	if last := len(s.samples) - 1; last >= 0 && now.Sub(s.samples[last].takenAt) < revisionSampleInterval {
 		return
 	}
-	if len(s.samples) > maxRevisionSamples {
+	if len(s.samples) > maxRevisionSamples.Get() {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
 	s.samples = append(s.samples, revisionSample{s.env.Machine().Revision(), now})

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -70,7 +71,7 @@ type LostValue struct {
 func (l *Loss) Any() bool { return len(l.Values) > 0 }
 
 // maxListedKeys limits the keys that Loss.String lists, for current and for older values each.
-const maxListedKeys = 20
+var maxListedKeys = mark.NewThreshold("statemachine.maxListedKeys", 1, 20)
 
 func (l *Loss) String() string {
 	var parts []string
@@ -85,8 +86,8 @@ func (l *Loss) String() string {
 		if keys = slices.Compact(keys); len(keys) == 0 {
 			continue
 		}
-		if more := len(keys) - maxListedKeys; more > 0 {
-			keys = append(keys[:maxListedKeys], fmt.Sprintf("and %d more", more))
+		if more := len(keys) - maxListedKeys.Get(); more > 0 {
+			keys = append(keys[:maxListedKeys.Get()], fmt.Sprintf("and %d more", more))
 		}
 		label := "older values of these keys are lost: "
 		if present {

@@ -34,7 +34,7 @@ type txnRun struct {
 
 // maxUnreservedBytes is the largest response whose versions a transaction keeps before it has a
 // reservation. A larger one collects them twice.
-const maxUnreservedBytes = 4 << 20
+var maxUnreservedBytes = mark.NewThreshold("statemachine.maxUnreservedBytes", 1, 4<<20)
 
 // txn applies a transaction. All its changes, if any, share one revision.
 func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*pb.TxnResponse, error) {
@@ -67,7 +67,7 @@ func (v *View) txn(
 		panic("statemachine: View.Txn called with a transaction that writes")
 	}
 	before := evaluator{Reader: v.keys.Paced(p)}
-	t := txnRun{before: before, wantResponse: true, maxBytes: maxUnreservedBytes}
+	t := txnRun{before: before, wantResponse: true, maxBytes: int64(maxUnreservedBytes.Get())}
 	if err := t.decide(r); err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func
 	var slab []lease // one allocation for many
 	leases(func(s statemachine.Lease) bool {
 		if len(slab) == 0 {
-			slab = make([]lease, min(max(n-len(l.leases), 1), slabLeases))
+			slab = make([]lease, min(max(n-len(l.leases), 1), slabLeases.Get()))
 		}
 		e := &slab[0]
 		slab = slab[1:]
@@ -104,7 +104,7 @@ func (l *Lessor) Load(now port.Instant, extend time.Duration, n int, leases func
 }
 
 // slabLeases is the most leases that share an allocation. It is freed with the last of them.
-const slabLeases = 64
+var slabLeases = mark.NewThreshold("lessor.slabLeases", 1, 64)
 
 // Add adds a lease that was granted now, with a TTL in seconds.
 func (l *Lessor) Add(now port.Instant, id, ttl int64) {

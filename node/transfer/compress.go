@@ -24,13 +24,14 @@ const (
 	// windowBytes is the zstd window. A larger one costs memory, and saves nothing for objects of a
 	// few KB.
 	windowBytes = 128 << 10
-	// compressStepBytes is the most input that is compressed between checks of the chunk's size.
-	compressStepBytes = 32 << 10
 	// frameOverhead exceeds the bytes that a frame or block adds to incompressible content.
 	frameOverhead = 32
 	// An uncompressed chunk begins with uncompressedTag, unlike any zstd frame, and a CRC.
 	uncompressedTag, uncompressedHeaderBytes = 0, 1 + 4
 )
+
+// compressStepBytes is the most input that is compressed between checks of the chunk's size.
+var compressStepBytes = mark.NewThreshold("transfer.compressStepBytes", 64, 32<<10)
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -64,7 +65,7 @@ func newCompressor(chunkBytes int) *compressor {
 		// The options are constants.
 		panic(fmt.Sprintf("transfer: invalid encoder options: %v", err))
 	}
-	raw := make([]byte, min(max(1, chunkBytes/8), compressStepBytes))
+	raw := make([]byte, min(max(1, chunkBytes/8), compressStepBytes.Get()))
 	return &compressor{chunkBytes: chunkBytes, raw: raw, encoder: encoder}
 }
 

@@ -218,7 +218,7 @@ func TestSource_BoundsTheDiskReadsOfAJob(t *testing.T) {
 			before := state.DiskReads()
 			err := s.read(options.Window).err
 			reads := state.DiskReads() - before
-			if err != nil || reads < maxJobReads || reads > 2*maxJobReads {
+			if err != nil || reads < maxJobReads.Get() || reads > 2*maxJobReads.Get() {
 				t.Fatalf("%s: job %d has %d reads, and error %v", name, job, reads, err)
 			}
 		}

@@ -1,6 +1,10 @@
 package transfer
 
-import "io"
+import (
+	"io"
+
+	"github.com/detcd/detcd/mark"
+)
 
 // source reads a state as the chunks of one stream. It blocks, and belongs to the lane during a
 // read.
@@ -25,7 +29,7 @@ type readCounter interface{ DiskReads() int }
 
 // maxJobReads keeps a job on a slow disk within the follower's timeout, and the leader's limit for
 // hung reads.
-const maxJobReads = 256
+var maxJobReads = mark.NewThreshold("transfer.maxJobReads", 8, 256)
 
 func (s *source) hasReadsLeft() bool {
 	return s.counter == nil || s.counter.DiskReads() < s.readLimit
@@ -58,7 +62,7 @@ func newSource(snapshot Snapshot, o SenderOptions) *source {
 // read returns the data of 1 to maxChunks chunks.
 func (s *source) read(maxChunks int) (result readResult) {
 	if s.counter != nil {
-		s.readLimit = s.counter.DiskReads() + maxJobReads
+		s.readLimit = s.counter.DiskReads() + maxJobReads.Get()
 	}
 	for bytesRead := 0; len(result.data) < maxChunks && bytesRead < s.readBytes && !result.last; {
 		data, n, err := s.next()

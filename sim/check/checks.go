@@ -221,15 +221,6 @@ func (c *Checks) checkState(ps *processState, s node.StateMark, installed bool) 
 	}
 }
 
-// checkCompactedSize checks a member's published size after the turn that finishes a compaction.
-func (c *Checks) checkCompactedSize(ps *processState) {
-	published, stored := ps.Member.Sizes()
-	c.Counts.Removals++
-	if published != stored {
-		c.Failf("published figures are true", "%s reports %d stored bytes, but stores %d", ps.Seat.Name, published, stored)
-	}
-}
-
 // handleElected checks and records a new leader.
 func (c *Checks) handleElected(ps *processState, term uint64) {
 	c.Kept.Elected(term)

@@ -28,6 +28,8 @@ func New(cl *cluster.Cluster) *Checks {
 	c.addRunAheadChecks()
 	c.addBucketChecks()
 	c.addFileNameChecks()
+	c.addCopyChecks()
+	c.addRemovalChecks()
 	return c
 }
 
@@ -54,6 +56,7 @@ type processState struct {
 	step               changeStep
 	roots              rootState
 	garbage            garbageState
+	copies             copiesState
 	// stepWrites counts the writes to its own snapshot in the running job of a lane.
 	stepWrites int
 	wal        walProgress
@@ -133,7 +136,8 @@ func (c *Checks) addTurnChecks() {
 		ps.checkGarbage()
 		if to := p.Member.CompactedTo(); to != ps.compactedTo {
 			ps.compactedTo = to
-			c.checkCompactedSize(ps)
+			ps.copies.turnsLeft = 0
+			c.Counts.Removals++
 		}
 		return false
 	})

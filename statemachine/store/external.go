@@ -335,7 +335,7 @@ func (s *Store) storeHandle(layout versionLayout, fields *KeyValue, handle value
 // recordReplacement records that v, at revision main, supersedes a chain's newest version.
 func (s *Store) recordReplacement(chain uint32, v *Version, main int64) {
 	handle := v.handle()
-	if handle == nil || len(s.external.replacements) == maxReplacements {
+	if handle == nil || len(s.external.replacements) == maxReplacements.Get() {
 		return // the common case
 	}
 	prev := s.Newest(chain)

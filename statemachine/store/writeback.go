@@ -91,7 +91,7 @@ const fullValueInterval = 8
 
 // maxReplacements limits the candidates for deltas between two calls of Replaced. Further values
 // stay complete, which saves CPU under load.
-const maxReplacements = 64
+var maxReplacements = mark.NewThreshold("store.maxReplacements", 1, 64)
 
 // replacement is a key-value and its successor, which was written at revision main.
 type replacement struct {

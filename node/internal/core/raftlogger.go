@@ -6,11 +6,12 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
 // maxCountedLines is the number of distinct lines that a raftLogger counts before it starts over.
-const maxCountedLines = 256
+var maxCountedLines = mark.NewThreshold("core.maxCountedLines", 1, 256)
 
 // raftLogger writes Raft's log lines to the server log. It drops debug lines without formatting
 // them.
@@ -62,7 +63,7 @@ func (l *raftLogger) Panicf(f string, v ...any) { panic(RaftPanic(fmt.Sprintf(f,
 
 // write counts a line, and logs it if the count is a power of two.
 func (l *raftLogger) write(level port.Level, line string) {
-	if len(l.counts) >= maxCountedLines {
+	if len(l.counts) >= maxCountedLines.Get() {
 		clear(l.counts)
 	}
 	n := l.counts[line] + 1

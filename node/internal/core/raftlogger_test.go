@@ -47,13 +47,13 @@ func TestRaftLogger_RepeatedLinesBackOff(t *testing.T) {
 func TestRaftLogger_MemoryIsBounded(t *testing.T) {
 	var got recordingLogger
 	l := NewRaftLogger(&got)
-	for i := range 10 * maxCountedLines {
+	for i := range 10 * maxCountedLines.Get() {
 		l.Infof("line %d", i)
-		if len(l.counts) > maxCountedLines {
-			t.Fatalf("remembers %d lines, more than %d", len(l.counts), maxCountedLines)
+		if len(l.counts) > maxCountedLines.Get() {
+			t.Fatalf("remembers %d lines, more than %d", len(l.counts), maxCountedLines.Get())
 		}
 	}
-	if len(got) != 10*maxCountedLines {
-		t.Errorf("%d of %d different lines were passed on", len(got), 10*maxCountedLines)
+	if len(got) != 10*maxCountedLines.Get() {
+		t.Errorf("%d of %d different lines were passed on", len(got), 10*maxCountedLines.Get())
 	}
 }

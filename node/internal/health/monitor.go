@@ -77,7 +77,7 @@ type target struct {
 }
 
 // maxTargets bounds the memory of a member that applies nothing.
-const maxTargets = 256
+var maxTargets = mark.NewThreshold("health.maxTargets", 2, 256)
 
 // peak is the largest value of a measurement in the current period, and in the one before.
 type peak struct {
@@ -225,7 +225,7 @@ func (m *Monitor) followLeader(r *report) {
 
 func (m *Monitor) addTarget(commit uint64) {
 	n := len(m.targets)
-	if n == maxTargets || n > 0 && m.targets[n-1].index == commit {
+	if n == maxTargets.Get() || n > 0 && m.targets[n-1].index == commit {
 		n--
 	}
 	m.targets = append(m.targets[:n], target{commit, m.contactAt})

@@ -11,7 +11,7 @@ import (
 
 // maxMergedBytes limits the entries of a merged MsgApp. A larger message saves hardly more, and
 // would leave the link idle while it is collected.
-const maxMergedBytes = 256 << 10
+var maxMergedBytes = mark.NewThreshold("peer.maxMergedBytes", 1, 256<<10)
 
 var (
 	markAppendsMerged = mark.New("two appends to a follower are merged")
@@ -50,7 +50,7 @@ type stream struct {
 
 // NewOutbox returns an outbox that passes messages to send. appendBytes is Limits.AppendBytes.
 func NewOutbox(appendBytes int, send func(*raftpb.Message)) *Outbox {
-	return &Outbox{send: send, maxBytes: int64(min(appendBytes, maxMergedBytes))}
+	return &Outbox{send: send, maxBytes: int64(min(appendBytes, maxMergedBytes.Get()))}
 }
 
 // Add takes ownership of a message to a peer. A MsgApp or MsgAppResp waits for Flush. Any other

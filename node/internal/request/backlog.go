@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/internal/window"
@@ -15,11 +16,12 @@ import (
 const (
 	// A request that waits for longWaitThreshold or longer deserves an operator's attention.
 	longWaitThreshold = time.Second
-	// maxReportedClients is the maximum number of clients that a Backlog reports.
-	maxReportedClients = 8
 	// rejectionTTL is how long a client is reported after its last rejected request.
 	rejectionTTL = 5 * time.Second
 )
+
+// maxReportedClients is the maximum number of clients that a Backlog reports.
+var maxReportedClients = mark.NewThreshold("request.maxReportedClients", 1, 8)
 
 // Waiting describes the pending requests of one client at a member.
 type Waiting struct {
@@ -98,7 +100,7 @@ func (b *Backlog) Clients() []Waiting { return b.clients }
 func (b *Backlog) recordRejection(rank core.Rank) {
 	i := slices.IndexFunc(b.rejections, func(r rejection) bool { return r.client == rank.Client })
 	if i < 0 {
-		if len(b.rejections) == 2*maxReportedClients {
+		if len(b.rejections) == 2*maxReportedClients.Get() {
 			return // there are enough other clients to report
 		}
 		i = len(b.rejections)
@@ -136,7 +138,7 @@ func (b *Backlog) rebuild(tallies ...func(func(client string, requests int, olde
 	slices.SortStableFunc(all, func(x, y Waiting) int {
 		return cmp.Compare(y.Requests, x.Requests)
 	})
-	all = all[:min(len(all), maxReportedClients)]
+	all = all[:min(len(all), maxReportedClients.Get())]
 	if len(all) == 0 {
 		b.clients = nil
 		return

@@ -21,7 +21,7 @@ import (
 )
 
 // maxUrgentBytes is the maximum size of a batch that overtakes other messages to the leader.
-const maxUrgentBytes = 64 << 10
+var maxUrgentBytes = mark.NewThreshold("request.maxUrgentBytes", 1, 64<<10)
 
 var (
 	markProposalsFull = mark.Rare("a proposal is rejected because too many are pending")
@@ -475,7 +475,7 @@ func (p *proposal) needsOwnEnvelope() bool { return p.request == nil }
 
 // networkClass returns the network priority with which a batch is forwarded.
 func networkClass(b *proposalBatch) port.Class {
-	if b.Class() == window.Urgent && b.Bytes() <= maxUrgentBytes {
+	if b.Class() == window.Urgent && b.Bytes() <= maxUrgentBytes.Get() {
 		return port.Urgent
 	}
 	return port.Normal

@@ -20,7 +20,7 @@ import (
 
 // maxResponses bounds the responses that a lagging member keeps. At the bound, a new response
 // replaces the latest one, and also covers its reads.
-const maxResponses = 256
+var maxResponses = mark.NewThreshold("shadow.maxResponses", 2, 256)
 
 // SourceReads serves the linearizable reads of a shadow, in three steps:
 //
@@ -241,8 +241,8 @@ func (r *SourceReads) confirm(resp sourceResponse) {
 		v.Release()
 		r.nextAt = r.env.Now().Add(r.env.Config().Limits.FollowInterval)
 		r.env.RequestTurn()
-		if len(r.responses) == maxResponses {
-			r.responses = slices.Delete(r.responses, maxResponses-1, maxResponses)
+		if len(r.responses) == maxResponses.Get() {
+			r.responses = slices.Delete(r.responses, maxResponses.Get()-1, maxResponses.Get())
 		}
 		r.responses = append(r.responses, resp)
 	})

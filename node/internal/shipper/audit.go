@@ -13,13 +13,14 @@ import (
 )
 
 const (
-	// recentSegments is how many of the newest log segments a probe compares. They fit in one page
-	// of a listing.
-	recentSegments = 500
 	// maxUnexpected ends a listing after so many segments beyond the leader's own, so that a
 	// cluster on old disks needs one page to learn that it is a clone.
 	maxUnexpected = 100
 )
+
+// recentSegments is how many of the newest log segments a probe compares. They fit in one page
+// of a listing.
+var recentSegments = mark.NewThreshold("shipper.recentSegments", 4, 500)
 
 // probeInterval returns the time between two probes, which is a minute by default.
 func probeInterval(env *core.Env) time.Duration { return 12 * env.Config().Limits.ShipInterval }
@@ -86,7 +87,7 @@ func (a *audit) compare() (recent position, err error) {
 	end := a.from
 	for i, o := range chain {
 		end = position{Point: o.Point, logBytes: end.logBytes + o.Stored}
-		if i < len(chain)-recentSegments {
+		if i < len(chain)-recentSegments.Get() {
 			recent = end
 		}
 	}

@@ -10,12 +10,13 @@ import (
 )
 
 const (
-	// pruneBatchSize is the number of objects to delete before an audit may use the lane.
-	pruneBatchSize = 200
 	// minFullBackups is archive.Retention.MinBackups. A corrupt leader can upload two before the
 	// hash check stops it.
 	minFullBackups = 3
 )
+
+// pruneBatchSize is the number of objects to delete before an audit may use the lane.
+var pruneBatchSize = mark.NewThreshold("shipper.pruneBatchSize", 1, 200)
 
 var markPruned = mark.Rare("old backups are pruned")
 
@@ -34,7 +35,7 @@ func (s *Shipper) prune(r *run) {
 	var err error
 	s.listing = true
 	s.ports.listLane().Run(func() {
-		removed, err = retention.Prune(bucket, history, now, pruneBatchSize)
+		removed, err = retention.Prune(bucket, history, now, pruneBatchSize.Get())
 	}, func() {
 		markPruned.HitIf(removed > 0)
 		if removed > 0 {
@@ -46,7 +47,7 @@ func (s *Shipper) prune(r *run) {
 		r.report(s.env, taskPrune, err)
 		if err != nil {
 			delay = r.backoff(taskPrune, s.env.Config().Limits.ShipInterval, delay)
-		} else if removed == pruneBatchSize {
+		} else if removed == pruneBatchSize.Get() {
 			delay = s.env.Config().Limits.ShipInterval
 		}
 		s.listing = false

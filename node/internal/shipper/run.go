@@ -127,12 +127,10 @@ func (r *run) needsBase() bool { return r.tip.Index == 0 || r.tip != r.sent }
 // baseUnknown reports that only a listing shows the newest full backup, as in bucket format 1.
 func (r *run) baseUnknown() bool { return r.tip.Index > 0 && r.base.Index == 0 }
 
-// maxAttempts bounds run.attempts. It covers more than the segments that a probe lists.
-const maxAttempts = 2 * recentSegments
-
-// recordAttempt must be called before each upload.
+// recordAttempt must be called before each upload. The record covers more than the segments that a
+// probe lists.
 func (r *run) recordAttempt(o archive.Object) {
-	if len(r.attempts) == maxAttempts {
+	if len(r.attempts) == 2*recentSegments.Get() {
 		r.ownFrom = max(r.ownFrom, r.attempts[0].Index+1)
 		r.attempts = r.attempts[1:]
 	}

@@ -245,7 +245,7 @@ func (c *collector) clean(candidates []diskspace.Candidate, snapshotFrees bool) 
 	sizes := c.snapshots.sizes()
 	cleaning := diskspace.Cleaning{
 		Candidates:    candidates,
-		BatchBytes:    valueBatchBytes,
+		BatchBytes:    int64(valueBatchBytes.Get()),
 		SnapshotFrees: snapshotFrees,
 	}
 	var from []uint32

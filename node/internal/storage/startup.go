@@ -49,7 +49,7 @@ func (v *valueFiles) moveReplayed(applied uint64) (started bool) {
 		if v.env.Now() < v.retryAt {
 			return false
 		}
-		found := v.machine.UnwrittenUpTo(s.lastValue, max(memory, valueBatchBytes))
+		found := v.machine.UnwrittenUpTo(s.lastValue, max(memory, int64(valueBatchBytes.Get())))
 		if len(found) > 0 {
 			v.moveToFile(found)
 			return true

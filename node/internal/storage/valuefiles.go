@@ -63,8 +63,6 @@ const (
 	// NoSpaceBackoff is how long no values are written after the disk was full.
 	NoSpaceBackoff = 10 * time.Second
 
-	// valueBatchBytes is how many bytes of values one job writes. Snapshots wait meanwhile.
-	valueBatchBytes = 4 << 20
 	// residentDivisor sets the fraction of Limits.ValueMemory up to which values stay in memory
 	// indefinitely, so that a small cluster's disk is idle.
 	residentDivisor = 32
@@ -75,6 +73,9 @@ const (
 	// memory is returned to the operating system.
 	freeMemoryFactor = 4
 )
+
+// valueBatchBytes is how many bytes of values one job writes. Snapshots wait meanwhile.
+var valueBatchBytes = mark.NewThreshold("storage.valueBatchBytes", 4<<10, 4<<20)
 
 // Tick starts at most one job: it moves old values to files, or else writes deltas.
 func (v *valueFiles) Tick(now port.Instant) {
@@ -97,7 +98,7 @@ func (v *valueFiles) AfterApply(index uint64) {
 	}
 	if v.ready() && !v.withinLimit() {
 		memory := int64(v.env.Config().Limits.ValueMemory)
-		v.moveToFile(v.machine.Unwritten(memory*3/4, max(memory, valueBatchBytes)))
+		v.moveToFile(v.machine.Unwritten(memory*3/4, max(memory, int64(valueBatchBytes.Get()))))
 	}
 	v.moveOldHistory()
 }
@@ -142,7 +143,7 @@ func (v *valueFiles) moveOld(now port.Instant) (started bool) {
 	v.maybeFreeMemory()
 	var found []statemachine.Unwritten
 	if v.machine.ValuesInMemory() > int64(v.env.Config().Limits.ValueMemory)/residentDivisor {
-		found = v.machine.UnwrittenUpTo(v.lastValue, valueBatchBytes)
+		found = v.machine.UnwrittenUpTo(v.lastValue, int64(valueBatchBytes.Get()))
 	}
 	v.lastValue = v.machine.LastValue()
 	if len(found) > 0 {

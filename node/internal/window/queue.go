@@ -3,6 +3,7 @@ package window
 import (
 	"math"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -10,15 +11,19 @@ const (
 	// requestCost is the fixed cost of a request, in bytes. A small request causes about as much
 	// work in the cluster as writing this many bytes.
 	requestCost = 2 << 10
-	// quantum is the cost that a client may dequeue in one round.
-	quantum = 16 << 10
-	// maxFreeClients limits the released clientQueues that are kept for reuse.
-	maxFreeClients = 16
-	// maxIdleCap is the maximum capacity, in requests, that an empty buffer keeps.
-	maxIdleCap = 4096
-	// maxFreeCap is the maximum capacity, in requests, that a free clientQueue keeps.
-	maxFreeCap = 64
 )
+
+// maxFreeCap is the maximum capacity, in requests, that a free clientQueue keeps.
+var maxFreeCap = mark.NewThreshold("window.maxFreeCap", 1, 64)
+
+// maxIdleCap is the maximum capacity, in requests, that an empty buffer keeps.
+var maxIdleCap = mark.NewThreshold("window.maxIdleCap", 1, 4096)
+
+// maxFreeClients limits the released clientQueues that are kept for reuse.
+var maxFreeClients = mark.NewThreshold("window.maxFreeClients", 1, 16)
+
+// quantum is the cost that a client may dequeue in one round.
+var quantum = mark.NewThreshold("window.quantum", 1<<10, 16<<10)
 
 // fairQueue holds the requests of one class that are not in a batch yet. Each client has its own
 // FIFO, and clients are served by deficit round robin on the cost of their requests (Shreedhar and
@@ -76,7 +81,7 @@ func (q *fairQueue[Q, A]) push(r Request[Q, A]) {
 	}
 	cq.queued = append(cq.queued, r)
 	if len(cq.queued) == cq.head+1 {
-		cq.deficit = quantum
+		cq.deficit = quantum.Get()
 		q.link(cq)
 	}
 	q.cost += r.cost()
@@ -93,7 +98,7 @@ func (q *fairQueue[Q, A]) peek() *Request[Q, A] {
 		if cq.next == nil || cq.deficit >= r.cost() {
 			return r
 		}
-		cq.deficit += quantum
+		cq.deficit += quantum.Get()
 		q.unlink()
 		q.link(cq)
 	}
@@ -184,9 +189,9 @@ func (cq *clientQueue[Q, A]) release() {
 		return
 	}
 	delete(q.clients, cq.name)
-	if len(q.freeList) < maxFreeClients {
+	if len(q.freeList) < maxFreeClients.Get() {
 		cq.name = ""
-		if cap(cq.queued) > maxFreeCap {
+		if cap(cq.queued) > maxFreeCap.Get() {
 			cq.queued = nil
 		}
 		q.freeList = append(q.freeList, cq)
@@ -197,7 +202,7 @@ func (cq *clientQueue[Q, A]) release() {
 func (cq *clientQueue[Q, A]) reset() {
 	cq.queued = cq.queued[:0]
 	cq.head = 0
-	if cap(cq.queued) > maxIdleCap {
+	if cap(cq.queued) > maxIdleCap.Get() {
 		cq.queued = nil
 	}
 }

@@ -127,7 +127,7 @@ func (w *Window[Q, A, S]) buildBatch(r *Request[Q, A], c class) *Batch[Q, A, S] 
 	b.requests = slices.Clone(all)
 	clear(all)
 	w.scratch = all[:0]
-	if cap(all) > maxIdleCap {
+	if cap(all) > maxIdleCap.Get() {
 		w.scratch = nil
 	}
 	return b
@@ -137,7 +137,7 @@ func (w *Window[Q, A, S]) buildBatch(r *Request[Q, A], c class) *Batch[Q, A, S] 
 // MixClasses, they join only an Urgent batch, and only if they are too few to delay it.
 func (w *Window[Q, A, S]) mayMix(c class) bool {
 	return w.options.MixClasses ||
-		c == Urgent && w.inFlightCost+w.queues[Urgent].cost+w.queues[normal].cost <= maxMixedCost
+		c == Urgent && w.inFlightCost+w.queues[Urgent].cost+w.queues[normal].cost <= maxMixedCost.Get()
 }
 
 // start adds a new batch to the window, and sends it.

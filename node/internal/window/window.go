@@ -1,6 +1,7 @@
 package window
 
 import (
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
 	"github.com/detcd/detcd/node/port"
 )
@@ -16,10 +17,11 @@ const (
 	maxUrgentPerClient = 32
 	// BacklogThreshold is the number of unanswered requests that counts as a backlog.
 	BacklogThreshold = 32
-	// maxMixedCost is the highest total cost at which other requests may join an Urgent batch. It
-	// amounts to some tens of small requests.
-	maxMixedCost = 64 << 10
 )
+
+// maxMixedCost is the highest total cost at which other requests may join an Urgent batch. It
+// amounts to some tens of small requests.
+var maxMixedCost = mark.NewThreshold("window.maxMixedCost", 1, 64<<10)
 
 // Window holds the unanswered requests of one owner. Q is the type of a payload, A that of a
 // response, and S that of the owner's state in each batch. Create it with New.

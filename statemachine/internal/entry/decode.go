@@ -8,12 +8,13 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/internal/codec"
 )
 
 // slabLen is the maximum number of decoded requests that share one allocation.
-const slabLen = 64
+var slabLen = mark.NewThreshold("entry.slabLen", 1, 64)
 
 // requestDecoder allows one more nesting level than the decoder of client requests, because the log
 // wraps each request in a message. Older builds do not enforce MaxTxnDepth, so their proposals may
@@ -152,7 +153,7 @@ func (e *Envelope) decodeRequests(d *codec.Decoder, s *Scratch) error {
 			continue
 		}
 		if len(slab) == 0 {
-			slab = make([]putRequest, min(len(e.Requests)-i, slabLen))
+			slab = make([]putRequest, min(len(e.Requests)-i, slabLen.Get()))
 		}
 		slot := &slab[0]
 		slab = slab[1:]

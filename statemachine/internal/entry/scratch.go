@@ -1,9 +1,13 @@
 package entry
 
-import "github.com/detcd/detcd/statemachine/format"
+import (
+	"github.com/detcd/detcd/statemachine/format"
+
+	"github.com/detcd/detcd/mark"
+)
 
 // maxScratchLen is the maximum number of requests that a Scratch keeps memory for.
-const maxScratchLen = 512
+var maxScratchLen = mark.NewThreshold("entry.maxScratchLen", 1, 512)
 
 // Scratch decodes short-lived envelopes, and reuses the memory of their requests. Without reuse,
 // decoded requests are a seventh of the garbage that a put causes. The zero value is ready for use.
@@ -30,9 +34,9 @@ func (s *Scratch) alloc(n int) []putRequest {
 	if s == nil {
 		return nil
 	}
-	n = min(n, maxScratchLen)
+	n = min(n, maxScratchLen.Get())
 	if n > cap(s.slab) {
-		s.slab = make([]putRequest, 0, min(2*n, maxScratchLen))
+		s.slab = make([]putRequest, 0, min(2*n, maxScratchLen.Get()))
 	}
 	s.slab = s.slab[:n]
 	return s.slab

@@ -19,7 +19,7 @@ func TestScratch_LeavesNothingOfOneEnvelopeInTheNext(t *testing.T) {
 	}
 	same := func(a, b *pb.InternalRaftRequest) bool { return proto.Equal(a, b) }
 	var s Scratch
-	for round, n := range []int{1, 3, 2, maxScratchLen + 100, 5, 1, 4} {
+	for round, n := range []int{1, 3, 2, maxScratchLen.Get() + 100, 5, 1, 4} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			e := &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1}}
 			for i := range n {

@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/auth"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
@@ -14,10 +15,11 @@ import (
 const (
 	// defaultSeparator is the separator whose positions the segments track.
 	defaultSeparator = '/'
-	// maxUsageLag is the number of keys and versions that a query may have to visit before the
-	// cache counts as outdated. Visiting that many takes a few milliseconds.
-	maxUsageLag = 32 << 10
 )
+
+// maxUsageLag is the number of keys and versions that a query may have to visit before the
+// cache counts as outdated. Visiting that many takes a few milliseconds.
+var maxUsageLag = mark.NewThreshold("inspect.maxUsageLag", 1, 32<<10)
 
 // UsageCache holds the sums of key segments that the last usage query computed. The first query
 // visits all versions. A later query updates the sums from the event log, and visits only the keys
@@ -50,7 +52,7 @@ type segment struct {
 
 // Outdated reports whether the next Usage with this UsageQuery.Since would be slow.
 func (c *UsageCache) Outdated(v *mvcc.View, since int64) bool {
-	if int64(v.Len(mvcc.Live)+v.Len(mvcc.Deleted))+v.EventCount() <= maxUsageLag {
+	if int64(v.Len(mvcc.Live)+v.Len(mvcc.Deleted))+v.EventCount() <= int64(maxUsageLag.Get()) {
 		return false
 	}
 	old := c.sums.Load()
@@ -59,7 +61,7 @@ func (c *UsageCache) Outdated(v *mvcc.View, since int64) bool {
 		return true
 	}
 	written := eventsBetween(v, old.rev, v.Revision())
-	return written.len()+eventsBetween(v, old.since, since).len() > maxUsageLag
+	return written.len()+eventsBetween(v, old.since, since).len() > int64(maxUsageLag.Get())
 }
 
 // include widens the segment's bounds, so that they hold for a key of the given size.

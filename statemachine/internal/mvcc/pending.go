@@ -54,7 +54,7 @@ func (ks *Keyspace) DeferPrevKVs(resp *pb.DeleteRangeResponse, prev []*store.Ver
 func (p PendingRead) ResponseBytes() int64 { return p.result.messageBytes() }
 
 func (p PendingRead) load() error {
-	if !p.result.pacer.spend(visitBytes * min(p.result.Len(), smallResultLen)) {
+	if !p.result.pacer.spend(visitBytes * min(p.result.Len(), smallResultLen.Get())) {
 		return errCanceled
 	}
 	err := p.result.sortByValue()

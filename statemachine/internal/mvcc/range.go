@@ -13,7 +13,7 @@ import (
 // smallResultLen is the number of versions that a range collects before it counts the keys and
 // allocates the whole list. A list of a million pointers that grows by appending is copied
 // repeatedly. During garbage collection each copy scans every pointer, and cannot be preempted.
-const smallResultLen = 4096
+var smallResultLen = mark.NewThreshold("mvcc.smallResultLen", 2, 4096)
 
 var (
 	markRangeCompacted   = mark.New("a range is refused, as its revision is compacted")
@@ -60,7 +60,7 @@ func (rd *Reader) RangePart(req *pb.RangeRequest, maxBytes int) (*RangeResult, e
 	}
 	limit := req.GetLimit()
 	if limit > 0 {
-		res.versions = make([]*store.Version, 0, min(limit, int64(rd.live.Len()), smallResultLen))
+		res.versions = make([]*store.Version, 0, min(limit, int64(min(rd.live.Len(), smallResultLen.Get()))))
 	}
 	rd.scanAt(s, rev, func(v *store.Version) bool {
 		if !passesFilters(v, req) {
@@ -166,7 +166,7 @@ func (rd *Reader) collectOne(res *RangeResult, key []byte, rev int64) {
 
 // collect adds up to limit versions to res, or all if limit is 0. It counts all of them.
 func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
-	if limit > 0 && limit <= smallResultLen {
+	if limit > 0 && limit <= int64(smallResultLen.Get()) {
 		res.versions = make([]*store.Version, 0, limit)
 	}
 	truncated := false
@@ -175,13 +175,13 @@ func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
 			truncated = true
 			return false
 		}
-		if len(res.versions) == smallResultLen {
+		if len(res.versions) == smallResultLen.Get() {
 			total := int64(count(rd.live, s))
 			if limit > 0 {
 				total = min(total, limit)
 			}
 			collected := res.versions
-			res.versions = make([]*store.Version, len(collected), max(total, smallResultLen+1))
+			res.versions = make([]*store.Version, len(collected), max(total, int64(smallResultLen.Get())+1))
 			copy(res.versions, collected)
 		}
 		res.add(v, res.encodedSize(v))

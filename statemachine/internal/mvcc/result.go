@@ -169,7 +169,7 @@ func (r *RangeResult) Take(limit int64, maxBytes int) *RangeResult {
 // add appends a version with its encodedSize. It updates the summary fields now, while the version
 // is in the CPU cache.
 func (r *RangeResult) add(v *store.Version, size int) {
-	if n := len(r.versions); n%smallResultLen == 0 && n > 0 {
+	if n := len(r.versions); n%smallResultLen.Get() == 0 && n > 0 {
 		r.pacer.hold(cap(r.versions) * pointerBytes)
 	}
 	r.versions = append(r.versions, v)

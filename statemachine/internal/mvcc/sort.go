@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -110,13 +111,15 @@ func (r *RangeResult) sortByValue() error {
 }
 
 const (
-	// prefixBudget is the total size of the value prefixes of one sort, in bytes. It is exceeded
-	// only if there are so many values that prefixes would be shorter than minPrefixLen.
-	prefixBudget = 8 << 20
-	minPrefixLen = 32
 	// prefixOverhead is the memory of an entry in valueComparer.prefixes, without its bytes.
 	prefixOverhead = 64
 )
+
+var minPrefixLen = mark.NewThreshold("mvcc.minPrefixLen", 1, 32)
+
+// prefixBudget is the total size of the value prefixes of one sort, in bytes. It is exceeded
+// only if there are so many values that prefixes would be shorter than minPrefixLen.
+var prefixBudget = mark.NewThreshold("mvcc.prefixBudget", 1, 8<<20)
 
 // valueComparer compares versions by value. The values may not fit into memory, so it keeps only a
 // prefix of each. If two prefixes are equal, it reads both values again.
@@ -137,7 +140,7 @@ type cachedValue struct {
 // newValueComparer reads the prefixes.
 func newValueComparer(s *store.Store, versions []*store.Version, p *Pacer) *valueComparer {
 	c := &valueComparer{store: s, pacer: p, prefixes: map[*store.Version][]byte{}}
-	prefixLen := max(prefixBudget/len(versions), minPrefixLen)
+	prefixLen := max(prefixBudget.Get()/len(versions), minPrefixLen.Get())
 	held := (cap(versions) + len(versions)) * pointerBytes // the sort works on a copy
 	p.hold(held)
 	for _, v := range versions {

@@ -32,7 +32,7 @@ func (f *memoryFile) flush(s *store.Store) {
 
 // Values are sorted correctly even if they differ only after the prefixes that a sort keeps.
 func TestRange_SortsValuesWithEqualPrefixes(t *testing.T) {
-	const count, size = 40, 2 * prefixBudget / 40
+	const count, size = 40, 2 * prefixBudget.Get() / 40
 	var file memoryFile
 	s := store.New()
 	s.KeepOutside(store.Outside{From: 1, Files: &file, Filed: true})
@@ -65,7 +65,7 @@ func TestRange_SortsValuesWithEqualPrefixes(t *testing.T) {
 	for _, prefix := range newValueComparer(s, res.versions, nil).prefixes {
 		kept += len(prefix)
 	}
-	if kept == 0 || kept > prefixBudget {
+	if kept == 0 || kept > prefixBudget.Get() {
 		t.Errorf("the sort keeps %d bytes", kept)
 	}
 }

@@ -79,7 +79,11 @@ var steadyChecks = []Part{
 	recoveryPart("calm", Looks, scenario.Calm),
 	recoveryPart("expiries", Looks, scenario.AwaitExpiries),
 	recoveryPart("ships", Asks, scenario.Ships),
+	recoveryPart("invalid requests", Asks, scenario.InvalidRequests),
 }
+
+// streamDamage ends a catch-up run.
+var streamDamage = []Part{weightedPart(1, "damaged stream", Looks, scenario.DamagesStream)}
 
 // restChecks end every kind of run. No member restarts before them, as that would reset whatever a
 // fault has left stuck.
@@ -147,7 +151,8 @@ var migrations = []Part{recoveryPart("move", Strikes, shadow.Move)}
 // has them.
 var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
 	[]Part{recoveryPart(actor.CalmClients, Asks, nil)},
-	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, disasters, migrations)
+	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, streamDamage,
+	disasters, migrations)
 
 // planNames returns the names that plans may use.
 func planNames() (known plan.Names) {

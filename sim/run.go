@@ -241,6 +241,9 @@ func (r *run) endFocused() {
 	if r.Setup.Kind == setup.KindBackup {
 		r.runParts(bucketDamage)
 	}
+	if r.Setup.Kind == setup.KindCatchUp {
+		r.runParts(streamDamage)
+	}
 	r.AwaitConvergence()
 }
 

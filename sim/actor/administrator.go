@@ -30,6 +30,7 @@ type administrator struct {
 	granted      []*pb.AuthRoleGrantPermissionRequest
 	sharedKeyRNG *prng.Source // draws permissions for sharedLeaseKeys
 	passwordRNG  *prng.Source // draws how a password is changed
+	mistakeRNG   *prng.Source
 	// settling is set when the final changes start, after all faults, and settled when they are
 	// done.
 	settling, settled bool
@@ -43,6 +44,7 @@ func addAdministrator(a *Actors) {
 	}
 	admin := &administrator{Client: a.Add(), actors: a, nonRoot: a.Add(), sharedKeyRNG: a.World.Stream("permissions of coowners")}
 	admin.passwordRNG = a.World.Stream("password changes")
+	admin.mistakeRNG = a.World.Stream("administrator's mistakes")
 	a.ActAs(&admin.Connection, "administrator", client.RootUser)
 	a.ActAs(&admin.nonRoot.Connection, "pretender", append([]string{client.StaffUser}, client.Guests...)...)
 	admin.nonRoot.Done = func(bool) {}
@@ -233,7 +235,32 @@ func (a *administrator) drawChanges() (steps []proto.Message) {
 	case 9:
 		steps = append(steps, a.drawQuery())
 	}
+	if a.mistakeRNG.Permille(300) {
+		// While authentication is off, root could delete itself.
+		steps = append(steps, &pb.AuthEnableRequest{}, oneOf(a.mistakeRNG, mistakes(g)...))
+	}
 	return steps
+}
+
+// mistakes returns requests that the model refuses, or that change nothing of importance.
+func mistakes(guest string) []proto.Message {
+	const missing = "missing"
+	read := &authpb.Permission{Key: []byte("a")}
+	return []proto.Message{
+		&pb.AuthUserAddRequest{Password: client.Passwords[0]},
+		&pb.AuthUserGetRequest{Name: missing},
+		&pb.AuthUserGrantRoleRequest{User: missing, Role: roleOf(guest)},
+		&pb.AuthUserGrantRoleRequest{User: guest, Role: missing},
+		&pb.AuthUserRevokeRoleRequest{Name: missing, Role: roleOf(guest)},
+		&pb.AuthRoleAddRequest{},
+		&pb.AuthRoleGetRequest{Role: missing},
+		&pb.AuthRoleGetRequest{Role: client.RootUser},
+		&pb.AuthRoleDeleteRequest{Role: client.RootUser},
+		&pb.AuthRoleGrantPermissionRequest{Name: roleOf(guest)},
+		&pb.AuthRoleGrantPermissionRequest{Name: missing, Perm: read},
+		&pb.AuthUserDeleteRequest{Name: client.RootUser},
+		&pb.AuthUserRevokeRoleRequest{Name: client.RootUser, Role: client.RootUser},
+	}
 }
 
 // passwordChanges returns requests that set a user's password, sometimes by its hash. A guest may

@@ -106,6 +106,8 @@ var kinds = []kind{
 		lasts: span{500 * ms, 8 * sec}, new: stateless(injectSlowWAL)},
 	{name: "io errors", seeds: 300, every: span{5 * sec, 25 * sec}, lasts: span{2 * sec, 20 * sec},
 		new: stateless(injectIOErrors)},
+	{name: "malformed", minMembers: 2, seeds: 200, every: span{10 * sec, 40 * sec},
+		lasts: span{sec, 30 * sec}, new: newMalformedMessages},
 	// Only focused runs have the rest.
 	{name: "failing sites", always: true, lasts: span{sec, 40 * sec},
 		new: stateless(injectSiteErrors)},

@@ -37,7 +37,7 @@ var presets = map[string]preset{
 		always: []string{"broken transfer"},
 		others: []string{"crash", "partition", "pause", "storm",
 			"limp", "slow disk", "hang", "crammed", "depose", "noise", "echo", "usurper",
-			"lost acknowledgement", "second vote", "lost vote", "upheaval"},
+			"lost acknowledgement", "second vote", "lost vote", "upheaval", "malformed"},
 		tune: func(s *Setup, rng *prng.Source) {
 			s.useSmallFiles(rng, 500)
 			// Otherwise the WAL is kept for as long as it is smaller than the state.
@@ -54,7 +54,7 @@ var presets = map[string]preset{
 		suits: func(s *Setup) bool { return s.Turnover > 0 },
 		others: []string{"death within a change", "death within a change", "crash", "restart",
 			"partition", "wipe", "damage", "old copy", "hurry", "recovery flags", "depose",
-			"second failure", "stray", "pause", "blackout", "broken transfer"},
+			"second failure", "stray", "pause", "blackout", "broken transfer", "malformed"},
 		tune: func(s *Setup, rng *prng.Source) {
 			s.Turnover = s.Trouble / time.Duration(4+rng.Intn(12))
 			s.Node.HealthyAfter /= 4

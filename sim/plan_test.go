@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/plan"
@@ -214,5 +215,40 @@ set Trouble 30s
 	r := Simulate(Options{Plan: p})
 	if c := r.Counts; r.Failure != nil || c.Changes != 3 || c.Added != 1 || c.Removed != 1 {
 		t.Errorf("%d changes, %d added, %d removed: %v", c.Changes, c.Added, c.Removed, r.Failure)
+	}
+}
+
+// A failed run heals its faults at the instant of the failure, which must not hide them.
+func TestExplain_ListsTheFaultsAtTheFailure(t *testing.T) {
+	p, err := ReadPlan(strings.NewReader(
+		"set Trouble 10s\n3s pause who=m1 for=1m\n5s crash who=nobody\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	report := Explain(Simulate(Options{Plan: p}), nil)
+	if want := "active faults, and since when:\n  3.0000s  m1 is paused\n"; !strings.Contains(report, want) {
+		t.Errorf("the report lacks %q:\n%s", want, report)
+	}
+}
+
+func TestPlan_RefusesABadThreshold(t *testing.T) {
+	for threshold, want := range map[string]string{
+		"window.quantum=2048": "",
+		"window.quantum=1":    "needs a number of at least 1024",
+		"window.quota=1":      `no threshold is named "window.quota"`,
+	} {
+		p, err := ReadPlan(strings.NewReader("set Thresholds " + threshold + "\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := Simulate(Options{Plan: p}).Failure
+		if (f == nil) != (want == "") || f != nil && !strings.Contains(f.Story, want) {
+			t.Errorf("%s fails with %v, want %q", threshold, f, want)
+		}
+	}
+	for _, threshold := range mark.Thresholds() {
+		if threshold.Get() != threshold.Production {
+			t.Errorf("%s is %d after the runs", threshold.Name, threshold.Get())
+		}
 	}
 }

@@ -24,6 +24,21 @@ func TestExcuses_AreExemptions(t *testing.T) {
 	}
 }
 
+// An exemption that may apply in every run cannot be seen to spread.
+func TestCeilings_LimitAllButTheExemptionsOfTheSetup(t *testing.T) {
+	const runs = 1000
+	for _, kind := range []string{"", setup.KindDisk} {
+		for _, e := range verdict.Exemptions {
+			var n counts.Counts
+			n.Exemptions.Add(e.Name, runs-runs/20)
+			limited := strings.Contains(strings.Join(verdict.Missed(kind, &n, runs), "\n"), `"`+e.Name+`"`)
+			if !limited && e != verdict.BeyondPorcupine {
+				t.Errorf("%q may apply in nearly all runs of the kind %q", e.Name, kind)
+			}
+		}
+	}
+}
+
 func TestFloors_CoverEveryScenario(t *testing.T) {
 	all := slices.Concat(steadyChecks, restChecks, scenarios, dataChecks, disasters, migrations)
 	for _, p := range all {

@@ -46,6 +46,45 @@ func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
 	}
 }
 
+// Workers run plans beyond the first failing one, which must not change the result.
+func TestBounded_GivesOnePlanOnAnyMachine(t *testing.T) {
+	text := "set Trouble 20s\n19s crash who=nobody\n"
+	for i := range 18 {
+		text += fmt.Sprintf("%ds pause who=m%d for=1s\n", i, i%3)
+	}
+	shrunk := func(maxRuns int, parallel bool) (string, int) {
+		p, err := sim.ReadPlan(strings.NewReader(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		runs := 0
+		fails := func(p *plan.Plan) bool {
+			runs++
+			return strings.Contains(p.String(), "nobody") && strings.Contains(p.String(), "\n7s pause")
+		}
+		try := func(plans []*plan.Plan) int {
+			first := slices.IndexFunc(plans, fails)
+			for i := first + 1; parallel && first >= 0 && i < len(plans); i++ {
+				fails(plans[i])
+			}
+			return first
+		}
+		small, err := Bounded(sim.Options{Plan: p}, maxRuns, func(string) Trial { return try },
+			func() bool { return false })
+		if err != nil {
+			t.Fatal(err)
+		}
+		return small.String(), runs
+	}
+	const maxRuns = 12
+	sequential, runs := shrunk(maxRuns, false)
+	parallel, _ := shrunk(maxRuns, true)
+	minimal, _ := shrunk(1000, false)
+	if sequential != parallel || runs > maxRuns+trialBatchSize || len(minimal) >= len(sequential) {
+		t.Errorf("%d runs give\n%s\nin parallel\n%s\nand more runs\n%s", runs, sequential, parallel, minimal)
+	}
+}
+
 // Lines with what clients have asked for take the clients' place when a failure is made small. They
 // must break no promise by themselves, but for those of which canInline knows.
 func TestPlan_ToldClientsKeepTheRules(t *testing.T) {

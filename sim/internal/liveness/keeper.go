@@ -33,8 +33,8 @@ type keeper struct {
 	distant, several bool
 }
 
-func newKeeper(c *client.Clients, endpoints func() []*cluster.Seat) *keeper {
-	k := &keeper{probe: newSession(c, "keeper", 898, "keeper"), endpoints: endpoints}
+func newKeeper(c *client.Clients) *keeper {
+	k := &keeper{probe: newSession(c, "keeper", 898, "keeper"), endpoints: c.Voters}
 	k.ttl = int64(keeperTTL / time.Second)
 	k.deadline = keeperTTL
 	k.retries = true

@@ -82,7 +82,7 @@ type core struct {
 // Check runs the liveness check. The faults must be frozen. Outside the core they stay active.
 func Check(clients *client.Clients) {
 	chance := clients.World.Stream("core")
-	c := newCore(clients, chance, 500)
+	c := newCore(newKeeper(clients), chance, 500)
 	c.addQuorum(c.Rosters.Now().Voters)
 	c.Story.Highlight("only %v are healed, and must serve", c.members)
 	late := chance.Permille(500)
@@ -110,9 +110,10 @@ func Check(clients *client.Clients) {
 }
 
 // newCore returns an empty core. leaderLast is the permille of runs in which the leader joins last.
-func newCore(clients *client.Clients, chance *prng.Source, leaderLast int) *core {
-	c := &core{Clients: clients, candidates: slices.Clone(clients.Seats),
+func newCore(k *keeper, chance *prng.Source, leaderLast int) *core {
+	c := &core{Clients: k.Run, keeper: k, candidates: slices.Clone(k.Run.Seats),
 		stepDeadline: client.CalmWithin}
+	k.endpoints = c.endpoints
 	chance.Shuffle(len(c.candidates), func(i, j int) {
 		c.candidates[i], c.candidates[j] = c.candidates[j], c.candidates[i]
 	})
@@ -128,7 +129,6 @@ func newCore(clients *client.Clients, chance *prng.Source, leaderLast int) *core
 // startBalancer starts the client with all endpoints. Only its promised calls count as verdicts.
 func (c *core) startBalancer() {
 	c.balancer = newBalancer(c.Clients, c.endpoints)
-	c.keeper = newKeeper(c.Clients, c.endpoints)
 	c.balancer.binding = func(began time.Duration) bool {
 		return c.promisedFrom != 0 && began >= c.promisedFrom && c.faultyMembers() <= 1 && !c.isMixed()
 	}
@@ -227,9 +227,7 @@ func (c *core) add(s *cluster.Seat) {
 func (c *core) noteChange() {
 	c.changedAt = c.World.Now()
 	c.promisedFrom = 0
-	if c.keeper != nil {
-		c.keeper.release()
-	}
+	c.keeper.release()
 }
 
 // endpoints returns the voters that the balancer calls. A frozen process cannot redirect a client.

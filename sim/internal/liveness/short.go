@@ -50,10 +50,13 @@ func CheckShort(clients *client.Clients, stop func(s *cluster.Seat, done func())
 		return
 	}
 	chance := clients.World.Stream("core")
+	keeper := newKeeper(clients)
+	// The fault hits the lease at any time between two renewals.
+	clients.Advance(clients.World.Now()+chance.Duration(0, keeperTTL/3), nil)
 	clients.AddLoad()
 	queueLockers(clients)
 	clients.Advance(clients.World.Now()+chance.Duration(time.Second, 2*time.Second), nil)
-	c := newCore(clients, chance, 600)
+	c := newCore(keeper, chance, 600)
 	c.startBalancer()
 	defer c.stop()
 

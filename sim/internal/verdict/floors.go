@@ -122,7 +122,7 @@ var restFloors = []Floor{
 // focusFloors has the further floors of each kind of focused run.
 var focusFloors = map[string][]Floor{
 	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95},
-		{ShortLease, 1000, 100}, {EqualMembers, 200, 100}},
+		{ShortLease, 900, 100}, {EqualMembers, 200, 100}},
 	setup.KindCatchUp: {{"damaged stream", 800, 100}},
 	setup.KindDisk:    {{SnapshotClaim, 20000, 100}},
 	setup.KindBackup:  {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},

@@ -49,17 +49,18 @@ func malform(payload []byte, rng *prng.Source) []byte {
 	if payload[0]&sealedFlag != 0 {
 		body, seal = payload[:len(payload)-sealBytes], payload[len(payload)-sealBytes:]
 	}
-	switch rng.Intn(50) {
-	case 0:
+	kind := node.MessageKind(payload)
+	switch rare := rng.Intn(50); {
+	case rare == 0:
 		return []byte{body[0] | sealedFlag}
-	case 1:
+	case rare == 1 && kind == "raft": // any kind but a probe's tells that its sender has a log
 		return slices.Concat([]byte{body[0] | unknownKind}, body[1:], seal)
 	}
 	if len(body) < 2 {
 		return nil
 	}
 	cut := 1 + rng.Intn(len(body)-1)
-	switch node.MessageKind(payload) {
+	switch kind {
 	case "raft":
 		if proto.Unmarshal(body[1:cut], new(raftpb.Message)) == nil {
 			return nil // it ends between two fields

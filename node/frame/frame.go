@@ -35,12 +35,13 @@ const (
 	HeaderBytes = 16
 	// FragmentBytes bounds a frame's payload, and thus the delay of an urgent message.
 	FragmentBytes = 64 << 10
-	// maxInitialBytes bounds the allocation for a message's declared length. Beyond it, the buffer
-	// grows as bytes arrive.
-	maxInitialBytes = 1 << 20
 
 	numClasses = int(port.Bulk) + 1
 )
+
+// maxInitialBytes bounds the allocation for a message's declared length. Beyond it, the buffer
+// grows as bytes arrive.
+var maxInitialBytes = mark.NewThreshold("frame.maxInitialBytes", 1, 1<<20)
 
 // Kinds of frames.
 const (
@@ -189,7 +190,7 @@ func (r *Reader) payloadBuffer(f *Frame, length uint32) ([]byte, error) {
 			return nil, fmt.Errorf("%w: a message of %d bytes", ErrInvalid, f.Total)
 		}
 		p.total = f.Total
-		p.buffer = make([]byte, 0, min(f.Total, maxInitialBytes))
+		p.buffer = make([]byte, 0, min(int64(f.Total), int64(maxInitialBytes.Get())))
 	}
 	received := uint32(len(p.buffer))
 	last := f.Flags&Last != 0

@@ -22,7 +22,7 @@ func wire(class port.Class, message []byte) (b []byte) {
 }
 
 func TestFrames_CarryMessagesOfAllSizes(t *testing.T) {
-	for _, n := range []int{0, 1, 15, FragmentBytes - 1, FragmentBytes, FragmentBytes + 1, 2 * FragmentBytes, 2*maxInitialBytes + 3} {
+	for _, n := range []int{0, 1, 15, FragmentBytes - 1, FragmentBytes, FragmentBytes + 1, 2 * FragmentBytes, 2*maxInitialBytes.Get() + 3} {
 		want := make([]byte, n)
 		for i := range want {
 			want[i] = byte(i*7 + i>>8 + n)
@@ -35,7 +35,7 @@ func TestFrames_CarryMessagesOfAllSizes(t *testing.T) {
 		if f.Class != port.Normal || !bytes.Equal(f.Payload, want) {
 			t.Errorf("%d bytes: %d bytes of class %d arrived, or others", n, len(f.Payload), f.Class)
 		}
-		if len(f.Payload) > maxInitialBytes && cap(f.Payload) > n {
+		if len(f.Payload) > maxInitialBytes.Get() && cap(f.Payload) > n {
 			t.Errorf("%d bytes: %d were allocated", n, cap(f.Payload))
 		}
 		if _, err := r.Next(); err != io.EOF {
@@ -98,7 +98,7 @@ func TestFrames_MemoryFollowsTheBytes(t *testing.T) {
 	if _, err := r.Next(); !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
-	if c := cap(r.partial[0].buffer); c > maxInitialBytes {
+	if c := cap(r.partial[0].buffer); c > maxInitialBytes.Get() {
 		t.Errorf("%d bytes were allocated for one that came", c)
 	}
 }

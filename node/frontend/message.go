@@ -6,6 +6,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark"
 )
 
 // Message is an encoded response, which may be partly sent. A large one can have hundreds of
@@ -77,12 +79,12 @@ func (m *Message) take(limit int) []byte {
 // maxWriteBytes limits how much of a large response is copied per write, so that it stays in the
 // CPU cache. The kernel splits a write into packets of just under 64 KiB. This size fills two, with
 // frame headers; a power of two would need a third.
-const maxWriteBytes = 126 << 10
+var maxWriteBytes = mark.NewThreshold("frontend.maxWriteBytes", 256, 126<<10)
 
 // WriteSome writes a bounded part of the remaining bytes.
 func (m *Message) WriteSome(w io.Writer) error {
 	err := m.fill()
-	for available := maxWriteBytes; err == nil; {
+	for available := maxWriteBytes.Get(); err == nil; {
 		b := m.take(available)
 		if len(b) == 0 {
 			break

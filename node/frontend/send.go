@@ -84,7 +84,7 @@ func (s *Stream) Push() (port.Progress, error) {
 	c := s.conn
 	c.transport.Lock()
 	progress := s.sendPart()
-	shouldFlush := c.RPC.Pending() >= min(maxWriteBytes, c.RPC.MaxOutput())
+	shouldFlush := c.RPC.Pending() >= min(maxWriteBytes.Get(), c.RPC.MaxOutput())
 	c.transport.Unlock()
 	if progress == port.Sent {
 		out.message.Free()

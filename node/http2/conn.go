@@ -169,7 +169,7 @@ type Batch struct {
 }
 
 // maxRetainedEvents limits the capacity that a Batch keeps between reads.
-const maxRetainedEvents = 4096
+var maxRetainedEvents = mark.NewThreshold("http2.maxRetainedEvents", 1, 4096)
 
 func (batch *Batch) reset() {
 	batch.Events = reuse(batch.Events)
@@ -178,7 +178,7 @@ func (batch *Batch) reset() {
 }
 
 func reuse[T any](s []T) []T {
-	if cap(s) > maxRetainedEvents {
+	if cap(s) > maxRetainedEvents.Get() {
 		return nil
 	}
 	clear(s)

@@ -352,11 +352,11 @@ func TestRefused_WhatIsUnderWayIsNoError(t *testing.T) {
 	p.request(1, false)
 	p.request(3, false)
 	p.exchange()
-	for id := uint32(5); id < 4*maxRecentResets; id += 2 {
+	for id := uint32(5); id < uint32(4*maxRecentResets.Get()); id += 2 {
 		p.request(id, false)
 	}
 	p.exchange()
-	for id := uint32(5); id < 4*maxRecentResets; id += 8 {
+	for id := uint32(5); id < uint32(4*maxRecentResets.Get()); id += 8 {
 		p.WriteData(id, false, []byte("a"))
 		p.WriteData(id, true, nil)
 		p.Headers(id+2, true, "sum", "1")

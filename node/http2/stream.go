@@ -3,6 +3,8 @@ package http2
 import (
 	"math"
 	"slices"
+
+	"github.com/detcd/detcd/mark"
 )
 
 // Stream identifies a request on a connection. ID is never reused. Slot is a small number, unique
@@ -55,9 +57,10 @@ const (
 	// maxAborted is the number of aborted streams that are exempt from the stream limit. The client
 	// considers them closed (RFC 9113, section 5.1.2).
 	maxAborted = 50_000
-	// maxRecentResets is the capacity of streamTable.recentResets.
-	maxRecentResets = 256
 )
+
+// maxRecentResets is the capacity of streamTable.recentResets.
+var maxRecentResets = mark.NewThreshold("http2.maxRecentResets", 1, 256)
 
 // streamTable holds the streams of a connection.
 type streamTable struct {
@@ -158,13 +161,13 @@ func (s *streamTable) trim() {
 
 // recordReset remembers a reset stream, so that its frames in flight are tolerated.
 func (s *streamTable) recordReset(id uint32) {
-	if len(s.recentResets) < maxRecentResets {
+	if len(s.recentResets) < maxRecentResets.Get() {
 		s.recentResets = append(s.recentResets, id)
 		return
 	}
 	s.maxEvictedReset = max(s.maxEvictedReset, s.recentResets[s.nextReset])
 	s.recentResets[s.nextReset] = id
-	s.nextReset = (s.nextReset + 1) % maxRecentResets
+	s.nextReset = (s.nextReset + 1) % maxRecentResets.Get()
 }
 
 func (s *streamTable) recentlyReset(id uint32) bool {

@@ -5,6 +5,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 )
@@ -140,13 +141,13 @@ type Batch struct {
 }
 
 // maxRetainedEvents limits the capacity that a Batch keeps between reads.
-const maxRetainedEvents = 4096
+var maxRetainedEvents = mark.NewThreshold("rpc.maxRetainedEvents", 1, 4096)
 
 // Receive processes the client's bytes at time now, and replaces the contents of batch with the
 // resulting events. Only Body events alias b.
 func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 	clear(batch.Events)
-	if cap(batch.Events) > maxRetainedEvents {
+	if cap(batch.Events) > maxRetainedEvents.Get() {
 		batch.Events = nil
 	}
 	batch.Events = batch.Events[:0]
@@ -269,10 +270,10 @@ func (c *Conn) Forget(r *Request) {
 		c.requests[r.Slot] = nil
 	}
 	r.reset()
-	if len(c.free) < maxFreeRequests {
+	if len(c.free) < maxFreeRequests.Get() {
 		c.free = append(c.free, r)
 	}
 }
 
 // maxFreeRequests limits the free list.
-const maxFreeRequests = 64
+var maxFreeRequests = mark.NewThreshold("rpc.maxFreeRequests", 1, 64)

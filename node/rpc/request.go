@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/http2"
 	"github.com/detcd/detcd/node/port"
 )
@@ -38,10 +39,10 @@ type Request struct {
 }
 
 // maxRetainedFields limits the capacity that a recycled Request keeps.
-const maxRetainedFields = 64
+var maxRetainedFields = mark.NewThreshold("rpc.maxRetainedFields", 1, 64)
 
 func (r *Request) reset() {
-	if cap(r.fields) > maxRetainedFields {
+	if cap(r.fields) > maxRetainedFields.Get() {
 		r.fields = nil
 	}
 	clear(r.fields)

@@ -5,6 +5,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/call"
 )
 
@@ -17,7 +18,7 @@ var KeepAlive = &Method{Path: call.KeepAliveStream.Method, allocJob: func() job 
 const RenewalsMax = 1024
 
 // maxFreeRenewals is how many finished renewals a stream keeps for reuse.
-const maxFreeRenewals = 16
+var maxFreeRenewals = mark.NewThreshold("serve.maxFreeRenewals", 1, 16)
 
 type keepAliveJob struct {
 	streamBase
@@ -44,7 +45,7 @@ func (k *keepAliveJob) step(c *Call) (stepResult, error) {
 		k.queue[0], k.queue = nil, k.queue[1:]
 		resp, _, err := r.pending.Answer()
 		r.pending.Release()
-		if len(k.free) < maxFreeRenewals {
+		if len(k.free) < maxFreeRenewals.Get() {
 			*r = renewal{}
 			k.free = append(k.free, r)
 		}

@@ -104,7 +104,7 @@ func TestPlaces_SuspendedReadsAreFewAndStarveNone(t *testing.T) {
 		calls := make([]Call, 60)
 		begun, left := 0, len(calls)
 		for round := 0; left > 0; round++ {
-			if round == 10_000 || begun > clients*maxSuspendedPerClient {
+			if round == 10_000 || begun > clients*maxSuspendedPerClient.Get() {
 				t.Fatalf("seed %d, round %d: %d reads are begun, %d left", seed, round, begun, left)
 			}
 			for i := range calls {

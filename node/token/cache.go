@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -52,7 +53,7 @@ func (e *cacheEntry) touch(now time.Time, ttl time.Duration) bool {
 // maxEntriesPerUser bounds one user's tokens in a bucket, so that repeated logins neither fill the
 // memory nor slow down other users. An evicted token is verified again, and its TTL then counts
 // from the time it was issued.
-const maxEntriesPerUser = 16
+var maxEntriesPerUser = mark.NewThreshold("token.maxEntriesPerUser", 1, 16)
 
 // add inserts a token, and evicts the expired tokens of its bucket.
 func (c *tokenCache) add(token, signingKey string, caller statemachine.Caller, now time.Time, ttl time.Duration) {
@@ -88,7 +89,7 @@ func (e *cacheEntry) evictionCandidate(user string) (oldest *cacheEntry) {
 			}
 		}
 	}
-	if n < maxEntriesPerUser {
+	if n < maxEntriesPerUser.Get() {
 		return nil
 	}
 	return oldest

@@ -13,7 +13,7 @@ func TestUses_ManyTokensOfOneUser(t *testing.T) {
 	var all tokenCache
 	now := time.Unix(1000, 0)
 	all.add("of somebody else", "k", statemachine.Caller{User: "somebody else"}, now, time.Hour)
-	const tokens = 4 * maxEntriesPerUser * len(all.buckets)
+	tokens := 4 * maxEntriesPerUser.Get() * len(all.buckets)
 	for i := range tokens {
 		all.add(fmt.Sprintf("token %d", i), "k", statemachine.Caller{User: "busy"}, now.Add(time.Duration(i)*time.Millisecond), time.Hour)
 	}
@@ -22,7 +22,7 @@ func TestUses_ManyTokensOfOneUser(t *testing.T) {
 		for u := all.buckets[i].Load(); u != nil; u = u.next {
 			n++
 		}
-		if n > maxEntriesPerUser+1 {
+		if n > maxEntriesPerUser.Get()+1 {
 			t.Fatalf("a list has %d tokens", n)
 		}
 	}

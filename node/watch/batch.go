@@ -48,7 +48,7 @@ type batchLimits struct {
 }
 
 // inMemoryCostMax bounds the scanning of an InMemory step, even within a revision.
-const inMemoryCostMax = 4 * inMemoryBytes
+var inMemoryCostMax = mark.NewThreshold("watch.inMemoryCostMax", 32, 4*inMemoryBytes)
 
 // errNotInMemory means that a batch needs a disk read, or is too large for an InMemory step.
 var errNotInMemory = errors.New("a value is not in memory")
@@ -92,7 +92,7 @@ func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until i
 		}
 		b.scanned++
 		b.cost += costScan
-		if limits.inMemoryOnly && b.scanned*costScan > inMemoryCostMax {
+		if limits.inMemoryOnly && b.scanned*costScan > inMemoryCostMax.Get() {
 			return errNotInMemory
 		}
 		if !c.matches(e) {
@@ -164,11 +164,11 @@ func (b *batch) clearEvents() {
 
 // scratchEvents is the largest event capacity that a stream keeps between steps. It saves live
 // streams an allocation per step, and fits into the memory that a stream is charged.
-const scratchEvents = 128
+var scratchEvents = mark.NewThreshold("watch.scratchEvents", 1, 128)
 
 // shrink frees the scratch memory of a large step, as the stream may now stay idle.
 func (b *batch) shrink() {
-	if cap(b.events) > scratchEvents {
+	if cap(b.events) > scratchEvents.Get() {
 		*b = batch{}
 	}
 }

@@ -17,9 +17,9 @@ type Encodings struct {
 
 // Bounds of the cache: the number of events, and their total size. The newest event is always kept,
 // even if it alone exceeds maxCachedBytes.
-const (
-	maxCachedEvents = 64
-	maxCachedBytes  = 8 << 20
+var (
+	maxCachedEvents = mark.NewThreshold("watch.maxCachedEvents", 1, 64)
+	maxCachedBytes  = mark.NewThreshold("watch.maxCachedBytes", 1, 8<<20)
 )
 
 // These are the defaults of Options.SharedBytes, for watchers that catch up and for live ones. An
@@ -70,10 +70,10 @@ func (en *Encodings) list() []*encoding {
 
 // add prepends an encoding, and evicts the oldest ones that exceed the bounds.
 func (en *Encodings) add(e *encoding) {
-	list, bytes := append(make([]*encoding, 0, maxCachedEvents), e), len(e.bytes)
+	list, bytes := append(make([]*encoding, 0, maxCachedEvents.Get()), e), len(e.bytes)
 	for _, older := range en.list() {
 		bytes += len(older.bytes)
-		if bytes > maxCachedBytes || len(list) == maxCachedEvents {
+		if bytes > maxCachedBytes.Get() || len(list) == maxCachedEvents.Get() {
 			break
 		}
 		list = append(list, older)

@@ -98,7 +98,7 @@ func (s *Stream) scheduleToHead(c *cohort, v *statemachine.View) {
 
 // progressResponsesMax bounds the requests that one step answers. Any number may be pending while
 // watchers lag.
-const progressResponsesMax = 256
+var progressResponsesMax = mark.NewThreshold("watch.progressResponsesMax", 1, 256)
 
 var markProgressDeferred = mark.New("a progress response is deferred, as the client knows a higher revision")
 
@@ -122,7 +122,7 @@ func (s *Stream) appendProgress(out []Response, head int64) (_ []Response, more 
 		return out, false
 	case hasWatchers && !s.anyStartsAfter(syncedRev+1):
 		p.sentRev = syncedRev
-		for range min(p.requested, progressResponsesMax) {
+		for range min(p.requested, progressResponsesMax.Get()) {
 			out = append(out, Response{WatchID: EveryWatch, Revision: syncedRev})
 			p.requested--
 		}

@@ -129,7 +129,7 @@ func Range(h Header, r *statemachine.RangeResult) *Encoded {
 	if r.Packed() || hasManySmallKVs(r) {
 		return (&lazyRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
 	}
-	if size := r.Size(); maxRangeSize(r) > chunkSize {
+	if size := r.Size(); maxRangeSize(r) > chunkSize.Get() {
 		return encodeParts(h.append(nil), r, size, appendRangeEnd(nil, r))
 	}
 	return encodePooled(maxRangeSize(r), func(b []byte) []byte { return appendRange(b, h, r) })
@@ -140,7 +140,7 @@ func maxRangeSize(r *statemachine.RangeResult) int { return maxHeaderLen + r.Siz
 
 // Chunk writes a RangeStreamResponse as Range does a RangeResponse.
 func Chunk(c *call.Chunk, s node.Status) *Encoded {
-	if size := c.Size(); size > chunkSize {
+	if size := c.Size(); size > chunkSize.Get() {
 		before, after := c.Around(s)
 		return encodeParts(before, c.Result, size, after)
 	}
@@ -150,7 +150,7 @@ func Chunk(c *call.Chunk, s node.Status) *Encoded {
 // encodePooled encodes a response of at most size bytes. It uses a pooled buffer if the pool has
 // that size.
 func encodePooled(size int, write func([]byte) []byte) *Encoded {
-	if mem.IsBelowBufferPoolingThreshold(size) || size > chunkSize {
+	if mem.IsBelowBufferPoolingThreshold(size) || size > chunkSize.Get() {
 		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
 	}
 	var pool bufferPool

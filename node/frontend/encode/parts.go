@@ -8,12 +8,10 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-const (
-	// chunkSize is the largest response that is encoded into one buffer from gRPC's pool. Larger
-	// ones are split. The pool's next size is 1 MiB, so a waiting response could use 32 times its
-	// reservation.
-	chunkSize = 32 << 10
-)
+// chunkSize is the largest response that is encoded into one buffer from gRPC's pool. Larger
+// ones are split. The pool's next size is 1 MiB, so a waiting response could use 32 times its
+// reservation.
+var chunkSize = mark.NewThreshold("encode.chunkSize", 256, 32<<10)
 
 // bufferPool is gRPC's pool, with the release of a buffer marked.
 type bufferPool struct{}
@@ -70,17 +68,17 @@ func encodeShared(before []byte, r *statemachine.RangeResult, after []byte) *Enc
 // encodeCopied copies the key-values into pooled buffers. Each is reused as soon as it is sent.
 func encodeCopied(before []byte, r *statemachine.RangeResult, size int, after []byte) *Encoded {
 	var pool bufferPool
-	parts := make(mem.BufferSlice, 0, size/chunkSize+2)
-	chunk := pool.Get(chunkSize)
+	parts := make(mem.BufferSlice, 0, size/chunkSize.Get()+2)
+	chunk := pool.Get(chunkSize.Get())
 	*chunk = (*chunk)[:0]
 	put := func(b []byte) {
 		for len(b) > 0 {
-			if len(*chunk) == chunkSize {
+			if len(*chunk) == chunkSize.Get() {
 				parts = append(parts, mem.NewBuffer(chunk, pool))
-				chunk = pool.Get(chunkSize)
+				chunk = pool.Get(chunkSize.Get())
 				*chunk = (*chunk)[:0]
 			}
-			n := min(len(b), chunkSize-len(*chunk))
+			n := min(len(b), chunkSize.Get()-len(*chunk))
 			*chunk = append(*chunk, b[:n]...)
 			b = b[n:]
 		}

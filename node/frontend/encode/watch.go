@@ -51,7 +51,7 @@ func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, responses []watch.Respons
 	size := 0
 	for ; n < len(responses) && responses[n].Large == nil; n++ {
 		responseSize := maxResponseOverhead + len(responses[n].Events) + len(responses[n].CancelReason)
-		if size+responseSize > chunkSize {
+		if size+responseSize > chunkSize.Get() {
 			break
 		}
 		size += responseSize

@@ -59,11 +59,11 @@ func TestWatchEncoder_SmallResponsesGoTogether(t *testing.T) {
 		out = append(out, watch.Response{WatchID: -1, Revision: 1<<62 + i/3, Created: true, Canceled: true, Fragment: true,
 			CompactRevision: 1 << 62, CancelReason: strings.Repeat("r", int(i%200)), Events: make([]byte, i%7)})
 	}
-	out[500].Events = make([]byte, chunkSize)
+	out[500].Events = make([]byte, chunkSize.Get())
 	var together, alone WatchEncoder
 	for len(out) > 0 {
 		data, n := together.EncodeSmall(NewCodec(), h, out)
-		if (n == 0) != (len(out[0].Events) == chunkSize) || data.Len() > chunkSize {
+		if (n == 0) != (len(out[0].Events) == chunkSize.Get()) || data.Len() > chunkSize.Get() {
 			t.Fatalf("%d responses in %d bytes", n, data.Len())
 		}
 		var want []byte

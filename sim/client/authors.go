@@ -1,7 +1,9 @@
 package client
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -10,8 +12,37 @@ import (
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/statemachine"
 )
+
+const invariantAddress = "the history of a key has the address of the client that wrote it"
+
+// drawAddress returns a client's address in a run of the kind "clients", in any of the forms that
+// have their own encoding. Otherwise it returns "".
+func (cl *Clients) drawAddress(id int) string {
+	if cl.Setup.Kind != setup.KindClients {
+		return ""
+	}
+	rng := prng.New(cl.Setup.Seed, "address "+strconv.Itoa(id))
+	forms := []string{"192.0.2.%d", "2001:db8:0:%d::/64", "socket-%d"}
+	return fmt.Sprintf(forms[rng.Intn(len(forms))], 1+rng.Intn(3))
+}
+
+// putAddresses returns the client address of each acknowledged put, by revision.
+func (cl *Clients) putAddresses() map[int64]string {
+	if cl.Setup.Kind != setup.KindClients {
+		return nil
+	}
+	addresses := map[int64]string{}
+	for i := range cl.History {
+		if put, ok := cl.History[i].Response.(*pb.PutResponse); ok {
+			addresses[put.GetHeader().GetRevision()] = cl.clients[cl.History[i].Client].Address
+		}
+	}
+	return addresses
+}
 
 // NoteAuthors records the author of each key version in v, for requests.CheckAuthors at the end of
 // the run.
@@ -22,6 +53,7 @@ func (cl *Clients) NoteAuthors(v *statemachine.View) {
 		return
 	}
 	cl.authored = cl.authored[:0]
+	addresses := cl.putAddresses()
 	for i := range all.Len() {
 		q := statemachine.PastQuery{Key: all.KeyValue(i).GetKey(), Most: 10, Bytes: 1 << 20, KeysOnly: true}
 		for more := true; more; {
@@ -31,6 +63,11 @@ func (cl *Clients) NoteAuthors(v *statemachine.View) {
 				a := requests.Authored{Key: q.Key, Revision: version.GetModRevision(), Known: version.Author != nil}
 				if a.Known {
 					a.User, a.Time = version.Author.User, simulatedTime(version.Author.UnixMs)
+				}
+				want, isPut := addresses[a.Revision]
+				if isPut && a.Known && version.Author.Address != want {
+					cl.Failf(invariantAddress, "revision %d has the address %q, not %q",
+						a.Revision, version.Author.Address, want)
 				}
 				cl.authored = append(cl.authored, a)
 				q.Before = a.Revision

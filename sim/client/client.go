@@ -74,6 +74,7 @@ func (cl *Clients) addAnonymous() *Client {
 	c := &Client{Connection: Connection{Run: cl, ID: id, Chance: s, Part: cl.Part}, Op: -1}
 	c.requiresLeader = cl.World.Stream("asks for a leader " + strconv.Itoa(id)).Permille(250)
 	c.Retries = cl.World.Stream("retries " + strconv.Itoa(id)).Permille(500)
+	c.Address = cl.drawAddress(id)
 	c.Workload = workload.New(cl.Setup.Mix, cl.World.Stream("requests "+strconv.Itoa(id)))
 	c.Workload.NameValues(strconv.Itoa(id) + ".")
 	c.Move()

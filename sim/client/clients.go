@@ -80,6 +80,7 @@ type Clients struct {
 	Sessions       []*Session
 	status         *statusChecker
 	transport      *http2Transport // nil in runs without HTTP/2
+	traces         *traces         // nil in runs without tracing
 	learnerRNG     *prng.Source    // draws which clients call a learner
 	conflictAborts map[string]int
 
@@ -125,6 +126,7 @@ func New(checks *check.Checks) *Clients {
 	cl.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
 		c.Setup.Node.ElectionTicks)
 	cl.transport = newHTTP2Transport(cl)
+	cl.traces = newTraces(cl)
 	cl.status = &statusChecker{run: cl, leaderByTerm: map[uint64]uint64{}}
 	cl.Damage = damage.New(checks)
 	checks.OnPutOff = cl.countConflictAbort

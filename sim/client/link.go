@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend"
+	codec "github.com/detcd/detcd/node/frontend/encode"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
@@ -57,6 +58,8 @@ type Link struct {
 	scheduled, offloaded bool
 	// waiting is set between Awaits and Resumed.
 	waiting bool
+	// traced is set if the latest wait is a proposal with a trace ID.
+	traced bool
 	// pendingWaits counts the call's waits that the member has not answered.
 	pendingWaits int
 	// The response being sent moves from unread to encoded, and is then decoded.
@@ -254,13 +257,20 @@ func (l *Link) Tell(out []watch.Response) (int, error) {
 
 // readSome reads a piece of the response, and decodes the response once it is complete.
 func (l *Link) readSome() error {
+	whole := l.unread.Data()
 	if err := l.unread.WriteSome(l.encoded); err != nil || l.unread.Left() > 0 {
 		return err
 	}
-	l.unread.Free()
+	defer l.unread.Free()
 	l.decoded = responseTypes[l.method.Index].New().Interface()
 	if err := proto.Unmarshal(l.encoded.Bytes(), l.decoded); err != nil {
 		l.runtime.fail(l, invariantResponseOrder, "its response cannot be decoded: %v", err)
+	}
+	if whole != nil && l.caller.Copies > 0 && l.watches != nil { // as the JSON gateway decodes it
+		m := l.decoded.ProtoReflect().New().Interface()
+		if err := codec.DecodeAnswer(whole, m); err != nil || !proto.Equal(m, l.decoded) {
+			l.runtime.fail(l, invariantGateway, "it decodes %v, not %v: %v", m, l.decoded, err)
+		}
 	}
 	return nil
 }
@@ -334,11 +344,13 @@ func (l *Link) Awaits(need call.Need) {
 		l.runtime.fail(l, invariantPermits, "it starts work of effort %d (permit: %v, offloaded: %v)", need.Effort, hasPermit, l.offloaded)
 	}
 	l.checkWaitPairing(true)
+	l.traced = l.conn.Run.traces.sample(need)
 	l.yield()
 }
 
 // Resumed implements serve.Link.
-func (l *Link) Resumed(uint64) {
+func (l *Link) Resumed(entry uint64) {
+	l.checkTrace(entry)
 	l.checkWaitPairing(false)
 	l.maybeQuit()
 }

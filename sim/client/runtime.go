@@ -327,6 +327,7 @@ const (
 	invariantPermits       = "a call has a place for long work while it does such work, and at no other time"
 	invariantCancellation  = "a call whose client has gone ends at once"
 	invariantResponseOrder = "a call sends one answer after the other, and ends once"
+	invariantGateway       = "a client of the JSON gateway gets the same events as a gRPC client"
 )
 
 func (rt *callRuntime) fail(l *Link, invariant, format string, args ...any) {

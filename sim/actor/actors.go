@@ -8,6 +8,7 @@ package actor
 
 import (
 	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/internal/exchange"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/prng"
 )
@@ -77,6 +78,7 @@ var Kinds = []Kind{
 	{Name: "laggard", Add: addSlowCompactor},
 	{Name: "repeats", Add: allowRepeats, Silent: true},
 	{Name: "load", Add: (*Actors).AddLoad},
+	{Name: "exchanges", Add: func(a *Actors) { exchange.Start(a.Clients) }},
 }
 
 // allowRepeats makes operators send repeated, redundant requests in half of the runs.

@@ -130,7 +130,8 @@ func TestArrows_PartsAreApart(t *testing.T) {
 var simulator = strings.Fields(`sim/prng sim/world sim/workload sim/rpcclient sim/film sim/stock
 	sim/setup sim/plan sim/counts sim/story sim/internal/verdict sim/internal/idle
 	sim/internal/effect sim/cluster
-	sim/check sim/internal/damage sim/client sim/actor sim/fault sim/internal/liveness
+	sim/check sim/internal/damage sim/client sim/internal/exchange
+	sim/actor sim/fault sim/internal/liveness
 	sim/scenario sim/shadow sim/explain sim/internal/timeline sim/stage sim/internal/live sim
 	sim/shrink sim/internal/fingerprints`)
 

@@ -31,6 +31,7 @@ const (
 	PointInTime    Check = "past states"
 	Copies         Check = "copies"
 	Removals       Check = "file removals"
+	Exchange       Check = "HTTP/2 exchanges"
 )
 
 // MinRuns is the smallest batch to which the floors apply. In fewer runs, chance could miss them.
@@ -125,6 +126,7 @@ var focusFloors = map[string][]Floor{
 		{ShortLease, 900, 100}, {EqualMembers, 200, 100}},
 	setup.KindCatchUp: {{"damaged stream", 800, 100}},
 	setup.KindDisk:    {{SnapshotClaim, 20000, 100}},
+	setup.KindClients: {{Exchange, 30000, 100}},
 	setup.KindBackup:  {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},
 }
 

@@ -229,3 +229,41 @@ func TestGuard_ACopyOfItIsNoEmptyMember(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+// unreadable is a file system on which the reads of one file fail.
+type unreadable struct {
+	datadir.Files
+	path string
+}
+
+func (u unreadable) Read(path string) (string, error) {
+	if path == u.path {
+		return "", errors.New("input/output error")
+	}
+	return u.Files.Read(path)
+}
+
+// FORMAT locates etcd's WAL. A takeover that ended without it would leave that WAL in --wal-dir,
+// where it refuses every later start.
+func TestTakeOver_UnreadableFormatIsRetried(t *testing.T) {
+	needsSwap(t)
+	path := filepath.Join(t.TempDir(), "data")
+	walDir := t.TempDir()
+	etcdFiles(t, path, walDir, "first")
+	failing := unreadable{System, filepath.Join(path, datadir.MemberName, datadir.FormatName)}
+	if _, err := datadir.TakeOver(failing, path, walDir, func(d *datadir.Dir) error {
+		write(t, filepath.Join(d.LogPath(), "wal-0000000000000001.log"), "first")
+		return d.Opened()
+	}); err == nil {
+		t.Error("the takeover ignores the read error")
+	}
+	d, err := OpenDir(path, DirOptions{WALDir: walDir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	const kept = "etcd-before"
+	if !hasEtcdFiles(filepath.Join(path, kept), filepath.Join(walDir, kept), "first") {
+		t.Error("the files of etcd were not moved aside")
+	}
+}

@@ -145,7 +145,11 @@ func (fsys files) finishTakeover(path string) (kept []string, err error) {
 	}
 	kept = []string{fsys.unusedName(filepath.Join(path, etcdBackupName))}
 	// Do not use the flag: it may have changed, and name another etcd's WAL.
-	if walDir := WALDirOf(fsys.Files, path); walDir != "" {
+	l, err := fsys.readLayout(path, false)
+	if err != nil && !errors.Is(err, ErrStockEtcd) { // the WAL of a later restore stays
+		return nil, err
+	}
+	if walDir := l.format.WALDir; walDir != "" {
 		if !fsys.hasWAL(filepath.Join(walDir, LogName)) {
 			return nil, nil // its disk is not mounted, which the start reports next
 		}

@@ -38,19 +38,29 @@ func Repairable(m Machine, err error) bool {
 // walHasData reports whether a WAL has an entry, snapshot or hard state. A WAL with only
 // incarnations belongs to a new member, or to one that lost its data and was refused by its peers.
 func walHasData(log port.Disk) bool {
+	hasData, _ := inspectWAL(log) // see Start.emptyWAL
+	return hasData
+}
+
+// inspectWAL is walHasData with the read error, if any. An unreadable WAL may have data.
+func inspectWAL(log port.Disk) (hasData bool, err error) {
 	_, _, term, err := wal.Whose(log)
 	if errors.Is(err, port.ErrNotExist) {
-		return false
+		return false, nil
 	}
 	if err != nil || term > 0 {
-		return true // opening the WAL reports the error
+		return true, err
 	}
-	return wal.Dump(log, func(r wal.Record) error {
+	err = wal.Dump(log, func(r wal.Record) error {
 		if r.Kind == "entry" || r.Kind == "snapshot" || r.Kind == "hardstate" {
 			return errWALHasData
 		}
 		return nil
-	}) != nil
+	})
+	if errors.Is(err, errWALHasData) {
+		return true, nil
+	}
+	return err != nil, err
 }
 
 var errWALHasData = errors.New("the WAL has data")
@@ -93,6 +103,9 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 	announced := false
 	for s.round = 0; ; s.round++ {
 		st, err := s.gatherRepairState(self, cluster, damage, removed)
+		if s.walErr != nil {
+			return nil, s.walErr
+		}
 		if err != nil && damage != nil {
 			return nil, fmt.Errorf("%w; --repair-from-peers does not help: %w", damage, err)
 		}
@@ -219,7 +232,7 @@ func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) re
 	switch {
 	case damage != nil || s.repairLeftOldWAL():
 		st.Disk = identity.Damaged
-	case !walHasData(log):
+	case s.emptyWAL():
 		st.Disk = identity.Empty
 	}
 	if id, _, _, err := wal.Whose(log); st.ownID == 0 && st.Disk != identity.Empty && err == nil {

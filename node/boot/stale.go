@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wal"
 )
 
 // Only a peer can detect that a member's disk is wrongly empty or old. That peer may be down at the
@@ -75,7 +76,16 @@ func (s *Start) recordLoss(cluster uint64, old port.MemberID, damage error) erro
 	return s.writeVerdict(verdict{cluster: cluster, member: old, empty: true, reason: reason})
 }
 
-func (s *Start) emptyWAL() bool { return !walHasData(s.Machine.Disk(s.Dir.LogPath())) }
+// emptyWAL returns false if in doubt. Open then reports damage, but an I/O error may have passed by
+// that time, and an empty WAL would evade its refusals. So such an error fails Begin.
+func (s *Start) emptyWAL() bool {
+	hasData, err := inspectWAL(s.Machine.Disk(s.Dir.LogPath()))
+	if s.beginning && err != nil && !isDamage(s.Machine, err) &&
+		!errors.Is(err, wal.ErrIdentity) && !errors.Is(err, wal.ErrFormat) {
+		s.walErr = fmt.Errorf("read the WAL in %s: %w", s.Dir.LogPath(), err)
+	}
+	return !hasData
+}
 
 func (s *Start) writeVerdict(v verdict) error {
 	text := fmt.Sprintf(verdictHeader, v.cluster, uint64(v.member), v.empty) + v.reason + "\n"

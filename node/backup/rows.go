@@ -278,7 +278,7 @@ type leaseRows struct {
 }
 
 // leaseBatchSize is how many leases are loaded at a time.
-const leaseBatchSize = 1024
+var leaseBatchSize = mark.NewThreshold("backup.leaseBatchSize", 1, 1024)
 
 func (l *leaseRows) rewind() { *l = leaseRows{view: l.view, batch: l.batch[:0]} }
 
@@ -322,7 +322,7 @@ func (l *leaseRows) loadBatch() bool {
 				return false
 			}
 			l.batch = append(l.batch, lease)
-			return len(l.batch) < leaseBatchSize
+			return len(l.batch) < leaseBatchSize.Get()
 		})
 		if len(l.batch) > 0 || from < 0 {
 			return len(l.batch) > 0

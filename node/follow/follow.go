@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -265,7 +266,7 @@ func (l *Leader) reportErrors(done func(error)) {
 	if lastError == "" || awaitingStop {
 		l.reported = nil
 	} else {
-		l.reported = append(l.reported[max(0, len(l.reported)-maxReportedErrors):], lastError)
+		l.reported = append(l.reported[max(0, len(l.reported)-maxReportedErrors.Get()):], lastError)
 		l.Logger.Log(port.Warn, "failed to replicate from the source; will retry",
 			"error", lastError)
 	}
@@ -273,4 +274,4 @@ func (l *Leader) reportErrors(done func(error)) {
 }
 
 // maxReportedErrors is how many errors of one outage are remembered.
-const maxReportedErrors = 16
+var maxReportedErrors = mark.NewThreshold("follow.maxReportedErrors", 1, 16)

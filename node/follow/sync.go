@@ -22,7 +22,7 @@ func (l *Leader) syncLeasesAndUsers(done func(error)) {
 }
 
 // maxTTLRequests limits the concurrent LeaseTimeToLive requests.
-const maxTTLRequests = 32
+var maxTTLRequests = mark.NewThreshold("follow.maxTTLRequests", 1, 32)
 
 // syncLeases copies the source's leases. With refreshTTLs, it also fetches the TTLs of known
 // leases, as an id may have been granted again.
@@ -99,7 +99,7 @@ func (l *Leader) fetchTTLs(endpoint string, leases []statemachine.Lease, done fu
 		}
 	}
 	var firstErr error
-	workers := maxTTLRequests
+	workers := maxTTLRequests.Get()
 	var fetchNext func()
 	fetchNext = func() {
 		if len(pending) == 0 || firstErr != nil {
@@ -124,7 +124,7 @@ func (l *Leader) fetchTTLs(endpoint string, leases []statemachine.Lease, done fu
 			fetchNext()
 		})
 	}
-	for range maxTTLRequests {
+	for range maxTTLRequests.Get() {
 		fetchNext()
 	}
 }

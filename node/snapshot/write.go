@@ -38,7 +38,7 @@ func Write(d port.Disk, id wal.Identity, mark wal.SnapshotMark, content io.Reade
 }
 
 // stepBlocks is the number of blocks per step: 4 MiB by default.
-const stepBlocks = 16
+var stepBlocks = mark.NewThreshold("snapshot.stepBlocks", 1, 16)
 
 // Writer is Write in bounded steps, so that its goroutine can do other work between them.
 type Writer struct {
@@ -183,7 +183,7 @@ func (t *tempFile) growBlock() {
 
 // readFrom reads one step's content directly into the blocks. It returns io.EOF at the end.
 func (t *tempFile) readFrom(content io.Reader) error {
-	end := t.number + stepBlocks
+	end := t.number + uint64(stepBlocks.Get())
 	for emptyReads := 0; t.number < end; {
 		t.growBlock()
 		n, err := content.Read(t.block[len(t.block):cap(t.block)])

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -16,7 +17,8 @@ type handleCache struct {
 	slots []atomic.Pointer[handle]
 }
 
-const minOpenFiles = 64
+// minOpenFiles is the number of slots without Options.ExtraOpenFiles.
+var minOpenFiles = mark.NewThreshold("values.minOpenFiles", 1, 64)
 
 // handle is a reference-counted open file.
 type handle struct {

@@ -109,7 +109,7 @@ func (p *packer) append(dst []byte, v Value) (_ []byte, kind byte, err error) {
 			p.verifyBuf = make([]byte, 0, size)
 		}
 		value, err := p.decoder.DecodeAll(dst[start:], p.verifyBuf[:0])
-		if cap(p.verifyBuf) > writeBufferBytes {
+		if cap(p.verifyBuf) > writeBufferBytes.Get() {
 			p.verifyBuf = nil // do not retain the buffer of a huge value
 		}
 		if err == nil && bytes.Equal(value, v.KeyValue) {

@@ -49,8 +49,10 @@ func (f *Files) rewrite(vf *file, src port.File) error {
 	if err != nil {
 		return err
 	}
-	for offset := int64(0); offset < vf.bytes.Load() && err == nil; offset += syncBytes {
-		if _, err = io.Copy(io.NewOffsetWriter(dst, offset), io.NewSectionReader(src, offset, syncBytes)); err == nil {
+	step := int64(syncBytes.Get())
+	for offset := int64(0); offset < vf.bytes.Load() && err == nil; offset += step {
+		_, err = io.Copy(io.NewOffsetWriter(dst, offset), io.NewSectionReader(src, offset, step))
+		if err == nil {
 			err = dst.Sync()
 		}
 	}

@@ -3,6 +3,7 @@ package values
 import (
 	"fmt"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -14,8 +15,10 @@ const storedOffset = frameHeaderBytes - 1
 const (
 	// readAheadFactor is how many bytes are read ahead for each byte that is requested.
 	readAheadFactor = 16
-	readAheadBytes  = 1 << 20
 )
+
+// readAheadBytes is the size of one read ahead.
+var readAheadBytes = mark.NewThreshold("values.readAheadBytes", 256, 1<<20)
 
 // StoredReader returns a function that reads stored forms, for a copy of all values. Each result is
 // valid until the next call. One goroutine at a time may call it.
@@ -50,15 +53,16 @@ type readAhead struct {
 // advance reads about so many bytes. It leaves errors to the reads that need the data.
 func (r *readAhead) advance(bytes int64) {
 	r.credit += bytes
-	for ; r.credit >= readAheadBytes && len(r.rest) > 0; r.credit -= readAheadBytes {
+	step := int64(readAheadBytes.Get())
+	for ; r.credit >= step && len(r.rest) > 0; r.credit -= step {
 		if r.buffer == nil {
-			r.buffer = make([]byte, readAheadBytes)
+			r.buffer = make([]byte, step)
 		}
 		if h, err := r.files.open(r.rest[0]); err == nil {
 			_, _ = h.file.ReadAt(r.buffer, r.offset)
 			h.release()
 		}
-		r.offset += readAheadBytes
+		r.offset += step
 		if r.offset >= r.rest[0].bytes.Load() {
 			r.rest = r.rest[1:]
 			r.offset = 0

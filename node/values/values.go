@@ -153,7 +153,7 @@ func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {
 		return nil, err
 	}
 	f := &Files{disk: d, id: id, options: o, decoder: decoder, packer: packer{decoder: decoder}}
-	f.handles.slots = make([]atomic.Pointer[handle], minOpenFiles+max(0, o.ExtraOpenFiles))
+	f.handles.slots = make([]atomic.Pointer[handle], minOpenFiles.Get()+max(0, o.ExtraOpenFiles))
 	for i, vf := range table {
 		vf.slot = &f.handles.slots[i%len(f.handles.slots)]
 	}

@@ -25,13 +25,12 @@ type Value struct {
 	OnlyDifference bool
 }
 
-const (
-	// writeBufferBytes is the size of the write buffer.
-	writeBufferBytes = 256 << 10
-	// syncBytes is the amount written between fsyncs. A WAL fsync on the same disk waits for that
-	// much.
-	syncBytes = 1 << 20
-)
+// syncBytes is the amount written between fsyncs. A WAL fsync on the same disk waits for that
+// much.
+var syncBytes = mark.NewThreshold("values.syncBytes", 512, 1<<20)
+
+// writeBufferBytes is the size of the write buffer.
+var writeBufferBytes = mark.NewThreshold("values.writeBufferBytes", 64, 256<<10)
 
 // writer is the state of the file being written.
 type writer struct {
@@ -174,7 +173,7 @@ func (f *Files) endFrame(buffer []byte, kind byte) (statemachine.Piece, error) {
 	}
 	location{f.id, p.File, p.Offset}.seal(frame, kind)
 	w.buffer = buffer
-	if len(w.buffer) < writeBufferBytes {
+	if len(w.buffer) < writeBufferBytes.Get() {
 		return p, nil
 	}
 	return p, f.flush()
@@ -195,7 +194,7 @@ func (f *Files) flush() error {
 	}
 	w.offset += int64(len(w.buffer))
 	w.buffer = mark.Recycle(w.buffer)
-	if cap(w.buffer) > 2*writeBufferBytes {
+	if cap(w.buffer) > 2*writeBufferBytes.Get() {
 		w.buffer = nil // do not retain the buffer of a huge value
 	}
 	w.file.bytes.Store(w.offset)
@@ -204,7 +203,7 @@ func (f *Files) flush() error {
 		f.preopen(w.file)
 		w.published = true
 	}
-	if w.offset-w.synced >= syncBytes {
+	if w.offset-w.synced >= int64(syncBytes.Get()) {
 		return f.syncFile()
 	}
 	return nil

@@ -7,11 +7,12 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/port"
 )
 
 // replayReadBytes is the read size of Replay. It is small, as a point-in-time search stops early.
-const replayReadBytes = 32 << 10
+var replayReadBytes = mark.NewThreshold("wal.replayReadBytes", 256, 32<<10)
 
 // Whose returns the WAL's identity, and the incarnation and term at the start of its newest
 // segment. It returns port.ErrNotExist if there is no WAL.
@@ -62,12 +63,13 @@ func ReplayAfter(
 	if first < 0 {
 		return fmt.Errorf("%w: entry %d", ErrGone, after+1)
 	}
-	re := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, emit: func(e *raftpb.Entry) error {
-		if e.GetIndex() <= after {
-			return nil
-		}
-		return visit(e)
-	}}
+	re := &replay{disk: d, segments: segments[first:], readBytes: int64(replayReadBytes.Get()),
+		emit: func(e *raftpb.Entry) error {
+			if e.GetIndex() <= after {
+				return nil
+			}
+			return visit(e)
+		}}
 	if err := re.run(); err != nil {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/mark"
 )
 
 type kind uint8
@@ -21,15 +23,17 @@ const (
 )
 
 const (
-	frameBytes           = 24
-	entryFixedBytes      = 16
-	snapshotFixedBytes   = 16
-	hardStateBytes       = 24
-	startBytes           = 8
-	flagLast             = 1
-	subReset             = 1
-	encoderReuseBytesMax = 4 << 20
+	frameBytes         = 24
+	entryFixedBytes    = 16
+	snapshotFixedBytes = 16
+	hardStateBytes     = 24
+	startBytes         = 8
+	flagLast           = 1
+	subReset           = 1
 )
+
+// encoderReuseBytesMax is the largest buffer that an encoder keeps for the next batch.
+var encoderReuseBytesMax = mark.NewThreshold("wal.encoderReuseBytesMax", 256, 4<<20)
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -75,7 +79,7 @@ type encoder struct {
 }
 
 func (e *encoder) reset(seq uint64, offset int64, chain uint32, batch uint64) {
-	if cap(e.buf) > encoderReuseBytesMax {
+	if cap(e.buf) > encoderReuseBytesMax.Get() {
 		e.buf = nil // do not retain the buffer of a huge batch
 	}
 	e.buf = e.buf[:0]

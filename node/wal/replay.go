@@ -344,7 +344,7 @@ func (re *replay) dropEntries(index uint64, all bool) {
 
 // An entry above maxSlabEntryBytes ends its slab. One entry in use keeps the data of its whole slab
 // in memory, which no memory estimate counts.
-const maxSlabEntryBytes = 64 << 10
+var maxSlabEntryBytes = mark.NewThreshold("wal.maxSlabEntryBytes", 16, 64<<10)
 
 func (re *replay) newEntry(index, term uint64, kind raftpb.EntryType, data []byte) *raftpb.Entry {
 	if len(re.slab) == 0 {
@@ -352,7 +352,7 @@ func (re *replay) newEntry(index, term uint64, kind raftpb.EntryType, data []byt
 	}
 	s := &re.slab[0]
 	re.slab = re.slab[1:]
-	if len(data) > maxSlabEntryBytes {
+	if len(data) > maxSlabEntryBytes.Get() {
 		re.slab = nil
 	}
 	s.index = index

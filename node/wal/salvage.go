@@ -56,12 +56,13 @@ func SalvageAfter(
 		return s, fmt.Errorf("%w: entry %d", ErrGone, after+1)
 	}
 	var visitErr error
-	re := &replay{disk: d, segments: segments[first:], readBytes: replayReadBytes, salvage: true, emit: func(e *raftpb.Entry) error {
-		if e.GetIndex() > after {
-			visitErr = visit(e)
-		}
-		return visitErr
-	}}
+	re := &replay{disk: d, segments: segments[first:], readBytes: int64(replayReadBytes.Get()),
+		salvage: true, emit: func(e *raftpb.Entry) error {
+			if e.GetIndex() > after {
+				visitErr = visit(e)
+			}
+			return visitErr
+		}}
 	if err = re.run(); err == nil {
 		_ = re.file.Close() // read-only
 	}

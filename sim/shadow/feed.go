@@ -103,6 +103,10 @@ func (f *feed) read(m *cluster.Process) (all []*pb.WatchResponse, _ error) {
 	v := m.Member.AcquireView()
 	defer v.Release()
 	header := &pb.ResponseHeader{ClusterId: m.Member.Status().ClusterID, Revision: v.Revision()}
+	f.redirect(header)
+	if f.cancelsWatch() {
+		return []*pb.WatchResponse{{Header: header, Canceled: true, CancelReason: "no leader"}}, nil
+	}
 	if f.next < v.CompactRevision() {
 		return []*pb.WatchResponse{{Header: header, Canceled: true,
 			CompactRevision: v.CompactRevision()}}, nil

@@ -126,6 +126,7 @@ func (s sourcePort) checkHarmless(request proto.Message) {
 	case *pb.AlarmRequest:
 		if r.GetAction() == pb.AlarmRequest_ACTIVATE {
 			s.checkFreezeRequested()
+			s.checkUnobstructed()
 		} else {
 			s.checkAlarmKept()
 		}

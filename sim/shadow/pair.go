@@ -51,6 +51,7 @@ type pair struct {
 	operator
 	interruptions
 	splitHashes
+	obstacles
 }
 
 const (
@@ -71,6 +72,7 @@ func Move(r *scenario.Run) {
 	p.watchLag = []time.Duration{100 * time.Millisecond, 2 * time.Second}[rng.Intn(2)]
 	p.losesAddress = rng.Permille(250)
 	p.splitsHashes = r.World.Stream("split hashes").Permille(500)
+	p.drawObstacles(r.World.Stream("obstacles"))
 	p.gate = &call.Gate{Limits: call.DefaultLimits()}
 	p.source, p.shadow = p.newRun(), p.newRun()
 	defer p.source.Close()
@@ -115,8 +117,8 @@ func (p *pair) newRun() *scenario.Run {
 func (p *pair) run() {
 	fault.StartFounders(p.source.Faults)
 	p.source.Faults.Begin()
-	p.startClients()
-	// The source already has data when the shadow starts.
+	p.after(p.emptyFor, p.emptyFor, p.startClients)
+	// The source usually has data when the shadow starts.
 	p.advance(p.rng.Duration(0, 8*time.Second), nil)
 	fault.StartFounders(p.shadow.Faults)
 	p.shadow.Faults.Begin()

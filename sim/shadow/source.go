@@ -26,6 +26,7 @@ const (
 	repeatRevision             // a watch sends a revision twice
 	wrongHash                  // HashKV is wrong on a majority
 	revisionRollback           // the revision decreases
+	otherCluster               // the endpoints lead to another cluster from some time on
 )
 
 // sourcePort implements port.Source for one process of the shadow.
@@ -107,9 +108,13 @@ func forward[Req, Resp any](s sourcePort, endpoint string, u *call.Unary[Req, Re
 
 // rewriteResponse applies the source's bug and version to a response.
 func (s sourcePort) rewriteResponse(resp any, isFirstMember bool) (proto.Message, error) {
+	if r, ok := resp.(interface{ GetHeader() *pb.ResponseHeader }); ok {
+		s.redirect(r.GetHeader())
+	}
 	switch a := resp.(type) {
 	case call.RangeAnswer:
 		r := a.Response()
+		s.redirect(r.GetHeader())
 		if s.sourceBug == revisionRollback && s.following.Equal > 2 && s.rng.Permille(50) {
 			s.bugTriggered = true
 			r.Header.Revision = 1
@@ -121,6 +126,9 @@ func (s sourcePort) rewriteResponse(resp any, isFirstMember bool) (proto.Message
 			a.Hash++
 		}
 	case *pb.StatusResponse:
+		if s.obstructs(noSpaceAlarm) {
+			a.Errors = append(a.Errors, "memberID:1 alarm:NOSPACE ")
+		}
 		if s.hasEtcd34 && isFirstMember {
 			a.Version = "3.4.40"
 		}

@@ -8,8 +8,11 @@ import (
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/internal/liveness"
+	"github.com/detcd/detcd/sim/internal/rehearsal"
+	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/scenario"
+	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/shadow"
 )
 
@@ -100,6 +103,18 @@ var bucketChecks = []Part{recoveryPart("shipped", Looks, scenario.ShippedLeads)}
 // bucketDamage ends a backup run, as the bucket then no longer has all that was uploaded.
 var bucketDamage = []Part{weightedPart(1, "damaged bucket", Strikes, scenario.DamagesBucket)}
 
+// rehearsals end the focused runs of some kinds. They work on a copy of a member's files.
+var rehearsals = []Part{{Name: string(verdict.Rehearsal), Kind: Looks, Later: true,
+	do: func(r *run) { rehearsal.Play(r.Checks) }}}
+
+// lastParts end the focused runs of each kind.
+var lastParts = map[string][]Part{
+	setup.KindBackup:     bucketDamage,
+	setup.KindCatchUp:    streamDamage,
+	setup.KindDisk:       rehearsals,
+	setup.KindMembership: rehearsals,
+}
+
 // scenarios leave a healthy cluster behind. A seed plays one. Those that need a rare setup weigh
 // the most.
 var scenarios = []Part{
@@ -151,7 +166,7 @@ var migrations = []Part{recoveryPart("move", Strikes, shadow.Move)}
 // has them.
 var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
 	[]Part{recoveryPart(actor.CalmClients, Asks, nil)},
-	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, streamDamage,
+	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, streamDamage, rehearsals,
 	disasters, migrations)
 
 // planNames returns the names that plans may use.

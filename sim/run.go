@@ -238,12 +238,7 @@ func (r *run) endFocused() {
 	scenario.Repair(r.Run, "after the faults end")
 	r.runParts(restChecks)
 	r.runParts(bucketChecks)
-	if r.Setup.Kind == setup.KindBackup {
-		r.runParts(bucketDamage)
-	}
-	if r.Setup.Kind == setup.KindCatchUp {
-		r.runParts(streamDamage)
-	}
+	r.runParts(lastParts[r.Setup.Kind])
 	r.AwaitConvergence()
 }
 

@@ -62,7 +62,11 @@ func (a *startAttempt) AskToBeReplaced(url string, _ uint64, old port.MemberID, 
 	}
 	a.seat.repairURLs = append(a.seat.repairURLs, replacement.URLs...) // any of its requests may take effect
 	a.checkNeedsRepair(old)
-	request := replacement.Replacement(old, c.Setup.Limits.StrictReconfig)
+	received, err := boot.DecodeWish(replacement.Encode())
+	if err != nil {
+		c.Failf("recoverability", "%s cannot read the request of %s: %v", o.Seat, a.seat, err)
+	}
+	request := received.Replacement(old, c.Setup.Limits.StrictReconfig)
 	result, done := errNoResponse, false
 	finish := func(err error) {
 		if !done {

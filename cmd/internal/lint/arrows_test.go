@@ -131,9 +131,9 @@ var simulator = strings.Fields(`sim/prng sim/world sim/workload sim/rpcclient si
 	sim/setup sim/plan sim/counts sim/story sim/internal/verdict sim/internal/idle
 	sim/internal/effect sim/cluster
 	sim/check sim/internal/damage sim/client sim/internal/exchange
-	sim/actor sim/fault sim/internal/liveness
+	sim/actor sim/fault sim/internal/liveness sim/internal/rehearsal
 	sim/scenario sim/shadow sim/explain sim/internal/timeline sim/stage sim/internal/live sim
-	sim/shrink sim/internal/fingerprints`)
+	sim/shrink sim/internal/fingerprints sim/internal/coverage`)
 
 func TestArrows_TheSimulatorHasAnOrder(t *testing.T) {
 	files := map[string]int{}

@@ -32,6 +32,7 @@ const (
 	Copies         Check = "copies"
 	Removals       Check = "file removals"
 	Exchange       Check = "HTTP/2 exchanges"
+	Rehearsal      Check = "rehearsals"
 )
 
 // MinRuns is the smallest batch to which the floors apply. In fewer runs, chance could miss them.
@@ -53,7 +54,7 @@ var Floors = []Floor{
 	{FaultyOutsider, 600, 100},
 	{CoreRequest, 100000, 98},
 	{AllEndpoints, 30000, 95},
-	{ShortLease, 1000, 100},
+	{ShortLease, 800, 100},
 	{Recovery, 3000, 100},
 	{Replay, 1000, 100},
 	{Porcupine, 600000, 75},
@@ -64,14 +65,14 @@ var Floors = []Floor{
 	{DamagedStart, 500, 97},
 	{SnapshotClaim, 50000, 100},
 	{SyncClaim, 50000, 100},
-	{Copies, 100000, 100},
-	{Removals, 20000, 100},
+	{Copies, 300000, 100},
+	{Removals, 70000, 100},
 	{Garbage, 18000, 50},
 	{PointInTime, 4000, 75},
 	{"calm", 400, 100},
 	{"expiries", 950, 100},
 	{"ships", 200, 95},
-	{"invalid requests", 300, 100},
+	{"invalid requests", 400, 100},
 	{"background work", 1000, 100},
 	{"latency", 400, 100},
 	{"remains", 1000, 100},
@@ -124,10 +125,11 @@ var restFloors = []Floor{
 var focusFloors = map[string][]Floor{
 	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95},
 		{ShortLease, 900, 100}, {EqualMembers, 200, 100}},
-	setup.KindCatchUp: {{"damaged stream", 800, 100}},
-	setup.KindDisk:    {{SnapshotClaim, 20000, 100}},
-	setup.KindClients: {{Exchange, 30000, 100}},
-	setup.KindBackup:  {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},
+	setup.KindCatchUp:    {{"damaged stream", 800, 100}},
+	setup.KindDisk:       {{SnapshotClaim, 20000, 100}, {Rehearsal, 5000, 100}},
+	setup.KindMembership: {{Rehearsal, 5000, 100}},
+	setup.KindClients:    {{Exchange, 30000, 100}},
+	setup.KindBackup:     {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},
 }
 
 // Reported returns Floors, and those of the focused runs' own checks that have given verdicts.

@@ -115,20 +115,22 @@ func (s *Session) Unlock(key []byte, done func(answered bool)) {
 	s.logf(s.Lease, "unlocks %s", key)
 	q := &v3lockpb.UnlockRequest{Key: key}
 	s.Calls.Invoke(2*time.Second, q, func(reply Reply) {
-		if !s.retryIfOverloaded(reply, func() { s.Unlock(key, done) }) {
+		if !s.retryIfRefused(reply, func() { s.Unlock(key, done) }) {
 			done(Is[*v3lockpb.UnlockResponse](reply.Value))
 		}
 	})
 }
 
-// retryIfOverloaded schedules retry and returns true if a release was refused with "too many
-// requests". Otherwise the queue key would never be deleted.
-func (s *Session) retryIfOverloaded(reply Reply, retry func()) bool {
-	overloaded := Says(reply.Value, rpctypes.ErrorDesc(rpctypes.ErrGRPCRequestTooManyRequests))
-	if overloaded {
+// retryIfRefused schedules retry and returns true if a release was refused with "too many
+// requests", or needs a new login. Otherwise the queue key would stay until its lease expires.
+func (s *Session) retryIfRefused(reply Reply, retry func()) bool {
+	err, _ := reply.Value.(error)
+	refused := isAnyOf(err, rpctypes.ErrGRPCRequestTooManyRequests) ||
+		s.Run.Calm.On && isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty)
+	if refused {
 		s.Run.World.After(50*time.Millisecond, world.Client, retry)
 	}
-	return overloaded
+	return refused
 }
 
 func (s *Session) newElectionRecord(kind locks.ElectionKind) *locks.ElectionRecord {
@@ -167,7 +169,7 @@ func (s *Session) Resign(key *v3electionpb.LeaderKey, done func(answered bool)) 
 		if Is[*v3electionpb.ResignResponse](reply.Value) {
 			rec.Outcome, rec.Return = linearizability.Answered, s.Run.Stamp()
 		}
-		if s.retryIfOverloaded(reply, func() { s.Resign(key, done) }) {
+		if s.retryIfRefused(reply, func() { s.Resign(key, done) }) {
 			return
 		}
 		done(rec.Outcome == linearizability.Answered)

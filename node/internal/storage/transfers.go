@@ -100,9 +100,15 @@ func (t *Transfers) AfterApply(uint64) { t.receiver.Resume() }
 // Stop stops all outgoing transfers.
 func (t *Transfers) Stop() { t.sender.Stop() }
 
+var markDeposed = mark.Staged("a leader is deposed in the turn in which Raft requests a snapshot")
+
 // Start begins the transfer that Raft requests with a MsgSnap. The snapshot must have been offered
 // in this turn; otherwise the transfer fails.
 func (t *Transfers) Start(msg *raftpb.Message) {
+	if !t.env.IsLeaderIn(msg.GetTerm()) {
+		markDeposed.Hit() // BeginTerm has run already, and would not stop this transfer
+		return
+	}
 	to := port.MemberID(msg.GetTo())
 	index := msg.GetSnapshot().GetMetadata().GetIndex()
 	view := t.offers.viewAt(index)

@@ -83,6 +83,10 @@ func (se *Setup) pickHistoryMemory() {
 		l.HistoryBytes, l.HistoryFrom, l.ValueFileBytes))
 }
 
+// A round trip carries at least this much. With less, which no server has, each request would wait
+// for the round trips of all earlier ones.
+const minWindow, minWindowBytes = 8, 4 << 10
+
 // scaleQueues draws the sizes of queues and batches.
 func (se *Setup) scaleQueues(scaler *limitScaler) {
 	n, l := &se.Node, &se.Node.Limits
@@ -91,12 +95,22 @@ func (se *Setup) scaleQueues(scaler *limitScaler) {
 	scale(scaler, "pending lease asks", &n.MaxPendingLeaseAsks, 1, 1<<20)
 	scale(scaler, "batch requests", &n.MaxBatchRequests, 1, 1024)
 	scale(scaler, "batch bytes", &n.MaxBatchBytes, 1, 1<<20)
-	scale(scaler, "batches under way", &l.BatchesUnderWay, 1, 512)
-	scale(scaler, "proposed bytes", &l.ProposedBytes, 1, 8<<20)
+	// Every server batches and pipelines. A run may do without one of the two, but not both.
+	isBelow := func(limit, least int) bool { return limit != 0 && limit < least }
+	minBatches, minBytes, minLeaseMessages := 1, 1, 1
+	if isBelow(n.MaxBatchRequests, minWindow) || isBelow(n.MaxBatchBytes, minWindowBytes) {
+		minBatches = minWindow
+		minBytes = minWindowBytes
+	}
+	scale(scaler, "batches under way", &l.BatchesUnderWay, minBatches, 512)
+	scale(scaler, "proposed bytes", &l.ProposedBytes, minBytes, 8<<20)
 	scale(scaler, "read rounds", &l.ReadRounds, 1, 8)
 	scale(scaler, "read retry", &l.ReadRetryTicks, 2, 5) // a response may take longer than one tick
-	scale(scaler, "lease messages", &l.LeaseMessages, 1, 64)
 	scale(scaler, "lease asks in a message", &l.LeaseAsksPerMessage, 1, 1024)
+	if isBelow(l.LeaseAsksPerMessage, minWindow) {
+		minLeaseMessages = minWindow
+	}
+	scale(scaler, "lease messages", &l.LeaseMessages, minLeaseMessages, 64)
 	scale(scaler, "lease span", &l.LeaseSpan, 1, 256)
 }
 
@@ -136,9 +150,8 @@ func (se *Setup) scaleFiles(scaler *limitScaler) {
 func (se *Setup) scaleReplication(scaler *limitScaler) {
 	l := &se.Node.Limits
 	scale(scaler, "append bytes", &l.AppendBytes, 1, 1<<20)
-	// Every server's window holds several entries. With one, each commit would take a round trip.
-	scale(scaler, "appends under way", &l.AppendsUnderWay, 8, 512)
-	scale(scaler, "append bytes under way", &l.AppendsUnderWayBytes, 4<<10, 32<<20)
+	scale(scaler, "appends under way", &l.AppendsUnderWay, minWindow, 512)
+	scale(scaler, "append bytes under way", &l.AppendsUnderWayBytes, minWindowBytes, 32<<20)
 	if inflight := l.AppendsUnderWayBytes; inflight > 0 {
 		l.AppendBytes = min(cmp.Or(l.AppendBytes, 1<<20), inflight)
 	}

@@ -38,21 +38,25 @@ func main() {
 	seeds := flag.Int("seeds", defaultSeeds, "run seeds 1 to this `number`; 0 reuses the last batch")
 	record := flag.Bool("record", false, "write the shares of this batch to "+sharesFile)
 	flag.Parse()
-	var err error
-	if *seeds > 0 {
-		err = runBatch(*seeds)
-	}
-	if err == nil {
-		err = report(*record)
-	}
-	if err != nil {
+	if err := run(*seeds, *record); err != nil {
 		fmt.Fprintln(os.Stderr, "coverage:", err)
 		os.Exit(1)
 	}
 }
 
-// runBatch builds the binaries, and leaves the counters of a batch.
-func runBatch(seeds int) error {
+func run(seeds int, record bool) error {
+	if seeds == 0 {
+		return report(record)
+	}
+	if err := prepare(); err != nil {
+		return err
+	}
+	_, err := output(measured, fmt.Sprintf("-seeds=%d", seeds), "-keep-going")
+	return errors.Join(err, report(record)) // the list is valid despite a failed seed
+}
+
+// prepare builds the binaries, and checks that coverage changes no fingerprint.
+func prepare() error {
 	if err := errors.Join(os.RemoveAll(counters), os.MkdirAll(counters, 0o777)); err != nil {
 		return err
 	}
@@ -76,8 +80,7 @@ func runBatch(seeds int) error {
 			return errors.Join(fmt.Errorf("coverage changes a run:\n%s%s", want, got), err)
 		}
 	}
-	_, err := output(measured, fmt.Sprintf("-seeds=%d", seeds), "-keep-going")
-	return err
+	return nil
 }
 
 // output runs a command, and returns its standard output. That is in the error too.

@@ -38,7 +38,7 @@ func Repairable(m Machine, err error) bool {
 // walHasData reports whether a WAL has an entry, snapshot or hard state. A WAL with only
 // incarnations belongs to a new member, or to one that lost its data and was refused by its peers.
 func walHasData(log port.Disk) bool {
-	hasData, _ := inspectWAL(log) // see Start.emptyWAL
+	hasData, _ := inspectWAL(log) // opening the WAL reports the error
 	return hasData
 }
 
@@ -86,6 +86,8 @@ type repairState struct {
 	ownURLs []string // according to --initial-cluster
 	// damage is the error of the previous start, or nil.
 	damage error
+	// readErr has kept the WAL from being inspected, and is no sign of damage.
+	readErr error
 	// peerErrs joins the errors of the peers that returned no usable list.
 	peerErrs error
 }
@@ -103,8 +105,8 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 	announced := false
 	for s.round = 0; ; s.round++ {
 		st, err := s.gatherRepairState(self, cluster, damage, removed)
-		if s.walErr != nil {
-			return nil, s.walErr
+		if st.readErr != nil {
+			return nil, st.readErr
 		}
 		if err != nil && damage != nil {
 			return nil, fmt.Errorf("%w; --repair-from-peers does not help: %w", damage, err)
@@ -229,11 +231,12 @@ func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) re
 	st := repairState{ownID: self, cluster: cluster, damage: damage}
 	st.Enabled = s.RepairFromPeers
 	log := s.Machine.Disk(s.Dir.LogPath())
-	switch {
-	case damage != nil || s.repairLeftOldWAL():
+	if damage != nil || s.repairLeftOldWAL() {
 		st.Disk = identity.Damaged
-	case s.emptyWAL():
+	} else if empty, err := s.readsEmpty(); empty {
 		st.Disk = identity.Empty
+	} else {
+		st.readErr = err
 	}
 	if id, _, _, err := wal.Whose(log); st.ownID == 0 && st.Disk != identity.Empty && err == nil {
 		st.ownID = port.MemberID(id.Member)

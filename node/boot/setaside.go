@@ -16,13 +16,15 @@ func (s *Start) wasSetAside() bool { return s.Machine.Exists(s.setAsideMarker())
 // enforceSetAside refuses a bootstrap in place of a restore or a join that did not happen. A shadow
 // may bootstrap, as it serves only its source's data.
 func (s *Start) enforceSetAside(ident Identity) error {
-	if len(ident.Founding) == 0 || s.Shadow || !s.wasSetAside() || !s.emptyWAL() {
+	if len(ident.Founding) == 0 || s.Shadow || !s.wasSetAside() {
 		return nil
 	}
-	return fmt.Errorf("the data in %s was set aside, and nothing has replaced it. Restore a "+
-		"backup, or join a running cluster with --initial-cluster-state=existing. To bootstrap an "+
-		"empty cluster instead, remove %s (see docs/offline.md#set-data-aside)",
-		s.DataDir, s.setAsideMarker())
+	return s.refuseEmptyWAL(func() error {
+		return fmt.Errorf("the data in %s was set aside, and nothing has replaced it. Restore a "+
+			"backup, or join a running cluster with --initial-cluster-state=existing. To bootstrap "+
+			"an empty cluster instead, remove %s (see docs/offline.md#set-data-aside)",
+			s.DataDir, s.setAsideMarker())
+	})
 }
 
 // checkOldWAL refuses restored data beside a --wal-dir that the set-aside was not given.

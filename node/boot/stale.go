@@ -67,8 +67,11 @@ func (s *Start) RecordFailure(failure error) error {
 // empty. The repair may wait for a quorum, and be interrupted. Damage proves no loss, as the member
 // may never have had an entry, and it refuses the next start by itself.
 func (s *Start) recordLoss(cluster uint64, old port.MemberID, damage error) error {
-	if damage != nil || !s.emptyWAL() {
+	if damage != nil {
 		return nil
+	}
+	if empty, err := s.readsEmpty(); !empty {
+		return err
 	}
 	reason := fmt.Sprintf("member %x %v, and its data is missing. Put its data directory back, or "+
 		"start it with --repair-from-peers while a quorum of its cluster runs"+seeReplace,
@@ -76,15 +79,31 @@ func (s *Start) recordLoss(cluster uint64, old port.MemberID, damage error) erro
 	return s.writeVerdict(verdict{cluster: cluster, member: old, empty: true, reason: reason})
 }
 
-// emptyWAL returns false if in doubt. Open then reports damage, but an I/O error may have passed by
-// that time, and an empty WAL would evade its refusals. So such an error fails Begin.
-func (s *Start) emptyWAL() bool {
+// emptyWAL returns false if in doubt.
+func (s *Start) emptyWAL() bool { return !walHasData(s.Machine.Disk(s.Dir.LogPath())) }
+
+// readsEmpty is emptyWAL for a repair. It returns the errors that are neither damage nor another
+// member's or build's WAL, as the repair cannot decide without that read.
+func (s *Start) readsEmpty() (bool, error) {
 	hasData, err := inspectWAL(s.Machine.Disk(s.Dir.LogPath()))
-	if s.beginning && err != nil && !isDamage(s.Machine, err) &&
-		!errors.Is(err, wal.ErrIdentity) && !errors.Is(err, wal.ErrFormat) {
-		s.walErr = fmt.Errorf("read the WAL in %s: %w", s.Dir.LogPath(), err)
+	if err == nil || isDamage(s.Machine, err) || errors.Is(err, wal.ErrIdentity) ||
+		errors.Is(err, wal.ErrFormat) {
+		return !hasData, nil
 	}
-	return !hasData
+	return false, fmt.Errorf("read the WAL in %s: %w", s.Dir.LogPath(), err)
+}
+
+// refuseEmptyWAL returns refusal unless the WAL certainly has data. A read error must not count as
+// data: it may have passed by the time of Open, and the member would then start empty.
+func (s *Start) refuseEmptyWAL(refusal func() error) error {
+	hasData, err := inspectWAL(s.Machine.Disk(s.Dir.LogPath()))
+	switch {
+	case err != nil:
+		return s.WaysOn(fmt.Errorf("read the WAL: %w", err))
+	case hasData:
+		return nil
+	}
+	return refusal()
 }
 
 func (s *Start) writeVerdict(v verdict) error {
@@ -121,9 +140,11 @@ func (s *Start) enforceVerdict(ident Identity) error {
 	}
 	sameMember := ident.Self == v.member && ident.Cluster == v.cluster
 	switch {
-	case v.empty && s.emptyWAL() && (sameMember || len(ident.Founding) > 0):
-		return fmt.Errorf("%w. An earlier start recorded this. If the quorum is lost for good, see "+
-			"docs/disaster-recovery.md#recover-from-quorum-loss. %s", v, s.markerAdvice())
+	case v.empty && (sameMember || len(ident.Founding) > 0):
+		return s.refuseEmptyWAL(func() error {
+			return fmt.Errorf("%w. An earlier start recorded this. If the quorum is lost for good, "+
+				"see docs/disaster-recovery.md#recover-from-quorum-loss. %s", v, s.markerAdvice())
+		})
 	case v.empty || !sameMember:
 		return nil
 	case s.forceIgnored():

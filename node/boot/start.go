@@ -112,9 +112,6 @@ type Start struct {
 	replaced port.MemberID // the member that this start has replaced, or 0
 
 	openedAs Identity // the argument of Open
-
-	beginning bool  // Begin is running
-	walErr    error // the I/O error that kept Begin from inspecting the WAL, or nil
 }
 
 // Identity is a member's ids, and the peers that it knows at startup.
@@ -132,12 +129,6 @@ type Identity struct {
 // at the first start, from the flags or the cluster that it joins. damage is the error of the
 // previous start, or nil. Dir is set once the directory is open, even if Begin then fails.
 func (s *Start) Begin(damage error) (ident Identity, err error) {
-	s.beginning = true
-	s.walErr = nil
-	defer func() {
-		s.beginning = false
-		err = cmp.Or(err, s.walErr)
-	}()
 	if err := cmp.Or(s.checkNested(), s.checkOldWAL()); err != nil {
 		return ident, err
 	}

@@ -166,10 +166,14 @@ func (r *RangeResult) Take(limit int64, maxBytes int) *RangeResult {
 	return part
 }
 
+// holdInterval is how many versions a range collects between two reports of its memory. It is a
+// constant, as a division for each key would be slow.
+const holdInterval = 4096
+
 // add appends a version with its encodedSize. It updates the summary fields now, while the version
 // is in the CPU cache.
 func (r *RangeResult) add(v *store.Version, size int) {
-	if n := len(r.versions); n%smallResultLen.Get() == 0 && n > 0 {
+	if n := len(r.versions); n%holdInterval == 0 && n > 0 {
 		r.pacer.hold(cap(r.versions) * pointerBytes)
 	}
 	r.versions = append(r.versions, v)

@@ -32,7 +32,8 @@ func (f *memoryFile) flush(s *store.Store) {
 
 // Values are sorted correctly even if they differ only after the prefixes that a sort keeps.
 func TestRange_SortsValuesWithEqualPrefixes(t *testing.T) {
-	const count, size = 40, 2 * prefixBudget.Get() / 40
+	const count = 40
+	size := 2 * prefixBudget.Get() / count
 	var file memoryFile
 	s := store.New()
 	s.KeepOutside(store.Outside{From: 1, Files: &file, Filed: true})

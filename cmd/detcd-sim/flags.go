@@ -105,9 +105,9 @@ func (f *flags) define() *flag.FlagSet {
 		"with -seed or -plan: print the setup, main events, checks and verdict")
 	set.StringVar(&f.story, "story", "", "with -seed or -plan: write a readable log to this `file`")
 	set.StringVar(&f.trace, "trace", "", "with -seed or -plan: write every event to this `file`")
-	set.IntVar(&f.shrinkRuns, "runs", 1000, "with -seed: "+runsHelp)
+	set.IntVar(&f.shrinkRuns, "runs", 300, "with -seed: "+runsHelp)
 	set.Var(parse.DurationFlag(&f.shrinkTime, noTimeLimit), "shrink",
-		"with -seed: also stop minimizing after this `time`; 0 skips it")
+		"with -seed: minimize for this `time` instead of -runs; 0 skips it")
 
 	set.StringVar(&f.outputDir, "pictures", os.TempDir(),
 		"`directory` for minimized plans and diagrams of non-linearizable histories")

@@ -67,7 +67,12 @@ func run(args []string, out io.Writer) error {
 	if f.duration > 0 && !given["seeds"] {
 		f.seeds = math.MaxInt32
 	}
+	if given["shrink"] && !given["runs"] {
+		f.shrinkRuns = math.MaxInt
+	}
 	switch {
+	case f.duration > 0 && (given["seed"] || f.plan != "" || f.batch):
+		return errors.New("-for bounds a batch of seeds: use it with -from, not -seed or -plan")
 	case given["seed"] || f.plan != "":
 		return runOne(f, out)
 	case f.trace != "" || f.story != "" || f.timeline:
@@ -124,7 +129,7 @@ func runOne(f flags, out io.Writer) error {
 
 // explainMinimized minimizes a failure, and reports on the resulting plan. Minimizing can fail.
 func explainMinimized(o sim.Options, f flags, out io.Writer) error {
-	fmt.Fprintf(out, "minimizing the failure in up to %d runs (-shrink=0 skips this)\n", f.shrinkRuns)
+	fmt.Fprintln(out, "minimizing the failure (-shrink=0 skips this, and -runs=N bounds it)")
 	plan, _, err := minimize(o, shrinkBound{procs: f.procs, runs: f.shrinkRuns, time: f.shrinkTime})
 	if err == nil {
 		err = savePlan(plan, filepath.Join(f.outputDir, fmt.Sprintf("detcd-seed-%d.plan", o.Seed)))

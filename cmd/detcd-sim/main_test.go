@@ -66,6 +66,7 @@ func TestCommandLine(t *testing.T) {
 		{"shrink 42", 2, "^$", `unexpected argument "42"`},
 		{"plan 42", 2, "^$", `unexpected argument "42"`},
 		{"debug 42", 2, "^$", `unexpected argument "42"`},
+		{"-seed=1 -for=1s", 1, "^$", "use it with -from"},
 		{"-seeds=1 -timeline", 1, "^$", "add -seed=N"},
 		{"-seed=32", 0, "^" + line, "^$"},
 		{"-seed=32 -kind=disk", 0, `^seed=32 .* result=ok kind=disk\n$`, "^$"},

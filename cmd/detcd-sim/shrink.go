@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/exec"
 	"runtime"
@@ -43,12 +44,17 @@ func shrinkCommand(args []string, out io.Writer) error {
 	set.IntVar(&bound.procs, "procs", runtime.NumCPU(), procsHelp)
 	set.IntVar(&bound.runs, "runs", 3000, runsHelp)
 	set.Var(parse.DurationFlag(&bound.time, noTimeLimit), "within",
-		"also stop after this `time`; the plan then depends on the machine")
+		"minimize for this `time` instead of -runs; the plan then depends on the machine")
 	defineKind(set, &o.Kind)
 	set.BoolVar(&o.Mixed, "mixed", false, mixedHelp)
 	set.StringVar(&o.Without, "without", "", withoutHelp)
 	if err := parseFlags(set, args); err != nil {
 		return err
+	}
+	given := map[string]bool{}
+	set.Visit(func(g *flag.Flag) { given[g.Name] = true })
+	if given["within"] && !given["runs"] {
+		bound.runs = math.MaxInt
 	}
 	if *path != "" {
 		var err error

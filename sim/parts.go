@@ -85,8 +85,12 @@ var steadyChecks = []Part{
 	recoveryPart("invalid requests", Asks, scenario.InvalidRequests),
 }
 
-// streamDamage ends a catch-up run.
-var streamDamage = []Part{weightedPart(1, "damaged stream", Looks, scenario.DamagesStream)}
+// catchUpEnding and clientsEnding end the focused runs of those kinds.
+var (
+	catchUpEnding = []Part{weightedPart(1, "damaged stream", Looks, scenario.DamagesStream),
+		weightedPart(1, "queued renewals", Strikes, scenario.QueuedRenewals)}
+	clientsEnding = []Part{weightedPart(1, "revoked watch", Asks, scenario.RevokedWatch)}
+)
 
 // restChecks end every kind of run. No member restarts before them, as that would reset whatever a
 // fault has left stuck.
@@ -110,7 +114,8 @@ var rehearsals = []Part{{Name: string(verdict.Rehearsal), Kind: Looks, Later: tr
 // lastParts end the focused runs of each kind.
 var lastParts = map[string][]Part{
 	setup.KindBackup:     bucketDamage,
-	setup.KindCatchUp:    streamDamage,
+	setup.KindCatchUp:    catchUpEnding,
+	setup.KindClients:    clientsEnding,
 	setup.KindDisk:       rehearsals,
 	setup.KindMembership: rehearsals,
 }
@@ -166,8 +171,8 @@ var migrations = []Part{recoveryPart("move", Strikes, shadow.Move)}
 // has them.
 var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
 	[]Part{recoveryPart(actor.CalmClients, Asks, nil)},
-	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, streamDamage, rehearsals,
-	disasters, migrations)
+	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, catchUpEnding, clientsEnding,
+	rehearsals, disasters, migrations)
 
 // planNames returns the names that plans may use.
 func planNames() (known plan.Names) {

@@ -22,7 +22,19 @@ func (m *Machine) CheckCopies() error {
 			return err
 		}
 	}
-	return cmp.Or(m.checkLeaseKeys(), m.store.CheckCopies())
+	return cmp.Or(m.checkLeaseKeys(), m.checkGrantedRoles(), m.store.CheckCopies())
+}
+
+// checkGrantedRoles checks that no user lists a deleted role, whose successor it would get.
+func (m *Machine) checkGrantedRoles() error {
+	for u := range m.users.Scan {
+		for _, name := range u.roles {
+			if name != RootName && !m.roles.Has(role{name: name}) {
+				return fmt.Errorf("user %q has the role %q, which does not exist", u.name, name)
+			}
+		}
+	}
+	return nil
 }
 
 // checkLeaseKeys checks the index of keys by lease, which neither snapshots nor the hash include.

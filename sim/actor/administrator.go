@@ -227,6 +227,9 @@ func (a *administrator) drawChanges() (steps []proto.Message) {
 	case 5:
 		steps = append(steps, &pb.AuthUserDeleteRequest{Name: g}, a.drawUserAdd(g), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
 	case 6:
+		for _, user := range client.Guests { // the deletion must revoke it from all
+			steps = append(steps, &pb.AuthUserGrantRoleRequest{User: user, Role: roleOf(g)})
+		}
 		steps = append(steps, &pb.AuthRoleDeleteRequest{Role: roleOf(g)}, &pb.AuthRoleAddRequest{Name: roleOf(g)}, a.drawGrant(roleOf(g)), &pb.AuthUserGrantRoleRequest{User: g, Role: roleOf(g)})
 	case 7:
 		steps = append(steps, &pb.AuthDisableRequest{}, a.drawQuery(), &pb.AuthEnableRequest{})
@@ -234,6 +237,10 @@ func (a *administrator) drawChanges() (steps []proto.Message) {
 		steps = append(steps, &pb.AuthUserRevokeRoleRequest{Name: client.StaffUser, Role: client.StaffUser}, a.drawQuery(), &pb.AuthUserGrantRoleRequest{User: client.StaffUser, Role: client.StaffUser})
 	case 9:
 		steps = append(steps, a.drawQuery())
+	}
+	if a.mistakeRNG.Permille(300) { // the model judges only the state that some response shows
+		steps = append(steps, &pb.AuthUserGetRequest{Name: g}, &pb.AuthUserGetRequest{Name: other},
+			&pb.AuthRoleGetRequest{Role: roleOf(g)})
 	}
 	if a.mistakeRNG.Permille(300) {
 		// While authentication is off, root could delete itself.

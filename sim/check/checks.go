@@ -181,6 +181,9 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 		}
 		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
 		c.checkAlarmCleared(b.Proposer, req)
+		if statemachine.IsAuth(req) {
+			ps.copies.turnsLeft = 0
+		}
 		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 &&
 			a.GetAction() != pb.AlarmRequest_GET {
 			c.corruptAlarm = a.GetAction() == pb.AlarmRequest_ACTIVATE
@@ -203,6 +206,7 @@ func (c *Checks) handleRaftEntry(e node.LogEntry) {
 		if b.Origin != (statemachine.Origin{}) {
 			c.appliedOrigins[b.Origin] = true
 		}
+		c.steps.change, c.steps.changeIndex = b.Change, e.Index
 		if b.Change != nil && b.Change.Kind == statemachine.Replace {
 			c.Changes.Removes(b.Change.Member.Replaces, e.Index)
 		}

@@ -46,7 +46,8 @@ func (c *Checks) addCopyChecks() {
 
 func (ps *processState) maybeCheckCopies() {
 	ps.copies.turnsLeft--
-	if ps.copies.turnsLeft >= 0 || ps.Failed || ps.Seat.WrongFrom > 0 || ps.Seat.Stopping {
+	if ps.copies.turnsLeft >= 0 || ps.Failed || ps.Seat.WrongFrom > 0 || ps.Seat.Stopping ||
+		ps.Member.CommitIndex() == 0 { // it is uninitialized
 		return
 	}
 	v := ps.Member.AcquireView()

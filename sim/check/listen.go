@@ -162,6 +162,7 @@ func (c *Checks) addLogChecks() {
 	})
 	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {
 		c.Violated(c.Changes.Now(change.Index, change.Now))
+		c.checkMemberChange(change)
 		// Only a removal from a live cluster counts: a recovered cluster starts without the old
 		// one's members.
 		if !change.Newest || c.stateOf(p).applying.Index != change.Index ||

@@ -14,6 +14,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // This file has the invariants that are checked at each step: when a member ends a turn, sends a
@@ -34,6 +35,10 @@ type stepState struct {
 	durableEnds map[uint64]wal.LogEnd
 	// onQuorum is the last entry that was found durable on a quorum when a leader committed it.
 	onQuorum uint64
+	// members are the newest members. change is the last committed change, at changeIndex.
+	members     []statemachine.MemberInfo
+	change      *statemachine.MemberChange
+	changeIndex uint64
 }
 
 func newStepState() stepState {

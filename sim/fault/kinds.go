@@ -114,6 +114,7 @@ var kinds = []kind{
 	{name: "broken transfer", always: true, minMembers: 3, lasts: span{200 * ms, 30 * sec},
 		new: newBrokenCatchUps},
 	{name: "ambush", always: true, new: newAmbushes},
+	{name: "wiped learner", always: true, new: stateless(injectLearnerWipe)},
 }
 
 // Rates returns the frequency of each kind, for setup.Draw.

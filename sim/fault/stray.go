@@ -84,7 +84,7 @@ func newStrays(in *Injector) actions {
 // message. One that runs on an old copy of its disks may, and before data format 13 so may a wiped
 // one.
 func mayRepeatIncarnation(in *Injector) bool {
-	wipes := in.Setup.Faults["wipe"] > 0 || in.earlyWipe
+	wipes := in.Setup.Faults["wipe"]+in.Setup.Faults["wiped learner"] > 0 || in.earlyWipe
 	return in.Setup.Faults["old copy"] > 0 || wipes && !in.ledger.HasDiskIDs()
 }
 

@@ -51,6 +51,18 @@ func injectWipe(in *Injector, f *injection) bool {
 	return true
 }
 
+// injectLearnerWipe empties the disks of a learner that has joined. Its repair must not make it a
+// voter.
+func injectLearnerWipe(in *Injector, f *injection) bool {
+	powerLoss := f.boolean("power", 500)
+	for _, s := range in.Present() {
+		if s.Learner && s.Began {
+			return in.Wipe(s, powerLoss)
+		}
+	}
+	return false
+}
+
 // firstWithoutRequests returns the index of the first member, cyclically from n, that has no
 // request in the log. It returns n if there is none.
 func firstWithoutRequests(in *Injector, seats []*cluster.Seat, n int) int {

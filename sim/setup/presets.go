@@ -58,6 +58,9 @@ var presets = map[string]preset{
 		tune: func(s *Setup, rng *prng.Source) {
 			s.Turnover = s.Trouble / time.Duration(4+rng.Intn(12))
 			s.Node.HealthyAfter /= 4
+			if s.Node.RetainLog.For == 0 && prng.New(s.Seed, "wiped learners").Permille(250) {
+				s.Faults["wiped learner"] = s.Trouble / 8
+			}
 			s.Node.PromoteLearners = rng.Permille(600)
 			s.Load = LoadSetup{}
 			s.OpsMost /= 2

@@ -125,10 +125,10 @@ var restFloors = []Floor{
 var focusFloors = map[string][]Floor{
 	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95},
 		{ShortLease, 900, 100}, {EqualMembers, 200, 100}},
-	setup.KindCatchUp:    {{"damaged stream", 800, 100}},
+	setup.KindCatchUp:    {{"damaged stream", 800, 100}, {"queued renewals", 200, 90}},
 	setup.KindDisk:       {{SnapshotClaim, 20000, 100}, {Rehearsal, 5000, 100}},
 	setup.KindMembership: {{Rehearsal, 5000, 100}},
-	setup.KindClients:    {{Exchange, 30000, 100}},
+	setup.KindClients:    {{Exchange, 30000, 100}, {"revoked watch", 100, 90}},
 	setup.KindBackup:     {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95}},
 }
 

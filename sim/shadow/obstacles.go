@@ -32,7 +32,7 @@ type obstacles struct {
 
 func (p *pair) drawObstacles(rng *prng.Source) {
 	p.obstacleRNG = rng
-	p.obstacle = obstacle(rng.Weighted([]int{8, 1, 1}))
+	p.obstacle = obstacle(rng.Weighted([]int{5, 1, 2}))
 	if rng.Permille(250) {
 		p.emptyFor = rng.Duration(5*time.Second, 15*time.Second)
 	}

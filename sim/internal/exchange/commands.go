@@ -35,6 +35,8 @@ func (c *conversation) execute(name string, args []string) {
 		c.setWindow(must(strconv.Atoi(args[0])))
 	case "mute":
 		c.muted = true
+	case "withhold", "refill":
+		c.withholds = name == "withhold"
 	case "bystander":
 		c.execute("call", []string{"Health/Watch"})
 		c.bystander = c.current

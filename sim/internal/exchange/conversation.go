@@ -139,6 +139,7 @@ func (c *conversation) play(step string) {
 // endExchange cancels the exchange's open streams. Only the bystander may then be left.
 func (c *conversation) endExchange() {
 	c.skipped = false
+	c.withholds = false
 	for _, s := range c.streams {
 		if s != c.bystander {
 			c.cancel(s)

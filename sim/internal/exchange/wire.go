@@ -40,6 +40,8 @@ type wire struct {
 
 	// window is the receive window of each stream, and owed the used part of the connection's.
 	window, usualWindow, owed int
+	// withholds is set while the client does not refill the connection's window.
+	withholds bool
 
 	nextID             uint32
 	streams            []*stream
@@ -99,7 +101,9 @@ func (w *wire) acknowledge() bool {
 			*owed = 0
 		}
 	}
-	grant(0, &w.owed)
+	if !w.withholds {
+		grant(0, &w.owed)
+	}
 	for _, s := range w.streams {
 		grant(s.id, &s.owed)
 	}

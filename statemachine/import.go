@@ -56,7 +56,7 @@ func NewImporter(state Imported) (*Importer, error) {
 	if state.Auth.Enabled && len(state.Auth.TokenKey) == 0 {
 		return nil, errors.New("authentication is enabled, but there is no token signing key")
 	}
-	if a := state.Auth; a.Enabled || len(a.Users)+len(a.Roles) > 0 {
+	if a := state.Auth; a.Enabled || len(a.Users)+len(a.Roles) > 0 || a.Revision > 1 {
 		h.format = format.Users
 		h.auth = authHead{enabled: a.Enabled, revision: max(a.Revision, 1), minRevision: max(a.Revision, 1)}
 		if a.Enabled {

@@ -83,3 +83,18 @@ func TestImporter_HoldsNoMoreThanTheState(t *testing.T) {
 		}
 	}
 }
+
+// A revision that started over would revive the tokens of deleted users whose names are reused.
+func TestImporter_KeepsTheAuthRevisionWithoutUsers(t *testing.T) {
+	im, err := NewImporter(Imported{Revision: 1, Auth: ImportedAuth{Revision: 3}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := im.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, revision := m.Publish().Auth(); revision != 3 {
+		t.Errorf("the auth revision is %d, want 3", revision)
+	}
+}

@@ -82,14 +82,14 @@ var steadyChecks = []Part{
 	recoveryPart("calm", Looks, scenario.Calm),
 	recoveryPart("expiries", Looks, scenario.AwaitExpiries),
 	recoveryPart("ships", Asks, scenario.Ships),
-	recoveryPart("invalid requests", Asks, scenario.InvalidRequests),
+	recoveryPart("invalid requests", Asks, (*scenario.Run).InvalidRequests),
 }
 
 // catchUpEnding and clientsEnding end the focused runs of those kinds.
 var (
-	catchUpEnding = []Part{weightedPart(1, "damaged stream", Looks, scenario.DamagesStream),
-		weightedPart(1, "queued renewals", Strikes, scenario.QueuedRenewals)}
-	clientsEnding = []Part{weightedPart(1, "revoked watch", Asks, scenario.RevokedWatch)}
+	catchUpEnding = []Part{weightedPart(1, "damaged stream", Looks, (*scenario.Run).DamagesStream),
+		weightedPart(1, "queued renewals", Strikes, (*scenario.Run).QueuedRenewals)}
+	clientsEnding = []Part{weightedPart(1, "revoked watch", Asks, (*scenario.Run).RevokedWatch)}
 )
 
 // restChecks end every kind of run. No member restarts before them, as that would reset whatever a

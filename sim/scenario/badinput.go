@@ -22,7 +22,7 @@ import (
 
 // DamagesStream restores damaged copies of a member's state, as a transfer or a full backup carries
 // it. The decoders run before the checksum at its end is known. Each copy must be refused.
-func DamagesStream(r *Run) {
+func (r *Run) DamagesStream() {
 	leader := r.Leader()
 	if !r.begin(leader != nil && !leader.ValuesDamaged) {
 		return
@@ -76,7 +76,7 @@ func damageBytes(intact []byte, rng *prng.Source) (damaged []byte, offset int) {
 
 // InvalidRequests sends administrative requests that etcd refuses too. Each must get its status
 // code, and leave the members as they are.
-func InvalidRequests(r *Run) {
+func (r *Run) InvalidRequests() {
 	if !r.begin(!r.Setup.Users && !r.Setup.HasQuota() && r.Setup.Limits.LargeAnswer == 0) ||
 		!awaitStableLeader(r) {
 		return

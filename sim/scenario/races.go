@@ -17,7 +17,7 @@ import (
 
 // QueuedRenewals renews leases at a follower that has no leader, one per tick, for longer than the
 // request timeout. They then share a request to the leader, and some time out before its response.
-func QueuedRenewals(r *Run) {
+func (r *Run) QueuedRenewals() {
 	plain := !r.Setup.Users && !r.Setup.HasQuota() && !r.Setup.Node.DisablePreVote
 	if !r.begin(plain && len(r.Voters()) >= 3) || !awaitStableLeader(r) {
 		return
@@ -60,7 +60,7 @@ func QueuedRenewals(r *Run) {
 
 // RevokedWatch takes away the permission for a watch. Just as its member applies that, the client
 // creates another watch on the stream, which it may still read. The first must end all the same.
-func RevokedWatch(r *Run) {
+func (r *Run) RevokedWatch() {
 	if !r.begin(r.Setup.Users && !r.Setup.HasQuota() && authRevision(r.Leader()) > 0) {
 		return
 	}

@@ -7,6 +7,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -72,7 +73,8 @@ func FailedAt(c *client.Clients) time.Duration {
 
 // writeCalls names the RPC and the member of each operation that the failure concerns.
 func (na *Narrator) writeCalls(b *strings.Builder) {
-	for _, op := range na.Failure.Ops[:min(len(na.Failure.Ops), maxEntries)] {
+	ops := slices.Compact(slices.Sorted(slices.Values(na.Failure.Ops)))
+	for _, op := range ops[:min(len(ops), maxEntries)] {
 		if op < len(na.History) { // other requests originate in a member
 			fmt.Fprintf(b, "  op %d is a call of %s at %s\n", op, na.Methods[op],
 				na.NameOf(port.MemberID(na.History[op].Member)))

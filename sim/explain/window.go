@@ -42,7 +42,7 @@ const (
 	// minFoldedLines is the shortest run of omitted lines that gets a marker.
 	minFoldedLines = 100
 	// lookBack is how long before its end the window of a long history begins, except for the
-	// lines about its subjects. Older faults that still matter are listed as active.
+	// lines about its subjects, and those of faults and elections.
 	lookBack = 10 * time.Second
 	// windowTail is how far a window extends past its end time.
 	windowTail = 200 * time.Millisecond
@@ -149,7 +149,7 @@ func (w *window) rank(l *story.Line) int {
 		return rankOmitted
 	case l.Event == w.failureEvent && w.failureEvent != 0, w.subjectPattern.MatchString(l.Text):
 		return 0
-	case l.At < w.end-lookBack && len(w.narrator.History) > maxOpsShown:
+	case l.At < w.end-lookBack && l.Kind != story.OfMembers && len(w.narrator.History) > maxOpsShown:
 		return rankOmitted
 	case w.clientPattern.MatchString(l.Text):
 		return 1

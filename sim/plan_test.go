@@ -226,7 +226,8 @@ func TestExplain_ListsTheFaultsAtTheFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	report := Explain(Simulate(Options{Plan: p}), nil)
-	if want := "active faults, and since when:\n  3.0000s  m1 is paused\n"; !strings.Contains(report, want) {
+	const want = "active faults, and since when:\n  3.0000s  m1 is paused\n"
+	if !strings.Contains(report, want) {
 		t.Errorf("the report lacks %q:\n%s", want, report)
 	}
 }

@@ -31,7 +31,8 @@ func TestCeilings_LimitAllButTheExemptionsOfTheSetup(t *testing.T) {
 		for _, e := range verdict.Exemptions {
 			var n counts.Counts
 			n.Exemptions.Add(e.Name, runs-runs/20)
-			limited := strings.Contains(strings.Join(verdict.Missed(kind, &n, runs), "\n"), `"`+e.Name+`"`)
+			missed := strings.Join(verdict.Missed(kind, &n, runs), "\n")
+			limited := strings.Contains(missed, `"`+e.Name+`"`)
 			if !limited && e != verdict.BeyondPorcupine {
 				t.Errorf("%q may apply in nearly all runs of the kind %q", e.Name, kind)
 			}

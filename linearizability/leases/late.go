@@ -19,7 +19,8 @@ func (ch *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 	// An expiry that is prompt even for a steady leader needs no excuse.
 	late := end > lastRenewal+ch.bounds.maxTrueDuration(min(lt.ttl, maxTTL)*1e9)+ch.bounds.Slack
 	decided := deadline != Forever || lastRenewal == Forever || late
-	if ch.bounds.Expired != nil && decided && ch.endTime(lt) != Forever && !ch.mayBeRevoked(lt, end) {
+	if ch.bounds.Expired != nil && decided && ch.endTime(lt) != Forever &&
+		!ch.mayBeRevoked(lt, end) {
 		ch.bounds.Expired(deadline != Forever)
 	}
 	if end > deadline {

@@ -6,7 +6,8 @@ import "fmt"
 // the simulator.
 func (l *Lessor) CheckCopies() error {
 	if len(l.expiries.items) != len(l.leases) {
-		return fmt.Errorf("%d of %d leases are queued for expiry", len(l.expiries.items), len(l.leases))
+		return fmt.Errorf("%d of %d leases are queued for expiry",
+			len(l.expiries.items), len(l.leases))
 	}
 	for _, e := range l.expiries.items {
 		if l.leases[e.id] != e || !e.expiring && e.expirySlot.due > e.expiry() {

@@ -28,7 +28,8 @@ func (h *Hub) CheckCopies(published *statemachine.View) error {
 		}
 	}
 	if len(keys) != len(h.keys) {
-		return fmt.Errorf("its watch hub indexes %d keys, and %d are watched", len(h.keys), len(keys))
+		return fmt.Errorf("its watch hub indexes %d keys, and %d are watched",
+			len(h.keys), len(keys))
 	}
 	return nil
 }

@@ -79,7 +79,8 @@ func (ps *processState) checkToldPeers(v *statemachine.View) error {
 	}
 	for _, s := range ps.checks.Seats {
 		told := func(p port.Peer) bool { return p.ID == s.Peer.ID }
-		if s != ps.Seat && v.Removed(uint64(s.Peer.ID)) && !slices.ContainsFunc(ps.copies.peers, told) {
+		removed := s != ps.Seat && v.Removed(uint64(s.Peer.ID))
+		if removed && !slices.ContainsFunc(ps.copies.peers, told) {
 			return fmt.Errorf("its network was not told of the removed member %s", s.Name)
 		}
 	}

@@ -22,13 +22,15 @@ func (c *Checks) checkMemberChange(result cluster.Change) {
 	for _, got := range result.Members {
 		want := expectedMember(before, change, got.ID)
 		same := func(m statemachine.MemberInfo) bool {
-			return m.ID == got.ID && m.Learner == got.Learner && slices.Equal(m.PeerURLs, got.PeerURLs)
+			return m.ID == got.ID && m.Learner == got.Learner &&
+				slices.Equal(m.PeerURLs, got.PeerURLs)
 		}
 		// A change may be refused as it is applied; its client's response is checked for that.
 		if !same(want) && !slices.ContainsFunc(before, same) {
 			c.Failf("a membership change does what it says", "after entry %d, %s has learner=%v "+
 				"and the URLs %v, instead of learner=%v and %v", result.Index,
-				c.NameOf(port.MemberID(got.ID)), got.Learner, got.PeerURLs, want.Learner, want.PeerURLs)
+				c.NameOf(port.MemberID(got.ID)), got.Learner, got.PeerURLs,
+				want.Learner, want.PeerURLs)
 		}
 	}
 }

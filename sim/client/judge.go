@@ -37,7 +37,8 @@ func (cl *Clients) Judge() (visualize func(io.Writer) error) {
 	cl.Judging = true
 	cl.Violated(requests.CheckWitnessServing(c.Log, cl.History, func(in *pb.InternalRaftRequest) bool {
 		// The checks of leases and of the revision history judge each of these.
-		judged := in.GetLeaseRevoke() != nil || in.GetCompaction() != nil && isAutomaticRequest(&cl.Setup, in)
+		judged := in.GetLeaseRevoke() != nil ||
+			in.GetCompaction() != nil && isAutomaticRequest(&cl.Setup, in)
 		return judged || verdict.MemberRequest.If(&cl.Counts,
 			isServiceRequest(in) || cl.Counts.Floods > 0 && IsFlood(in) || isAutomaticRequest(&cl.Setup, in))
 	}))

@@ -20,7 +20,8 @@ func newMalformedMessages(in *Injector) actions {
 	var rng *prng.Source // nil unless the fault is active
 	in.On.Receiving.Add(func(p *cluster.Process, from port.MemberID, payload []byte) []byte {
 		// Other kinds are far rarer than Raft's messages.
-		if rng != nil && len(payload) > 0 && (rng.Permille(50) || node.MessageKind(payload) != "raft") {
+		if rng != nil && len(payload) > 0 &&
+			(rng.Permille(50) || node.MessageKind(payload) != "raft") {
 			p.Member.Receive(from, malform(payload, rng)) // past the listeners, which decode it
 		}
 		return payload

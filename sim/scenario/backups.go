@@ -147,7 +147,8 @@ func ShippedLeads(r *Run) {
 // orphaned full backups begin is ignored: one may arrive after its neighbours were pruned.
 func checkGaps(r *Run, catalog *archive.Catalog) {
 	spans := slices.DeleteFunc(catalog.Spans(), func(s archive.Span) bool {
-		return !slices.ContainsFunc(s.Bases, func(o archive.Object) bool { return !r.Checks.Orphaned(o) })
+		acknowledged := func(o archive.Object) bool { return !r.Checks.Orphaned(o) }
+		return !slices.ContainsFunc(s.Bases, acknowledged)
 	})
 	for i := 1; i < len(spans); i++ {
 		from, to := spans[i-1].To.Index, spans[i].From.Index

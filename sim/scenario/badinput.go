@@ -63,7 +63,8 @@ func damageBytes(intact []byte, rng *prng.Source) (damaged []byte, offset int) {
 	case 1:
 		return slices.Delete(damaged, offset, offset+1), offset
 	case 2:
-		return slices.Insert(damaged, offset+1, bytes.Repeat([]byte{0xff}, 1+rng.Intn(12))...), offset
+		overlong := bytes.Repeat([]byte{0xff}, 1+rng.Intn(12)) // as a varint
+		return slices.Insert(damaged, offset+1, overlong...), offset
 	case 3:
 		damaged[offset]--
 	case 4:
@@ -100,7 +101,8 @@ func (r *Run) InvalidRequests() {
 		}
 		err, _ := reply.Value.(error)
 		if reply.Got && status.Code(err) != row.code || members() != before {
-			r.Failf("an invalid request is refused", "%T{%.100v} gets %v instead of %v, with the members %s",
+			r.Failf("an invalid request is refused",
+				"%T{%.100v} gets %v instead of %v, with the members %s",
 				row.request, fmt.Sprint(row.request), reply.Value, row.code, members())
 		}
 	}

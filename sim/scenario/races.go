@@ -83,8 +83,8 @@ func (r *Run) RevokedWatch() {
 	visitor := r.Clients.Add()
 	r.Clients.ActAs(&visitor.Connection, user, user)
 	visitor.At = r.Leader()
-	if r.skipIf(!granted || visitor.At == nil || !r.persist(visitor, &pb.RangeRequest{Key: lost}, group),
-		verdict.NotReached) {
+	reads := granted && visitor.At != nil && r.persist(visitor, &pb.RangeRequest{Key: lost}, group)
+	if r.skipIf(!reads, verdict.NotReached) {
 		return
 	}
 	responses := 0

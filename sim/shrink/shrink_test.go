@@ -60,7 +60,8 @@ func TestBounded_GivesOnePlanOnAnyMachine(t *testing.T) {
 		runs := 0
 		fails := func(p *plan.Plan) bool {
 			runs++
-			return strings.Contains(p.String(), "nobody") && strings.Contains(p.String(), "\n7s pause")
+			return strings.Contains(p.String(), "nobody") &&
+				strings.Contains(p.String(), "\n7s pause")
 		}
 		try := func(plans []*plan.Plan) int {
 			first := slices.IndexFunc(plans, fails)
@@ -81,7 +82,8 @@ func TestBounded_GivesOnePlanOnAnyMachine(t *testing.T) {
 	parallel, _ := shrunk(maxRuns, true)
 	minimal, _ := shrunk(1000, false)
 	if sequential != parallel || runs > maxRuns+trialBatchSize || len(minimal) >= len(sequential) {
-		t.Errorf("%d runs give\n%s\nin parallel\n%s\nand more runs\n%s", runs, sequential, parallel, minimal)
+		t.Errorf("%d runs give\n%s\nin parallel\n%s\nand more runs\n%s",
+			runs, sequential, parallel, minimal)
 	}
 }
 

@@ -49,7 +49,8 @@ func (ext *externalValues) checkCopies() error {
 		have.fileBytes += int64(loc.piece.Bytes)
 		files[loc.piece.File] += int64(loc.piece.Bytes)
 	}
-	counted := counters{ext.bytes, ext.fileBytes, ext.unwrittenBytes, ext.fileOnly, ext.unwrittenCount}
+	counted := counters{ext.bytes, ext.fileBytes, ext.unwrittenBytes,
+		ext.fileOnly, ext.unwrittenCount}
 	sameBytes := func(use FileUse, bytes int64) bool { return use.Bytes == bytes }
 	if counted != have || !maps.EqualFunc(ext.files, files, sameBytes) {
 		return fmt.Errorf("its store counts the values %+v in %v, and has %+v in %v",

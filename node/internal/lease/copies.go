@@ -16,7 +16,8 @@ func (l *Leader) CheckCopies() error {
 	case !leads:
 		return nil
 	case l.shadow != l.env.Machine().Phase().Follows():
-		return fmt.Errorf("it has shadow=%v for leases in the phase %v", l.shadow, l.env.Machine().Phase())
+		return fmt.Errorf("it has shadow=%v for leases in the phase %v",
+			l.shadow, l.env.Machine().Phase())
 	case l.shadow:
 		return nil
 	case l.Len() != view.LeaseCount():

@@ -30,7 +30,8 @@ func (l *Log) CheckCopies() error {
 	var bytes int64
 	for i, e := range s.cache {
 		bytes += int64(EntryBytes(e))
-		if index := e.GetIndex(); index != s.base.index+1+uint64(i) || s.terms.of(index) != e.GetTerm() {
+		index := e.GetIndex()
+		if index != s.base.index+1+uint64(i) || s.terms.of(index) != e.GetTerm() {
 			return fmt.Errorf("its log's cache has entry %d at a wrong place or term", index)
 		}
 	}

@@ -137,7 +137,8 @@ func (w *Window[Q, A, S]) buildBatch(r *Request[Q, A], c class) *Batch[Q, A, S] 
 // MixClasses, they join only an Urgent batch, and only if they are too few to delay it.
 func (w *Window[Q, A, S]) mayMix(c class) bool {
 	return w.options.MixClasses ||
-		c == Urgent && w.inFlightCost+w.queues[Urgent].cost+w.queues[normal].cost <= maxMixedCost.Get()
+		c == Urgent &&
+			w.inFlightCost+w.queues[Urgent].cost+w.queues[normal].cost <= maxMixedCost.Get()
 }
 
 // start adds a new batch to the window, and sends it.

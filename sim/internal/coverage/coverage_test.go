@@ -44,7 +44,8 @@ func sampleBlocks(t *testing.T) []block {
 	if err != nil {
 		t.Fatal(err)
 	}
-	executable := "\x00" + module + "node/a.Served\x00" + module + "node/a.(*T[go.shape.[]int]).Inlined\x00"
+	executable := "\x00" + module + "node/a.Served\x00" +
+		module + "node/a.(*T[go.shape.[]int]).Inlined\x00"
 	sources := fstest.MapFS{"node/a/a.go": {Data: []byte(source)}}
 	if err := classify(blocks, sources, linkedFunctions([]byte(executable))); err != nil {
 		t.Fatal(err)

@@ -96,7 +96,8 @@ func output(args ...string) (string, error) {
 }
 
 func readBlocks() ([]block, error) {
-	if _, err := output("go", "tool", "covdata", "textfmt", "-i="+counters, "-o="+profile); err != nil {
+	_, err := output("go", "tool", "covdata", "textfmt", "-i="+counters, "-o="+profile)
+	if err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(profile)

@@ -14,7 +14,9 @@ import (
 type tally struct{ all, unreached int }
 
 // percent is the share of reached statements.
-func (t tally) percent() float64 { return 100 * float64(t.all-t.unreached) / float64(max(1, t.all)) }
+func (t tally) percent() float64 {
+	return 100 * float64(t.all-t.unreached) / float64(max(1, t.all))
+}
 
 // tallies sums the blocks by a key.
 func tallies(blocks []block, key func(block) string) map[string]tally {
@@ -73,7 +75,7 @@ func byPackage(blocks []block) map[string]tally {
 func formatShares(packages map[string]tally) string {
 	const marginStatements, marginPercent = 5, 1
 	var b strings.Builder
-	b.WriteString("# The least percentage of each package's statements that `make coverage` must reach.\n")
+	b.WriteString("# The percentage of each package that `make coverage` must reach.\n")
 	for _, name := range slices.Sorted(maps.Keys(packages)) {
 		t := packages[name]
 		t.unreached += marginStatements
@@ -98,7 +100,8 @@ func belowShares(packages map[string]tally, recorded string) (problems []string)
 			problems = append(problems, name+" has no recorded share")
 		} else if reached < share {
 			problems = append(problems,
-				fmt.Sprintf("runs reach %.1f%% of %s, below its share of %v%%", reached, name, share))
+				fmt.Sprintf("runs reach %.1f%% of %s, below its share of %v%%",
+					reached, name, share))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(shares)) {

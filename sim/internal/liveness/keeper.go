@@ -110,7 +110,8 @@ func (k *keeper) watchEndpoint(step int, sentAt time.Duration, done func(error))
 	case !slices.Contains(k.endpoints(), k.seat):
 		done(client.ErrConnection)
 	default:
-		k.Run.World.After(reconnectPause, world.Client, func() { k.watchEndpoint(step, sentAt, done) })
+		k.Run.World.After(reconnectPause, world.Client,
+			func() { k.watchEndpoint(step, sentAt, done) })
 	}
 }
 

@@ -343,7 +343,8 @@ func (c *core) checkBalancer(mixed bool) {
 func (c *core) checkKeeper(mixed bool) {
 	leader := c.Leader()
 	k := c.keeper
-	k.distant = k.distant || leader != nil && slices.Contains(c.distant, leader) && c.isFaulty(leader)
+	k.distant = k.distant ||
+		leader != nil && slices.Contains(c.distant, leader) && c.isFaulty(leader)
 	k.several = k.several || c.faultyMembers() > 1
 	if !k.isLost() {
 		return
@@ -353,9 +354,9 @@ func (c *core) checkKeeper(mixed bool) {
 		k.release()
 		return
 	}
-	k.fail(promiseLease, "%v are healthy, but a client with all endpoints has not renewed its lease "+
-		"of %v since %s; at %s it %s", c.members, keeperTTL, linearizability.Clock(int64(k.renewedAt)),
-		k.seat.Name, k.problem)
+	k.fail(promiseLease, "%v are healthy, but a client with all endpoints has not renewed its "+
+		"lease of %v since %s; at %s it %s", c.members, keeperTTL,
+		linearizability.Clock(int64(k.renewedAt)), k.seat.Name, k.problem)
 }
 
 func (c *core) isFaulty(s *cluster.Seat) bool { return s.Absent && len(c.Effects.On(s.Host)) > 0 }
@@ -393,7 +394,8 @@ func (c *core) owes(p *probe) bool {
 func (c *core) isOutOfReach(a, b *cluster.Seat) bool {
 	var roundTrip time.Duration
 	for _, e := range c.Effects.ActiveAt(c.World.Now()) {
-		switch between := e.Host == a.Host && e.Peer == b.Host || e.Host == b.Host && e.Peer == a.Host; {
+		between := e.Host == a.Host && e.Peer == b.Host || e.Host == b.Host && e.Peer == a.Host
+		switch {
 		case !between:
 		case e.Kind == effect.CutLink || e.Kind == effect.Undialable:
 			return true

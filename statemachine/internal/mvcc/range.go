@@ -60,7 +60,8 @@ func (rd *Reader) RangePart(req *pb.RangeRequest, maxBytes int) (*RangeResult, e
 	}
 	limit := req.GetLimit()
 	if limit > 0 {
-		res.versions = make([]*store.Version, 0, min(limit, int64(min(rd.live.Len(), smallResultLen.Get()))))
+		capacity := min(limit, int64(rd.live.Len()), int64(smallResultLen.Get()))
+		res.versions = make([]*store.Version, 0, capacity)
 	}
 	rd.scanAt(s, rev, func(v *store.Version) bool {
 		if !passesFilters(v, req) {
@@ -181,7 +182,8 @@ func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
 				total = min(total, limit)
 			}
 			collected := res.versions
-			res.versions = make([]*store.Version, len(collected), max(total, int64(smallResultLen.Get())+1))
+			total = max(total, int64(len(collected))+1)
+			res.versions = make([]*store.Version, len(collected), total)
 			copy(res.versions, collected)
 		}
 		res.add(v, res.encodedSize(v))

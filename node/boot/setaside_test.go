@@ -15,7 +15,8 @@ import (
 // flakyMachine fails one listing, open or read: the one that takes left to 0.
 type flakyMachine struct {
 	*world.Tree
-	left int
+	left       int
+	openFailed bool
 }
 
 func (m *flakyMachine) fails() bool {
@@ -41,6 +42,7 @@ func (d flakyDisk) List() ([]string, error) {
 
 func (d flakyDisk) Open(name string) (port.File, error) {
 	if d.machine.fails() {
+		d.machine.openFailed = true
 		return nil, errFlaky
 	}
 	f, err := d.Disk.Open(name)
@@ -74,12 +76,31 @@ func TestBegin_AReadErrorEvadesNoRefusal(t *testing.T) {
 				t.Fatal(err)
 			}
 			m.left = failAt
-			if _, err := s.Begin(nil); err == nil {
+			_, err := s.Begin(nil)
+			if err == nil {
 				t.Errorf("operation %d fails, and the member starts despite the %s", failAt, name)
+			}
+			if m.openFailed && Repairable(m, err) {
+				t.Errorf("operation %d is a failed open, but counts as damage: %v", failAt, err)
 			}
 			if m.left > 0 {
 				break
 			}
+		}
+	}
+}
+
+func TestRecordFailure_AReadErrorLosesNoVerdict(t *testing.T) {
+	for failAt, reached := 1, true; reached; failAt++ {
+		s, m := startWithEmptyWAL(t)
+		m.left = failAt
+		if err := s.RecordFailure(node.ErrRemoved); err != nil {
+			t.Fatal(err)
+		}
+		reached = m.left <= 0
+		m.left = 0
+		if _, err := s.Begin(nil); !errors.Is(err, node.ErrBootstrapped) {
+			t.Errorf("operation %d has failed, and the next start gives %v", failAt, err)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (s *Start) RecordFailure(failure error) error {
 	case errors.Is(failure, node.ErrStaleData):
 	case errors.Is(failure, node.ErrBootstrapped):
 		v.empty = true
-	case !errors.Is(failure, node.ErrRemoved) || !s.emptyWAL():
+	case !errors.Is(failure, node.ErrRemoved) || s.readsData():
 		return nil
 	case len(s.openedAs.Founding) > 1:
 		v.empty = true // the flags name a member that has been replaced since
@@ -81,6 +81,12 @@ func (s *Start) recordLoss(cluster uint64, old port.MemberID, damage error) erro
 
 // emptyWAL returns false if in doubt.
 func (s *Start) emptyWAL() bool { return !walHasData(s.Machine.Disk(s.Dir.LogPath())) }
+
+// readsData returns false if in doubt. A verdict on an empty WAL does not apply to one with data.
+func (s *Start) readsData() bool {
+	hasData, err := inspectWAL(s.Machine.Disk(s.Dir.LogPath()))
+	return hasData && err == nil
+}
 
 // readsEmpty is emptyWAL for a repair. It returns the errors that are neither damage nor another
 // member's or build's WAL, as the repair cannot decide without that read.

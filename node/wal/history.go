@@ -101,6 +101,11 @@ func peekHeader(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok
 	if err != nil {
 		return h, 0, false
 	}
+	return r.peekAndClose(id)
+}
+
+// peekAndClose is peekHeader for a segment that is open.
+func (r *reader) peekAndClose(id *Identity) (h header, size int64, ok bool) {
 	defer r.file.Close()                     // read-only, so a Close error is harmless
 	r.readBytes, r.salvage = peekBytes, true // the sector after the header may be unreadable
 	rec, ok, err := r.record(0)
@@ -108,7 +113,7 @@ func peekHeader(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok
 		return h, r.size, false
 	}
 	h, reason, err := parseHeader(rec.payload)
-	return h, r.size, err == nil && reason == "" && h.seq == seq && (id == nil || h.id == *id)
+	return h, r.size, err == nil && reason == "" && h.seq == r.seq && (id == nil || h.id == *id)
 }
 
 // openSegment tries the old name first, so that a concurrent Rename can't hide the file.

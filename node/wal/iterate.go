@@ -25,7 +25,15 @@ func Whose(d port.Disk) (id Identity, incarnation, term uint64, err error) {
 		return id, 0, 0, fmt.Errorf("wal: %w", port.ErrNotExist)
 	}
 	newest := &segments[len(segments)-1]
-	h, _, ok := peekHeader(d, nil, newest.seq)
+	r, err := openSegment(d, newest.seq)
+	if err != nil && !errors.Is(err, port.ErrNotExist) {
+		return id, 0, 0, err // such as a missing permission, which is no damage
+	}
+	var h header
+	ok := err == nil
+	if ok {
+		h, _, ok = r.peekAndClose(nil)
+	}
 	if !ok {
 		return id, 0, 0, &CorruptError{File: newest.name(), Reason: "no intact segment header"}
 	}

@@ -64,8 +64,9 @@ func (t *http2Transport) connFor(c *Connection, to *cluster.Seat) *http2Conn {
 // their deadlines.
 const steadyWindow = 1 << 16
 
-// steadyByteTime is how long a socket takes to accept a byte in the steady state.
-const steadyByteTime = time.Microsecond
+// steadyByteTime is how long a socket takes to accept a byte in the steady state. A watch's
+// backlog may have megabytes, which must arrive within one deadline.
+const steadyByteTime = 50 * time.Nanosecond
 
 // WidenWindows enlarges the clients' flow control windows for the steady state.
 func (cl *Clients) WidenWindows() { cl.SetWindows(steadyWindow) }

@@ -52,14 +52,17 @@ func (f *corruptFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// lastIntactIndex returns the last entry of the complete batches before the corrupt byte.
-func (d *corruptDisk) lastIntactIndex() (last uint64) {
+// lastIntactIndex returns the last entry of the complete batches before the corrupt byte. It
+// returns 0 if that entry's term is below the snapshot's, as a later leader has replaced it.
+func (d *corruptDisk) lastIntactIndex(snapshotTerm uint64) (last uint64) {
 	var pending uint64
 	_ = wal.Dump(d.Disk, func(r wal.Record) error {
 		if r.File == d.name && r.Offset+r.Bytes > d.offset {
 			return errBadSector // stops the dump
 		}
 		switch {
+		case r.Entry != nil && r.Entry.GetTerm() < snapshotTerm:
+			pending = 0
 		case r.Entry != nil:
 			pending = r.Entry.GetIndex()
 		case r.Kind == "snapshot" && strings.HasSuffix(r.Text, "true"): // entries were discarded
@@ -102,11 +105,12 @@ func Salvage(r *Run) {
 	r.Story.Highlight("a corrupted copy of a WAL is salvaged offline")
 	r.Counts.Salvaged++
 	hash, known := r.Checks.States.At(salvaged.Index)
+	intact := bad.lastIntactIndex(summary.Snapshot.Term)
 	switch {
 	case salvaged.Index < summary.Snapshot.Index:
 		failf("it ends with entry %d, before the snapshot of entry %d: %v", salvaged.Index, summary.Snapshot.Index, salvaged.Damage)
-	case salvaged.Index < bad.lastIntactIndex():
-		failf("it ends with entry %d, but the WAL is intact up to entry %d: %v", salvaged.Index, bad.lastIntactIndex(), salvaged.Damage)
+	case salvaged.Index < intact:
+		failf("it ends with entry %d, but the WAL is intact up to entry %d: %v", salvaged.Index, intact, salvaged.Damage)
 	case salvaged.Damage != nil && !strings.Contains(salvaged.Damage.Error(), "wal-"):
 		failf("the error does not name the WAL: %v", salvaged.Damage)
 	case salvaged.Index == salvaged.Committed && known && hash != salvaged.StateHash():

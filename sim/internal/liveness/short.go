@@ -52,7 +52,7 @@ func CheckShort(clients *client.Clients, stop func(s *cluster.Seat, done func())
 	chance := clients.World.Stream("core")
 	keeper := newKeeper(clients)
 	// The fault hits the lease at any time between two renewals.
-	clients.Advance(clients.World.Now()+chance.Duration(0, keeperTTL/3), nil)
+	clients.Advance(clients.World.Now()+keeper.Chance.Duration(0, keeperTTL/3), nil)
 	clients.AddLoad()
 	queueLockers(clients)
 	clients.Advance(clients.World.Now()+chance.Duration(time.Second, 2*time.Second), nil)

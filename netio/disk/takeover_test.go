@@ -267,3 +267,20 @@ func TestTakeOver_UnreadableFormatIsRetried(t *testing.T) {
 		t.Error("the files of etcd were not moved aside")
 	}
 }
+
+// An interrupted takeover leaves a guard, which is not etcd's database even if it can't be read.
+func TestTakeOver_UnreadableLeftoverIsNotMovedAside(t *testing.T) {
+	needsSwap(t)
+	path := filepath.Join(t.TempDir(), "data")
+	etcdFiles(t, path, "", "first")
+	guard := filepath.Join(path, "takeover.part", datadir.MemberName, "snap", "db")
+	if err := os.MkdirAll(filepath.Dir(guard), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	write(t, guard, datadir.GuardText)
+	_, err := datadir.TakeOver(unreadable{System, guard}, path, "",
+		func(d *datadir.Dir) error { return d.Opened() })
+	if err == nil || System.Exists(filepath.Join(path, "etcd-before")) {
+		t.Errorf("the leftover passes for etcd's files; the error is %v", err)
+	}
+}

@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -140,8 +141,8 @@ func (fsys files) prepareTakeover(tmp, walDir string, write func(*Dir) error) (e
 // new locations.
 func (fsys files) finishTakeover(path string) (kept []string, err error) {
 	tmp := filepath.Join(path, takeoverName)
-	if !fsys.hasEtcdFiles(tmp) {
-		return nil, nil
+	if swapped, err := fsys.wasSwapped(tmp); !swapped {
+		return nil, err
 	}
 	kept = []string{fsys.unusedName(filepath.Join(path, etcdBackupName))}
 	// Do not use the flag: it may have changed, and name another etcd's WAL.
@@ -150,7 +151,12 @@ func (fsys files) finishTakeover(path string) (kept []string, err error) {
 		return nil, err
 	}
 	if walDir := l.format.WALDir; walDir != "" {
-		if !fsys.hasWAL(filepath.Join(walDir, LogName)) {
+		entries, err := fsys.List(filepath.Join(walDir, LogName))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		isOurs := func(e Entry) bool { return isSegment(e.Name) || isOldSegment(e.Name) }
+		if !slices.ContainsFunc(entries, isOurs) {
 			return nil, nil // its disk is not mounted, which the start reports next
 		}
 		backup, err := fsys.moveEtcdWAL(walDir)
@@ -160,6 +166,25 @@ func (fsys files) finishTakeover(path string) (kept []string, err error) {
 		kept = append(kept, backup...)
 	}
 	return kept, fsys.Move(tmp, kept[0]) // last, so that a crash repeats the other steps
+}
+
+// wasSwapped reports whether a takeover's directory has etcd's files, and not the unfinished new
+// ones. Their guard must not pass for etcd's database because a read fails.
+func (fsys files) wasSwapped(tmp string) (bool, error) {
+	member := filepath.Join(tmp, MemberName)
+	if fsys.hasEtcdWAL(filepath.Join(member, LogName)) {
+		return true, nil
+	}
+	if !fsys.hasEtcdFiles(tmp) {
+		return false, nil
+	}
+	database := filepath.Join(member, snapName, databaseName)
+	size, err := fsys.Size(database)
+	if err != nil || size >= minDatabaseBytes {
+		return err == nil, err
+	}
+	text, err := fsys.Read(database)
+	return err == nil && text != GuardText, err
 }
 
 // moveEtcdWAL moves etcd's WAL segments aside, and returns their directory, if there were any.

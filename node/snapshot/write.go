@@ -38,7 +38,7 @@ func Write(d port.Disk, id wal.Identity, mark wal.SnapshotMark, content io.Reade
 }
 
 // stepBlocks is the number of blocks per step: 4 MiB by default.
-var stepBlocks = mark.NewThreshold("snapshot.stepBlocks", 1, 16)
+var stepBlocks = mark.NewThreshold("snapshot.stepBlocks", 8, 16)
 
 // Writer is Write in bounded steps, so that its goroutine can do other work between them.
 type Writer struct {

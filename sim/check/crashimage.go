@@ -240,8 +240,9 @@ func electable(seats []*cluster.Seat) bool {
 	})
 }
 
-// maxElectionTimeouts is the time that copies get to elect a leader.
-const maxElectionTimeouts = 30
+// maxElectionTimeouts is the time that copies get to elect a leader. Without pre-vote, the only
+// member that can win may time out first in just one round of four, so 30 would miss by chance.
+const maxElectionTimeouts = 100
 
 // checkElection runs copies of all members but one until they have a leader.
 func (w *sideWorld) checkElection(without *cluster.Seat) {

@@ -272,7 +272,7 @@ func TestTakeOver_UnreadableFormatIsRetried(t *testing.T) {
 func TestTakeOver_UnreadableLeftoverIsNotMovedAside(t *testing.T) {
 	needsSwap(t)
 	path := filepath.Join(t.TempDir(), "data")
-	etcdFiles(t, path, "", "first")
+	etcdFiles(t, path, filepath.Join(path, "member/wal"), "first")
 	guard := filepath.Join(path, "takeover.part", datadir.MemberName, "snap", "db")
 	if err := os.MkdirAll(filepath.Dir(guard), 0o700); err != nil {
 		t.Fatal(err)

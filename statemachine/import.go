@@ -111,9 +111,9 @@ func (s *Stored) change() (store.Change, error) {
 	if err != nil {
 		return store.Change{}, fmt.Errorf("revision %d.%d: %w", s.Main, s.Sub, err)
 	}
-	if f.Mod != s.Main || f.Number == 0 {
+	if f.Mod != s.Main || f.Number == 0 || f.Create == 0 {
 		return store.Change{}, fmt.Errorf("revision %d.%d has an inconsistent key-value: "+
-			"revision %d, version %d", s.Main, s.Sub, f.Mod, f.Number)
+			"revision %d, version %d, create revision %d", s.Main, s.Sub, f.Mod, f.Number, f.Create)
 	}
 	return store.Change{KV: s.KeyValue, Sub: int32(s.Sub)}, nil
 }

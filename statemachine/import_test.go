@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/authpb"
+
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // An imported state judges requests at once: the rest of etcd's log is applied to it.
@@ -96,5 +98,21 @@ func TestImporter_KeepsTheAuthRevisionWithoutUsers(t *testing.T) {
 	}
 	if _, revision := m.Publish().Auth(); revision != 3 {
 		t.Errorf("the auth revision is %d, want 3", revision)
+	}
+}
+
+// One flipped bit in a key's length can swallow the create revision. The store would take such a
+// version for a tombstone, and the keyspace for a live key.
+func TestImporter_RefusesAVersionWithoutCreateRevision(t *testing.T) {
+	for _, create := range []int64{0, 2} {
+		im, err := NewImporter(Imported{Revision: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		kv := store.KeyValue{Key: []byte("k"), Create: create, Mod: 2, Number: 1}
+		err = im.Add(Stored{Revision: Revision{Main: 2}, KeyValue: kv.Append(nil)})
+		if (err != nil) != (create == 0) {
+			t.Errorf("create revision %d: the error is %v", create, err)
+		}
 	}
 }

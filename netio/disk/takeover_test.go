@@ -268,6 +268,41 @@ func TestTakeOver_UnreadableFormatIsRetried(t *testing.T) {
 	}
 }
 
+// failingAfterSwap fails the fsync of the last swap, and then no longer finds what was swapped out.
+type failingAfterSwap struct {
+	datadir.Files
+	swapped *string
+}
+
+func (f failingAfterSwap) Swap(a, b string) error {
+	err := f.Files.Swap(a, b)
+	if err != nil || filepath.Base(a) != datadir.MemberName {
+		return err
+	}
+	*f.swapped = a
+	return errors.New("input/output error")
+}
+
+func (f failingAfterSwap) Exists(path string) bool {
+	return path != filepath.Join(*f.swapped, "snap", "db") && f.Files.Exists(path)
+}
+
+func TestTakeOver_AFailedStatRemovesNoFilesOfEtcd(t *testing.T) {
+	needsSwap(t)
+	path := filepath.Join(t.TempDir(), "data")
+	walDir := t.TempDir()
+	etcdFiles(t, path, walDir, "first")
+	var swapped string
+	_, err := datadir.TakeOver(failingAfterSwap{System, &swapped}, path, walDir,
+		func(d *datadir.Dir) error {
+			write(t, filepath.Join(d.LogPath(), "wal-0000000000000001.log"), "first")
+			return d.Opened()
+		})
+	if err == nil || !System.Exists(filepath.Join(swapped, "snap", "db")) {
+		t.Errorf("etcd's database is gone from %q; the error is %v", swapped, err)
+	}
+}
+
 // An interrupted takeover leaves a guard, which is not etcd's database even if it can't be read.
 func TestTakeOver_UnreadableLeftoverIsNotMovedAside(t *testing.T) {
 	needsSwap(t)

@@ -64,7 +64,8 @@ func TakeOver(base Files, path, walDir string, write func(*Dir) error) ([]string
 	if err == nil {
 		err = fsys.Swap(filepath.Join(tmp, MemberName), member)
 	}
-	if err != nil && !fsys.hasEtcdFiles(tmp) { // the swap may succeed, and its fsync fail
+	// The swap may succeed, and its fsync fail. One failed stat must not remove etcd's files.
+	if err != nil && fsys.hasEtcdFiles(path) && !fsys.hasEtcdFiles(tmp) {
 		return nil, errors.Join(err, fsys.RemoveAll(tmp))
 	}
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 )
 
 // maxAttempts limits the S3 client's quick retries. Callers of the bucket retry after longer
-// outages, except within a download or a listing, where they would lose their progress.
+// outages, except within a download, a listing or a multipart upload, which would lose its
+// progress.
 const maxAttempts = 3
 
 // s3Store stores objects under a prefix in an S3 bucket.

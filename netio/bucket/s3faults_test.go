@@ -60,6 +60,34 @@ func TestS3_DownloadResumes(t *testing.T) {
 	}
 }
 
+// The client's own attempts at a request take less than a second.
+func TestS3_UploadOutlastsAnOutage(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	p := useProxy(t)
+	var firstParts, lastParts, completions atomic.Int32
+	p.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
+		var failing *atomic.Int32
+		switch query := r.URL.Query(); {
+		case query.Get("partNumber") == "1":
+			firstParts.Add(1)
+		case query.Has("partNumber"):
+			failing = &lastParts
+		case query.Has("uploadId") && r.Method == http.MethodPost:
+			failing = &completions
+		}
+		if failing != nil && failing.Add(1) <= maxAttempts+1 {
+			return buckettest.SlowDown
+		}
+		return buckettest.None
+	})
+	b := open(t, s3URL, Options{})
+	content := noise(partBytes(0) + 1)
+	put(t, b, "a.db", content)
+	if got, err := get(b, "a.db"); err != nil || !bytes.Equal(got, content) || firstParts.Load() != 1 {
+		t.Errorf("%d bytes, after %d uploads of the first part: %v", len(got), firstParts.Load(), err)
+	}
+}
+
 // A .db object has no checksum at this layer, so a wrong splice would go unnoticed.
 func TestS3_DownloadNeverMixesVersions(t *testing.T) {
 	p := useProxy(t)

@@ -102,7 +102,7 @@ func (u *s3Upload) sendPart() (err error) {
 			return err
 		}
 	}
-	return s.request(s.ctx, len(u.part), func(ctx context.Context, c *minio.Core) error {
+	return u.request(len(u.part), func(ctx context.Context, c *minio.Core) error {
 		number := len(u.parts) + 1
 		sent, err := c.PutObjectPart(ctx, s.bucket, u.key, u.id, number,
 			bytes.NewReader(u.part), int64(len(u.part)),
@@ -112,6 +112,11 @@ func (u *s3Upload) sendPart() (err error) {
 		}
 		return err
 	})
+}
+
+// request is s3Store.request with the patience of a download, for the steps of a multipart upload.
+func (u *s3Upload) request(bytes int, op operation) error {
+	return u.store.retry(func() error { return u.store.request(u.store.ctx, bytes, op) })
 }
 
 func (u *s3Upload) commit() error {
@@ -139,7 +144,7 @@ func (u *s3Upload) commitMultipart() error {
 	}
 	// Some servers copy the parts now. Allow 1% of their upload timeout.
 	size := len(u.parts) * (partBytes(0) / 100)
-	return s.request(s.ctx, size, func(ctx context.Context, c *minio.Core) error {
+	return u.request(size, func(ctx context.Context, c *minio.Core) error {
 		_, err := c.CompleteMultipartUpload(ctx, s.bucket, u.key, u.id, u.parts,
 			minio.PutObjectOptions{})
 		return err

@@ -53,6 +53,11 @@ func setAside(out io.Writer, dataDir, walDir, minFree string) (err error) {
 			return err
 		}
 	}
+	home, inMember, walInMember := findInMember(walDir, dataDir)
+	if walInMember {
+		dataDir = home
+		walDir = inMember
+	}
 	plan, err := datadir.PlanSetAside(disk.System, dataDir, walDir)
 	if err == nil {
 		err = cmp.Or(checkRenamable(plan.Renamed()), checkFreeSpace(dataDir, walDir, minFree))
@@ -71,7 +76,7 @@ func setAside(out io.Writer, dataDir, walDir, minFree string) (err error) {
 	}
 	if disk.System.Exists(wal) {
 		fmt.Fprintf(out, "The old WAL is in %s.\n", wal)
-	} else if walDir != "" {
+	} else if walDir != "" && !walInMember {
 		fmt.Fprintf(out, "%s had no WAL.\n", walDir)
 	}
 	// A repeated step may have moved only the remains of a failed attempt.
@@ -82,6 +87,25 @@ func setAside(out io.Writer, dataDir, walDir, minFree string) (err error) {
 		}
 	}
 	return nil
+}
+
+// findInMember reports whether an absolute path is within the member/ of a data directory, however
+// the two are spelled. If so, it returns spellings of both in which that is evident.
+func findInMember(path, dataDir string) (home, inMember string, found bool) {
+	data, err := os.Stat(dataDir)
+	if err != nil || path == "" {
+		return "", "", false
+	}
+	resolved, _ := filepath.EvalSymlinks(path) // fails once member/ has moved
+	for _, spelling := range []string{path, resolved} {
+		for dir := spelling; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+			parent, err := os.Stat(filepath.Dir(dir))
+			if err == nil && filepath.Base(dir) == datadir.MemberName && os.SameFile(parent, data) {
+				return filepath.Dir(dir), spelling, true
+			}
+		}
+	}
+	return "", "", false
 }
 
 // checkStopped fails if detcd or etcd has locked one of its files.

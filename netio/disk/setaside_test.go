@@ -15,6 +15,8 @@ func TestSetAside_SurvivesACrashAtEachStep(t *testing.T) {
 	}{
 		{false, "", "data/set-aside-2/member/wal"},
 		{false, "wal", "wal/set-aside-2/wal"},
+		{false, "data/member/wal", "data/set-aside-2/member/wal/wal"},
+		{true, "data/member/wal", "data/set-aside-2/member/wal"},
 		{true, "", "data/set-aside-2/member/wal"},
 		{true, "wal", "wal.set-aside-2"},
 	} {

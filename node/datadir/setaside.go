@@ -37,7 +37,7 @@ type SetAside struct {
 }
 
 // PlanSetAside returns the plan of an interrupted set-aside, or a new one. It changes nothing.
-// walDir is absolute, or empty.
+// walDir is absolute, or empty. If it is within member/, it must begin with path.
 func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 	s := &SetAside{fsys: files{base}, dir: path, walDir: walDir}
 	if s.fsys.Exists(filepath.Join(path, partialSetAsideName)) {
@@ -144,12 +144,20 @@ func (s *SetAside) Destinations() (data, wal string) {
 		return "", ""
 	}
 	data = filepath.Join(s.dir, s.name)
-	if s.etcdWAL {
+	switch {
+	case !s.walIsSeparate():
+	case s.etcdWAL:
 		wal = s.walDir + "." + s.name
-	} else if s.walDir != "" {
+	default:
 		wal = filepath.Join(s.walDir, s.name)
 	}
 	return data, wal
+}
+
+// walIsSeparate reports whether the WAL needs a move of its own. Within member/, it moves with that.
+func (s *SetAside) walIsSeparate() bool {
+	inside, err := filepath.Rel(filepath.Join(s.dir, MemberName), s.walDir)
+	return s.walDir != "" && (err != nil || !filepath.IsLocal(inside))
 }
 
 // Renamed returns the directories that would move, none of which may be a link or a mount point.
@@ -184,10 +192,12 @@ func (s *SetAside) moves() (moves []move, err error) {
 		}
 	}
 	data, wal := s.Destinations()
-	if s.etcdWAL && s.fsys.hasEtcdWAL(s.walDir) {
-		moves = append(moves, move{s.walDir, wal})
-	} else if !s.etcdWAL && s.walDir != "" {
+	switch {
+	case !s.walIsSeparate():
+	case !s.etcdWAL:
 		add(s.walDir, wal, isWALEntry)
+	case s.fsys.hasEtcdWAL(s.walDir):
+		moves = append(moves, move{s.walDir, wal})
 	}
 	add(s.dir, data, isDataEntry)
 	return moves, err

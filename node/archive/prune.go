@@ -19,7 +19,8 @@ type Retention struct {
 	// their age. The newest may be corrupt, and a member has no key to read it.
 	MinBackups int
 	// Uploaded, unless zero, is a full backup with the size recorded at its upload. Only older
-	// objects are pruned, and only while the bucket lists it with that size.
+	// objects are pruned, and none while the bucket lists it with another size: whatever has
+	// changed it may have damaged the other recent ones too.
 	Uploaded Object
 }
 
@@ -42,7 +43,7 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 	listExpired := func(kind Kind) ([]Object, error) {
 		objects, err := ListObjects(b, history, kind, 0, matchAll)
 		if kind == Base && r.Uploaded.Index > 0 {
-			if !slices.Contains(objects, r.Uploaded) {
+			if slices.ContainsFunc(objects, r.Uploaded.resized) {
 				return nil, err
 			}
 			objects = upTo(objects, r.Uploaded.Index)
@@ -111,6 +112,11 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 		removed++
 	}
 	return removed, nil
+}
+
+// resized reports whether listed is o with another size.
+func (o Object) resized(listed Object) bool {
+	return listed.Name() == o.Name() && listed.Stored != o.Stored
 }
 
 // countAged returns how many of the first objects are older than r.Period, with the longest step

@@ -228,8 +228,7 @@ func (s *Shipper) handleComparison(r *run, a *audit, differs error) {
 			"size, and earlier restore points may be lost: check its lifecycle rules", differs))
 		// A full backup does not bring those points back, so the report lasts long enough to alert.
 		r.missingUntil = now.Add(limits.SurveyInterval)
-		r.tip = position{}
-		r.base = stateUpload{}
+		r.tip = position{} // r.base stays, as a full bucket takes no backup until it is pruned
 		r.etcd = stateUpload{}
 		return
 	}

@@ -133,6 +133,53 @@ func TestShipper_KeepsTheLastGoodFullBackup(t *testing.T) {
 	c.until("pruning resumes", func() bool { return c.catalog().Bases[0] != bases[0] })
 }
 
+// The bucket takes no full backup in place of the missing objects until it is pruned.
+func TestShipper_PrunesAFullBucketThatLacksObjects(t *testing.T) {
+	for _, kind := range []archive.Kind{archive.Base, archive.Log} {
+		c, l := newShippingCluster(t, 1)
+		l.uploadsFullBackups(5)
+		l.overwrites(1)
+		l.ships()
+		c.run(time.Minute)
+		all := c.catalog()
+		missing := all.Bases[len(all.Bases)-1]
+		if kind == archive.Log {
+			missing = all.Logs[len(all.Logs)-1]
+		}
+		if err := c.bucket.Remove(missing.Name()); err != nil {
+			t.Fatal(err)
+		}
+		c.bucket.Trouble.Full = true
+		c.run(2 * time.Minute)
+		l.kill() // the next leader must know the newest full backup too
+		l.open()
+		c.leader().member.env.Config().BackupKeep = time.Second
+		c.run(5 * time.Minute)
+		if left := c.catalog().Bases; len(left) != 3 {
+			t.Errorf("without a %s object, these full backups are left: %v", kind, left)
+		}
+	}
+}
+
+func TestShipper_EtcdSnapshotInterval(t *testing.T) {
+	for interval, want := range map[time.Duration]int{0: 0, time.Minute: 3, -1: 0} {
+		c, l := newShippingCluster(t, 1)
+		l.member.env.Config().EtcdSnapshotInterval = interval
+		if interval < 0 {
+			l.member.env.Config().Limits.BaseInterval = time.Minute
+		}
+		c.run(time.Minute)
+		before := len(c.catalog().Etcds)
+		for range 3 {
+			l.overwrites(1)
+			c.run(70 * time.Second)
+		}
+		if got := len(c.catalog().Etcds) - before; got != want {
+			t.Errorf("an interval of %v gives %d further files, want %d", interval, got, want)
+		}
+	}
+}
+
 // The next leader has a snapshot in place of the entries between the last note and the last upload.
 func TestShipper_BridgesAnUnrecordedSegment(t *testing.T) {
 	mark.Named("a leader that lacks entries continues an unrecorded log segment").Expect(t)

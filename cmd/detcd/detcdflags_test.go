@@ -112,6 +112,8 @@ func ownRows(t *testing.T) map[string]ownRow {
 
 		"backup-to":   {dir, "BackupTo", dir, nil, []string{"", "bucket/prefix"}},
 		"backup-keep": {"30d", "BackupKeep", "720h0m0s", backups, []string{"", "30", "-1h"}},
+		"backup-snapshot-interval": {"7d", "BackupSnapshotInterval", "168h0m0s", backups,
+			[]string{"7", "-1h"}},
 		"backup-recipient": {testRecipient, "BackupRecipients", "[" + testRecipient + "]", backups,
 			[]string{"", " ", "[]", testRecipient + ",", tempFile(t, "")}},
 		"backup-metadata-credentials": {"true", "BackupMetadataCredentials", "true", backups,
@@ -279,5 +281,9 @@ func TestOwnSettings_CanBeTurnedOff(t *testing.T) {
 	cfg, err := input{args: []string{"--backup-to=" + t.TempDir(), "--backup-keep=off"}}.load(t)
 	if err != nil || cfg.BackupKeep != 0 {
 		t.Errorf("--backup-keep=off prunes after %v, error %v", cfg.BackupKeep, err)
+	}
+	args := []string{"--backup-to=" + t.TempDir(), "--backup-snapshot-interval=off"}
+	if cfg, err := (input{args: args}).load(t); err != nil || cfg.BackupSnapshotInterval >= 0 {
+		t.Errorf("%v gives %v, error %v", args, cfg.BackupSnapshotInterval, err)
 	}
 }

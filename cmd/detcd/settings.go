@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -73,6 +74,12 @@ func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 			Instance: o.getString("distributed-tracing-instance-id"), PerMillion: o.getInt("distributed-tracing-sampling-rate"),
 		}
 	}
+	interval := o.getDuration("backup-snapshot-interval")
+	if interval < 0 {
+		return cfg, notes, fmt.Errorf("--backup-snapshot-interval is %v: use a duration such as "+
+			"7d, or off", interval)
+	}
+	cfg.BackupSnapshotInterval = cmp.Or(interval, -1) // in programs that predate it, 0 is a day
 	cfg.RetainLog, err = parseRetainLog(o.getString("retain-log"))
 	if err != nil {
 		return cfg, notes, err

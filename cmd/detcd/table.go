@@ -373,6 +373,9 @@ var flagTable = []spec{
 	{group: groupDetcd, name: "backup-keep", kind: kindPeriod, def: "168h0m0s", field: "BackupKeep",
 		help: "Backup retention period, such as 30d. At least three full backups stay. " +
 			"0 keeps backups forever."},
+	{group: groupDetcd, name: "backup-snapshot-interval", kind: kindPeriod, def: "24h0m0s",
+		help: "How often to upload a snapshot file for etcdutl, which is uncompressed. 0 uploads " +
+			"none. detcdutl restores without these files."},
 	{group: groupDetcd, name: "backup-recipient", kind: kindList, def: "", field: "BackupRecipients",
 		help: "Encrypt backups to these comma-separated public keys (age1... or ssh-...) or key " +
 			"files. Any one of the private keys can restore them. The flag can be repeated."},

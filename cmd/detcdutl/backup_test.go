@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -160,7 +161,13 @@ func beginsHistories(t *testing.T, bucket, dir string) {
 	forced.ForceNewCluster = true
 	third := ship(t, forced, bucket, 3, storyEnd)
 	wiped := ship(t, configFor(t.TempDir()), bucket, 4, 1)
-	if after := listed(t, bucket)[0]; fmt.Sprint(after) != fmt.Sprint(before) {
+	after := listed(t, bucket)[0]
+	if !slices.Contains(after.Successors, third.History) ||
+		wiped.Origin.Kind != originUnrelated || third.Origin.Kind != originSameLog {
+		t.Errorf("the origins are %v; %v; %v", second.Origin, third.Origin, wiped.Origin)
+	}
+	after.Successors = nil
+	if fmt.Sprint(after) != fmt.Sprint(before) {
 		t.Errorf("the first history was %v, and is %v", before, after)
 	}
 	mentions(t, unrestored(t, bucket), "has 4 backup series", "--series "+before.History,

@@ -76,3 +76,23 @@ func TestBackup_WorksAroundABodyThatBreaksOff(t *testing.T) {
 		hasK(t, made, 9, "9")
 	}
 }
+
+// Each full backup would cost all retries again.
+func TestRestore_StopsIfNoDownloadWorks(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	s3 := buckettest.StartFake(t)
+	proxy := buckettest.NewProxy(t, s3)
+	buckettest.Setenv(t, proxy.Env...)
+	trickle{"a", 9, 5, time.Second}.upload(t, s3.URL)
+	proxy.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
+		if strings.HasSuffix(r.URL.Path, ".zst") {
+			return buckettest.SlowDown
+		}
+		return buckettest.None
+	})
+	out, err := run("restore", "--from", s3.URL, "--retry-timeout=0s", "--data-dir", vacant(t))
+	if err == nil || strings.Count(out, "Reading object") != 1 {
+		t.Fatalf("error %v, printed\n%s", err, out)
+	}
+	mentions(t, err.Error(), "the bucket is still unavailable")
+}

@@ -36,4 +36,6 @@ func TestVerify_TheAdviceAtAForkWorks(t *testing.T) {
 	mentions(t, refusal, "has forked")
 	advice := regexp.MustCompile(`(--series \w+ )?--branch \w+`).FindString(refusal)
 	says(t, "backup verify "+advice, bucket)
+	mentions(t, says(t, "restore "+advice, "--from", bucket, "--data-dir", vacant(t)),
+		"has had two writers")
 }

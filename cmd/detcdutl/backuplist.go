@@ -24,18 +24,27 @@ func backupListCommand(p *printer) *cobra.Command {
 		Long: `Show what can be restored from a bucket, and the gaps.
 
 URL is the members' --backup-to. A cluster starts a new backup series when it is bootstrapped,
-restored, recovered or force-started. The most recent series is listed last. Any point within a span
-can be restored, and none within a gap. A base is a full backup.
+restored, recovered or force-started, or finds a clone's uploads. The most recent series is listed
+last. Any point within a span can be restored, and none within a gap. A base is a full backup.
 
-Only object names are read, so this needs no key and detects no corruption or fork.
+Only object names are read, so this needs no key and detects no corruption or fork. A series' origin
+is inferred from its oldest object, and may be wrong once its beginning has been pruned.
 Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return src.withCatalogs(args[0], 0, c.ErrOrStderr(), func(b retryingBucket, catalogs []*archive.Catalog) error {
 				var text strings.Builder
 				histories := []seriesListing{}
+				all := catalogs
+				if src.series != "" {
+					all = relatedSeries(b, catalogs[0])
+				}
 				for _, c := range catalogs {
 					l := listingOf(c, c.Spans())
+					l.Origin = originOf(c, all)
+					for _, successor := range successorsOf(c.History, all) {
+						l.Successors = append(l.Successors, successor.History)
+					}
 					l.write(&text)
 					histories = append(histories, l)
 				}
@@ -63,6 +72,9 @@ type seriesListing struct {
 	EtcdFiles []listedFile      `json:"etcdFiles"`
 	// Writer is the host that uploaded the newest object, if that is recorded.
 	Writer string `json:"writer,omitempty"`
+	// Origin is nil for the oldest series. Successors continue or follow this one.
+	Origin     *seriesOrigin `json:"origin,omitempty"`
+	Successors []string      `json:"successors,omitempty"`
 }
 
 // point is an archive.Point in JSON output.
@@ -137,6 +149,12 @@ func missingAfter(c *archive.Catalog, end archive.Point) string {
 
 func (l *seriesListing) write(w io.Writer) {
 	fmt.Fprintf(w, "Series %s: %s, %s\n", l.History, pluralize(l.Objects, "object"), formatBytes(l.Bytes))
+	if l.Origin != nil {
+		fmt.Fprintf(w, "  origin   %v\n", l.Origin)
+	}
+	if len(l.Successors) > 0 {
+		fmt.Fprintf(w, "  next     %s\n", strings.Join(l.Successors, ", "))
+	}
 	for i, s := range l.Spans {
 		if i > 0 {
 			gap := l.Gaps[i-1]

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -19,7 +20,10 @@ import (
 type bucketRestore struct {
 	bucketSource
 	restoration atrest.Restoration
+	revisions   *revisionFlags
 	toIndex     uint64
+	// all are the bucket's series, once one is chosen.
+	all []*archive.Catalog
 }
 
 // flags returns the flags that are invalid with a data directory.
@@ -61,7 +65,6 @@ func (r *bucketRestore) parseFlags(f *pflag.FlagSet, opts atrest.WindingBack,
 	}
 	restoration := &r.restoration
 	restoration.DataDir = opts.DataDir
-	restoration.RevisionBump = opts.RevisionBump
 	peerURLs := cmp.Or(strings.Join(opts.PeerURLs, ","), "http://localhost:2380")
 	if restoration.InitialCluster == "" {
 		member := restoration.Name + "="
@@ -93,11 +96,18 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 			return errNoBackups(b)
 		}
 		if len(catalogs) > 1 {
-			return fmt.Errorf("%s has %d backup series: choose one. The last may belong to a "+
-				"cluster that was wiped and started empty.%s",
-				b, len(catalogs), formatChoices(catalogs))
+			return fmt.Errorf("%s has %d backup series: choose one. %s%s",
+				b, len(catalogs), whichSeries, formatChoices(catalogs))
 		}
 		series := catalogs[0]
+		r.all = relatedSeries(b, series)
+		printWarnings(b.stderr, r.seriesWarnings(series)) // before the download, which may be long
+		known := highestRevision(r.all)
+		if err := r.revisions.choose(time.Now(), known, r.restoration.DataDir); err != nil {
+			return err
+		}
+		r.restoration.RevisionBump = r.revisions.bump
+		r.restoration.StartRevision = r.revisions.start
 		if target == (offline.Moment{}) && r.branch == "" {
 			target.Index = newestPoint(series).Index
 		}
@@ -162,17 +172,45 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	out := &strings.Builder{}
 	fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has series %s up to %v.\n",
 		r.restoration.DataDir, uint64(result.Member), result.Cluster, series.History, reached)
-	if r.restoration.RevisionBump > 0 {
-		printBumped(out, result.Revision)
+	r.revisions.printFirst(out, reached.Revision)
+	warnings := r.seriesWarnings(series)
+	if known := highestRevision(r.all); r.revisions.skips() && result.Revision < known {
+		warnings = append(warnings, fmt.Sprintf("revisions go backwards: the bucket has revision "+
+			"%d, and the new cluster begins at %d. Watchers would silently miss events. Restore "+
+			"again with --start-revision auto.", known, result.Revision))
 	}
+	defer printWarnings(b.stderr, warnings) // last, where they are seen
 	flags := r.sameStateFlags(series, target.Revision, reached.Index)
 	fmt.Fprintf(out, "Other members get the same state with: %s\n", flags)
 	return p.printRestored(out.String(), restoreResult{
 		DataDir: r.restoration.DataDir, Cluster: fmt.Sprintf("%x", result.Cluster),
 		Member: fmt.Sprintf("%x", uint64(result.Member)),
 		Entry:  reached.Index, Revision: reached.Revision, StartRevision: result.Revision,
-		Series: series.History, SameStateFlags: strings.Fields(flags),
+		Series: series.History, SameStateFlags: strings.Fields(flags), Warnings: warnings,
 	})
+}
+
+// whichSeries says how to identify a cluster's series.
+const whichSeries = "Yours is the last value of the metric detcd_backup_series_info, and the last " +
+	"that its members have logged. The newest may be a clone's."
+
+// seriesWarnings returns the reasons to doubt the chosen series, and how to resolve them.
+func (r *bucketRestore) seriesWarnings(series *archive.Catalog) []string {
+	warnings := seriesWarnings(series.History, r.all)
+	if len(warnings) > 0 {
+		warnings = append(warnings, "check the series. "+whichSeries)
+	}
+	if r.branch != "" {
+		warnings = append(warnings, fmt.Sprintf("series %s has had two writers: check that your "+
+			"members' hosts uploaded branch %s.", series.History, r.branch))
+	}
+	return warnings
+}
+
+func printWarnings(stderr io.Writer, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(stderr, "WARNING: %s\n", warning)
+	}
 }
 
 // sameStateFlags returns the flags that pin the restored state, even if the bucket still grows.
@@ -181,9 +219,7 @@ func (r *bucketRestore) sameStateFlags(c *archive.Catalog, revision int64, index
 	if revision != 0 { // the revision may be in the middle of an entry
 		flags = fmt.Sprint("--to-revision ", revision)
 	}
-	if bump := r.restoration.RevisionBump; bump > 0 {
-		flags += fmt.Sprintf(" --bump-revision %d --mark-compacted", bump)
-	}
+	flags += r.revisions.sameState()
 	if r.branch != "" {
 		flags = "--branch " + r.branch + " " + flags
 	}

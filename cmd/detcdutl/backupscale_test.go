@@ -161,7 +161,7 @@ func TestBackup_ListsOnlyWhatARestoreNeeds(t *testing.T) {
 		query := r.URL.Query()
 		prefix := query.Get("prefix")
 		tooEarly := prefix == "prod/b/log/" && !strings.HasSuffix(query.Get("start-after"), "06")
-		if query.Has("prefix") && (!strings.HasPrefix(prefix, "prod/b/") || tooEarly) {
+		if tooEarly {
 			t.Errorf("needless listing: %v", query)
 		}
 		return buckettest.None
@@ -169,6 +169,16 @@ func TestBackup_ListsOnlyWhatARestoreNeeds(t *testing.T) {
 	made := vacant(t)
 	says(t, "restore --history b --from", url, "--data-dir", made)
 	hasK(t, made, 9, "9")
+
+	// The other series matter only for warnings, and credentials may cover just this one.
+	proxy.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
+		if query := r.URL.Query(); query.Has("prefix") && !strings.HasPrefix(query.Get("prefix"), "prod/b/") {
+			return buckettest.Deny
+		}
+		return buckettest.None
+	})
+	mentions(t, says(t, "restore --history b --from", url, "--data-dir", vacant(t)),
+		"the other backup series cannot be compared")
 }
 
 func TestBackup_FallsBackToAnOlderFullBackup(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -16,7 +17,7 @@ import (
 // recoverCommand creates a cluster from one member's data after quorum loss.
 func recoverCommand(out io.Writer) *cobra.Command {
 	var opts atrest.Recovery
-	var markCompacted bool
+	var revisions revisionFlags
 	c := &cobra.Command{
 		Use:   "recover --data-dir DIR",
 		Short: "Recover from quorum loss with one member's data directory",
@@ -25,8 +26,9 @@ new ID, and all entries in its WAL are committed. The old data is kept, so the d
 a second copy.
 
 Writes that only the lost members had are gone, so use the most recent directory. With
---compare-with, the command refuses if another directory has later entries. --bump-revision with
---mark-compacted makes watchers that have seen lost writes reload.
+--compare-with, the command refuses if another directory has later entries.
+
+` + revisionHelp + `
 
 Members in --keep-members become learners. Start them with empty data directories and
 --initial-cluster-state=existing, and then promote them.
@@ -34,14 +36,19 @@ Members in --keep-members become learners. Start them with empty data directorie
 Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := checkBump(c.ErrOrStderr(), opts.RevisionBump, markCompacted); err != nil {
+			if err := revisions.check(c.ErrOrStderr(), c.Flags()); err != nil {
 				return err
 			}
+			if err := revisions.choose(time.Now(), 0, opts.DataDir); err != nil {
+				return err
+			}
+			opts.RevisionBump = revisions.bump
+			opts.StartRevision = revisions.start
 			result, err := atrest.Recover(opts)
 			if err != nil {
 				return err
 			}
-			printRecovered(out, &opts, &result)
+			printRecovered(out, &opts, &revisions, &result)
 			return nil
 		},
 	}
@@ -50,7 +57,7 @@ Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
 	f.StringVar(&opts.WALDir, "wal-dir", "", "the member's --wal-dir, if it has one")
 	addCompareFlag(f, &opts.Others)
 	addDropFlag(f, &opts.DropLost)
-	addBumpFlags(f, &opts.RevisionBump, &markCompacted, "the recovered data")
+	revisions.add(f, "the recovered data")
 	f.StringSliceVar(&opts.KeepMembers, "keep-members", nil,
 		"other members to keep, each as a name, an ID, or NAME=PEER-URL")
 	f.StringSliceVar(&opts.PeerURLs, "initial-advertise-peer-urls", nil,
@@ -66,7 +73,8 @@ func addCompareFlag(f *pflag.FlagSet, others *[]string) {
 }
 
 // printRecovered prints the result and the next steps.
-func printRecovered(out io.Writer, opts *atrest.Recovery, result *offline.Recovered) {
+func printRecovered(out io.Writer, opts *atrest.Recovery, revisions *revisionFlags,
+	result *offline.Recovered) {
 	printCompared(out, result.Compared, result.Uncompared())
 	printDropped(out, &result.Dropped)
 	if result.Early != nil {
@@ -75,9 +83,7 @@ func printRecovered(out io.Writer, opts *atrest.Recovery, result *offline.Recove
 	fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
 		opts.DataDir, result.Cluster, uint64(result.Member))
 	fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d.\n", result.Revision, result.Index, result.Term)
-	if opts.RevisionBump > 0 {
-		printBumped(out, result.Revision+int64(opts.RevisionBump))
-	}
+	revisions.printFirst(out, result.Revision)
 	if n := result.Index - result.Committed; n > 0 {
 		fmt.Fprintf(out, "The last entries (%d) were not yet marked as committed. They were "+
 			"applied.\n", n)

@@ -26,8 +26,8 @@ import (
 func restoreCommand(p *printer) *cobra.Command {
 	var opts atrest.WindingBack
 	var toTime string
-	var markCompacted bool
-	var fromBucket bucketRestore
+	var revisions revisionFlags
+	fromBucket := bucketRestore{revisions: &revisions}
 	bucketFlags := fromBucket.flags()
 	c := &cobra.Command{
 		Use:   "restore --from DIR|URL --data-dir NEW [--to-revision N | --to-time T]",
@@ -47,14 +47,14 @@ corruption. Use the most recent member: --compare-with fails if another director
 entries. The result is a single-member cluster. Start it with the old member's flags and the new
 --data-dir, then add the other members. See docs/undo.md.
 
-Clients may have seen later revisions. --bump-revision N --mark-compacted advances the revision
-by N and compacts the history, so that watchers reload. Always use both for Kubernetes.
+` + revisionHelp + `
+Give auto on the first machine only, and the flags that it prints on the others.
 Output formats: simple, json.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if location, found := backupLocation(opts.From); found {
 				target, err := fromBucket.parseFlags(c.Flags(), opts, toTime, c.ErrOrStderr())
-				if err = cmp.Or(err, checkBump(c.ErrOrStderr(), opts.RevisionBump, markCompacted)); err != nil {
+				if err = cmp.Or(err, revisions.check(c.ErrOrStderr(), c.Flags())); err != nil {
 					return err
 				}
 				return fromBucket.run(location, target, p, c.ErrOrStderr())
@@ -65,9 +65,14 @@ Output formats: simple, json.`,
 			if (toTime == "") == (opts.To.Revision == 0) {
 				return errors.New("specify either --to-revision or --to-time")
 			}
-			if err := checkBump(c.ErrOrStderr(), opts.RevisionBump, markCompacted); err != nil {
+			if err := revisions.check(c.ErrOrStderr(), c.Flags()); err != nil {
 				return err
 			}
+			if err := revisions.choose(time.Now(), 0, opts.From, opts.DataDir); err != nil {
+				return err
+			}
+			opts.RevisionBump = revisions.bump
+			opts.StartRevision = revisions.start
 			var err error
 			if toTime != "" {
 				opts.To.Time, err = parseTime(toTime, c.ErrOrStderr())
@@ -89,14 +94,12 @@ Output formats: simple, json.`,
 			fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
 				opts.DataDir, result.Cluster, uint64(result.Member))
 			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", result.Revision, result.Index, result.Term, result.Before)
-			if opts.RevisionBump > 0 {
-				printBumped(out, result.Revision+int64(opts.RevisionBump))
-			}
+			revisions.printFirst(out, result.Revision)
 			return p.printRestored(out.String(), restoreResult{
 				DataDir: opts.DataDir, Cluster: fmt.Sprintf("%x", result.Cluster),
 				Member: fmt.Sprintf("%x", uint64(result.Member)),
 				Entry:  result.Index, Revision: result.Revision,
-				StartRevision: result.Revision + int64(opts.RevisionBump),
+				StartRevision: revisions.first(result.Revision),
 			})
 		},
 	}
@@ -113,7 +116,7 @@ Output formats: simple, json.`,
 	f.StringVar(&toTime, "to-time", "", "target `time`: "+parse.TimeForms)
 	f.StringSliceVar(&opts.PeerURLs, "initial-advertise-peer-urls", nil,
 		"the new member's peer URLs (default: unchanged; with a URL, http://localhost:2380)")
-	addBumpFlags(f, &opts.RevisionBump, &markCompacted, "the restored data")
+	revisions.add(f, "the restored data")
 	_, _ = c.MarkFlagRequired("from"), c.MarkFlagRequired("data-dir") // the flags exist
 	return c
 }
@@ -123,13 +126,15 @@ type restoreResult struct {
 	DataDir string `json:"dataDir"`
 	Cluster string `json:"cluster"`
 	Member  string `json:"member"`
-	// Entry and Revision are the restored point. StartRevision includes --bump-revision.
+	// Entry and Revision are the restored point. StartRevision is the new cluster's first.
 	Entry         uint64 `json:"entry"`
 	Revision      int64  `json:"revision"`
 	StartRevision int64  `json:"startRevision"`
 	// Series and SameStateFlags are set only for a bucket.
 	Series         string   `json:"series,omitempty"`
 	SameStateFlags []string `json:"sameStateFlags,omitempty"`
+	// Warnings doubt that this is the data, or the first revision, that the operator wants.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // printRestored prints text for every format but JSON. The data directory exists by now, so an
@@ -151,11 +156,6 @@ func rejectBucketFlags(bucketFlags *pflag.FlagSet) (err error) {
 		}
 	})
 	return err
-}
-
-func printBumped(out io.Writer, revision int64) {
-	fmt.Fprintf(out, "The new cluster begins at revision %d. Earlier revisions are compacted.\n",
-		revision)
 }
 
 // parseTime parses --to-time, and prints the result for the operator.

@@ -71,7 +71,7 @@ func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
 	}
 	prints(t, false, "missing.db", "snapshot", "restore", "missing.db", data, wal)
 	prints(t, true, "1 keys", "verify", data+"/set-aside-1", wal+"/set-aside-1")
-	prints(t, true, "Do not derive it from raftIndex", "s", "restore", backup, data, wal,
+	prints(t, true, "Do not derive a bump from raftIndex", "s", "restore", backup, data, wal,
 		"--bump-revision=1200", "--mark-compacted")
 	during(t, start(), func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.Put(ctx, "second", "v")
@@ -166,4 +166,28 @@ func TestSetAside_RefusesALinkedWAL(t *testing.T) {
 		t.Fatal(err)
 	}
 	prints(t, true, "The old WAL", "set-aside", "--data-dir", dir, "--wal-dir", elsewhere)
+}
+
+// The default location of the WAL may be spelled out, and in another way than the data directory.
+func TestSetAside_MovesAWALInsideMemberWithIt(t *testing.T) {
+	root := t.TempDir()
+	t.Chdir(root)
+	config := configFor(filepath.Join(root, "data"))
+	config.WALDir = filepath.Join(config.DataDir, "member", "wal")
+	put := func(ctx context.Context, c *clientv3.Client) error {
+		_, err := c.Put(ctx, "k", "v")
+		return err
+	}
+	during(t, startedWith(t, config), put)
+	if out := says(t, "set-aside --data-dir data --wal-dir", config.WALDir); strings.Contains(out, " WAL") {
+		t.Errorf("printed %s", out)
+	}
+	succeed(t, os.CopyFS("data", os.DirFS("data/set-aside-1")))
+	during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
+		got, err := c.Get(ctx, "k")
+		if err == nil && got.Count != 1 {
+			t.Error("the key is lost")
+		}
+		return err
+	})
 }

@@ -3,13 +3,12 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/atrest"
@@ -53,7 +52,7 @@ is checked.`,
 func snapshotRestoreCommand(p *printer) *cobra.Command {
 	var opts atrest.Restoration
 	var peerURLs string
-	var markCompacted bool
+	var revisions revisionFlags
 	c := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR",
 		Short: "Restore a snapshot file into a new data directory",
@@ -62,13 +61,13 @@ func snapshotRestoreCommand(p *printer) *cobra.Command {
 Run the command once per member, with the same file, --initial-cluster and --initial-cluster-token,
 and the member's own --name and --initial-advertise-peer-urls. Start the members with these flags.
 
-Clients may have seen later revisions. --bump-revision N --mark-compacted advances the revision
-by N and compacts the history, so that watchers reload. Always use both for Kubernetes.`,
+` + revisionHelp + `
+Give auto on the first machine only, and the revision that it prints on the others.`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) != 1 {
 				return exitCodeError{exitBadArgs, errors.New("snapshot restore requires exactly one argument")}
 			}
-			if err := checkBump(c.ErrOrStderr(), opts.RevisionBump, markCompacted); err != nil {
+			if err := revisions.check(c.ErrOrStderr(), c.Flags()); err != nil {
 				return err
 			}
 			opts.Path = args[0]
@@ -79,6 +78,15 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 			if err != nil {
 				return err
 			}
+			if revisions.isAuto() {
+				if err := revisions.choose(time.Now(), fileRevision(opts.Path), opts.DataDir); err != nil {
+					return err
+				}
+				fmt.Fprintf(c.ErrOrStderr(), "To restore other members in parallel, use:%s\n",
+					revisions.sameState())
+			}
+			opts.RevisionBump = revisions.bump
+			opts.StartRevision = revisions.start
 			result, err := atrest.RestoreBackup(opts)
 			if err != nil {
 				return err
@@ -99,38 +107,11 @@ by N and compacts the history, so that watchers reload. Always use both for Kube
 	f.StringVar(&opts.Name, "name", "default", "this member's name")
 	f.BoolVar(&opts.SkipHashCheck, "skip-hash-check", false,
 		"ignore a missing or wrong integrity hash (required for a copy of etcd's member/snap/db)")
-	addBumpFlags(f, &opts.RevisionBump, &markCompacted, "the snapshot")
+	revisions.add(f, "the snapshot")
 	f.Uint64("initial-memory-map-size", 0, "ignored (etcdutl compatibility)")
 	_ = c.MarkFlagDirname("data-dir") // the flags exist
 	_ = c.MarkFlagDirname("wal-dir")
 	return c
-}
-
-// addBumpFlags adds the flags of commands that can make the revision go backwards.
-func addBumpFlags(f *pflag.FlagSet, bump *uint64, markCompacted *bool, subject string) {
-	f.Uint64Var(bump, "bump-revision", 0, "increase the revision of "+subject+" by this amount; "+
-		"requires --mark-compacted")
-	f.BoolVar(markCompacted, "mark-compacted", false,
-		"compact at the bumped revision, so that watchers reload; requires --bump-revision")
-}
-
-// usualBump is the manual's --bump-revision.
-const usualBump = 1_000_000_000
-
-// checkBump requires both flags or neither, as etcdutl does, and warns of a small bump.
-func checkBump(stderr io.Writer, bump uint64, markCompacted bool) error {
-	if markCompacted != (bump > 0) {
-		return exitCodeError{exitBadArgs, errors.New("--mark-compacted required if --revision-bump > 0")}
-	}
-	if bump > 1<<60 { // revisions are signed: a larger bump could overflow, or be ignored
-		return exitCodeError{exitBadArgs, errors.New("--bump-revision is too large: 1000000000 is usual")}
-	}
-	if bump > 0 && bump < usualBump {
-		fmt.Fprintf(stderr, "Warning: revisions are reused if more than %d writes were lost. Use "+
-			"--bump-revision %d. Do not derive it from raftIndex: one Raft entry of detcd holds "+
-			"many writes.\n", bump, usualBump)
-	}
-	return nil
 }
 
 func parseURLs(list string) (urls []url.URL, err error) {

@@ -320,6 +320,17 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: []}
       - {expr: 'count by (alertname, cause) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="DetcdBackupsFailing", cause="full_backup"}', value: 1}]}
 
+  - name: a new backup series alerts for an hour, and a restart does not
+    interval: 1m
+    input_series:
+      - {series: 'detcd_backup_series_info{job="detcd", instance="a", series="x"}', values: 1x9 stale _x4 1x14 stale}
+      - {series: 'detcd_backup_series_info{job="detcd", instance="b", series="x"}', values: 1x29 stale}
+      - {series: 'detcd_backup_series_info{job="detcd", instance="a", series="y"}', values: _x31 1x80}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 33m, exp_samples: [{labels: '{alertname="DetcdBackupSeriesChanged"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 95m, exp_samples: []}
+
   - name: a dropped --backup-to alerts, and a rolling restart that adds it does not
     interval: 1m
     input_series:

@@ -29,6 +29,8 @@ type WindingBack struct {
 	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
 	// Clients that have seen later revisions then start over.
 	RevisionBump uint64
+	// StartRevision, if not 0, is the first revision, as in offline.NewCluster.
+	StartRevision int64
 	// DropLost omits lost values instead of failing.
 	DropLost bool
 	Logger   *zap.Logger
@@ -54,7 +56,8 @@ func WindBack(opts WindingBack) (result offline.Recovered, err error) {
 		return result, err
 	}
 	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(opts.PeerURLs)),
-		RevisionBump: int64(opts.RevisionBump), DropLost: opts.DropLost}
+		RevisionBump: int64(opts.RevisionBump), StartRevision: opts.StartRevision,
+		DropLost: opts.DropLost}
 	err = disk.MakeDir(opts.DataDir, func(d *disk.Dir) (err error) {
 		result, err = boot.WindBack(disk.System, d.Dir, past, refounding)
 		return err

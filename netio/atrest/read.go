@@ -11,7 +11,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -24,6 +26,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -41,9 +44,24 @@ func newData(dataDir, walDir string, log, snapshots *disk.FileDisk, logger *zap.
 // value file spill to a temporary file on scratchDir's file system.
 func toolResources(scratchDir string) offline.Means {
 	return offline.Means{
-		Limits:  node.Limits{StoreBytes: capacity.ToolBudget()},
-		Scratch: func() (port.File, error) { return disk.Scratch(scratchDir) },
+		Limits:    node.Limits{StoreBytes: capacity.ToolBudget()},
+		Scratch:   func() (port.File, error) { return disk.Scratch(scratchDir) },
+		BeginBulk: beginBulk,
 	}
+}
+
+// beginBulk lets value files compress on all cores. More than maxWorkers would only take memory,
+// as one goroutine builds the state.
+func beginBulk(files *values.Files) {
+	const maxWorkers = 32
+	files.BeginBulk(min(runtime.GOMAXPROCS(0), maxWorkers), func(workers int, work func(int)) {
+		var others sync.WaitGroup
+		for worker := 1; worker < workers; worker++ {
+			others.Go(func() { work(worker) })
+		}
+		work(0)
+		others.Wait()
+	})
 }
 
 // loggerOrNop adapts logger, which may be nil.

@@ -29,6 +29,8 @@ type Recovery struct {
 	Logger   *zap.Logger
 	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
 	RevisionBump uint64
+	// StartRevision, if not 0, is the first revision, as in offline.NewCluster.
+	StartRevision int64
 }
 
 // Recover starts a new cluster from the data directory of a stopped member. The old data is kept in
@@ -44,7 +46,8 @@ func Recover(opts Recovery) (result offline.Recovered, err error) {
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	refounding := offline.Refounding{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(opts.PeerURLs)),
-		Keep: opts.KeepMembers, DropLost: opts.DropLost, RevisionBump: int64(opts.RevisionBump)}
+		Keep: opts.KeepMembers, DropLost: opts.DropLost, RevisionBump: int64(opts.RevisionBump),
+		StartRevision: opts.StartRevision}
 	return boot.Recover(disk.System, dir.Dir, boot.Recovery{
 		Refounding: refounding, Others: opts.Others, WALDir: opts.WALDir, Logger: loggerOrNop(opts.Logger),
 		Means: toolResources(opts.DataDir),

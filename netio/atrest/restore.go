@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -33,6 +34,8 @@ type Restoration struct {
 	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
 	// Clients that have seen later revisions than the backup's then start over.
 	RevisionBump uint64
+	// StartRevision, if not 0, is the first revision, as in offline.NewCluster.
+	StartRevision int64
 }
 
 // Restored is the result of a restore.
@@ -86,12 +89,16 @@ func RestoreBackup(opts Restoration) (result Restored, err error) {
 	}
 	result = Restored{Member: identity.Self, Cluster: identity.Cluster}
 	state := func(b offline.Beginning) (*statemachine.Machine, error) {
+		if files, ok := b.Outside.Files.(*values.Files); ok {
+			beginBulk(files)
+		}
 		m, err := opts.State(b)
 		result.Frozen = err == nil && m.Corrupt(0)
 		return m, err
 	}
 	result.Revision, err = boot.Restore(disk.System, dir.Dir, boot.Restoration{
-		Who: identity, State: state, RevisionBump: opts.RevisionBump, Limits: node.Limits{StoreBytes: capacity.ToolBudget()},
+		Who: identity, State: state, RevisionBump: opts.RevisionBump,
+		StartRevision: opts.StartRevision, Limits: node.Limits{StoreBytes: capacity.ToolBudget()},
 	})
 	return result, err
 }

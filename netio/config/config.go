@@ -89,6 +89,9 @@ type Member struct {
 	BackupOff bool
 	// BackupKeep is the retention period of backups; 0 keeps them forever.
 	BackupKeep time.Duration
+	// BackupSnapshotInterval is the time between the snapshot files for etcdutl in the bucket. 0
+	// means a day, and a negative value none.
+	BackupSnapshotInterval time.Duration
 	// BackupRecipients are the age public keys that encrypt the backups.
 	BackupRecipients []string
 	// BackupMetadataCredentials allows fetching credentials from the cloud's metadata service.
@@ -179,32 +182,33 @@ func Default() Member {
 	peer := []url.URL{{Scheme: "http", Host: "localhost:2380"}}
 	client := []url.URL{{Scheme: "http", Host: "localhost:2379"}}
 	return Member{
-		Name:                 "default",
-		DataDir:              "default.etcd",
-		ListenPeerURLs:       peer,
-		ListenClientURLs:     client,
-		AdvertisePeerURLs:    peer,
-		AdvertiseClientURLs:  client,
-		InitialCluster:       "default=http://localhost:2380",
-		InitialClusterToken:  "etcd-cluster",
-		HeartbeatInterval:    100 * time.Millisecond,
-		ElectionTimeout:      time.Second,
-		PreVote:              true,
-		CampaignAtStart:      true,
-		CatchUpEntries:       5000,
-		BackupKeep:           7 * 24 * time.Hour,
-		FollowCompare:        10 * time.Minute,
-		MaxLearners:          1,
-		StrictReconfig:       true,
-		MaxTxnOps:            128,
-		MaxRequestBytes:      1536 << 10,
-		MaxConcurrentStreams: 1<<32 - 1,
-		KeepAliveMinTime:     5 * time.Second,
-		KeepAliveInterval:    2 * time.Hour,
-		KeepAliveTimeout:     20 * time.Second,
-		WarnUnaryDuration:    300 * time.Millisecond,
-		WarnApplyDuration:    100 * time.Millisecond,
-		Gateway:              true,
+		Name:                   "default",
+		DataDir:                "default.etcd",
+		ListenPeerURLs:         peer,
+		ListenClientURLs:       client,
+		AdvertisePeerURLs:      peer,
+		AdvertiseClientURLs:    client,
+		InitialCluster:         "default=http://localhost:2380",
+		InitialClusterToken:    "etcd-cluster",
+		HeartbeatInterval:      100 * time.Millisecond,
+		ElectionTimeout:        time.Second,
+		PreVote:                true,
+		CampaignAtStart:        true,
+		CatchUpEntries:         5000,
+		BackupKeep:             7 * 24 * time.Hour,
+		BackupSnapshotInterval: 24 * time.Hour,
+		FollowCompare:          10 * time.Minute,
+		MaxLearners:            1,
+		StrictReconfig:         true,
+		MaxTxnOps:              128,
+		MaxRequestBytes:        1536 << 10,
+		MaxConcurrentStreams:   1<<32 - 1,
+		KeepAliveMinTime:       5 * time.Second,
+		KeepAliveInterval:      2 * time.Hour,
+		KeepAliveTimeout:       20 * time.Second,
+		WarnUnaryDuration:      300 * time.Millisecond,
+		WarnApplyDuration:      100 * time.Millisecond,
+		Gateway:                true,
 
 		WatchProgressInterval: 10 * time.Minute,
 	}

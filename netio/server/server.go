@@ -216,6 +216,7 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 func (s *Server) prepareStart(ctx context.Context) {
 	s.startup = &boot.Start{
 		Flags: *config.Flags(&s.config), Machine: disk.System, Others: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
+		MissingMount: volume.MissingMount,
 		Means: offline.Means{
 			Limits:  node.Limits{StoreBytes: s.memory.Budget()},
 			Scratch: func() (port.File, error) { return disk.Scratch(s.config.DataDir) },
@@ -276,6 +277,8 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		BackupKeep:      c.BackupKeep,
 		FollowCompare:   c.FollowCompare,
 		ExtraOpenFiles:  s.descriptors.ValueFiles,
+
+		EtcdSnapshotInterval: c.BackupSnapshotInterval,
 	}
 	memberLog, opened := newMemberLog(s.log)
 	ports := node.Ports{

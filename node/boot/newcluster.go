@@ -69,8 +69,10 @@ type Restoration struct {
 	Who Identity
 	// State builds the state machine.
 	State func(offline.Beginning) (*statemachine.Machine, error)
-	// RevisionBump is offline.NewCluster's, SegmentBytes and Limits are node.Config's.
-	RevisionBump uint64
+	// RevisionBump and StartRevision are offline.NewCluster's.
+	RevisionBump  uint64
+	StartRevision int64
+	// SegmentBytes and Limits are node.Config's.
 	SegmentBytes int64
 	Limits       node.Limits
 }
@@ -82,7 +84,8 @@ func Restore(m Machine, dir *datadir.Dir, opts Restoration) (revision int64, err
 		return 0, err
 	}
 	ident := opts.Who
-	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.Founding, RevisionBump: opts.RevisionBump}
+	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.Founding, RevisionBump: opts.RevisionBump,
+		StartRevision: opts.StartRevision}
 	config := node.Config{ID: ident.Self, ClusterID: ident.Cluster, SegmentBytes: opts.SegmentBytes, Limits: opts.Limits}
 	err = offline.WriteBeginning(config, portsOf(m, dir), func(o statemachine.Outside) (*statemachine.Machine, error) {
 		state, err := opts.State(cluster.Beginning(o))

@@ -141,6 +141,9 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 		}
 		if !announced {
 			announced = true
+			if err := s.checkMounted(); err != nil {
+				return nil, err
+			}
 			if err := s.announceRepair(st.cluster, old, damage); err != nil {
 				return nil, err
 			}
@@ -164,6 +167,22 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 			return nil, err
 		}
 	}
+}
+
+// checkMounted refuses a repair while a disk is not mounted. Its data may be intact, and the new
+// data would go to another disk.
+func (s *Start) checkMounted() error {
+	for _, dir := range []string{s.DataDir, s.WALDir} {
+		if dir == "" || s.MissingMount == nil {
+			continue
+		}
+		if point := s.MissingMount(dir); point != "" {
+			return fmt.Errorf("--repair-from-peers does not replace this member, as the disk of %s "+
+				"is not mounted: run `mount %s`. If that disk is lost, mount a new one, or remove "+
+				"it from /etc/fstab", dir, point)
+		}
+	}
+	return nil
 }
 
 // lostOnlyWAL reports whether the WAL is empty although the snapshot directory shows that it had
@@ -447,6 +466,9 @@ func (s *Start) handleMissingWALDir(err error) error {
 	if s.queryPeers(&st, nil) != nil || st.Own != identity.Started {
 		return fmt.Errorf("%w; --repair-from-peers does not help: no reachable peer knows this "+
 			"member", err)
+	}
+	if err := s.checkMounted(); err != nil {
+		return err
 	}
 	if err := s.Machine.MakeDir(s.WALDir); err != nil {
 		return err

@@ -102,6 +102,8 @@ type Start struct {
 	// Discover, if set, finds the initial members, and sets InitialCluster and InitialClusterToken.
 	// known means that the data directory has this member's identity.
 	Discover func(known bool) error
+	// MissingMount, if set, returns the mount point of a path whose disk is not mounted, or "".
+	MissingMount func(path string) string
 	// Dir is the data directory, once it is open.
 	Dir *datadir.Dir
 

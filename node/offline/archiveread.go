@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/port"
@@ -51,17 +52,43 @@ func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 		return err
 	case missing, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
 		return &ObjectError{Object: o, Err: err}
-	case body.err != nil && !errors.Is(err, port.ErrNoKey) && s.isListed(o):
-		return &ObjectError{Object: o, Err: &fetchError{err}}
+	case body.err != nil && !errors.Is(err, port.ErrNoKey):
+		return s.classifyUnreadable(o, err)
 	}
 	return fmt.Errorf("%s: %w", o.Name(), err)
 }
 
-// isListed tells one unreadable object from a bucket that is down, where no other would help.
-func (s *Shipped) isListed(o archive.Object) (listed bool) {
-	err := cmp.Or(s.Direct, s.Bucket).List(o.Name(), "", func(string, int64) bool {
-		listed = true
-		return false
-	})
-	return err == nil && listed
+// classifyUnreadable tells one unreadable object from a bucket that delivers none. There each
+// further object would cost all retries again. It samples the oldest and the newest other objects.
+func (s *Shipped) classifyUnreadable(o archive.Object, err error) error {
+	direct := cmp.Or(s.Direct, s.Bucket)
+	bases, listErr := archive.ListObjects(direct, o.History, archive.Base, 0,
+		func(archive.Object) bool { return true })
+	if listErr != nil {
+		return fmt.Errorf("%s: %w", o.Name(), err)
+	}
+	var sample []archive.Object
+	others := (&archive.Catalog{Bases: bases, Logs: s.Catalog.Logs}).Without(o)
+	for _, objects := range [][]archive.Object{others.Bases, others.Logs} {
+		if len(objects) > 0 {
+			sample = append(sample, objects[0], objects[len(objects)-1])
+		}
+	}
+	isDelivered := func(other archive.Object) bool { return delivers(direct, other) }
+	if len(sample) == 0 || slices.ContainsFunc(slices.Compact(sample), isDelivered) {
+		return &ObjectError{Object: o, Err: &fetchError{err}}
+	}
+	return fmt.Errorf("%s: %w. The bucket lists its objects, but delivers none, so they may be "+
+		"intact: check the permissions, the storage class and the storage server", o.Name(), err)
+}
+
+// delivers reports whether a bucket sends the beginning of an object, be it usable or not.
+func delivers(b port.Bucket, o archive.Object) bool {
+	in, err := b.Get(o.Name())
+	if err == nil {
+		_, err = in.Read(make([]byte, 1))
+		_ = in.Close() // read-only
+	}
+	return err == nil || err == io.EOF || errors.Is(err, port.ErrGarbled) ||
+		errors.Is(err, port.ErrNoKey)
 }

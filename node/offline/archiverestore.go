@@ -346,6 +346,9 @@ func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, target Mome
 // reached in the old cluster.
 func (s *Shipped) Begin(target Moment, b Beginning) (*statemachine.Machine, archive.Point, error) {
 	machine, point, err := s.StateAt(target, b.Outside)
+	if err == nil && b.check != nil {
+		err = b.check(machine)
+	}
 	if err == nil {
 		b.Refound(machine)
 	}

@@ -40,16 +40,15 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 	s = s.with(selected.Trunk())
 	v := verifier{Shipped: s, valid: s.Catalog, visited: map[archive.Object]bool{},
 		matched: map[archive.Object]bool{}}
-	re, err := newReplayer(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
 	for i := 0; err == nil && i < len(s.Catalog.Bases); i++ {
-		err = v.replayFrom(re, s.Catalog.Bases[i:])
+		err = v.replayFrom(means, s.Catalog.Bases[i:])
 	}
 	// The log after a bad full backup is replayed from the previous one, as a restore would.
 	for good := v.valid.Bases; err == nil && len(good) > 0; good = good[1:] {
 		later := s.Catalog.Bases[slices.Index(s.Catalog.Bases, good[0])+1:]
 		if len(later) > 0 && !slices.Contains(good, later[0]) {
 			v.reached = node.StateMark{}
-			err = v.replayFrom(re, good)
+			err = v.replayFrom(means, good)
 		}
 	}
 	for _, o := range slices.Concat(selected.Logs, selected.Etcds) {
@@ -119,8 +118,8 @@ func (v *verifier) recordIfBad(err error) error {
 const minVotersToOutvote = 3
 
 // replayFrom replays from bases[0] to bases[1]. Only one state is in memory at a time.
-func (v *verifier) replayFrom(re *replayer, bases []archive.Object) error {
-	outside, free, err := re.scratchValues()
+func (v *verifier) replayFrom(means Means, bases []archive.Object) error {
+	outside, free, err := means.scratchValues()
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,18 @@ type NewCluster struct {
 	// RevisionBump, unless 0, is added to the revision, and all earlier revisions are compacted.
 	// Clients that saw revisions newer than the backup then resynchronize.
 	RevisionBump uint64
+	// StartRevision, unless 0, is the first revision, and all earlier ones are compacted. It must
+	// exceed the restored revision. With RevisionBump, the higher result applies instead.
+	StartRevision int64
+}
+
+// revisionsToSkip applies RevisionBump and StartRevision to a restored revision.
+func revisionsToSkip(restored, bump, start int64) (int64, error) {
+	if bump == 0 && start != 0 && start <= restored {
+		return 0, fmt.Errorf("--start-revision %d does not exceed the restored revision %d: use "+
+			"auto, or the revision that the first member's restore has printed", start, restored)
+	}
+	return max(bump, start-restored), nil
 }
 
 // Beginning holds the hooks that turn a restored state into a new cluster's initial state.
@@ -34,6 +46,9 @@ type Beginning struct {
 	// Refound is Change for a state that is already built, with its large values in Outside.
 	Refound func(*statemachine.Machine)
 	Outside statemachine.Outside
+
+	// check, unless nil, is called before Refound.
+	check func(*statemachine.Machine) error
 }
 
 // Beginning returns the cluster's restore hooks. Large values are stored in outside.
@@ -42,8 +57,12 @@ func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
 		Change: func(state *statemachine.Imported) error {
 			BeginWith(state, c.Members)
 			state.Outside = outside
-			if c.RevisionBump > 0 {
-				state.Revision += int64(c.RevisionBump)
+			skip, err := c.skip(state.Revision)
+			if err != nil {
+				return err
+			}
+			if skip > 0 {
+				state.Revision += skip
 				state.Compacted = state.Revision
 			}
 			if state.Auth.Enabled {
@@ -58,7 +77,15 @@ func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
 		TokenKey: c.tokenKey,
 		Refound:  c.resetCluster,
 		Outside:  outside,
+		check: func(m *statemachine.Machine) error {
+			_, err := c.skip(m.Revision())
+			return err
+		},
 	}
+}
+
+func (c *NewCluster) skip(restored int64) (int64, error) {
+	return revisionsToSkip(restored, int64(c.RevisionBump), c.StartRevision)
 }
 
 func (c *NewCluster) tokenKey(v *statemachine.View) string {
@@ -76,7 +103,8 @@ func (c *NewCluster) resetCluster(machine *statemachine.Machine) {
 	machine.Refound(initial.Members, initial.ConfState)
 	machine.Rebase(initial.Index, initial.Term)
 	machine.Disown([]byte(c.tokenKey(machine.Publish())))
-	machine.SkipRevisions(int64(c.RevisionBump))
+	skip, _ := c.skip(machine.Revision()) // Beginning.check reports the error
+	machine.SkipRevisions(skip)
 }
 
 // Backup is a snapshot file, or the database file of a stopped etcd.

@@ -163,11 +163,7 @@ func outdatedError(c *archive.Catalog, live *inspectpb.BackupState, needed uint6
 // restore rebuilds the state at an entry, and summarizes it.
 func (d *Drill) restore(c *archive.Catalog, index uint64, means Means) (*inspectpb.BackupState,
 	archive.Point, error) {
-	re, err := newReplayer(node.Config{Limits: means.Limits}, node.Ports{Scratch: means.Scratch})
-	if err != nil {
-		return nil, archive.Point{}, err
-	}
-	outside, free, err := re.scratchValues()
+	outside, free, err := means.scratchValues()
 	if err != nil {
 		return nil, archive.Point{}, err
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -56,6 +57,8 @@ type Means struct {
 	Observer node.Observer
 	// SegmentBytes is the size of the WAL segments that Recover writes, or 0 for the default.
 	SegmentBytes int64
+	// BeginBulk, unless nil, calls that method of the value files that a replay of backups fills.
+	BeginBulk func(*values.Files)
 }
 
 // CorruptName is the name of the file that marks a member's state as diverged.

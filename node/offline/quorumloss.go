@@ -288,6 +288,8 @@ type Refounding struct {
 	Keep []string
 	// RevisionBump, unless 0, is added to the revision, and all earlier revisions are compacted.
 	RevisionBump int64
+	// StartRevision is as in NewCluster.
+	StartRevision int64
 	// DropLost discards lost values, as statemachine.Machine.Drop describes. Otherwise they cause a
 	// LostError.
 	DropLost bool
@@ -357,17 +359,21 @@ func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incar
 		return err
 	}
 	machine := state.machine
+	skip, err := revisionsToSkip(machine.Revision(), opts.RevisionBump, opts.StartRevision)
+	if err != nil {
+		return err
+	}
 	for i := range members[1:] { // the kept members restart with empty disks
 		members[1+i].Vacant = machine.Format() >= format.Admission
 	}
 	machine.Refound(members, node.EncodeConfState(confState))
 	// Bump the revision first, so that lost values in the history that it compacts do not count.
-	machine.SkipRevisions(opts.RevisionBump)
+	machine.SkipRevisions(skip)
 	r.Dropped, err = state.checkOrDropLost(opts.DropLost)
 	if err != nil {
 		return err
 	}
-	r.Revision = machine.Revision() - opts.RevisionBump
+	r.Revision = machine.Revision() - skip
 	config.ClusterID = opts.Cluster
 	config.Life = opts.Cluster + term // the cluster id is the only random input offline
 	if err := state.writeTo(config, to, term+termGap, incarnation); err != nil {

@@ -13,16 +13,23 @@ import (
 
 // scratchValues returns value files that vanish with the process, and a function that frees them.
 // Where no temporary file can be created, as in a read-only container, values stay in memory.
-func (re *replayer) scratchValues() (statemachine.Outside, func(), error) {
-	disk := &scratchDisk{create: re.ports.Scratch, files: map[string]port.File{}}
-	if !disk.writable() {
-		return statemachine.Outside{}, func() {}, nil
-	}
-	files, err := node.OpenValues(re.config, disk)
+func (m *Means) scratchValues() (statemachine.Outside, func(), error) {
+	config, err := node.Config{ID: 1, ClusterID: 1, Limits: m.Limits}.WithDefaults() // any IDs
 	if err != nil {
 		return statemachine.Outside{}, nil, err
 	}
-	outside := node.OutsideOf(&re.config.Limits, files)
+	disk := &scratchDisk{create: m.Scratch, files: map[string]port.File{}}
+	if !disk.writable() {
+		return statemachine.Outside{}, func() {}, nil
+	}
+	files, err := node.OpenValues(config, disk)
+	if err != nil {
+		return statemachine.Outside{}, nil, err
+	}
+	if m.BeginBulk != nil {
+		m.BeginBulk(files)
+	}
+	outside := node.OutsideOf(&config.Limits, files)
 	outside.Filed = true
 	return outside, func() { _ = files.Undo() }, nil // the content is no longer needed
 }

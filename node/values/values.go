@@ -100,7 +100,8 @@ type Files struct {
 	decoder         *zstd.Decoder
 	writer          writer
 	packer          packer
-	lastPreexisting uint32 // this process created the files with higher numbers
+	bulk            *bulkPacker // nil before BeginBulk
+	lastPreexisting uint32      // this process created the files with higher numbers
 }
 
 // file is a readable value file.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 
 	"github.com/detcd/detcd/node/port"
@@ -229,4 +230,38 @@ func mixed(n int, seed uint32) []byte {
 		}
 	}
 	return b
+}
+
+func TestBeginBulk_WritesTheSameBytes(t *testing.T) {
+	var batch []Value
+	for i := range 200 {
+		batch = append(batch, Value{KeyValue: mixed(i*37, uint32(i))},
+			Value{KeyValue: text(900, 1), Like: text(1000, uint32(i%2)), OnlyDifference: i%3 == 0})
+	}
+	write := func(f *Files) (frames []byte) {
+		for range 2 {
+			pieces, _, err := f.Write(batch, false)
+			must(t, err)
+			for _, p := range pieces {
+				frames = fmt.Append(frames, p)
+				if p.Bytes > 0 {
+					frame, err := f.readFrame(p, nil)
+					must(t, err)
+					frames = append(frames, frame...)
+				}
+			}
+		}
+		return frames
+	}
+	bulk := open(t, world.NewDisk(), 100_000)
+	bulk.BeginBulk(4, func(workers int, work func(int)) {
+		var all sync.WaitGroup
+		for worker := range workers {
+			all.Go(func() { work(worker) })
+		}
+		all.Wait()
+	})
+	if !bytes.Equal(write(bulk), write(open(t, world.NewDisk(), 100_000))) {
+		t.Error("the pieces or their frames differ")
+	}
 }

@@ -62,15 +62,26 @@ func (f *Files) Write(values []Value, plain bool) (
 	pieces []statemachine.Piece, isDelta []bool, err error,
 ) {
 	pieces, isDelta = make([]statemachine.Piece, len(values)), make([]bool, len(values))
+	var packed []packedValue
+	if f.bulk != nil && !plain && len(values) > 1 {
+		packed = f.bulk.pack(values)
+	}
 	for i, v := range values {
 		frame, err := f.beginFrame()
 		if err != nil {
 			return nil, nil, err
 		}
 		kind := byte(kindPlain)
-		if plain {
+		switch {
+		case plain:
 			frame = append(frame, v.KeyValue...)
-		} else if frame, kind, err = f.packer.append(frame, v); err != nil {
+		case packed != nil:
+			frame = append(frame, packed[i].payload...)
+			kind, err = packed[i].kind, packed[i].err
+		default:
+			frame, kind, err = f.packer.append(frame, v)
+		}
+		if err != nil {
 			return nil, nil, err
 		}
 		if v.OnlyDifference && kind != kindDelta {
@@ -203,7 +214,7 @@ func (f *Files) flush() error {
 		f.preopen(w.file)
 		w.published = true
 	}
-	if w.offset-w.synced >= int64(syncBytes.Get()) {
+	if w.offset-w.synced >= int64(syncBytes.Get()) && f.bulk == nil {
 		return f.syncFile()
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
@@ -160,7 +161,8 @@ func checkGaps(r *Run, catalog *archive.Catalog) {
 
 func offlineMeans(r *Run) offline.Means {
 	return offline.Means{Limits: r.Setup.Node.Limits,
-		Scratch: func() (port.File, error) { return world.NewDisk().Create("scratch", 0) }}
+		BeginBulk: func(f *values.Files) { f.BeginBulk(1, func(_ int, work func(int)) { work(0) }) },
+		Scratch:   func() (port.File, error) { return world.NewDisk().Create("scratch", 0) }}
 }
 
 const invariantRestorable = "each moment that is offered restores"

@@ -33,7 +33,8 @@ type offlineRestore struct {
 	config   node.Config
 	disks    node.Ports
 	original *statemachine.View
-	bump     int64
+	// bump and start are RevisionBump and StartRevision.
+	bump, start int64
 }
 
 // BeginsAnew restores and recovers new clusters offline, and checks their data.
@@ -60,13 +61,17 @@ func BeginsAnew(r *Run) {
 		return
 	}
 	restore.original = data.State
+	if r.World.Stream("start revision").Permille(400) {
+		restore.start = 1<<53 - 1e6
+	}
 	if err = restore.checkRestore(rng); err == nil {
 		err = restore.checkRecover(rng)
 	}
 	if err != nil {
 		r.Fail(&cluster.Failure{
 			Promise: "a new cluster has all but what it names as lost, with its values in files",
-			Story:   fmt.Sprintf("from %s, with a revision bump of %d: %v", s.Name, restore.bump, err),
+			Story: fmt.Sprintf("from %s, with a revision bump of %d and a start at %d: %v",
+				s.Name, restore.bump, restore.start, err),
 		})
 	}
 }
@@ -80,6 +85,7 @@ func (r *offlineRestore) checkRestore(rng *prng.Source) error {
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	cluster := offline.NewCluster{
 		ID: r.config.ClusterID, Members: []node.Peer{{ID: r.config.ID}}, RevisionBump: uint64(r.bump),
+		StartRevision: r.start,
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
 	err = offline.WriteBeginning(r.config, to, func(o statemachine.Outside) (*statemachine.Machine, error) {
@@ -115,7 +121,8 @@ func (r *offlineRestore) checkRecover(rng *prng.Source) error {
 		from.SnapshotDisk = corruptDisk{Disk: from.SnapshotDisk, name: badFile, offset: rng.Between(0, f.Bytes)}
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
-	opts := offline.Refounding{Cluster: r.config.ClusterID, RevisionBump: r.bump, DropLost: true}
+	opts := offline.Refounding{Cluster: r.config.ClusterID, RevisionBump: r.bump,
+		StartRevision: r.start, DropLost: true}
 	result, err := offline.Refound(r.config, from, opts, to)
 	switch {
 	case badFile != "" && errors.As(err, new(*statemachine.ValueError)) && result.Index == 0:
@@ -155,7 +162,11 @@ func (r *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 	if !slices.EqualFunc(got, want, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
 		return fmt.Errorf("it has %v, and should have %v", got, want)
 	}
-	if r.bump == 0 && !dropped.Any() {
+	if v := data.State; r.start > 0 && (v.CompactRevision() < r.start ||
+		v.Revision() != r.start && !dropped.Any()) {
+		return fmt.Errorf("it begins at revision %d, compacted at %d", v.Revision(), v.CompactRevision())
+	}
+	if r.bump == 0 && r.start == 0 && !dropped.Any() {
 		wantHash, _, _ := r.original.HashKV(0) // cannot fail at the current revision
 		if gotHash, _, _ := data.State.HashKV(0); gotHash != wantHash {
 			return errors.New("its revision history has another hash")

@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -151,5 +152,22 @@ func TestPrefetcher_IsBoundedAndServesAnyOrder(t *testing.T) {
 				t.Errorf("%d bodies are open", n)
 			}
 		})
+	}
+}
+
+func TestReadAhead_DeliversAllBytesBeforeTheError(t *testing.T) {
+	content := make([]byte, (aheadChunks+3)*chunkBytes)
+	for i := range content {
+		content[i] = byte(i % 251)
+	}
+	for _, size := range []int{0, 1, chunkBytes, len(content) - 1} {
+		for _, end := range []error{io.EOF, io.ErrUnexpectedEOF} {
+			body := io.MultiReader(bytes.NewReader(content[:size]), iotest.ErrReader(end))
+			r := newReadAhead(io.NopCloser(iotest.HalfReader(body)))
+			got, err := io.ReadAll(r)
+			if !bytes.Equal(got, content[:size]) || cmp.Or(err, io.EOF) != end || r.Close() != nil {
+				t.Errorf("%d bytes and %v give %d bytes and %v", size, end, len(got), err)
+			}
+		}
 	}
 }

@@ -24,6 +24,7 @@ const (
 )
 
 // Prefetcher is a bucket that, when a log object is read, downloads the following ones in parallel.
+// A large object is read ahead.
 // Objects may be read in any order. An error surfaces only when its object is read.
 type Prefetcher struct {
 	port.Bucket
@@ -44,7 +45,11 @@ func NewPrefetcher(b port.Bucket, c *archive.Catalog) *Prefetcher {
 func (p *Prefetcher) Get(name string) (io.ReadCloser, error) {
 	i, found := p.find(name)
 	if !found {
-		return p.Bucket.Get(name)
+		body, err := p.Bucket.Get(name)
+		if err != nil {
+			return nil, err
+		}
+		return newReadAhead(body), nil
 	}
 	if p.queue == nil || i < p.next || i > p.next+window {
 		p.restart(i)

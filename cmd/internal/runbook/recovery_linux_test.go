@@ -7,9 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/detcd/detcd/cmd/internal/runbook"
 	"github.com/detcd/detcd/mark/suite"
 )
@@ -129,13 +126,7 @@ func TestQuorumLoss(t *testing.T) {
 		m[1].Sh("rm -r /var/lib/detcd")
 
 		recoverFromQuorumLoss(s, m, interrupted)
-
-		// A watcher that saw the lost writes must reload, not resume in another history.
-		resumed := <-c[1].Client().Watch(s.T.Context(), "app/", clientv3.WithPrefix(),
-			clientv3.WithRev(seen+1))
-		if !errors.Is(resumed.Err(), rpctypes.ErrCompacted) {
-			s.T.Errorf("a watch resumed with %d events, error %v", len(resumed.Events), resumed.Err())
-		}
+		wantReload(s, c[1], seen)
 	})
 }
 

@@ -1,28 +1,36 @@
 package runbook_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/cmd/internal/runbook"
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
+	"github.com/detcd/detcd/netio/processtest"
 )
 
-var spanEnd = regexp.MustCompile(`(?s).*Series (\w+):.* to +revision (\d+) \(entry (\d+),`)
+var spanEnd = regexp.MustCompile(`(?s).*Series (\w+):.* to +revision (\d+) \(entry `)
 
 // lastUpload parses the last history in the output of `backup list`.
-func lastUpload(listing string) (history, entry string, revision int64) {
+func lastUpload(listing string) (history string, revision int64) {
 	found := spanEnd.FindStringSubmatch(listing)
 	if found == nil {
-		return "", "", 0
+		return "", 0
 	}
 	revision, _ = strconv.ParseInt(found[2], 10, 64) // digits
-	return found[1], found[3], revision
+	return found[1], revision
 }
 
 // startBucket serves the bucket of the docs to the first three machines.
@@ -58,7 +66,7 @@ func awaitUpload(s *runbook.Site) int64 {
 	written := s.Writer.Revision()
 	s.Eventually("the writes are uploaded", func() error {
 		listing := s.Machine(1).Sh("sleep 1; detcdutl backup list s3://backups/prod")
-		if _, _, revision := lastUpload(listing); revision < written {
+		if _, revision := lastUpload(listing); revision < written {
 			return fmt.Errorf("revision %d is not in:\n%s", written, listing)
 		}
 		return nil
@@ -97,9 +105,10 @@ func restoreFromBucket(
 	r := s.Open("backup-restore.md#restore-from-a-bucket")
 	r.Step(1).On(m...)
 	s.Writer.Pause()
-	history, entry, revision := lastUpload(r.Step(2).On(m[0]))
+	series := regexp.MustCompile(`--series (\w+)`).FindStringSubmatch(r.Step(2).On(m[0]))[1]
+	_, revision := lastUpload(m[0].Sh("detcdutl backup list s3://backups/prod --series " + series))
 	s.Writer.MayLoseAfter(max(revision, uploaded))
-	r.Fill("ID", history, "ENTRY", entry)
+	r.Fill("ID", series)
 	r.Step(3).On(m...)
 	if proxy != nil {
 		proxy.SetFaults(func(_ int, request *http.Request) buckettest.Fault {
@@ -114,16 +123,90 @@ func restoreFromBucket(
 		proxy.SetFaults(nil)
 		r.Step(3).On(m[0])
 	}
-	finishRestore(s, r, m)
+	finishRestore(s, r, m, false)
 }
 
-func finishRestore(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine) {
-	output := r.Step(4).On(m...)
-	r.Step(5).On(m...)
-	r.Step(6).Do(func() { checkData(s, output) })
+// finishRestore runs the steps that both kinds of restore share, from the first machine's on.
+func finishRestore(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine, interrupted bool) {
+	seen := s.Writer.Revision()
+	output := r.Step(4).On(m[0])
+	r.Fill("FLAGS", regexp.MustCompile(`in parallel, use: (.*)`).FindStringSubmatch(output)[1])
+	if interrupted {
+		r.Step(5).InterruptAfter(1, m[1])
+		r.Step(3).On(m[:2]...)
+		r.Step(5).On(m[0])
+	}
+	r.Step(5).On(m[1:]...)
+	r.Step(6).On(m...)
+	r.Step(7).Do(func() { checkData(s, output) })
+	wantReload(s, m[1].Service("detcd"), seen)
 }
 
-// checkData follows that runbook, given the output of a restore with a revision bump.
+// wantReload checks that a watcher that saw lost writes reloads, and does not resume in another
+// history. The write ends a watch that would.
+func wantReload(s *runbook.Site, v *runbook.Service, seen int64) {
+	client := v.Client()
+	defer client.Close()
+	if now := catchUp(s, v); now <= seen {
+		s.T.Fatalf("clients have seen revision %d, and the new cluster is at %d", seen, now)
+	}
+	watch := client.Watch(s.T.Context(), "", clientv3.WithPrefix(), clientv3.WithRev(seen+1))
+	v.Machine.Sh("detcdctl put watched 1 && detcdctl del watched")
+	if resumed := <-watch; !errors.Is(resumed.Err(), rpctypes.ErrCompacted) {
+		s.T.Errorf("a watch resumed with %d events, error %v", len(resumed.Events), resumed.Err())
+	}
+}
+
+// A copy of the disk is started with the original's settings, and writes to its bucket.
+func TestRestoreFromBucket_AfterAClone(t *testing.T) {
+	runbook.Long(t)
+	for _, load := range []string{"quiet", "busy"} {
+		t.Run(load, func(t *testing.T) {
+			t.Parallel()
+			runbook.Run(t, func(s *runbook.Site) { restoreAfterAClone(s, load == "busy") })
+		})
+	}
+}
+
+func restoreAfterAClone(s *runbook.Site, busy bool) {
+	startBucket(s)
+	m := s.Machines(1, 2, 3)
+	original := s.Configure("detcd", 2379, m[0])
+	clone := s.Configure("detcd", 2379, m[1])
+	slices.Concat(original, clone).Set("ETCD_BACKUP_TO=s3://backups/prod")
+	s.Bootstrap(original)
+	awaitUpload(s)
+	s.Writer.Pause()
+	original.Stop()
+	if err := os.CopyFS(m[1].Path("/var/lib/detcd"), os.DirFS(m[0].Path("/var/lib/detcd"))); err != nil {
+		s.T.Fatal(err)
+	}
+	original.Start()
+	list := func() string { return m[0].Sh("sleep 1; detcdutl backup list s3://backups/prod") }
+	if busy {
+		s.Writer.Resume()
+		awaitUpload(s)
+	} else {
+		time.Sleep(5 * time.Second) // lets the original list the bucket before the clone writes
+	}
+	clone.Start()
+	m[1].Sh("for i in 1 2 3; do ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 detcdctl put " +
+		runbook.OldKey + " x; done")
+	left := func() bool { return strings.Contains(list(), "  origin   continues series ") }
+	if !processtest.Poll(suite.Timeout(), time.Second, left) {
+		s.T.Fatalf("neither has left the series:\n%s", list())
+	}
+	clone.Kill()
+	s.Writer.Resume()
+	s.Writer.Await(20)
+	s.Writer.Pause()
+	original.Stop() // which uploads all writes
+	s.T.Log(list())
+	s.Use(s.Configure("detcd", 2379, m...))
+	restoreFromBucket(s, m, s.Writer.Revision(), nil)
+}
+
+// checkData follows that runbook, given the output of a restore with a start revision.
 func checkData(s *runbook.Site, output string) {
 	r := s.Open("backup-restore.md#check-the-data")
 	found := regexp.MustCompile(`(?s).*(?:,|begins) at revision (\d{10,})`).FindStringSubmatch(output)
@@ -154,8 +237,7 @@ func restoreFromFile(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
 	r.Step(3).On(m...)
 	if interrupted {
 		r.Step(4).KillOnceExists("/var/lib/detcd/member", m[0])
-		r.Step(4).InterruptAfter(1, m[1])
-		r.Step(3).On(m...)
+		r.Step(3).On(m[0])
 	}
-	finishRestore(s, r, m)
+	finishRestore(s, r, m, interrupted)
 }

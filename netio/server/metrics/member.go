@@ -142,6 +142,11 @@ func (m *Member) collectStatus(s sampleSink) {
 			"its own WAL. It grows with the latency of its disk.")
 	s.gauge("detcd_foreign_peers", m.countForeign(status.Foreign),
 		"Number of peers that are rejected because they have a different history or cluster ID.")
+	if series := status.Backup.History; series != "" {
+		s.boolGauge("detcd_backup_series_info", true,
+			"The cluster's backup series, as a label. A restore needs its last value. Always 1.",
+			"series", series)
+	}
 	if status.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
 			status.Backup.Unshipped.Seconds(),

@@ -77,6 +77,9 @@ type Config struct {
 	RetainLog Retained
 	// BackupKeep is the retention period of the backups in Ports.Backup. Zero keeps them forever.
 	BackupKeep time.Duration
+	// EtcdSnapshotInterval is the time between the snapshot files for etcdutl in Ports.Backup
+	// (default Limits.BaseInterval). If it is negative, none is uploaded.
+	EtcdSnapshotInterval time.Duration
 	// FollowCompare is the interval at which a shadow compares its hash with that of its source
 	// (default 10 min).
 	FollowCompare time.Duration

@@ -1,6 +1,9 @@
 package shipper
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/archive"
 	"github.com/detcd/detcd/node/internal/core"
@@ -31,9 +34,10 @@ type baseUploader struct {
 func (u *baseUploader) due(r *run, point archive.Point, written uint64,
 	linked bool) (archive.Kind, bool) {
 	limits := &u.env.Config().Limits
-	outdated := func(o stateUpload) bool {
+	etcdInterval := cmp.Or(u.env.Config().EtcdSnapshotInterval, limits.BaseInterval)
+	outdated := func(o stateUpload, interval time.Duration) bool {
 		age := point.Time().Sub(o.Time()).Abs() // a clock may have been far ahead
-		return o.Index == 0 || o.Index < written && age >= limits.BaseInterval
+		return o.Index == 0 || o.Index < written && age >= interval
 	}
 	logBytes := r.sent.logBytes - r.base.at.logBytes
 	grown := r.base.Index < written && logBytes >= max(r.base.Stored, limits.BaseAfterBytes)
@@ -43,9 +47,9 @@ func (u *baseUploader) due(r *run, point archive.Point, written uint64,
 	case r.needsBase() || linked && u.obsolete(r):
 		return archive.Base, now >= r.baseAt
 	case r.baseUnknown(), !r.probed && now < r.routineAt:
-	case now >= r.baseAt && (grown || r.intruded || outdated(r.base)):
+	case now >= r.baseAt && (grown || r.intruded || outdated(r.base, limits.BaseInterval)):
 		return archive.Base, true
-	case now >= r.etcdAt && outdated(r.etcd):
+	case now >= r.etcdAt && etcdInterval > 0 && outdated(r.etcd, etcdInterval):
 		return archive.Etcd, true
 	}
 	return "", false

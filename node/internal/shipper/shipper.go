@@ -121,8 +121,9 @@ type Shipper struct {
 	// progressAt is the last time at which the backups were up to date or advanced. Initially it is
 	// the time of the first tick.
 	progressAt port.Instant
-	// shipped is statemachine.Shipping.Shipped as of the last tick.
+	// shipped and history are those of statemachine.Shipping as of the last tick.
 	shipped uint64
+	history string
 	ticked  bool
 }
 
@@ -222,6 +223,11 @@ func (s *Shipper) Tick(now port.Instant) {
 		s.ticked = true
 	}
 	s.shipped = state.Shipped
+	if state.History != s.history && state.History != "" {
+		// Every member logs it, as a restore needs the name after most of them are lost.
+		s.env.Log(port.Info, "this cluster's backups are --series "+state.History)
+		s.history = state.History
+	}
 	s.bases.maybeAbort()
 	if !s.env.IsLeader() || !s.env.AppliedOwnTerm() || s.env.Stopping() || s.env.Err() != nil ||
 		s.env.Machine().Phase() == statemachine.Copying {

@@ -31,12 +31,14 @@ type bench struct {
 	onFailure func(invariant, story string)
 
 	// The settings of the next start.
-	config  node.Config
-	flags   boot.Flags
-	peers   peers
-	etcd    *boot.Etcd
-	shadow  bool
-	logFits func(bytes int64) error
+	config node.Config
+	flags  boot.Flags
+	peers  peers
+	etcd   *boot.Etcd
+	shadow bool
+	// unmounted is a directory that /etc/fstab lists, and that is not mounted.
+	unmounted string
+	logFits   func(bytes int64) error
 	// running, unless nil, is called while the member is open.
 	running func(*boot.Start) error
 
@@ -222,6 +224,12 @@ func (b *bench) startAfter(damage error) error {
 	m := &b.machine
 	s := &boot.Start{Flags: b.flags, Machine: m, Others: &b.peers, Logger: silence{},
 		Shadow: b.shadow,
+		MissingMount: func(path string) string {
+			if path != b.unmounted {
+				return ""
+			}
+			return path
+		},
 		OpenDir: func() (*datadir.Dir, error) {
 			return b.openDir(b.flags.DataDir, b.flags.WALDir, false)
 		},

@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -64,6 +65,13 @@ func markCorrupt(b *bench) {
 func (b *bench) replace() {
 	b.flags.RepairFromPeers = true
 	b.flags.JoinExisting = b.rng.Permille(500)
+	unmounted := cmp.Or([]string{b.flags.WALDir, ""}[b.rng.Intn(2)], b.flags.DataDir)
+	if b.rng.Permille(300) {
+		b.unmounted = unmounted
+		b.advises(b.once(b.start), "run `mount "+unmounted)
+		b.require(b.peers.replaced == 0, invariantKept, "an unmounted disk was taken for a lost one")
+		b.unmounted = ""
+	}
 	b.repeat(b.start)
 	b.require(b.started.Self == b.peers.ids[0] && b.peers.replaced == b.owner.Self, invariantKept,
 		"member %x has started, and the peers have %+v", b.started.Self, b.peers)

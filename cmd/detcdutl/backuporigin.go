@@ -1,0 +1,201 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
+)
+
+// No object records why a series began. This file infers what it can from the entries, revisions
+// and times in the object names, which need no key.
+
+// originKind is how a backup series relates to the earlier ones.
+type originKind string
+
+const (
+	// originSameLog continues another series' entries and revisions.
+	originSameLog originKind = "same-log"
+	// originRestored continues another series' revisions in a new Raft log.
+	originRestored originKind = "restored"
+	// originSkipped begins far above the revisions of the series before it.
+	originSkipped originKind = "skipped-revisions"
+	// originUnrelated continues no series.
+	originUnrelated originKind = "unrelated"
+)
+
+// maxWritesPerEntry tells skipped revisions from written ones. Batches are far smaller on average.
+const maxWritesPerEntry = 10_000
+
+// seriesOrigin describes the beginning of a backup series, as text or JSON.
+type seriesOrigin struct {
+	Kind originKind `json:"kind"`
+	// Series is the predecessor. For originSkipped it is only the last one in time.
+	Series string `json:"series,omitempty"`
+	// From is the predecessor's last object that this series may share.
+	From *point `json:"from,omitempty"`
+	// Diverged is set if the predecessor has later entries of the same Raft log, too.
+	Diverged bool `json:"diverged,omitempty"`
+}
+
+func (o *seriesOrigin) String() string {
+	switch o.Kind {
+	case originSameLog:
+		text := fmt.Sprintf("continues series %s from about %v. The cluster found a clone's "+
+			"uploads, is itself a clone, or was force-started or recovered: the objects do not "+
+			"record which", o.Series, o.From)
+		if o.Diverged {
+			text += ". Both series have later entries of their own"
+		}
+		return text
+	case originRestored:
+		return fmt.Sprintf("was probably restored from series %s, at about %v", o.Series, o.From)
+	case originSkipped:
+		return fmt.Sprintf("follows series %s, and skips revisions: it was restored or recovered. "+
+			"The objects do not record from which series or point", o.Series)
+	}
+	return "continues no earlier series: the cluster started empty, or from data that is not here"
+}
+
+// uploadsOf returns the full backups and log segments of a series, in the order of their entries.
+func uploadsOf(c *archive.Catalog) []archive.Object {
+	objects := slices.Concat(c.Bases, c.Logs)
+	slices.SortStableFunc(objects, func(a, b archive.Object) int {
+		return cmp.Compare(a.Index, b.Index)
+	})
+	return objects
+}
+
+// originOf returns the origin of a series, or nil if no other series is older.
+func originOf(series *archive.Catalog, all []*archive.Catalog) *seriesOrigin {
+	own := uploadsOf(series)
+	if len(own) == 0 {
+		return nil
+	}
+	first := own[0]
+	var older bool
+	// shared is the best match for the series' first state, and latest the last upload before it.
+	var shared, latest archive.Object
+	var predecessor *archive.Catalog
+	for _, c := range all {
+		objects := uploadsOf(c)
+		if c.History == series.History || len(objects) == 0 || objects[0].UnixMs >= first.UnixMs {
+			continue
+		}
+		older = true
+		for _, o := range objects {
+			if o.UnixMs > first.UnixMs {
+				continue
+			}
+			if o.UnixMs >= latest.UnixMs {
+				latest = o
+			}
+			if o.Revision <= first.Revision && o.Revision >= shared.Revision {
+				shared = o
+				predecessor = c
+			}
+		}
+	}
+	entries := first.Index
+	if shared.Index < first.Index {
+		entries -= shared.Index
+	}
+	switch {
+	case !older:
+		return nil
+	case predecessor != nil && uint64(first.Revision-shared.Revision)/maxWritesPerEntry > entries:
+		return &seriesOrigin{Kind: originSkipped, Series: latest.History}
+	case shared.Revision <= 1: // every cluster begins there
+		return &seriesOrigin{Kind: originUnrelated}
+	}
+	origin := &seriesOrigin{Kind: originRestored, Series: shared.History,
+		From: new(pointOf(shared.Point))}
+	if shared.Index < first.Index {
+		end := predecessor.End()
+		origin.Kind = originSameLog
+		origin.Diverged = end.Revision > first.Revision || end.Index >= first.Index ||
+			end.UnixMs > first.UnixMs
+	}
+	return origin
+}
+
+// successorsOf returns the series that continue or follow one, directly or through others.
+func successorsOf(series string, all []*archive.Catalog) (successors []*archive.Catalog) {
+	for _, c := range all {
+		if origin := originOf(c, all); origin != nil && origin.Series == series {
+			successors = append(append(successors, c), successorsOf(c.History, all)...)
+		}
+	}
+	return successors
+}
+
+// relatedSeries returns a series and the bucket's others. Credentials may cover only the one, so a
+// failure to list the others is merely reported.
+func relatedSeries(b retryingBucket, series *archive.Catalog) []*archive.Catalog {
+	all, err := outlineAll(b, *series)
+	if err != nil {
+		fmt.Fprintf(b.stderr, "Warning: the other backup series cannot be compared: %v\n", err)
+		return []*archive.Catalog{series}
+	}
+	return all
+}
+
+// outlineAll lists all full backups of each series, but only the log after the last. That skips
+// most of a bucket. The log of known is not listed again.
+func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, err error) {
+	names, err := archive.Histories(b)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		c := &known
+		if name != known.History {
+			c, err = archive.ListFrom(b, name, math.MaxUint64)
+		}
+		if err == nil {
+			c.Bases, err = archive.ListObjects(b, name, archive.Base, 0,
+				func(archive.Object) bool { return true })
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, c)
+	}
+	return all, nil
+}
+
+// highestRevision returns the highest revision of any object.
+func highestRevision(all []*archive.Catalog) (highest int64) {
+	for _, c := range all {
+		for _, o := range slices.Concat(c.Bases, c.Logs, c.Etcds) {
+			highest = max(highest, o.Revision)
+		}
+	}
+	return highest
+}
+
+// seriesWarnings returns the reasons to doubt that a series has the cluster's latest data.
+func seriesWarnings(series string, all []*archive.Catalog) (warnings []string) {
+	for _, c := range successorsOf(series, all) {
+		origin := originOf(c, all)
+		warnings = append(warnings, fmt.Sprintf("series %s has a successor. Series %s, which "+
+			"ends at %v%s, %v.", series, c.History, newestPoint(c), writtenBy(c.Head().Writer),
+			origin))
+		if origin.Diverged && origin.Series == series {
+			warnings = append(warnings, fmt.Sprintf("series %s may have had two writers: what "+
+				"follows %v may be a clone's.", series, origin.From))
+		}
+	}
+	i := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == series })
+	if i < 0 {
+		return warnings
+	}
+	if origin := originOf(all[i], all); origin != nil &&
+		(origin.Diverged || origin.Kind == originUnrelated) {
+		warnings = append(warnings, fmt.Sprintf("series %s %v.", series, origin))
+	}
+	return warnings
+}

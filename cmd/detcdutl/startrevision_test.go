@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
+)
+
+// Each way to a new cluster follows each other, and each must end the watches of the one before.
+func TestStartRevision_NoSequenceReusesARevision(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	bucket, dir, files := t.TempDir(), t.TempDir(), t.TempDir()
+	config := configFor(dir)
+	config.BackupTo = urlOf(bucket)
+	var seen int64
+	// serve resumes a watch, writes, and saves a snapshot. The stop uploads the write.
+	serve := func(name string) {
+		member := startedWith(t, config)
+		during(t, member, func(ctx context.Context, c *clientv3.Client) error {
+			watch := c.Watch(ctx, "k", clientv3.WithRev(seen+1))
+			put, err := c.Put(ctx, "k", name)
+			if err != nil || put.Header.Revision <= seen || put.Header.Revision >= revisionLimit {
+				return fmt.Errorf("%s: %v after revision %d: %v", name, put, seen, err)
+			}
+			if resumed := <-watch; seen > 2 && !errors.Is(resumed.Err(), rpctypes.ErrCompacted) {
+				t.Errorf("%s: a watch has resumed with %v", name, resumed)
+			}
+			seen = put.Header.Revision
+			soonSo(t, "it has a full backup", func() bool {
+				all := listed(t, bucket)
+				return len(all) > 0 && len(all[len(all)-1].Spans) > 0 &&
+					all[len(all)-1].Spans[0].To.Revision >= seen-1
+			})
+			file, err := c.Snapshot(ctx)
+			if err != nil {
+				return err
+			}
+			content, err := io.ReadAll(file)
+			return errors.Join(err, file.Close(), os.WriteFile(filepath.Join(files, name), content, 0o600))
+		})
+	}
+	serve("early")
+	serve("late")
+	fromBucket := "restore --from " + urlOf(bucket) + " --series " + listed(t, bucket)[0].History
+	early, late := fromBucket+" --to-revision 2", fromBucket
+	file := func(name string) string { return "snapshot restore " + filepath.Join(files, name) }
+	for i, command := range []string{file("late"), file("early"), file("late"), late, early, late,
+		"recover", file("early"), "recover", early, file("3")} {
+		if command != "recover" {
+			says(t, "set-aside --min-free=0 --data-dir", dir)
+		}
+		out := says(t, command, "--data-dir", dir, "--start-revision=auto")
+		if strings.Contains(out, "has a successor") != strings.HasPrefix(command, fromBucket) {
+			t.Errorf("%s printed:\n%s", command, out)
+		}
+		serve(fmt.Sprint(i))
+	}
+	// Another machine has only the bucket.
+	mentions(t, says(t, early, "--data-dir", vacant(t), "--start-revision=auto"),
+		fmt.Sprint("begins at revision ", seen+usualBump))
+	mentions(t, says(t, early+" --bump-revision=1000000000 --mark-compacted --data-dir", vacant(t)),
+		"WARNING: revisions go backwards", "begins at revision 1000000002")
+	for _, command := range []string{late, file("late")} {
+		made := vacant(t)
+		mentions(t, refuses(t, command, "--data-dir", made, "--start-revision=3"), "does not exceed")
+		says(t, command, "--data-dir", made, "--start-revision=4", "--mark-compacted")
+		hasK(t, made, 4, "late")
+	}
+	mentions(t, refuses(t, "recover --start-revision=4 --data-dir", dir), "does not exceed")
+	hasK(t, dir, seen, "10")
+}
+
+func TestStartRevision_RefusesBadInput(t *testing.T) {
+	for _, flags := range []string{"", "0", "-5", "1e15", "9007199254740992", "AUTO",
+		"auto --bump-revision=5 --mark-compacted"} {
+		_, err := run(strings.Fields("snapshot restore x --start-revision=" + flags)...)
+		if exitCode(err) != exitBadArgs || !strings.Contains(err.Error(), "--start-revision") {
+			t.Errorf("%q: the error is %v", flags, err)
+		}
+	}
+	future := time.Date(2300, 1, 1, 0, 0, 0, 0, time.UTC)
+	if err := (&revisionFlags{startFlag: "auto"}).choose(future, 1); err == nil {
+		t.Error("a clock in 2300 gives a revision")
+	}
+}

@@ -105,7 +105,7 @@ func restoreFromBucket(
 	r := s.Open("backup-restore.md#restore-from-a-bucket")
 	r.Step(1).On(m...)
 	s.Writer.Pause()
-	series := regexp.MustCompile(`--series (\w+)`).FindStringSubmatch(r.Step(2).On(m[0]))[1]
+	series := regexp.MustCompile(`"series":"(\w+)"`).FindStringSubmatch(r.Step(2).On(m[0]))[1]
 	_, revision := lastUpload(m[0].Sh("detcdutl backup list s3://backups/prod --series " + series))
 	s.Writer.MayLoseAfter(max(revision, uploaded))
 	r.Fill("ID", series)

@@ -39,10 +39,11 @@ Output formats: simple, json.`,
 				if src.series != "" {
 					all = relatedSeries(b, catalogs[0])
 				}
+				related := newLineage(all)
 				for _, c := range catalogs {
 					l := listingOf(c, c.Spans())
-					l.Origin = originOf(c, all)
-					for _, successor := range successorsOf(c.History, all) {
+					l.Origin = related.origins[c.History]
+					for _, successor := range related.successors(c.History) {
 						l.Successors = append(l.Successors, successor.History)
 					}
 					l.write(&text)

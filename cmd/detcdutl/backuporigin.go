@@ -69,20 +69,36 @@ func uploadsOf(c *archive.Catalog) []archive.Object {
 	return objects
 }
 
-// originOf returns the origin of a series, or nil if no other series is older.
-func originOf(series *archive.Catalog, all []*archive.Catalog) *seriesOrigin {
-	own := uploadsOf(series)
-	if len(own) == 0 {
-		return nil
+// lineage is a bucket's backup series, and how they are related.
+type lineage struct {
+	all     []*archive.Catalog
+	uploads map[string][]archive.Object
+	// origins has nil for the oldest series.
+	origins map[string]*seriesOrigin
+}
+
+func newLineage(all []*archive.Catalog) *lineage {
+	l := &lineage{all, map[string][]archive.Object{}, map[string]*seriesOrigin{}}
+	for _, c := range all {
+		l.uploads[c.History] = uploadsOf(c)
 	}
-	first := own[0]
+	for _, c := range all {
+		if own := l.uploads[c.History]; len(own) > 0 {
+			l.origins[c.History] = l.originOf(own[0])
+		}
+	}
+	return l
+}
+
+// originOf returns the origin of the series that begins with an object.
+func (l *lineage) originOf(first archive.Object) *seriesOrigin {
 	var older bool
 	// shared is the best match for the series' first state, and latest the last upload before it.
 	var shared, latest archive.Object
 	var predecessor *archive.Catalog
-	for _, c := range all {
-		objects := uploadsOf(c)
-		if c.History == series.History || len(objects) == 0 || objects[0].UnixMs >= first.UnixMs {
+	for _, c := range l.all {
+		objects := l.uploads[c.History]
+		if c.History == first.History || len(objects) == 0 || objects[0].UnixMs >= first.UnixMs {
 			continue
 		}
 		older = true
@@ -122,11 +138,11 @@ func originOf(series *archive.Catalog, all []*archive.Catalog) *seriesOrigin {
 	return origin
 }
 
-// successorsOf returns the series that continue or follow one, directly or through others.
-func successorsOf(series string, all []*archive.Catalog) (successors []*archive.Catalog) {
-	for _, c := range all {
-		if origin := originOf(c, all); origin != nil && origin.Series == series {
-			successors = append(append(successors, c), successorsOf(c.History, all)...)
+// successors returns the series that continue or follow one, directly or through others.
+func (l *lineage) successors(series string) (successors []*archive.Catalog) {
+	for _, c := range l.all {
+		if origin := l.origins[c.History]; origin != nil && origin.Series == series {
+			successors = append(append(successors, c), l.successors(c.History)...)
 		}
 	}
 	return successors
@@ -168,8 +184,8 @@ func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, e
 }
 
 // highestRevision returns the highest revision of any object.
-func highestRevision(all []*archive.Catalog) (highest int64) {
-	for _, c := range all {
+func (l *lineage) highestRevision() (highest int64) {
+	for _, c := range l.all {
 		for _, o := range slices.Concat(c.Bases, c.Logs, c.Etcds) {
 			highest = max(highest, o.Revision)
 		}
@@ -177,10 +193,28 @@ func highestRevision(all []*archive.Catalog) (highest int64) {
 	return highest
 }
 
-// seriesWarnings returns the reasons to doubt that a series has the cluster's latest data.
-func seriesWarnings(series string, all []*archive.Catalog) (warnings []string) {
-	for _, c := range successorsOf(series, all) {
-		origin := originOf(c, all)
+// begunAt returns the series of a cluster that began at a start revision, or "". Its first upload
+// comes within seconds.
+func (l *lineage) begunAt(start int64) string {
+	const maxEarlyWrites = 1_000_000
+	for _, c := range l.all {
+		own := l.uploads[c.History]
+		if start > 0 && len(own) > 0 && start <= own[0].Revision &&
+			own[0].Revision < start+maxEarlyWrites {
+			return c.History
+		}
+	}
+	return ""
+}
+
+// warnings returns the reasons to doubt that a series has the cluster's latest data. expected is a
+// successor that is no such reason.
+func (l *lineage) warnings(series, expected string) (warnings []string) {
+	for _, c := range l.successors(series) {
+		if c.History == expected {
+			continue
+		}
+		origin := l.origins[c.History]
 		warnings = append(warnings, fmt.Sprintf("series %s has a successor. Series %s, which "+
 			"ends at %v%s, %v.", series, c.History, newestPoint(c), writtenBy(c.Head().Writer),
 			origin))
@@ -189,13 +223,8 @@ func seriesWarnings(series string, all []*archive.Catalog) (warnings []string) {
 				"follows %v may be a clone's.", series, origin.From))
 		}
 	}
-	i := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == series })
-	if i < 0 {
-		return warnings
-	}
-	if origin := originOf(all[i], all); origin != nil &&
-		(origin.Diverged || origin.Kind == originUnrelated) {
-		warnings = append(warnings, fmt.Sprintf("series %s %v.", series, origin))
+	if o := l.origins[series]; o != nil && (o.Diverged || o.Kind == originUnrelated) {
+		warnings = append(warnings, fmt.Sprintf("series %s %v.", series, o))
 	}
 	return warnings
 }

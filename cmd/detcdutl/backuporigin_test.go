@@ -46,16 +46,17 @@ func TestOriginOf(t *testing.T) {
 			all = append(all, seriesOf(t, other))
 		}
 		last := all[len(all)-1]
-		o := originOf(last, all)
+		related := newLineage(all)
+		o := related.origins[last.History]
 		got := fmt.Sprint(o.Kind, " ", o.Series)
 		if o.From != nil {
 			got += fmt.Sprint(" ", o.From.Entry, " ", o.Diverged)
 		}
-		if got != c.origin || originOf(all[0], all) != nil {
+		if got != c.origin || related.origins["a"] != nil {
 			t.Errorf("%s: the origin is %q, want %q", name, got, c.origin)
 		}
 		for i, series := range []string{"a", last.History} {
-			if warnings := seriesWarnings(series, all); len(warnings) != c.warnings[i] {
+			if warnings := related.warnings(series, ""); len(warnings) != c.warnings[i] {
 				t.Errorf("%s: the warnings for %s are %q", name, series, warnings)
 			}
 		}

@@ -22,8 +22,8 @@ type bucketRestore struct {
 	restoration atrest.Restoration
 	revisions   *revisionFlags
 	toIndex     uint64
-	// all are the bucket's series, once one is chosen.
-	all []*archive.Catalog
+	// related is set once a series is chosen.
+	related *lineage
 }
 
 // flags returns the flags that are invalid with a data directory.
@@ -100,9 +100,9 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 				b, len(catalogs), whichSeries, formatChoices(catalogs))
 		}
 		series := catalogs[0]
-		r.all = relatedSeries(b, series)
+		r.related = newLineage(relatedSeries(b, series))
 		printWarnings(b.stderr, r.seriesWarnings(series)) // before the download, which may be long
-		known := highestRevision(r.all)
+		known := r.related.highestRevision()
 		if err := r.revisions.choose(time.Now(), known, r.restoration.DataDir); err != nil {
 			return err
 		}
@@ -174,7 +174,12 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 		r.restoration.DataDir, uint64(result.Member), result.Cluster, series.History, reached)
 	r.revisions.printFirst(out, reached.Revision)
 	warnings := r.seriesWarnings(series)
-	if known := highestRevision(r.all); r.revisions.skips() && result.Revision < known {
+	known := r.related.highestRevision()
+	if running := r.related.begunAt(r.revisions.start); running != "" {
+		warnings = append(warnings, fmt.Sprintf("the cluster of series %s has already begun at "+
+			"this revision. That is expected if this member belongs to it. Another cluster needs "+
+			"--start-revision auto, or it reuses revisions.", running))
+	} else if r.revisions.skips() && result.Revision < known {
 		warnings = append(warnings, fmt.Sprintf("revisions go backwards: the bucket has revision "+
 			"%d, and the new cluster begins at %d. Watchers would silently miss events. Restore "+
 			"again with --start-revision auto.", known, result.Revision))
@@ -196,7 +201,7 @@ const whichSeries = "Yours is the last value of the metric detcd_backup_series_i
 
 // seriesWarnings returns the reasons to doubt the chosen series, and how to resolve them.
 func (r *bucketRestore) seriesWarnings(series *archive.Catalog) []string {
-	warnings := seriesWarnings(series.History, r.all)
+	warnings := r.related.warnings(series.History, r.related.begunAt(r.revisions.start))
 	if len(warnings) > 0 {
 		warnings = append(warnings, "check the series. "+whichSeries)
 	}

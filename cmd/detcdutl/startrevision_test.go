@@ -66,6 +66,11 @@ func TestStartRevision_NoSequenceReusesARevision(t *testing.T) {
 		}
 		serve(fmt.Sprint(i))
 	}
+	// A late member of the last cluster must not be told to choose another revision.
+	out := says(t, early, "--data-dir", vacant(t), fmt.Sprint("--start-revision=", seen-1))
+	if !strings.Contains(out, "expected if this member belongs") || strings.Contains(out, "again") {
+		t.Errorf("a late member's restore printed:\n%s", out)
+	}
 	// Another machine has only the bucket.
 	mentions(t, says(t, early, "--data-dir", vacant(t), "--start-revision=auto"),
 		fmt.Sprint("begins at revision ", seen+usualBump))

@@ -12,20 +12,22 @@ import (
 // there. It returns "" if the machine does not show that, as in a container or on another OS.
 func MissingMount(path string) string {
 	declared, _ := os.ReadFile("/etc/fstab") // without it nothing is declared
-	mounted, err := os.ReadFile("/proc/self/mounts")
+	mounted, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return ""
 	}
 	return missingMount(path, string(declared), string(mounted))
 }
 
-// missingMount compares two tables in the format of fstab.
+// missingMount compares the contents of fstab and mountinfo.
 func missingMount(path, declared, mounted string) string {
-	want := mountPoints(declared)
-	for i := range want {
-		want[i] = resolve(want[i])
+	var want []string
+	for _, fields := range rows(declared, 2) {
+		if filepath.IsAbs(fields[1]) {
+			want = append(want, resolve(fields[1]))
+		}
 	}
-	have := mountPoints(mounted)
+	have := mountPoints(rows(mounted, 5))
 	for dir := resolve(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		switch {
 		case slices.Contains(have, dir):
@@ -37,19 +39,36 @@ func missingMount(path, declared, mounted string) string {
 	return ""
 }
 
-// mountPoints returns the second column of a table in the format of fstab.
-func mountPoints(table string) (points []string) {
-	for line := range strings.Lines(table) {
-		fields := strings.Fields(line)
-		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") || !filepath.IsAbs(fields[1]) {
-			continue
+// mountPoints returns where the rows of mountinfo have mounted something. It omits a directory that
+// is bound onto itself, as systemd does for ReadWritePaths whether its disk is mounted or not.
+func mountPoints(mounts [][]string) (points []string) {
+	const device, root, point = 2, 3, 4
+	for _, m := range mounts {
+		showsSameDirectory := func(outer []string) bool {
+			below, err := filepath.Rel(outer[point], m[point])
+			return err == nil && below != "." && filepath.IsLocal(below) &&
+				outer[device] == m[device] && filepath.Join(outer[root], below) == m[root]
 		}
-		point, err := strconv.Unquote(`"` + fields[1] + `"`) // a space is \040
-		if err == nil {
-			points = append(points, point)
+		if !slices.ContainsFunc(mounts, showsSameDirectory) {
+			points = append(points, m[point])
 		}
 	}
 	return points
+}
+
+// rows returns the first columns of a table, without comments and short lines.
+func rows(table string, columns int) (all [][]string) {
+	for line := range strings.Lines(table) {
+		fields := strings.Fields(line)
+		if len(fields) < columns || strings.HasPrefix(fields[0], "#") {
+			continue
+		}
+		for i, field := range fields[:columns] {
+			fields[i], _ = strconv.Unquote(`"` + field + `"`) // a space is \040; "" matches no path
+		}
+		all = append(all, fields[:columns])
+	}
+	return all
 }
 
 // resolve returns an absolute path without links, as far as it exists.

@@ -16,14 +16,18 @@ func TestMissingMount(t *testing.T) {
 		t.Fatal(err)
 	}
 	const disk = "/dev/sdb ROOT/disk ext4 nofail 0 2\n"
+	const mounted, rootFS = "2 1 8:16 / ROOT/disk rw\n", "1 0 8:0 / / rw\n"
 	for name, c := range map[string]struct{ path, declared, mounted, want string }{
 		"unmounted":            {"ROOT/disk", disk, "", "ROOT/disk"},
-		"a missing directory":  {"ROOT/disk/a/b", disk, "/dev/sda ROOT ext4\n", "ROOT/disk"},
+		"a missing directory":  {"ROOT/disk/a/b", disk, "2 1 8:1 / ROOT rw\n", "ROOT/disk"},
 		"through a link":       {"ROOT/link/a", disk, "", "ROOT/disk"},
 		"CRLF, tabs, a space":  {"ROOT/a b", "LABEL=x\tROOT/a\\040b/\txfs\r\n", "", "ROOT/a b"},
-		"mounted":              {"ROOT/disk/a", disk, disk, ""},
-		"declared as the link": {"ROOT/disk", "/dev/sdb ROOT/link ext4\n", disk, ""},
-		"a volume below it":    {"ROOT/disk/a", disk, "/dev/sdc ROOT/disk/a ext4\n", ""},
+		"mounted":              {"ROOT/disk/a", disk, rootFS + mounted, ""},
+		"a sandbox":            {"ROOT/disk", disk, rootFS + "3 1 8:0 ROOT/disk ROOT/disk rw\n", "ROOT/disk"},
+		"mounted in a sandbox": {"ROOT/disk/a", disk, rootFS + mounted + "3 2 8:16 /a ROOT/disk/a rw\n", ""},
+		"a bind mount":         {"ROOT/disk", disk, rootFS + "3 1 8:0 /srv/disk ROOT/disk rw\n", ""},
+		"declared as the link": {"ROOT/disk", "/dev/sdb ROOT/link ext4\n", mounted, ""},
+		"a volume below it":    {"ROOT/disk/a", disk, "3 1 8:32 / ROOT/disk/a rw\n", ""},
 		"a comment":            {"ROOT/disk", " #" + disk, "", ""},
 		"a neighbour":          {"ROOT/disk2", disk, "", ""},
 		"the root and swap":    {"ROOT/disk", "/dev/sda / ext4\n/swap none swap\n\n", "", ""},

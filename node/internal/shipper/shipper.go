@@ -225,7 +225,11 @@ func (s *Shipper) Tick(now port.Instant) {
 	s.shipped = state.Shipped
 	if state.History != s.history && state.History != "" {
 		// Every member logs it, as a restore needs the name after most of them are lost.
-		s.env.Log(port.Info, "this cluster's backup series", "series", state.History)
+		level := port.Warn
+		if s.history == "" {
+			level = port.Info
+		}
+		s.env.Log(level, "this cluster's backup series", "series", state.History)
 		s.history = state.History
 	}
 	s.bases.maybeAbort()

@@ -153,6 +153,11 @@ func checkGaps(r *Run, catalog *archive.Catalog) {
 	})
 	for i := 1; i < len(spans); i++ {
 		from, to := spans[i-1].To.Index, spans[i].From.Index
+		for _, o := range slices.Backward(catalog.Logs) {
+			if o.Index == from && r.Checks.Orphaned(o) {
+				from = o.First - 1 // its uploader still needed these entries
+			}
+		}
 		if r.Checks.Noted(catalog.History, from) && !mayLoseLog(r, catalog.History, from, to) {
 			r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
 		}

@@ -3,6 +3,7 @@ package scenario
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node/values"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
@@ -38,7 +40,7 @@ func LosesValue(r *Run) {
 		return
 	}
 	r.destroyed = true
-	defer r.AwaitConvergence()
+	defer awaitResumedWatches(r)
 	r.Counts.LostValues++
 	c := r.Clients.Add()
 	c.At = s
@@ -78,6 +80,17 @@ func LosesValue(r *Run) {
 			return
 		}
 	}
+}
+
+// awaitResumedWatches gives time to the watches that a lost value has ended, and that their clients
+// have just resumed. The run's last check requires them to have caught up.
+func awaitResumedWatches(r *Run) {
+	isNew := func(w *watches.Record) bool {
+		return w.Live && r.World.Now() < time.Duration(w.Asked)+time.Second
+	}
+	r.await("resumed watches", func() bool {
+		return converged(r) && !slices.ContainsFunc(r.Clients.Watches, isNew)
+	})
 }
 
 // overwritten reports whether a key no longer has a damaged value.

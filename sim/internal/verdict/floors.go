@@ -185,7 +185,7 @@ func Missed(kind string, n *counts.Counts, runs uint64) (missed []string) {
 			"%s: %d verdicts and %d skips, below %d%%", name, verdicts, skips, f.Percent)
 	}
 	for _, e := range Exemptions {
-		used := n.Exemptions[e.Name]
+		used := min(n.Exemptions[e.Name], runs) // n includes the failed runs
 		require(used*1000 <= e.ceiling(kind)*runs, "%q applied in %d of %d runs, above %d per 1,000",
 			e.Name, used, runs, e.ceiling(kind))
 	}

@@ -206,6 +206,15 @@ groups:
           summary: The {{ $labels.port }} certificate of {{ $labels.instance }}, or its CA, expires in {{ $value | humanizeDuration }}.
           description: TLS handshakes fail after expiry. Rotate the certificate files; no restart is needed. See docs/security.md#rotate-certificates.
 
+      # The delay allows for a rotation that replaces the certificate before its key.
+      - alert: DetcdCertificateReloadFailing
+        expr: detcd_certificate_reload_failing{job="detcd"} == 1
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Member {{ $labels.instance }} cannot reload the TLS files of its {{ $labels.port }} port.
+          description: It uses the previous ones, but cannot restart. Its server log has the error. See docs/security.md#rotate-certificates.
+
       # All members with --backup-to export the metric, so this also fires if the leader lacks the flag.
       - alert: DetcdBackupsLate
         expr: max by (job) (detcd_backup_unshipped_age_seconds{job="detcd"}) > 300

@@ -2,6 +2,7 @@ package main
 
 import (
 	"regexp"
+	"strings"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -28,6 +29,18 @@ func (o options) nonDefault() []string {
 		}
 	}
 	return redactArgs(flags)
+}
+
+// reportedFlags is nonDefault for a bug report, which has no value that the user has worded.
+func (o options) reportedFlags() (flags []string) {
+	for _, flag := range o.nonDefault() {
+		name, _, _ := strings.Cut(flag, "=")
+		if !o[strings.TrimPrefix(name, "--")].kind.isNumericOrBool() {
+			flag = name + "=given"
+		}
+		flags = append(flags, flag)
+	}
+	return flags
 }
 
 // embeddedSecret matches credentials in a URL, and a misplaced private key.

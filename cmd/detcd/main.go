@@ -142,6 +142,7 @@ func configure(o options, argErr error, args, environ []string, interactive bool
 	}
 	cfg.Logger, cfg.RepairCommand = logger, repairCommand(os.Args[0], args, file)
 	logger.Info("starting detcd", zap.String("etcd-version", version.Version), zap.String("detcd-version", build.Version), zap.String("commit", build.Commit()), zap.Strings("args", redactArgs(args)))
+	cfg.ReportedFlags = o.reportedFlags()
 	settings := o.nonDefault()
 	if len(settings) > 0 {
 		logger.Info("non-default settings", zap.Strings("settings", settings))

@@ -86,7 +86,7 @@ func TestOwnCommands_SayThatTheyNeedDetcd(t *testing.T) {
 	pb.RegisterMaintenanceServer(etcd, onlyStatus{})
 	go etcd.Serve(l)
 	defer etcd.Stop()
-	for _, command := range []string{"du", "find k", "blame k", "top", "report"} {
+	for _, command := range []string{"du", "find k", "blame k", "top", "report", "events"} {
 		a, stdout, stderr := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+l.Addr().String(),
 			"ETCDCTL_COMMAND_TIMEOUT=1m")
 		a.run(strings.Fields(command))

@@ -22,7 +22,7 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-const reportHelp = `Write diagnostics for a bug report to a file or stdout: each member's version, settings,
+const reportHelp = `Write diagnostics for a bug report to a file or stdout: the events, and each member's version, flags,
 status, recent log lines, event loop timings and metrics. With authentication enabled, only root
 gets the full report.
 
@@ -112,10 +112,13 @@ func (pr *prober) report() (r show.Report, summary show.Top) {
 		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH},
 	}
 	var responses []memberResponse
+	events := eventLists{lists: map[uint64][]*inspectpb.Event{}} // without names
 	for _, result := range queryAll(pr, pr.fetchForReport) {
 		responses = append(responses, result.response)
 		r.Members = append(r.Members, result.section)
+		events.lists[result.response.status.GetHeader().GetMemberId()] = result.response.activity.GetEvents()
 	}
+	r.Events = eventLines(events.timeline(time.Time{}).Events, time.UTC)
 	v, _ := pr.judge(responses)
 	r.State = string(v.State)
 	r.Verdict = v.Redacted
@@ -151,7 +154,9 @@ type reportResult struct {
 }
 
 func (pr *prober) fetchForReport(ctx context.Context, member *probedMember) reportResult {
-	response := pr.fetchActivity(ctx, member) // first, as memberReport may set member.err
+	// This call is first, as memberReport may set member.err.
+	response := pr.requestActivity(ctx, member,
+		&inspectpb.ActivityRequest{Seconds: topSeconds, Events: true})
 	return reportResult{response, pr.memberReport(ctx, member)}
 }
 
@@ -190,6 +195,7 @@ func fetchMemberReport(
 	}
 	m.About, m.Settings, m.Log, m.Metrics = toSettings(r.GetAbout()), toSettings(r.GetSettings()), r.GetLog(), r.GetMetrics()
 	m.Turns = r.GetTurns()
+	m.Flags = toSettings(r.GetFlags())
 	for _, p := range r.GetProblems() {
 		m.Problems = append(m.Problems, toTopProblem(p))
 	}

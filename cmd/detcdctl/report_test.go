@@ -136,7 +136,7 @@ func TestReport_HasNothingPrivate(t *testing.T) {
 				t.Errorf("the report has %q", line[max(0, at-100):min(len(line), at+100)])
 			}
 		}
-		for _, want := range []string{"request stats", "/etcdserverpb.KV/Put", "etcd_server_has_leader 1", "ElectionTimeout", "etcd_mvcc_put_total", "memory_bytes"} {
+		for _, want := range []string{"was elected leader in term", "request stats", "/etcdserverpb.KV/Put", "etcd_server_has_leader 1", "ElectionTimeout", "etcd_mvcc_put_total", "memory_bytes"} {
 			if strings.Count(string(text), want) < 1 {
 				t.Errorf("the report lacks %q", want)
 			}

@@ -27,8 +27,8 @@ func (a *app) rootCommand() *cobra.Command {
 	enablePrefixMatching()
 	root := &cobra.Command{
 		Use: a.name,
-		Short: "Command-line client for detcd. All commands except top, du, find, blame, report " +
-			"and follow also work with etcd.",
+		Short: "Command-line client for detcd. All commands except top, events, du, find, blame, " +
+			"report and follow also work with etcd.",
 		// Cobra has accepted the arguments by now. app.run prints later errors.
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
 			cmd.SilenceUsage, cmd.Root().SilenceErrors = true, true
@@ -50,8 +50,8 @@ func (a *app) rootCommand() *cobra.Command {
 	a.addCommands(root, groupKV, a.getCommand(), a.putCommand(), a.delCommand(), a.txnCommand(), a.watchCommand(), a.compactionCommand(), a.leaseCommand(),
 		a.findCommand(), a.historyCommand(), a.blameCommand(), a.restoreCommand())
 	a.addCommands(root, groupMaintenance, a.endpointCommand(), a.memberCommand(), a.alarmCommand(), a.defragCommand(), a.moveLeaderCommand(),
-		a.snapshotCommand(), a.downgradeCommand(), a.topCommand(), a.duCommand(), a.reportCommand(),
-		a.followCommand(), a.upgradeCommand())
+		a.snapshotCommand(), a.downgradeCommand(), a.topCommand(), a.eventsCommand(), a.duCommand(),
+		a.reportCommand(), a.followCommand(), a.upgradeCommand())
 	a.addCommands(root, groupConcurrency, a.lockCommand(), a.electCommand())
 	a.addCommands(root, groupAuth, a.authCommand(), a.userCommand(), a.roleCommand())
 	a.addCommands(root, groupUtility, a.checkCommand(), a.makeMirrorCommand(), a.uiCommand(), a.versionCommand(), a.completionCommand(), a.optionsCommand())

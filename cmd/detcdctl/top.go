@@ -132,6 +132,11 @@ func (pr *prober) top() (t show.Top) {
 }
 
 func (pr *prober) fetchActivity(ctx context.Context, member *probedMember) memberResponse {
+	return pr.requestActivity(ctx, member, &inspectpb.ActivityRequest{Seconds: topSeconds})
+}
+
+func (pr *prober) requestActivity(ctx context.Context, member *probedMember,
+	request *inspectpb.ActivityRequest) memberResponse {
 	resp := memberResponse{endpoint: member.endpoint, err: member.err, status: member.status}
 	if member.err != nil {
 		if metrics := pr.fetchMetrics(ctx, member); metrics != nil {
@@ -146,7 +151,7 @@ func (pr *prober) fetchActivity(ctx context.Context, member *probedMember) membe
 	ctx, cancel := context.WithTimeout(ctx, pr.timeout) // the display waits for all members
 	defer cancel()
 	inspect := inspectpb.NewInspectClient(member.client.ActiveConnection())
-	activity, err := inspect.Activity(ctx, &inspectpb.ActivityRequest{Seconds: topSeconds})
+	activity, err := inspect.Activity(ctx, request)
 	if err != nil {
 		resp.err = pr.explain(err, pr.timeout)
 		return resp

@@ -331,6 +331,14 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 33m, exp_samples: [{labels: '{alertname="DetcdBackupSeriesChanged"}', value: 1}]}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 95m, exp_samples: []}
 
+  - name: unusable TLS files alert, and a rotation in two steps does not
+    interval: 1m
+    input_series:
+      - {series: 'detcd_certificate_reload_failing{job="detcd", instance="a", port="peer"}', values: 1x2 0x9 1x20}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{alertname="DetcdCertificateReloadFailing"}', value: 1}]}
+
   - name: a dropped --backup-to alerts, and a rolling restart that adds it does not
     interval: 1m
     input_series:

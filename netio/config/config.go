@@ -57,6 +57,9 @@ type Member struct {
 	// RepairCommand is the command to advise when only RepairFromPeers helps: this member's command
 	// line with that flag. It is empty if unknown.
 	RepairCommand string
+	// ReportedFlags are the command line's flags for `detcdctl report`, as --name=value. They must
+	// be safe to share.
+	ReportedFlags []string
 	// ForceNewCluster makes the member the only one of its cluster, after permanent quorum loss. It
 	// takes effect once: see node/boot/force.go.
 	ForceNewCluster bool

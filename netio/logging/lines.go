@@ -34,6 +34,9 @@ const maxLines = 200
 //
 // Other fields keep only their key. The zero value is empty. Lines is safe for concurrent use.
 type Lines struct {
+	// Also, unless nil, receives the lines too, at its own level and not redacted.
+	Also zapcore.Core
+
 	mu   sync.Mutex
 	ring [maxLines]string
 	next int // index of the next line
@@ -66,6 +69,9 @@ func (l *Lines) Keep(log *zap.Logger) *zap.Logger {
 
 func (l *Lines) tee(core zapcore.Core) zapcore.Core {
 	both := zapcore.NewTee(core, &linesCore{LevelEnabler: core, lines: l})
+	if l.Also != nil {
+		both = zapcore.NewTee(both, l.Also)
+	}
 	return requestsCore{both, requestsOf(core)}
 }
 

@@ -34,6 +34,7 @@ import (
 	"github.com/detcd/detcd/netio/internal/volume"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server/capacity"
+	"github.com/detcd/detcd/netio/server/internal/events"
 	"github.com/detcd/detcd/netio/server/metrics"
 	"github.com/detcd/detcd/netio/server/recorder"
 	"github.com/detcd/detcd/netio/server/secrets"
@@ -77,6 +78,7 @@ type Server struct {
 	metrics     *metrics.Metrics
 	recorder    *recorder.Recorder
 	turns       recorder.Turns
+	events      *events.List
 	files       fileStatus
 	driver      *driver.Driver
 	watchdog    driver.Watchdog
@@ -129,9 +131,10 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
-	lines := &logging.Lines{}
+	recent := &events.List{}
+	lines := &logging.Lines{Also: recent.Core()}
 	c.Logger = lines.Keep(c.Logger)
-	s := &Server{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration)}
+	s := &Server{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration), events: recent}
 	s.joined = make(chan struct{})
 	s.ready = make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -286,8 +289,9 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		WALLane: s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
 		// These lanes' work is optional: the WAL has all the data of a snapshot or value file.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
-		Observer: s.metrics.Observer(self, logger, s.tracer, failureObserver{s: s, repairCommand: s.startup.Healing()}),
-		Joined:   func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.startup.Means.Scratch,
+		Observer: s.events.Observer(self, c.PreVote, s.metrics.Observer(self, logger, s.tracer,
+			failureObserver{s: s, repairCommand: s.startup.Healing()})),
+		Joined: func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.startup.Means.Scratch,
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
 			Apart: volume.Separate(s.startup.Dir.LogPath(), s.startup.Dir.SnapshotPath())},
 		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
@@ -329,12 +333,12 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.writeError, Certificates: s.certificateExpiries,
 		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // s.peers is still nil
 
-		BackupUnset: s.backupUnset(),
+		BackupUnset: s.backupUnset(), FailingReloads: s.failingReloads,
 	}
 	s.metrics.Show(member)
 	s.recorder = recorder.New(recorder.Source{
 		Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines,
-		Turns: &s.turns, Starting: func() bool { return !s.serving.Load() },
+		Events: s.events.All, Turns: &s.turns, Starting: func() bool { return !s.serving.Load() },
 		AskForPage: func(url string, r *http.Request) (*http.Response, error) {
 			return s.peers.AskForPage(url, r)
 		},
@@ -401,6 +405,11 @@ func (s *Server) serveWhenJoined() {
 	s.logReady()
 	close(s.ready)
 	s.runPeriodically(recorder.Interval, s.recorder.Note)
+	s.runPeriodically(events.AlarmInterval, func() {
+		view := s.driver.View()
+		defer view.Release()
+		s.events.CheckAlarms(view.Alarms())
+	})
 	s.runPeriodically(clockCheckInterval, s.checkClocks)
 	s.finishRepair()
 	s.migrateMetadataFiles()

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"maps"
 	"net/url"
 	"path/filepath"
 	"slices"
@@ -65,13 +66,26 @@ func hosts(urls ...[]url.URL) (hostPorts []string) {
 // certificateExpiries returns when this member's certificates expire, by port name.
 func (s *Server) certificateExpiries() map[string]time.Time {
 	expiries := map[string]time.Time{}
-	for portName, credentials := range map[string]*tls.Credentials{"peer": s.sockets.tls, "client": s.clientTLS} {
-		if credentials == nil {
-			continue
-		}
+	for portName, credentials := range s.credentialsByPort() {
 		if expiry, ok := credentials.Expires(); ok {
 			expiries[portName] = expiry
 		}
 	}
 	return expiries
+}
+
+// failingReloads reports by port name whether the TLS files fail to reload.
+func (s *Server) failingReloads() map[string]bool {
+	failing := map[string]bool{}
+	for portName, credentials := range s.credentialsByPort() {
+		failing[portName] = credentials.ReloadFails()
+	}
+	return failing
+}
+
+// credentialsByPort omits the ports without credentials.
+func (s *Server) credentialsByPort() map[string]*tls.Credentials {
+	all := map[string]*tls.Credentials{"peer": s.sockets.tls, "client": s.clientTLS}
+	maps.DeleteFunc(all, func(_ string, c *tls.Credentials) bool { return c == nil })
+	return all
 }

@@ -54,3 +54,9 @@ func earliestExpiry(chain []*x509.Certificate) time.Time {
 	}
 	return first
 }
+
+// ReloadFails reports whether a file is unusable, so that its previous contents are in effect. A
+// restart would fail.
+func (cr *Credentials) ReloadFails() bool {
+	return cr.serverCert.fails() || cr.clientCert.fails() || cr.trusted.fails() || cr.revoked.fails()
+}

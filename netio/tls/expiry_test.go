@@ -51,3 +51,25 @@ func TestExpires_FollowsTheFiles(t *testing.T) {
 		t.Errorf("after the exchange: %v, want %v", end, renewed.Cert.NotAfter)
 	}
 }
+
+func TestReloadFails_UntilTheFilesAreUsable(t *testing.T) {
+	authority := tlstest.NewAuthority(t, "ca")
+	own, renewed := authority.Issue("own", nil), authority.Issue("renewed", nil)
+	credentials, _ := open(t, Config{CertFile: own.CertFile, KeyFile: own.KeyFile})
+	for i, step := range []struct {
+		change func()
+		fails  bool
+	}{
+		{func() {}, false},
+		{func() { tlstest.Copy(t, renewed.CertFile, own.CertFile) }, true},
+		{func() {}, true}, // although the files have not changed again
+		{func() { tlstest.Copy(t, renewed.KeyFile, own.KeyFile) }, false},
+		{func() { _ = os.Remove(own.KeyFile) }, true},
+		{func() { tlstest.Copy(t, renewed.KeyFile, own.KeyFile) }, false},
+	} {
+		step.change()
+		if credentials.ReloadFails() != step.fails {
+			t.Errorf("step %d: want %t", i, step.fails)
+		}
+	}
+}

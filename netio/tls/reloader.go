@@ -27,6 +27,7 @@ type reloader[T interface{ logFields() []any }] struct {
 	value       T
 	generation  uint64 // counts the changes of value
 	lastWarning string // the error logged at the last load
+	invalid     bool   // contents did not parse
 }
 
 // newReloader loads the files. Unlike a later reload, it returns any error.
@@ -64,7 +65,9 @@ func (r *reloader[T]) load() (T, uint64) {
 		}
 		r.contents = contents
 		var value T
-		if value, err = r.parse(contents); err == nil {
+		value, err = r.parse(contents)
+		r.invalid = err != nil
+		if err == nil {
 			r.value = value
 			r.lastWarning = ""
 			r.generation++
@@ -77,6 +80,17 @@ func (r *reloader[T]) load() (T, uint64) {
 		r.log.Log(port.Warn, "failed to reload TLS files; keeping the previous ones", "files", r.files, "error", err)
 	}
 	return r.value, r.generation
+}
+
+// fails reports whether the files are unusable now. A nil reloader has no files.
+func (r *reloader[T]) fails() bool {
+	if r == nil {
+		return false
+	}
+	r.load()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.invalid || r.lastWarning != ""
 }
 
 func (r *reloader[T]) read() ([][]byte, error) {

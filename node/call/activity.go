@@ -27,6 +27,11 @@ type judge interface {
 // errNoRecorder is returned by a member without a Recorder.
 var errNoRecorder = status.Error(codes.Unimplemented, "detcd: this member does not record activity")
 
+// eventKeeper is a Recorder that keeps events.
+type eventKeeper interface {
+	AddEvents(a *inspectpb.ActivityResponse, withOthers bool)
+}
+
 // Activity reports a member's activity (Inspect.Activity). It uses local state, so it needs no
 // leader. Any user may call it, like Status, but the response names only keys that the caller may
 // read.
@@ -59,6 +64,9 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 			if j, ok := o.Recorder.(judge); ok {
 				a.Verdict = j.Verdict(a)
 			}
+		}
+		if k, ok := o.Recorder.(eventKeeper); ok && r.GetEvents() {
+			k.AddEvents(a, r.GetOthers())
 		}
 		return a, nil
 	},

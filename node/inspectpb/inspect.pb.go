@@ -89,7 +89,7 @@ func (x ShadowCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ShadowCommand_Action.Descriptor instead.
 func (ShadowCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{27, 0}
+	return file_inspect_proto_rawDescGZIP(), []int{28, 0}
 }
 
 type UsageRequest struct {
@@ -972,7 +972,9 @@ type ActivityRequest struct {
 	// The period to return, in seconds before now. The default is one hour.
 	Seconds int64 `protobuf:"varint,1,opt,name=seconds,proto3" json:"seconds,omitempty"`
 	// Also fetches the last hour's series of the other members, which may take a second.
-	Others        bool `protobuf:"varint,2,opt,name=others,proto3" json:"others,omitempty"`
+	Others bool `protobuf:"varint,2,opt,name=others,proto3" json:"others,omitempty"`
+	// Also returns the recent events, whatever their age.
+	Events        bool `protobuf:"varint,3,opt,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1021,6 +1023,13 @@ func (x *ActivityRequest) GetOthers() bool {
 	return false
 }
 
+func (x *ActivityRequest) GetEvents() bool {
+	if x != nil {
+		return x.Events
+	}
+	return false
+}
+
 type ActivityResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Revision int64                  `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
@@ -1040,7 +1049,11 @@ type ActivityResponse struct {
 	// Unset if the serving member is older than 0.2.0.
 	Details *MemberDetails `protobuf:"bytes,10,opt,name=details,proto3" json:"details,omitempty"`
 	// The cluster's health as the serving member sees it, if the request set others.
-	Verdict       *Verdict `protobuf:"bytes,11,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Verdict *Verdict `protobuf:"bytes,11,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// The serving member's events, oldest first, if the request set events.
+	Events []*Event `protobuf:"bytes,12,rep,name=events,proto3" json:"events,omitempty"`
+	// The events of all members that responded, merged, if the request also set others.
+	Timeline      []*Event `protobuf:"bytes,13,rep,name=timeline,proto3" json:"timeline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1152,6 +1165,137 @@ func (x *ActivityResponse) GetVerdict() *Verdict {
 	return nil
 }
 
+func (x *ActivityResponse) GetEvents() []*Event {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+func (x *ActivityResponse) GetTimeline() []*Event {
+	if x != nil {
+		return x.Timeline
+	}
+	return nil
+}
+
+// Event is a change that explains an incident, such as an election. It has no keys, values, user
+// names, addresses or secrets. A member keeps its events in memory, so a restart empties its list.
+type Event struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By the clock of the member that recorded it first.
+	UnixMs int64 `protobuf:"varint,1,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	// One of start, leader, health, peer, alarm, quota, member, format, snapshot, backup, disk or tls.
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// It names members as {ID}, in hexadecimal. A timeline has their names instead.
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// Set if something went wrong.
+	Problem bool `protobuf:"varint,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	// The members that recorded it.
+	Members []uint64 `protobuf:"varint,5,rep,packed,name=members,proto3" json:"members,omitempty"`
+	// How often it has recurred, and when it last did.
+	Repeats    uint32 `protobuf:"varint,6,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	LastUnixMs int64  `protobuf:"varint,7,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
+	// Events with the same key, if any, describe one fact. The highest rank knows most about it.
+	Key           string `protobuf:"bytes,8,opt,name=key,proto3" json:"key,omitempty"`
+	Rank          uint32 `protobuf:"varint,9,opt,name=rank,proto3" json:"rank,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Event) Reset() {
+	*x = Event{}
+	mi := &file_inspect_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Event) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Event) ProtoMessage() {}
+
+func (x *Event) ProtoReflect() protoreflect.Message {
+	mi := &file_inspect_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Event.ProtoReflect.Descriptor instead.
+func (*Event) Descriptor() ([]byte, []int) {
+	return file_inspect_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Event) GetUnixMs() int64 {
+	if x != nil {
+		return x.UnixMs
+	}
+	return 0
+}
+
+func (x *Event) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Event) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Event) GetProblem() bool {
+	if x != nil {
+		return x.Problem
+	}
+	return false
+}
+
+func (x *Event) GetMembers() []uint64 {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *Event) GetRepeats() uint32 {
+	if x != nil {
+		return x.Repeats
+	}
+	return 0
+}
+
+func (x *Event) GetLastUnixMs() int64 {
+	if x != nil {
+		return x.LastUnixMs
+	}
+	return 0
+}
+
+func (x *Event) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Event) GetRank() uint32 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
 // Verdict sums up a cluster's health.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1166,7 +1310,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_inspect_proto_msgTypes[14]
+	mi := &file_inspect_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1322,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[14]
+	mi := &file_inspect_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1335,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{14}
+	return file_inspect_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Verdict) GetState() string {
@@ -1234,7 +1378,7 @@ type MemberDetails struct {
 
 func (x *MemberDetails) Reset() {
 	*x = MemberDetails{}
-	mi := &file_inspect_proto_msgTypes[15]
+	mi := &file_inspect_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1246,7 +1390,7 @@ func (x *MemberDetails) String() string {
 func (*MemberDetails) ProtoMessage() {}
 
 func (x *MemberDetails) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[15]
+	mi := &file_inspect_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1259,7 +1403,7 @@ func (x *MemberDetails) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberDetails.ProtoReflect.Descriptor instead.
 func (*MemberDetails) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{15}
+	return file_inspect_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MemberDetails) GetVersion() string {
@@ -1310,14 +1454,16 @@ type Numbers struct {
 	// Its problems, without the names of clients or buckets.
 	Problems []*Problem `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`
 	// The members as it sees them. A leader knows the health of one that responds too slowly.
-	Members       []*Peer `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
+	Members []*Peer `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
+	// As ActivityResponse.events. Empty if the member is older than 0.4.0.
+	Events        []*Event `protobuf:"bytes,8,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Numbers) Reset() {
 	*x = Numbers{}
-	mi := &file_inspect_proto_msgTypes[16]
+	mi := &file_inspect_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1475,7 @@ func (x *Numbers) String() string {
 func (*Numbers) ProtoMessage() {}
 
 func (x *Numbers) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[16]
+	mi := &file_inspect_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1488,7 @@ func (x *Numbers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Numbers.ProtoReflect.Descriptor instead.
 func (*Numbers) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{16}
+	return file_inspect_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Numbers) GetMember() uint64 {
@@ -1394,6 +1540,13 @@ func (x *Numbers) GetMembers() []*Peer {
 	return nil
 }
 
+func (x *Numbers) GetEvents() []*Event {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
 type Series struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Such as puts, ranges, events, write_p50_ms, write_p99_ms, memory_bytes, disk_bytes.
@@ -1406,7 +1559,7 @@ type Series struct {
 
 func (x *Series) Reset() {
 	*x = Series{}
-	mi := &file_inspect_proto_msgTypes[17]
+	mi := &file_inspect_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1418,7 +1571,7 @@ func (x *Series) String() string {
 func (*Series) ProtoMessage() {}
 
 func (x *Series) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[17]
+	mi := &file_inspect_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1431,7 +1584,7 @@ func (x *Series) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Series.ProtoReflect.Descriptor instead.
 func (*Series) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{17}
+	return file_inspect_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Series) GetName() string {
@@ -1461,7 +1614,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_inspect_proto_msgTypes[18]
+	mi := &file_inspect_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1626,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[18]
+	mi := &file_inspect_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1639,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{18}
+	return file_inspect_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Problem) GetText() string {
@@ -1520,7 +1673,7 @@ type Busy struct {
 
 func (x *Busy) Reset() {
 	*x = Busy{}
-	mi := &file_inspect_proto_msgTypes[19]
+	mi := &file_inspect_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1532,7 +1685,7 @@ func (x *Busy) String() string {
 func (*Busy) ProtoMessage() {}
 
 func (x *Busy) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[19]
+	mi := &file_inspect_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1545,7 +1698,7 @@ func (x *Busy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Busy.ProtoReflect.Descriptor instead.
 func (*Busy) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{19}
+	return file_inspect_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Busy) GetName() []byte {
@@ -1585,7 +1738,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_inspect_proto_msgTypes[20]
+	mi := &file_inspect_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1750,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[20]
+	mi := &file_inspect_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1763,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{20}
+	return file_inspect_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Peer) GetId() uint64 {
@@ -1684,7 +1837,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_inspect_proto_msgTypes[21]
+	mi := &file_inspect_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1849,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[21]
+	mi := &file_inspect_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1862,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{21}
+	return file_inspect_proto_rawDescGZIP(), []int{22}
 }
 
 type ReportResponse struct {
@@ -1724,14 +1877,16 @@ type ReportResponse struct {
 	// The metrics, in the format of /metrics.
 	Metrics string `protobuf:"bytes,5,opt,name=metrics,proto3" json:"metrics,omitempty"`
 	// Table rows for the latest event loop turns, and for the turns before recent stalls.
-	Turns         []string `protobuf:"bytes,6,rep,name=turns,proto3" json:"turns,omitempty"`
+	Turns []string `protobuf:"bytes,6,rep,name=turns,proto3" json:"turns,omitempty"`
+	// The flags that differ from their defaults. Only numbers and switches have their values.
+	Flags         []*Setting `protobuf:"bytes,7,rep,name=flags,proto3" json:"flags,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_inspect_proto_msgTypes[22]
+	mi := &file_inspect_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1743,7 +1898,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[22]
+	mi := &file_inspect_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1756,7 +1911,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{22}
+	return file_inspect_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReportResponse) GetAbout() []*Setting {
@@ -1801,6 +1956,13 @@ func (x *ReportResponse) GetTurns() []string {
 	return nil
 }
 
+func (x *ReportResponse) GetFlags() []*Setting {
+	if x != nil {
+		return x.Flags
+	}
+	return nil
+}
+
 type Setting struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1811,7 +1973,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_inspect_proto_msgTypes[23]
+	mi := &file_inspect_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1823,7 +1985,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[23]
+	mi := &file_inspect_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1836,7 +1998,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{23}
+	return file_inspect_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Setting) GetName() string {
@@ -1861,7 +2023,7 @@ type ShadowStatusRequest struct {
 
 func (x *ShadowStatusRequest) Reset() {
 	*x = ShadowStatusRequest{}
-	mi := &file_inspect_proto_msgTypes[24]
+	mi := &file_inspect_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1873,7 +2035,7 @@ func (x *ShadowStatusRequest) String() string {
 func (*ShadowStatusRequest) ProtoMessage() {}
 
 func (x *ShadowStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[24]
+	mi := &file_inspect_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1886,7 +2048,7 @@ func (x *ShadowStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStatusRequest.ProtoReflect.Descriptor instead.
 func (*ShadowStatusRequest) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{24}
+	return file_inspect_proto_rawDescGZIP(), []int{25}
 }
 
 type ShadowStatus struct {
@@ -1931,7 +2093,7 @@ type ShadowStatus struct {
 
 func (x *ShadowStatus) Reset() {
 	*x = ShadowStatus{}
-	mi := &file_inspect_proto_msgTypes[25]
+	mi := &file_inspect_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2105,7 @@ func (x *ShadowStatus) String() string {
 func (*ShadowStatus) ProtoMessage() {}
 
 func (x *ShadowStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[25]
+	mi := &file_inspect_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2118,7 @@ func (x *ShadowStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStatus.ProtoReflect.Descriptor instead.
 func (*ShadowStatus) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{25}
+	return file_inspect_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ShadowStatus) GetPhase() string {
@@ -2097,7 +2259,7 @@ type SourceMember struct {
 
 func (x *SourceMember) Reset() {
 	*x = SourceMember{}
-	mi := &file_inspect_proto_msgTypes[26]
+	mi := &file_inspect_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2271,7 @@ func (x *SourceMember) String() string {
 func (*SourceMember) ProtoMessage() {}
 
 func (x *SourceMember) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[26]
+	mi := &file_inspect_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2284,7 @@ func (x *SourceMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceMember.ProtoReflect.Descriptor instead.
 func (*SourceMember) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{26}
+	return file_inspect_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SourceMember) GetId() uint64 {
@@ -2164,7 +2326,7 @@ type ShadowCommand struct {
 
 func (x *ShadowCommand) Reset() {
 	*x = ShadowCommand{}
-	mi := &file_inspect_proto_msgTypes[27]
+	mi := &file_inspect_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2338,7 @@ func (x *ShadowCommand) String() string {
 func (*ShadowCommand) ProtoMessage() {}
 
 func (x *ShadowCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[27]
+	mi := &file_inspect_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2351,7 @@ func (x *ShadowCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowCommand.ProtoReflect.Descriptor instead.
 func (*ShadowCommand) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{27}
+	return file_inspect_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ShadowCommand) GetAction() ShadowCommand_Action {
@@ -2235,7 +2397,7 @@ type BackupStateRequest struct {
 
 func (x *BackupStateRequest) Reset() {
 	*x = BackupStateRequest{}
-	mi := &file_inspect_proto_msgTypes[28]
+	mi := &file_inspect_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2409,7 @@ func (x *BackupStateRequest) String() string {
 func (*BackupStateRequest) ProtoMessage() {}
 
 func (x *BackupStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[28]
+	mi := &file_inspect_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2422,7 @@ func (x *BackupStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStateRequest.ProtoReflect.Descriptor instead.
 func (*BackupStateRequest) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{28}
+	return file_inspect_proto_rawDescGZIP(), []int{29}
 }
 
 // The revision and the hashes are the same at every Raft index from written to applied.
@@ -2285,7 +2447,7 @@ type BackupState struct {
 
 func (x *BackupState) Reset() {
 	*x = BackupState{}
-	mi := &file_inspect_proto_msgTypes[29]
+	mi := &file_inspect_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2459,7 @@ func (x *BackupState) String() string {
 func (*BackupState) ProtoMessage() {}
 
 func (x *BackupState) ProtoReflect() protoreflect.Message {
-	mi := &file_inspect_proto_msgTypes[29]
+	mi := &file_inspect_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2472,7 @@ func (x *BackupState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupState.ProtoReflect.Descriptor instead.
 func (*BackupState) Descriptor() ([]byte, []int) {
-	return file_inspect_proto_rawDescGZIP(), []int{29}
+	return file_inspect_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *BackupState) GetSeries() string {
@@ -2441,10 +2603,11 @@ const file_inspect_proto_rawDesc = "" +
 	"\x06Author\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x17\n" +
-	"\aunix_ms\x18\x03 \x01(\x03R\x06unixMs\"C\n" +
+	"\aunix_ms\x18\x03 \x01(\x03R\x06unixMs\"[\n" +
 	"\x0fActivityRequest\x12\x18\n" +
 	"\aseconds\x18\x01 \x01(\x03R\aseconds\x12\x16\n" +
-	"\x06others\x18\x02 \x01(\bR\x06others\"\xeb\x03\n" +
+	"\x06others\x18\x02 \x01(\bR\x06others\x12\x16\n" +
+	"\x06events\x18\x03 \x01(\bR\x06events\"\xc1\x04\n" +
 	"\x10ActivityResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +
@@ -2457,8 +2620,21 @@ const file_inspect_proto_rawDesc = "" +
 	"\x10shadow_behind_ms\x18\t \x01(\x03H\x00R\x0eshadowBehindMs\x88\x01\x01\x121\n" +
 	"\adetails\x18\n" +
 	" \x01(\v2\x17.detcd.v1.MemberDetailsR\adetails\x12+\n" +
-	"\averdict\x18\v \x01(\v2\x11.detcd.v1.VerdictR\averdictB\x13\n" +
-	"\x11_shadow_behind_ms\"{\n" +
+	"\averdict\x18\v \x01(\v2\x11.detcd.v1.VerdictR\averdict\x12'\n" +
+	"\x06events\x18\f \x03(\v2\x0f.detcd.v1.EventR\x06events\x12+\n" +
+	"\btimeline\x18\r \x03(\v2\x0f.detcd.v1.EventR\btimelineB\x13\n" +
+	"\x11_shadow_behind_ms\"\xde\x01\n" +
+	"\x05Event\x12\x17\n" +
+	"\aunix_ms\x18\x01 \x01(\x03R\x06unixMs\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\bR\aproblem\x12\x18\n" +
+	"\amembers\x18\x05 \x03(\x04R\amembers\x12\x18\n" +
+	"\arepeats\x18\x06 \x01(\rR\arepeats\x12 \n" +
+	"\flast_unix_ms\x18\a \x01(\x03R\n" +
+	"lastUnixMs\x12\x10\n" +
+	"\x03key\x18\b \x01(\tR\x03key\x12\x12\n" +
+	"\x04rank\x18\t \x01(\rR\x04rank\"{\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12+\n" +
 	"\asummary\x18\x02 \x01(\v2\x11.detcd.v1.ProblemR\asummary\x12-\n" +
@@ -2468,7 +2644,7 @@ const file_inspect_proto_rawDesc = "" +
 	"\x06format\x18\x02 \x01(\rR\x06format\x12;\n" +
 	"\x1acertificate_expiry_unix_ms\x18\x03 \x01(\x03R\x17certificateExpiryUnixMs\x12D\n" +
 	"\x14certificate_problems\x18\x04 \x03(\v2\x11.detcd.v1.ProblemR\x13certificateProblems\x12\x18\n" +
-	"\ahistory\x18\x05 \x01(\x04R\ahistory\"\x88\x02\n" +
+	"\ahistory\x18\x05 \x01(\x04R\ahistory\"\xb1\x02\n" +
 	"\aNumbers\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x17\n" +
 	"\aunix_ms\x18\x02 \x03(\x03R\x06unixMs\x12(\n" +
@@ -2476,7 +2652,8 @@ const file_inspect_proto_rawDesc = "" +
 	"\adetails\x18\x04 \x01(\v2\x17.detcd.v1.MemberDetailsR\adetails\x12\x16\n" +
 	"\x06health\x18\x05 \x01(\tR\x06health\x12-\n" +
 	"\bproblems\x18\x06 \x03(\v2\x11.detcd.v1.ProblemR\bproblems\x12(\n" +
-	"\amembers\x18\a \x03(\v2\x0e.detcd.v1.PeerR\amembers\"4\n" +
+	"\amembers\x18\a \x03(\v2\x0e.detcd.v1.PeerR\amembers\x12'\n" +
+	"\x06events\x18\b \x03(\v2\x0f.detcd.v1.EventR\x06events\"4\n" +
 	"\x06Series\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\x01R\x06values\"M\n" +
@@ -2497,14 +2674,15 @@ const file_inspect_proto_rawDesc = "" +
 	"\apending\x18\a \x01(\bR\apending\x12\x16\n" +
 	"\x06health\x18\b \x01(\tR\x06health\x12#\n" +
 	"\rother_cluster\x18\t \x01(\bR\fotherCluster\"\x0f\n" +
-	"\rReportRequest\"\xd9\x01\n" +
+	"\rReportRequest\"\x82\x02\n" +
 	"\x0eReportResponse\x12'\n" +
 	"\x05about\x18\x01 \x03(\v2\x11.detcd.v1.SettingR\x05about\x12-\n" +
 	"\bsettings\x18\x02 \x03(\v2\x11.detcd.v1.SettingR\bsettings\x12-\n" +
 	"\bproblems\x18\x03 \x03(\v2\x11.detcd.v1.ProblemR\bproblems\x12\x10\n" +
 	"\x03log\x18\x04 \x03(\tR\x03log\x12\x18\n" +
 	"\ametrics\x18\x05 \x01(\tR\ametrics\x12\x14\n" +
-	"\x05turns\x18\x06 \x03(\tR\x05turns\"3\n" +
+	"\x05turns\x18\x06 \x03(\tR\x05turns\x12'\n" +
+	"\x05flags\x18\a \x03(\v2\x11.detcd.v1.SettingR\x05flags\"3\n" +
 	"\aSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"\x15\n" +
@@ -2586,7 +2764,7 @@ func file_inspect_proto_rawDescGZIP() []byte {
 }
 
 var file_inspect_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_inspect_proto_goTypes = []any{
 	(ShadowCommand_Action)(0),   // 0: detcd.v1.ShadowCommand.Action
 	(*UsageRequest)(nil),        // 1: detcd.v1.UsageRequest
@@ -2603,22 +2781,23 @@ var file_inspect_proto_goTypes = []any{
 	(*Author)(nil),              // 12: detcd.v1.Author
 	(*ActivityRequest)(nil),     // 13: detcd.v1.ActivityRequest
 	(*ActivityResponse)(nil),    // 14: detcd.v1.ActivityResponse
-	(*Verdict)(nil),             // 15: detcd.v1.Verdict
-	(*MemberDetails)(nil),       // 16: detcd.v1.MemberDetails
-	(*Numbers)(nil),             // 17: detcd.v1.Numbers
-	(*Series)(nil),              // 18: detcd.v1.Series
-	(*Problem)(nil),             // 19: detcd.v1.Problem
-	(*Busy)(nil),                // 20: detcd.v1.Busy
-	(*Peer)(nil),                // 21: detcd.v1.Peer
-	(*ReportRequest)(nil),       // 22: detcd.v1.ReportRequest
-	(*ReportResponse)(nil),      // 23: detcd.v1.ReportResponse
-	(*Setting)(nil),             // 24: detcd.v1.Setting
-	(*ShadowStatusRequest)(nil), // 25: detcd.v1.ShadowStatusRequest
-	(*ShadowStatus)(nil),        // 26: detcd.v1.ShadowStatus
-	(*SourceMember)(nil),        // 27: detcd.v1.SourceMember
-	(*ShadowCommand)(nil),       // 28: detcd.v1.ShadowCommand
-	(*BackupStateRequest)(nil),  // 29: detcd.v1.BackupStateRequest
-	(*BackupState)(nil),         // 30: detcd.v1.BackupState
+	(*Event)(nil),               // 15: detcd.v1.Event
+	(*Verdict)(nil),             // 16: detcd.v1.Verdict
+	(*MemberDetails)(nil),       // 17: detcd.v1.MemberDetails
+	(*Numbers)(nil),             // 18: detcd.v1.Numbers
+	(*Series)(nil),              // 19: detcd.v1.Series
+	(*Problem)(nil),             // 20: detcd.v1.Problem
+	(*Busy)(nil),                // 21: detcd.v1.Busy
+	(*Peer)(nil),                // 22: detcd.v1.Peer
+	(*ReportRequest)(nil),       // 23: detcd.v1.ReportRequest
+	(*ReportResponse)(nil),      // 24: detcd.v1.ReportResponse
+	(*Setting)(nil),             // 25: detcd.v1.Setting
+	(*ShadowStatusRequest)(nil), // 26: detcd.v1.ShadowStatusRequest
+	(*ShadowStatus)(nil),        // 27: detcd.v1.ShadowStatus
+	(*SourceMember)(nil),        // 28: detcd.v1.SourceMember
+	(*ShadowCommand)(nil),       // 29: detcd.v1.ShadowCommand
+	(*BackupStateRequest)(nil),  // 30: detcd.v1.BackupStateRequest
+	(*BackupState)(nil),         // 31: detcd.v1.BackupState
 }
 var file_inspect_proto_depIdxs = []int32{
 	3,  // 0: detcd.v1.UsageResponse.total:type_name -> detcd.v1.Amount
@@ -2628,47 +2807,51 @@ var file_inspect_proto_depIdxs = []int32{
 	8,  // 4: detcd.v1.FindResponse.keys:type_name -> detcd.v1.FoundKey
 	11, // 5: detcd.v1.HistoryResponse.versions:type_name -> detcd.v1.KeyVersion
 	12, // 6: detcd.v1.KeyVersion.author:type_name -> detcd.v1.Author
-	18, // 7: detcd.v1.ActivityResponse.series:type_name -> detcd.v1.Series
-	19, // 8: detcd.v1.ActivityResponse.problems:type_name -> detcd.v1.Problem
-	20, // 9: detcd.v1.ActivityResponse.prefixes:type_name -> detcd.v1.Busy
-	20, // 10: detcd.v1.ActivityResponse.users:type_name -> detcd.v1.Busy
-	21, // 11: detcd.v1.ActivityResponse.members:type_name -> detcd.v1.Peer
-	17, // 12: detcd.v1.ActivityResponse.others:type_name -> detcd.v1.Numbers
-	16, // 13: detcd.v1.ActivityResponse.details:type_name -> detcd.v1.MemberDetails
-	15, // 14: detcd.v1.ActivityResponse.verdict:type_name -> detcd.v1.Verdict
-	19, // 15: detcd.v1.Verdict.summary:type_name -> detcd.v1.Problem
-	19, // 16: detcd.v1.Verdict.problems:type_name -> detcd.v1.Problem
-	19, // 17: detcd.v1.MemberDetails.certificate_problems:type_name -> detcd.v1.Problem
-	18, // 18: detcd.v1.Numbers.series:type_name -> detcd.v1.Series
-	16, // 19: detcd.v1.Numbers.details:type_name -> detcd.v1.MemberDetails
-	19, // 20: detcd.v1.Numbers.problems:type_name -> detcd.v1.Problem
-	21, // 21: detcd.v1.Numbers.members:type_name -> detcd.v1.Peer
-	24, // 22: detcd.v1.ReportResponse.about:type_name -> detcd.v1.Setting
-	24, // 23: detcd.v1.ReportResponse.settings:type_name -> detcd.v1.Setting
-	19, // 24: detcd.v1.ReportResponse.problems:type_name -> detcd.v1.Problem
-	27, // 25: detcd.v1.ShadowStatus.source_members:type_name -> detcd.v1.SourceMember
-	0,  // 26: detcd.v1.ShadowCommand.action:type_name -> detcd.v1.ShadowCommand.Action
-	1,  // 27: detcd.v1.Inspect.Usage:input_type -> detcd.v1.UsageRequest
-	6,  // 28: detcd.v1.Inspect.Find:input_type -> detcd.v1.FindRequest
-	9,  // 29: detcd.v1.Inspect.History:input_type -> detcd.v1.HistoryRequest
-	13, // 30: detcd.v1.Inspect.Activity:input_type -> detcd.v1.ActivityRequest
-	22, // 31: detcd.v1.Inspect.Report:input_type -> detcd.v1.ReportRequest
-	25, // 32: detcd.v1.Shadow.Status:input_type -> detcd.v1.ShadowStatusRequest
-	28, // 33: detcd.v1.Shadow.Command:input_type -> detcd.v1.ShadowCommand
-	29, // 34: detcd.v1.Backup.State:input_type -> detcd.v1.BackupStateRequest
-	2,  // 35: detcd.v1.Inspect.Usage:output_type -> detcd.v1.UsageResponse
-	7,  // 36: detcd.v1.Inspect.Find:output_type -> detcd.v1.FindResponse
-	10, // 37: detcd.v1.Inspect.History:output_type -> detcd.v1.HistoryResponse
-	14, // 38: detcd.v1.Inspect.Activity:output_type -> detcd.v1.ActivityResponse
-	23, // 39: detcd.v1.Inspect.Report:output_type -> detcd.v1.ReportResponse
-	26, // 40: detcd.v1.Shadow.Status:output_type -> detcd.v1.ShadowStatus
-	26, // 41: detcd.v1.Shadow.Command:output_type -> detcd.v1.ShadowStatus
-	30, // 42: detcd.v1.Backup.State:output_type -> detcd.v1.BackupState
-	35, // [35:43] is the sub-list for method output_type
-	27, // [27:35] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	19, // 7: detcd.v1.ActivityResponse.series:type_name -> detcd.v1.Series
+	20, // 8: detcd.v1.ActivityResponse.problems:type_name -> detcd.v1.Problem
+	21, // 9: detcd.v1.ActivityResponse.prefixes:type_name -> detcd.v1.Busy
+	21, // 10: detcd.v1.ActivityResponse.users:type_name -> detcd.v1.Busy
+	22, // 11: detcd.v1.ActivityResponse.members:type_name -> detcd.v1.Peer
+	18, // 12: detcd.v1.ActivityResponse.others:type_name -> detcd.v1.Numbers
+	17, // 13: detcd.v1.ActivityResponse.details:type_name -> detcd.v1.MemberDetails
+	16, // 14: detcd.v1.ActivityResponse.verdict:type_name -> detcd.v1.Verdict
+	15, // 15: detcd.v1.ActivityResponse.events:type_name -> detcd.v1.Event
+	15, // 16: detcd.v1.ActivityResponse.timeline:type_name -> detcd.v1.Event
+	20, // 17: detcd.v1.Verdict.summary:type_name -> detcd.v1.Problem
+	20, // 18: detcd.v1.Verdict.problems:type_name -> detcd.v1.Problem
+	20, // 19: detcd.v1.MemberDetails.certificate_problems:type_name -> detcd.v1.Problem
+	19, // 20: detcd.v1.Numbers.series:type_name -> detcd.v1.Series
+	17, // 21: detcd.v1.Numbers.details:type_name -> detcd.v1.MemberDetails
+	20, // 22: detcd.v1.Numbers.problems:type_name -> detcd.v1.Problem
+	22, // 23: detcd.v1.Numbers.members:type_name -> detcd.v1.Peer
+	15, // 24: detcd.v1.Numbers.events:type_name -> detcd.v1.Event
+	25, // 25: detcd.v1.ReportResponse.about:type_name -> detcd.v1.Setting
+	25, // 26: detcd.v1.ReportResponse.settings:type_name -> detcd.v1.Setting
+	20, // 27: detcd.v1.ReportResponse.problems:type_name -> detcd.v1.Problem
+	25, // 28: detcd.v1.ReportResponse.flags:type_name -> detcd.v1.Setting
+	28, // 29: detcd.v1.ShadowStatus.source_members:type_name -> detcd.v1.SourceMember
+	0,  // 30: detcd.v1.ShadowCommand.action:type_name -> detcd.v1.ShadowCommand.Action
+	1,  // 31: detcd.v1.Inspect.Usage:input_type -> detcd.v1.UsageRequest
+	6,  // 32: detcd.v1.Inspect.Find:input_type -> detcd.v1.FindRequest
+	9,  // 33: detcd.v1.Inspect.History:input_type -> detcd.v1.HistoryRequest
+	13, // 34: detcd.v1.Inspect.Activity:input_type -> detcd.v1.ActivityRequest
+	23, // 35: detcd.v1.Inspect.Report:input_type -> detcd.v1.ReportRequest
+	26, // 36: detcd.v1.Shadow.Status:input_type -> detcd.v1.ShadowStatusRequest
+	29, // 37: detcd.v1.Shadow.Command:input_type -> detcd.v1.ShadowCommand
+	30, // 38: detcd.v1.Backup.State:input_type -> detcd.v1.BackupStateRequest
+	2,  // 39: detcd.v1.Inspect.Usage:output_type -> detcd.v1.UsageResponse
+	7,  // 40: detcd.v1.Inspect.Find:output_type -> detcd.v1.FindResponse
+	10, // 41: detcd.v1.Inspect.History:output_type -> detcd.v1.HistoryResponse
+	14, // 42: detcd.v1.Inspect.Activity:output_type -> detcd.v1.ActivityResponse
+	24, // 43: detcd.v1.Inspect.Report:output_type -> detcd.v1.ReportResponse
+	27, // 44: detcd.v1.Shadow.Status:output_type -> detcd.v1.ShadowStatus
+	27, // 45: detcd.v1.Shadow.Command:output_type -> detcd.v1.ShadowStatus
+	31, // 46: detcd.v1.Backup.State:output_type -> detcd.v1.BackupState
+	39, // [39:47] is the sub-list for method output_type
+	31, // [31:39] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_inspect_proto_init() }
@@ -2677,14 +2860,14 @@ func file_inspect_proto_init() {
 		return
 	}
 	file_inspect_proto_msgTypes[13].OneofWrappers = []any{}
-	file_inspect_proto_msgTypes[25].OneofWrappers = []any{}
+	file_inspect_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inspect_proto_rawDesc), len(file_inspect_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -61,6 +61,17 @@ func (n *Network) partition(t Trouble, target *Member) func(net.Conn, bool) bool
 	}
 }
 
+// dialerOf returns the member that dialed conn, or nil if it is gone. It works only on Linux.
+// Elsewhere a partition blocks only a member's incoming connections.
+func dialerOf(conn net.Conn, members []*Member) *Member {
+	for _, m := range members {
+		if m.process.Dialed(conn) {
+			return m
+		}
+	}
+	return nil
+}
+
 // Reset closes all connections between members. Blocked data is lost.
 func (n *Network) Reset() {
 	for _, p := range n.proxies {

@@ -16,6 +16,8 @@ type Report struct {
 	Verdict string `json:"verdict,omitempty"`
 	// Problems are derived from probing the members.
 	Problems []TopProblem `json:"problems,omitempty"`
+	// Events is the timeline of the members that responded, which it identifies by ID.
+	Events []string `json:"events,omitempty"`
 }
 
 // ReportMember is one member's section of a Report.
@@ -27,9 +29,11 @@ type ReportMember struct {
 	Status   []Setting    `json:"status,omitempty"`
 	About    []Setting    `json:"about,omitempty"`
 	Problems []TopProblem `json:"problems,omitempty"`
-	Settings []Setting    `json:"settings,omitempty"`
-	Log      []string     `json:"log,omitempty"`
-	Turns    []string     `json:"turns,omitempty"` // a table of recent event loop iterations
+	// Flags are those that differ from their defaults. Settings is the resulting configuration.
+	Flags    []Setting `json:"flags,omitempty"`
+	Settings []Setting `json:"settings,omitempty"`
+	Log      []string  `json:"log,omitempty"`
+	Turns    []string  `json:"turns,omitempty"` // a table of recent event loop iterations
 	// Hour has the series of the last hour, as text because values may be missing.
 	Hour    []Setting `json:"hour,omitempty"`
 	Metrics string    `json:"metrics,omitempty"`
@@ -64,6 +68,7 @@ func (r Report) simple(w *simpleWriter) {
 		lines("Verdict", []string{r.Verdict})
 	}
 	settings("Problems", numberProblems(r.Problems))
+	lines("Events (UTC)", r.Events)
 	for i, m := range r.Members {
 		w.printf("\n# Member %d of %d: %s\n", i+1, len(r.Members), m.ID)
 		if m.Error != "" {
@@ -75,6 +80,7 @@ func (r Report) simple(w *simpleWriter) {
 		settings("Status", m.Status)
 		settings("Build", m.About)
 		settings("Problems", numberProblems(m.Problems))
+		settings("Flags", m.Flags)
 		settings("Settings", m.Settings)
 		lines("Recent server log", m.Log)
 		lines("Recent event loop turns", m.Turns)

@@ -36,6 +36,8 @@ type Member struct {
 	// Certificates returns the certificate expiry of the ports "peer" and "client", if they use
 	// TLS.
 	Certificates func() map[string]time.Time
+	// FailingReloads, unless nil, reports for those ports whether their TLS files fail to reload.
+	FailingReloads func() map[string]bool
 	// BackupUnset is set if continuous backup is neither configured nor explicitly disabled.
 	BackupUnset bool
 }
@@ -259,6 +261,10 @@ func (m *Member) collectResources(s sampleSink) {
 		}
 	}
 	for portName, expiry := range m.Certificates() {
+		s.boolGauge("detcd_certificate_reload_failing", m.FailingReloads != nil &&
+			m.FailingReloads()[portName],
+			"1 while the port's TLS files are unusable, and their previous contents are in effect.",
+			"port", portName)
 		s.gauge("detcd_certificate_expiry_timestamp_seconds", expiry.Unix(),
 			"Earliest expiry of the port's certificates and their CAs, in Unix seconds.",
 			"port", portName)

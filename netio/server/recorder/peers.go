@@ -35,7 +35,7 @@ type peerCache struct {
 }
 
 // Numbers returns this member's time series for the last hour and its problems, as served at Path.
-// The same facts are public at /metrics.
+// The same facts are public at /metrics, and the events are as harmless.
 func (r *Recorder) Numbers() *inspectpb.Numbers {
 	points := r.recentPoints(time.Hour)
 	times, series := toSeries(points)
@@ -43,6 +43,7 @@ func (r *Recorder) Numbers() *inspectpb.Numbers {
 	return &inspectpb.Numbers{
 		Member: uint64(r.source.ID), UnixMs: times, Series: series, Details: r.details(),
 		Health: d.status.Health.Cause.String(), Problems: d.problems(), Members: d.members,
+		Events: r.events(),
 	}
 }
 

@@ -52,7 +52,8 @@ type diagnosis struct {
 	filesMissing bool
 	damagedFiles uint64
 	// certExpiries is keyed by port name.
-	certExpiries map[string]time.Time
+	certExpiries   map[string]time.Time
+	failingReloads map[string]bool
 	// maxConnections is the limit for clients. manualDisarm is set if only operators clear alarms.
 	maxConnections int
 	manualDisarm   bool
@@ -70,9 +71,14 @@ func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diag
 	v := r.source.Driver.View()
 	defer v.Release()
 	stored, _ := v.Sizes()
+	var failingReloads map[string]bool
+	if r.source.FailingReloads != nil {
+		failingReloads = r.source.FailingReloads()
+	}
 	return &diagnosis{
-		exemptBytes: stored - v.QuotaBytes(),
-		now:         time.Now(), status: r.source.Driver.Status(), members: members, alarms: v.Alarms(), points: points,
+		failingReloads: failingReloads,
+		exemptBytes:    stored - v.QuotaBytes(),
+		now:            time.Now(), status: r.source.Driver.Status(), members: members, alarms: v.Alarms(), points: points,
 		filesMissing: r.source.Astray() != nil, damagedFiles: r.source.Metrics.Damaged(), certExpiries: r.source.Certificates(),
 		maxConnections: r.source.Descriptors.MaxClients, manualDisarm: r.source.Config.KeepAlarms,
 		turnDuration: r.source.Turns.currentDuration(time.Now()), starting: r.source.Starting != nil && r.source.Starting(),
@@ -89,6 +95,7 @@ func (d *diagnosis) problems() []*inspectpb.Problem {
 	d.checkResources()
 	d.checkDisk()
 	d.checkCertificates()
+	d.checkReloads()
 	d.checkClients()
 	d.checkBackups()
 	d.checkShadow()
@@ -309,6 +316,16 @@ func (d *diagnosis) checkCertificates() {
 			p.Text = fmt.Sprintf("This member's TLS certificate for %s has expired.", port.to)
 		}
 		d.found = append(d.found, p)
+	}
+}
+
+func (d *diagnosis) checkReloads() {
+	for _, port := range []string{"client", "peer"} {
+		if d.failingReloads[port] {
+			d.addUrgent("It uses the previous ones, but cannot restart. Replace the files: its "+
+				"server log has the error. See docs/security.md#rotate-certificates.",
+				"This member cannot reload the TLS files of its %s port.", port)
+		}
 	}
 }
 

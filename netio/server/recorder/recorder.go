@@ -33,6 +33,8 @@ type Source struct {
 	Descriptors *capacity.Descriptors
 	Lines       *logging.Lines // the end of the server log
 	Turns       *Turns
+	// Events returns the member's recent events. It may be nil.
+	Events func() []*inspectpb.Event
 	// Starting reports whether the member has yet to join its cluster. Nil means that it has
 	// joined.
 	Starting func() bool

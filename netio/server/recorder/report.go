@@ -33,10 +33,16 @@ func (r *Recorder) Report() *inspectpb.ReportResponse {
 		{Name: "system", Value: runtime.GOOS + "/" + runtime.GOARCH}, {Name: "processors", Value: fmt.Sprint(runtime.GOMAXPROCS(0))},
 		{Name: "format", Value: fmt.Sprint(int(status.Format))}, {Name: "role", Value: fmt.Sprint(status.Role)},
 	}
+	var flags []*inspectpb.Setting
+	for _, flag := range r.source.Config.ReportedFlags {
+		name, value, _ := strings.Cut(flag, "=")
+		flags = append(flags, &inspectpb.Setting{Name: name, Value: value})
+	}
 	metrics, _ := r.source.Metrics.Registry.Gather() // unreadable metrics are omitted
 	return &inspectpb.ReportResponse{
 		About: about, Settings: redactedSettings("", reflect.ValueOf(*r.source.Config)), Problems: r.newDiagnosis(points, members).problems(),
 		Log: r.source.Lines.Last(), Metrics: harmless.Metrics(metrics), Turns: r.source.Turns.lines(time.Now()),
+		Flags: flags,
 	}
 }
 

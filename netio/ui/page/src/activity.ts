@@ -16,17 +16,33 @@ export interface Details {
   version?: string; format?: number;
   certificate_expiry_unix_ms?: string; certificate_problems?: Problem[];
 }
-/** One member's time series. */
+/** A fact of the timeline. members are the IDs of those that recorded it. */
+export interface TimelineEvent {
+  unix_ms: string; text: string; problem?: boolean; members?: string[];
+  repeats?: number; last_unix_ms?: string;
+}
+/** One member's time series, and the members as it sees them. */
 export interface Recorded {
-  details?: Details;
+  details?: Details; members?: Peer[];
+  /** As in Peer. Only the other members send it. */
+  health?: string;
+  /** Only its presence matters here: an older member sends none. */
+  events?: unknown[];
   unix_ms?: string[]; series?: { name: string; values?: (number | string)[] }[];
 }
 export interface Activity extends Recorded {
-  problems?: Problem[]; prefixes?: Busy[]; users?: Busy[]; members?: Peer[];
+  problems?: Problem[]; prefixes?: Busy[]; users?: Busy[];
   /** Set only in a shadow cluster. */
   shadow_behind_ms?: string;
   others?: (Recorded & { member: string })[];
   verdict?: Verdict;
+  /** The events of all members that responded, oldest first. */
+  timeline?: TimelineEvent[];
+}
+
+/** A member's part of a response from member me, if it has one. */
+export function recordOf(all: Activity | null, id: string, me: string): Recorded | null {
+  return id === me ? all : all?.others?.find((o) => o.member === id) ?? null;
 }
 
 /** The values of a series; null if unknown. */

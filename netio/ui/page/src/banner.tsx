@@ -6,45 +6,36 @@ import { duration } from './bytes';
 import { members, type Outage, status } from './health';
 import { useAsked } from './parts';
 
+/** The states of a verdict that explain why a call that needs a quorum gets no response. */
+const explaining = ['split', 'no_quorum', 'degraded'];
+
 export function Banner({ outage }: { outage: Outage }) {
   const [now, tick] = useState(Date.now());
   useEffect(() => {
     const timer = setInterval(() => tick(Date.now()), 1000);
     return () => clearInterval(timer);
   }, []);
+  const silent = outage.kind === 'silent';
+  const { data, error } = useAsked(async (stop) => (silent || asksForLogin.value ? null
+    : own<Activity>('activity', { seconds: 1, others: true }, stop)), [silent], 1000);
+  const verdict = !error && explaining.includes(data?.verdict?.state ?? '') && data?.verdict;
   const me = members.value.find((m) => m.ID === status.value?.header.member_id);
-  const who = me?.name ? `Member ${me.name}` : 'This member';
+  const who = me?.name ? `member ${me.name}` : 'this member';
   // Screen readers must not announce the time every second.
   const time = <span aria-live="off">{duration(Math.max(1, (now - outage.since) / 1000))}</span>;
+  const stale = 'The data shown may be stale.';
   return (
-    <div class="banner" role="alert">
-      {outage.kind === 'silent'
-        ? <p><strong>{who} has been unreachable for {time}.</strong>
-          {status.value && ' Showing the last known state.'} Reconnecting
-          automatically.<Elsewhere /></p>
-        : <p><strong>{who} has had no quorum for {time}. Writes are unavailable.</strong>{' '}
-          {asksForLogin.value ? 'Logging in requires quorum.' : 'The data shown may be stale.'}{' '}
-          <Remedy /><Elsewhere /></p>}
+    <div class={'banner' + (verdict ? ' bad' : '')} role="alert"
+      data-test={verdict ? 'verdict' : undefined} data-state={verdict ? verdict.state : undefined}>
+      <p>
+        {verdict ? <><strong>{verdict.summary.text}.</strong> {stale} {verdict.summary.advice}</>
+          : silent ? <><strong>No response from {who} for {time}.</strong>
+            {status.value && ' Showing the last known state.'} Reconnecting automatically.</>
+            : <><strong>No response from {who} for {time} to a call that needs its peers.</strong>
+              {' '}{asksForLogin.value ? 'Logging in requires quorum.' : stale}</>}
+        <Elsewhere />
+      </p>
     </div>
-  );
-}
-
-/** The cause and its remedy. Only quorum loss calls for restarts, which would worsen a split. */
-function Remedy() {
-  const body = { seconds: 1, others: true };
-  const { data } = useAsked(
-    async (stop) => (asksForLogin.value ? null : own<Activity>('activity', body, stop)), [], 1000);
-  if (data?.verdict && ['split', 'degraded'].includes(data.verdict.state)) {
-    return <>{data.verdict.summary.text}. {data.verdict.summary.advice}</>;
-  }
-  const names = (data?.members ?? []).filter((m) => !m.reached && m.name).map((m) => m.name!);
-  const list = new Intl.ListFormat('en').format(names.sort());
-  return (
-    <>
-      {names.length > 0 && `${list} ${names.length === 1 ? 'is' : 'are'} unreachable. `}
-      Restart the failed members, or check the network. If they are permanently lost, see{' '}
-      <code>docs/disaster-recovery.md#recover-from-quorum-loss</code>.
-    </>
   );
 }
 

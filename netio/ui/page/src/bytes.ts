@@ -95,3 +95,15 @@ export function duration(s: number): string {
   const rest = small ? Math.floor((s % large) / small[0]) : 0;
   return `${Math.floor(s / large)} ${name}` + (rest ? ` ${rest} ${small[1]}` : '');
 }
+
+/** A rate per second. */
+export function rate(n: number): string {
+  if (n >= 1000) return (n / 1000).toFixed(n < 10000 ? 1 : 0) + 'k/s';
+  return (n < 10 && n % 1 ? n.toFixed(1) : Math.round(n)) + '/s';
+}
+
+/** A latency in milliseconds. */
+export function ms(n: number): string {
+  if (n >= 1000) return (n / 1000).toFixed(1) + ' s';
+  return (n < 10 && n % 1 ? n.toFixed(1) : Math.round(n)) + ' ms';
+}

@@ -1,9 +1,10 @@
 // A live list of changes under a prefix.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Change, Failure, watch } from './api';
-import { type Bytes, count, encode, quoted, readable, size } from './bytes';
+import { type Change, Failure, own, watch } from './api';
+import { type Bytes, count, encode, quoted, readable, size, toBase64 } from './bytes';
 import { Difference } from './difference';
 import { outage, withMajority } from './health';
+import { type Author, By } from './key';
 import { Card, Command, explain, KeyLink } from './parts';
 import { mayRead } from './rights';
 import { go, link, place } from './state';
@@ -81,7 +82,42 @@ export function Changes() {
   );
 }
 
+/** How long an entry must be in view before its author is fetched, in milliseconds. */
+const authorDelay = 400;
+/** Authors are fetched one at a time, as a browser has few connections. */
+let authorQueue: Promise<unknown> = Promise.resolve();
+
+/** A change's author, which a watch event lacks. A busy list scrolls by without any call. */
+function useAuthor({ kv }: Change, row: { current: Element | null }): Author | null {
+  const [author, setAuthor] = useState<Author | null>(null);
+  useEffect(() => {
+    let timer = 0;
+    let inView = false;
+    const fetchAuthor = async () => {
+      if (!inView) return;
+      const body = { key: toBase64(kv.key), before: String(kv.mod + 1), limit: 1, without_values: true };
+      type Versions = { versions?: { mod_revision?: string; author?: Author }[] };
+      const found = (await withMajority((stop) => own<Versions>('history', body, stop)))?.versions?.[0];
+      if (Number(found?.mod_revision) !== kv.mod) return;
+      observer.disconnect();
+      setAuthor({ ...found?.author, unix_ms: undefined }); // the row has its own time
+    };
+    const observer = new IntersectionObserver((entries) => {
+      inView = entries.at(-1)!.isIntersecting;
+      clearTimeout(timer);
+      // After an error, such as a compaction, the author stays unknown.
+      const enqueue = () => { authorQueue = authorQueue.then(fetchAuthor).catch(() => {}); };
+      if (inView) timer = window.setTimeout(enqueue, authorDelay);
+    });
+    observer.observe(row.current!);
+    return () => { inView = false; clearTimeout(timer); observer.disconnect(); };
+  }, []);
+  return author;
+}
+
 function Entry({ change: c }: { change: Seen }) {
+  const row = useRef<HTMLLIElement>(null);
+  const author = useAuthor(c, row);
   const [open, setOpen] = useState(false);
   const [sides, setSides] = useState<[string, string] | null>(null);
   const [secret, setSecret] = useState(isSecret(c.kv.key));
@@ -94,12 +130,14 @@ function Entry({ change: c }: { change: Seen }) {
     })();
   }, [open]);
   return (
-    <li>
+    <li ref={row}>
       <div class="row">
         <time class="dim">{c.at.toLocaleTimeString()}</time>
         <span class={'badge ' + (c.kind === 'delete' ? 'bad' : c.before ? '' : 'accent')}>{c.kind === 'delete' ? 'deleted' : c.before ? 'updated' : 'created'}</span>
         <KeyLink name={c.kv.key} />
         <span class="dim">{c.kind === 'put' && size(c.kv.value.length)}</span>
+        <span class="dim">revision {c.kv.mod}</span>
+        {author && <span><By author={author} /></span>}
         {secret ? <span class="dim end">secret</span> : <button type="button" class="quiet end" aria-expanded={open} onClick={() => setOpen(!open)}>{open ? 'Hide diff' : 'Show diff'}</button>}
       </div>
       {open && sides && <Difference before={sides[0]} after={sides[1]} />}

@@ -1,13 +1,11 @@
 // The cluster's charts: all members side by side, or all series of one member.
 import { useEffect, useState } from 'preact/hooks';
 import { type Activity, numbers, type Recorded } from './activity';
-import { count, duration, size } from './bytes';
+import { count, duration, ms, rate, size } from './bytes';
 import { type Member, type Status } from './health';
 import { Card, Command } from './parts';
-import { type Line, Plot } from './plot';
-
-const rate = (n: number) => (n >= 1000 ? (n / 1000).toFixed(n < 10000 ? 1 : 0) + 'k/s' : (n < 10 && n % 1 ? n.toFixed(1) : Math.round(n)) + '/s');
-const ms = (n: number) => (n >= 1000 ? (n / 1000).toFixed(1) + ' s' : n < 10 && n % 1 ? n.toFixed(1) + ' ms' : Math.round(n) + ' ms');
+import { type Line, type Mark, Plot } from './plot';
+import { describe } from './timeline';
 
 const few = (n: number) => (n >= 10 ? count(Math.round(n)) : String(Number(n.toFixed(n < 1 ? 2 : 1))));
 
@@ -16,8 +14,8 @@ interface Drawn { times: number[]; plots: (Chart & { lines: Line[] })[] }
 
 /** The charts of one member: the series in each, and their labels. */
 const ofOne: (Chart & { lines: Record<string, string> })[] = [
-  { title: 'Request rate', show: rate, least: 1, lines: { puts: 'puts', deletes: 'deletes', ranges: 'reads', events: 'watch events' } },
   { title: 'Latency', show: ms, lines: { write_p50_ms: 'write p50', write_p99_ms: 'write p99', sync_p99_ms: 'fsync p99' } },
+  { title: 'Request rate', show: rate, least: 1, lines: { puts: 'puts', deletes: 'deletes', ranges: 'reads', events: 'watch events' } },
   { title: 'Memory', show: size,
     lines: { resident_bytes: 'RSS', memory_bytes: 'live', memory_limit_bytes: 'limit' } },
   { title: 'Disk usage', show: size, lines: { disk_bytes: 'on disk', data_bytes: 'database size' } },
@@ -27,13 +25,14 @@ const ofOne: (Chart & { lines: Record<string, string> })[] = [
 
 /** The charts of all members: one series each, with a line for each member. */
 const ofAll: (Chart & { series: string })[] = [
-  { title: 'Put requests', series: 'puts', show: rate, least: 1 },
-  { title: 'Read requests', series: 'ranges', show: rate, least: 1 },
   { title: 'Write latency (p99)', series: 'write_p99_ms', show: ms, least: 1 },
   { title: 'fsync latency (p99)', series: 'sync_p99_ms', show: ms, least: 1 },
-  { title: 'Memory (RSS)', series: 'resident_bytes', show: size },
-  { title: 'Memory (live heap and runtime)', series: 'memory_bytes', show: size },
+  { title: 'Put requests', series: 'puts', show: rate, least: 1 },
+  { title: 'Read requests', series: 'ranges', show: rate, least: 1 },
   { title: 'CPU usage (cores)', series: 'processors', show: few, least: 0.5 },
+  { title: 'Memory (RSS)', series: 'resident_bytes', show: size },
+  { title: 'Database size', series: 'data_bytes', show: size },
+  { title: 'Free disk space', series: 'disk_free_bytes', show: size },
   { title: 'Clients', series: 'clients', show: few, least: 4 },
   { title: 'Watchers', series: 'watchers', show: few, least: 4 },
 ];
@@ -79,11 +78,22 @@ function drawAll(all: { name: string; recorded: Recorded }[]): Drawn {
   return { times, plots: plots.filter((p) => p.lines.some(known)) };
 }
 
+/** The time ranges, in minutes. */
+const ranges = [5, 15, 60];
+
+/** Keeps the points of the last minutes. */
+function within({ times, plots }: Drawn, minutes: number): Drawn {
+  const first = Math.max(0, times.findIndex((t) => t >= times.at(-1)! - minutes * 60));
+  const cut = (l: Line): Line => ({ ...l, values: l.values.slice(first) });
+  return { times: times.slice(first), plots: plots.map((p) => ({ ...p, lines: p.lines.map(cut) })) };
+}
+
 /** The last hour. activity is from the serving member, me. fetched adds the others. */
 export function Hour({ activity, fetched, members, me }: {
   activity: Activity; fetched: Activity | null; members: Member[]; me: string;
 }) {
   const [chosen, choose] = useState('');
+  const [minutes, setMinutes] = useState(60);
   const all = members.filter((m) => m.name).map((m) => ({
     id: m.ID, name: m.name!,
     recorded: (m.ID === me ? fetched ?? activity : fetched?.others?.find((o) => o.member === m.ID)) ?? {},
@@ -91,7 +101,16 @@ export function Hour({ activity, fetched, members, me }: {
   if (all.length === 0) return null;
   const one = all.length === 1 ? all[0] : all.find((m) => m.id === chosen);
   const missing = (one ? [one] : all).filter((m) => fetched && !m.recorded.unix_ms);
-  const { times, plots } = one ? drawOne(one.recorded) : drawAll(all);
+  const { times, plots } = within(one ? drawOne(one.recorded) : drawAll(all), minutes);
+  const marks = (fetched?.timeline ?? []).map((e): Mark => (
+    { time: Number(e.unix_ms) / 1000, text: describe(e), problem: e.problem ?? false }));
+  const range = (
+    <div class="choice" role="group" aria-label="Time range">
+      {ranges.map((m) => (
+        <button type="button" key={m} aria-pressed={m === minutes}
+          onClick={() => setMinutes(m)}>{m === 60 ? '1 h' : `${m} min`}</button>))}
+    </div>
+  );
   const choice = all.length > 1 && (
     <div class="choice" role="group" aria-label="Metrics for">
       {[{ id: '', name: 'All members' }, ...all].map((m) => (
@@ -100,13 +119,13 @@ export function Hour({ activity, fetched, members, me }: {
     </div>
   );
   return (
-    <Card title="Metrics (last hour)" wide extra={choice}>
+    <Card title="Metrics" wide extra={<div class="row choices">{choice}{range}</div>}>
       {missing.length > 0 && <p class="note">
         No metrics from {missing.map((m) => m.name).join(', ')}: unreachable, or running an older version.
       </p>}
       {times.length === 1 && <p class="dim">Collecting the first samples…</p>}
       {times.length > 1 && <div class="plots">{plots.map((p) => (
-        <Plot key={p.title} title={p.title} times={times} lines={p.lines} show={p.show} least={p.least} />))}
+        <Plot key={p.title} {...p} times={times} marks={marks} />))}
       </div>}
       <Command line="detcdctl top --cluster" />
     </Card>

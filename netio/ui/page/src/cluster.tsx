@@ -1,12 +1,14 @@
-// The cluster view: members, health and problems.
+// The cluster view: health, members, events and charts.
 import { type Activity, type Details, newest, type Peer, type Problem } from './activity';
 import { own } from './api';
 import { type Bytes, count, duration, fromBase64, plural, readable, size } from './bytes';
 import { Hour, SinceOpened } from './charts';
 import * as health from './health';
 import { type Member, outage, type Status } from './health';
-import { Bar, Card, Command, KeyLink, Table, Trouble, useAsked } from './parts';
+import { Members } from './members';
+import { Bar, Card, KeyLink, Table, Trouble, useAsked } from './parts';
 import { link } from './state';
+import { Timeline } from './timeline';
 import { Health } from './verdict';
 
 interface Alarm { memberID?: string; alarm?: string }
@@ -48,8 +50,8 @@ export function Cluster() {
   // A separate call, as it waits for unresponsive members. News in the first call repeats it early.
   const news = [activity.data?.problems?.length, activity.data?.members?.map((p) => p.health)];
   const { data: fetched, error: stale } = useAsked(
-    async (stop) => activity.data && own<Activity>('activity', { others: true }, stop),
-    [null, !activity.data, news.join()], 5000);
+    async (stop) => activity.data && own<Activity>('activity', { others: true, events: true }, stop),
+    [null, !activity.data, news.join(), status?.leader], 5000);
   if (!status) return <><h1>Cluster</h1><Trouble error={health.refusal.value} /></>;
   const peers = activity.data?.members ?? [];
   const told = activity.data?.problems;
@@ -60,13 +62,10 @@ export function Cluster() {
     ...(told?.length ? told : problemsOf(status, members, alarmsOf(status), peers)),
     ...members.filter((m) => !isMe(m)).flatMap((m) => certificateProblems(m, details(m))),
   ];
-  const expiryColumn = members.some((m) => details(m)?.certificate_expiry_unix_ms)
-    ? [{ head: 'TLS expiry', cell: (m: Member) => <Expiry details={details(m)} /> }] : [];
   const quota = Number(status.dbSizeQuota ?? 0);
   const stored = Number(status.dbSizeInUse ?? 0);
   const leader = members.find((m) => m.ID === status.leader);
-  const me = members.find(isMe);
-  const [keys, free] = [newest(activity.data, 'keys'), newest(activity.data, 'disk_free_bytes')];
+  const keys = newest(activity.data, 'keys');
   const unshipped = newest(activity.data, 'unshipped_seconds');
   const behind = activity.data?.shadow_behind_ms;
   return (
@@ -78,33 +77,21 @@ export function Cluster() {
         It is read-only.
       </p>}
       <Health verdict={stale ? undefined : fetched?.verdict} fallback={problems} />
+      <Members status={status} own={activity.data} all={fetched} />
+      {fetched && <Timeline all={fetched} me={status.header.member_id} />}
       <dl class="tiles">
         <div><dt>Leader</dt><dd data-test="leader">{leader?.name ?? (Number(status.leader ?? 0) ? 'unknown' : 'none')}</dd><small>term {count(status.raftTerm ?? 0)}</small></div>
-        <div><dt>Revision</dt><dd>{status.header.revision ?? 0}</dd><small>{keys === null ? 'increases with each write' : plural(keys, 'key')}</small></div>
+        <div><dt>Revision</dt><dd class="revision">{status.header.revision ?? 0}</dd><small>{keys === null ? 'increases with each write' : plural(keys, 'key')}</small></div>
         <div><dt>Database size</dt><dd>{size(stored)}</dd>{quota > 0 ? <><Bar part={stored / quota} label="Quota usage" /><small>of {size(quota)} quota</small></> : <small>no quota</small>}</div>
-        {free === null ? <div><dt>API</dt><dd>{status.version}</dd><small>compatible etcd version</small></div>
-          : <div><dt>Free disk space</dt><dd>{size(free)}</dd><small>on member {me?.name}</small></div>}
+        {!activity.data && <div>
+          <dt>API</dt><dd>{status.version}</dd><small>compatible etcd version</small>
+        </div>}
         {unshipped !== null && <div>
           <dt>Continuous backup</dt>
           <dd>{unshipped < 1 ? 'up to date' : `${duration(unshipped)} behind`}</dd>
           <small>{unshipped < 1 ? 'all writes uploaded' : 'newer writes not yet uploaded'}</small>
         </div>}
       </dl>
-      <Card title="Members" wide>
-        <Table label="Members" rows={members} id={(m) => m.ID} columns={[
-          { head: 'Name', by: (m) => m.name ?? '', cell: (m) => <><strong>{m.name || '(not started)'}</strong>{m.ID === status.header.member_id && <span class="dim"> (this member)</span>}</> },
-          { head: 'Role', cell: (m) => <Role member={m} leader={leader?.ID} peers={peers} /> },
-          { head: 'Status', cell: (m) => <Progress member={m} peer={peers.find((p) => p.id === m.ID)} status={status} /> },
-          { head: 'Version', cell: (m) => details(m)?.version ?? '-' },
-          { head: 'Format', cell: (m) => details(m)?.format ?? '-' },
-          ...expiryColumn,
-          { head: 'Client URLs', cell: (m) => <code>{(m.clientURLs ?? []).join(' ')}</code> },
-          { head: 'Peer URLs', cell: (m) => <code>{(m.peerURLs ?? []).join(' ')}</code> },
-          { head: 'ID', cell: (m) => <code class="dim">{BigInt(m.ID).toString(16)}</code> },
-        ]} />
-        {/* `endpoint status --cluster` needs a quorum for its member list. */}
-        <Command line={outage.value ? 'detcdctl top --cluster' : 'detcdctl endpoint status --cluster -w table'} />
-      </Card>
       {activity.data ? <Hour activity={activity.data} fetched={fetched} members={members} me={status.header.member_id} /> : <SinceOpened status={status} />}
       {activity.data && <Busiest activity={activity.data} />}
     </>
@@ -115,40 +102,6 @@ export function Cluster() {
 function certificateProblems(member: Member, details?: Details): Problem[] {
   return (details?.certificate_problems ?? []).map((p) => (
     { ...p, text: p.text.replace('This member', () => member.name || 'A new member') }));
-}
-
-function Expiry({ details }: { details?: Details }) {
-  if (!details?.certificate_expiry_unix_ms) return <>-</>;
-  const at = new Date(Number(details.certificate_expiry_unix_ms)).toISOString();
-  const style = details.certificate_problems?.length ? 'badge bad' : 'badge';
-  return <time class={style} dateTime={at} title={at}>{at.slice(0, 10)}</time>;
-}
-
-function Role({ member, leader, peers }: { member: Member; leader?: string; peers: Peer[] }) {
-  const pending = peers.some((p) => p.id === member.ID && p.pending);
-  if (pending) return <span class="badge">pending voter</span>;
-  if (member.ID === leader) return <span class="badge accent">leader</span>;
-  return <span class="badge">{member.isLearner ? 'learner' : leader ? 'follower' : 'voter'}</span>;
-}
-
-function Progress({ member, peer, status }: { member: Member; peer?: Peer; status: Status }) {
-  const last = Number(status.raftIndex ?? 0);
-  if (peer?.other_cluster) return <span class="badge bad">different cluster</span>;
-  if (peer?.reached && peer.health && peer.health !== 'healthy') {
-    return <span class="badge bad">unhealthy ({peer.health})</span>;
-  }
-  if (member.ID === status.header.member_id) {
-    if (outage.value) return <span class="dim">may be behind</span>;
-    const behind = last - Number(status.raftAppliedIndex ?? 0);
-    return <>{behind > 1000 ? `${count(behind)} entries to apply` : 'up to date'}</>;
-  }
-  if (!peer || outage.value?.kind === 'silent') return <span class="dim">unknown</span>;
-  if (!peer.reached) return <span class="badge bad">unreachable</span>;
-  const match = Number(peer.match ?? 0);
-  if (outage.value) return <span class="dim">recently connected</span>;
-  if (member.ID === status.leader) return <>up to date</>;
-  if (!match) return <>connected <span class="dim">(see the leader for lag)</span></>;
-  return <>{last - match > 1000 ? `${count(last - match)} entries behind` : peer.health ? 'up to date' : 'connected'}</>;
 }
 
 function Written({ name }: { name: Bytes }) {

@@ -2,16 +2,20 @@
 import { type ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { Failure, type KeyValue, noLease, writeIfSame } from './api';
-import { type Bytes, duration, encode } from './bytes';
+import { type Bytes, duration, encode, quoted } from './bytes';
 import { Difference } from './difference';
 import { outage, withMajority } from './health';
 import { inQueue, leaseName, timeToLive } from './lease';
-import { explain, Trouble, useAsked } from './parts';
+import { Command, explain, Trouble, useAsked } from './parts';
 import { typing } from './typing';
-import { comparable, type Meaning } from './value';
+import { comparable, isKubernetes, type Meaning } from './value';
 
 /** A pending write. text is the editor's initial content; if null, value is restored. */
-export interface Draft { text: string | null; value: Bytes; lease: string; why: string }
+export interface Draft {
+  text: string | null; value: Bytes; lease: string; why: string;
+  /** The revision that is restored. */
+  revision?: number;
+}
 
 interface Target { name: Bytes; kv: KeyValue | null; done: (what: string) => void }
 
@@ -77,6 +81,20 @@ export function Edit({ name, kv, draft, cancel, done, reload }: Target & {
   // Text that is no longer valid JSON is compared by line with the editor's initial content.
   const typed: Sides | null = broken && kv?.value === draft.value
     ? [typing(draft.text!).shown, text] : null;
+  const kubernetes = [draft.value, kv?.value ?? ''].some((v) => isKubernetes(name, v));
+  if (draft.revision && kubernetes) {
+    return (
+      <section class="edit" aria-label={draft.why} ref={section}>
+        <h3>{draft.why}</h3>
+        <p class="note warn">
+          <strong>The web UI does not restore Kubernetes objects.</strong> This command does, after
+          it has checked the namespace and the controllers. See docs/undo.md.
+        </p>
+        <Command line={`detcdctl restore ${quoted(name)} --to-revision ${draft.revision}`} />
+        <div class="row actions">{leave}</div>
+      </section>
+    );
+  }
   return (
     <section class="edit" aria-label={draft.why} ref={section}>
       <h3>{draft.why}</h3>
@@ -201,11 +219,7 @@ function KubernetesWarning({ name }: { name: Bytes }) {
   if (!name.startsWith('/registry/')) return null;
   return (
     <p class="note warn">
-      <strong>This write bypasses Kubernetes validation.</strong> Stop kube-controller-manager
-      and any operators before you restore several objects, or one that was recreated. The
-      namespace must exist. A version with a <code>deletionTimestamp</code> will be deleted
-      again. Unlike the web UI, <code>detcdctl restore</code> checks for these cases. See
-      docs/undo.md.
+      <strong>This write bypasses Kubernetes validation.</strong> Prefer kubectl.
     </p>
   );
 }

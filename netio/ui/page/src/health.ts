@@ -1,8 +1,9 @@
-// Detects whether the serving member responds, and whether it has a quorum.
+// Detects whether the serving member responds.
 //
 // Two probes run continuously: one that the member serves locally, and one that needs a quorum. Any
-// late response counts, so hung members are detected as fast as dead ones. Views use serializable
-// reads, and make all other calls through withMajority.
+// late response counts, so hung members are detected as fast as dead ones. A late response proves
+// no quorum loss: only the member's verdict says that. Views use serializable reads, and make all
+// other calls through withMajority.
 import { effect, signal } from '@preact/signals';
 import { asksForLogin, call, Failure, type Header } from './api';
 
@@ -13,7 +14,7 @@ export interface Status {
   header: Header; version?: string; dbSizeInUse?: string; dbSizeQuota?: string; leader?: string;
   raftIndex?: string; raftAppliedIndex?: string; raftTerm?: string; errors?: string[];
 }
-/** silent: the member does not respond. alone: it responds, but has no quorum. */
+/** silent: the member does not respond. alone: it does, except to calls that need a quorum. */
 export interface Outage { kind: 'silent' | 'alone'; since: number }
 
 /** The member's last status, or its error. */

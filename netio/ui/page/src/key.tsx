@@ -12,7 +12,7 @@ import { link, writable } from './state';
 import { refresh } from './tree';
 import { comparable, type Form, isSecret, type Meaning, meaning, write } from './value';
 
-interface Author { user?: string; address?: string; unix_ms?: string }
+export interface Author { user?: string; address?: string; unix_ms?: string }
 export interface Version {
   mod: number; version: number; deleted: boolean; value: Bytes; lease: string; author: Author | null;
 }
@@ -92,7 +92,7 @@ export function Key({ name }: { name: Bytes }) {
       {data?.means?.kubernetes && <Managers object={data.means.object} />}
       <Command line={`detcdctl get ${quoted(name)}`} />
       {history.data && <History name={name} kv={kv} first={history.data} hidden={hidden}
-        putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, lease: v.lease, why: `Restore revision ${v.mod}` }) : null} />}
+        putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, lease: v.lease, why: `Restore revision ${v.mod}`, revision: v.mod }) : null} />}
       <Trouble error={history.error} />
     </article>
   );
@@ -119,7 +119,7 @@ function Facts({ kv, latest }: { kv: KeyValue; latest?: Version }) {
   );
 }
 
-function By({ author }: { author: Author | null }) {
+export function By({ author }: { author: Author | null }) {
   if (!author) return <span class="dim">unknown author</span>;
   const at = Number(author.unix_ms ?? 0);
   return <>{at > 0 && <time dateTime={new Date(at).toISOString()} title={new Date(at).toLocaleString()}>{ago(at)}</time>} {author.user ? <>by <strong>{author.user}</strong></> : ''}{author.address ? <span class="dim"> from {author.address}</span> : ''}</>;

@@ -142,9 +142,13 @@ export function Table<T>({ label, rows, columns, id, empty }: {
   );
 }
 
-export function Card({ title, children, extra, wide }: { title: string; children: ComponentChildren; extra?: ComponentChildren; wide?: boolean }) {
+export function Card({ title, children, extra, wide, kind = '' }: {
+  title: string; children: ComponentChildren; extra?: ComponentChildren; wide?: boolean;
+  /** A further class for the style sheet. */
+  kind?: string;
+}) {
   return (
-    <section class={'card' + (wide ? ' wide' : '')} aria-label={title}>
+    <section class={'card ' + kind + (wide ? ' wide' : '')} aria-label={title}>
       <header><h2>{title}</h2>{extra}</header>
       {children}
     </section>

@@ -4,6 +4,8 @@ import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
 
 export interface Line { name: string; values: (number | null)[] }
+/** An event, at a time in Unix seconds. */
+export interface Mark { time: number; text: string; problem: boolean }
 
 const dark = matchMedia('(prefers-color-scheme: dark)');
 const scheme = signal(dark.matches);
@@ -12,10 +14,38 @@ dark.addEventListener('change', () => { scheme.value = dark.matches; });
 /** The number of --line-N colors in the style sheet. */
 const colors = 7;
 
-/** A time series chart. times are Unix seconds. The axis extends to `least` or higher. */
-export function Plot({ title, times, lines, show, least = 1e-9 }: {
+/** How close the pointer must come to a mark, in CSS pixels. */
+const markReach = 6;
+
+/** Draws a vertical line for each event. Problems come last, so that they stay visible. */
+function drawMarks(u: uPlot, marks: Mark[], color: (name: string) => string) {
+  const { ctx, bbox } = u;
+  ctx.save();
+  ctx.lineWidth = devicePixelRatio;
+  ctx.setLineDash([3 * devicePixelRatio, 3 * devicePixelRatio]);
+  for (const m of marks.toSorted((a, b) => Number(a.problem) - Number(b.problem))) {
+    const x = Math.round(u.valToPos(m.time, 'x', true));
+    if (x < bbox.left || x > bbox.left + bbox.width) continue;
+    ctx.strokeStyle = color(m.problem ? '--bad' : '--dim');
+    ctx.beginPath();
+    ctx.moveTo(x, bbox.top);
+    ctx.lineTo(x, bbox.top + bbox.height);
+    ctx.stroke();
+  }
+  ctx.restore();
+}
+
+/**
+ * A time series chart. times are Unix seconds. The axis extends to `least` or higher. All charts
+ * share one cursor.
+ */
+export function Plot({ title, times, lines, show, least = 1e-9, marks = [] }: {
   title: string; times: number[]; lines: Line[]; show: (n: number) => string; least?: number;
+  marks?: Mark[];
 }) {
+  const shownMarks = useRef(marks);
+  shownMarks.current = marks;
+  const [near, setNear] = useState('');
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
   const names = lines.map((l) => l.name).join();
@@ -27,13 +57,20 @@ export function Plot({ title, times, lines, show, least = 1e-9 }: {
     const axis = { stroke: color('--dim'), grid: { stroke: color('--line'), width: 1 }, ticks: { show: false }, font: '11px system-ui, sans-serif' };
     const two = (n: number) => String(n).padStart(2, '0');
     const clock = (t: number, seconds: boolean) => { const d = new Date(t * 1000); return `${two(d.getHours())}:${two(d.getMinutes())}${seconds ? ':' + two(d.getSeconds()) : ''}`; };
+    const moved = (u: uPlot) => {
+      point(u.cursor.idx ?? null);
+      const isNear = (m: Mark) => Math.abs(u.valToPos(m.time, 'x') - u.cursor.left!) <= markReach;
+      const pointed = u.over.matches(':hover') && u.cursor.left! >= 0;
+      setNear(pointed ? shownMarks.current.filter(isNear).slice(0, 8).map((m) => m.text).join('\n') : '');
+    };
     const p = new uPlot({
-      width: at.clientWidth, height: 150, cursor: { y: false, points: { size: 6 }, drag: { x: false, y: false } },
-      legend: { show: false }, hooks: { setCursor: [(u) => point(u.cursor.idx ?? null)] },
+      width: at.clientWidth, height: 150, legend: { show: false }, padding: [8, 26, 0, 0],
+      cursor: { y: false, points: { size: 6 }, drag: { x: false, y: false }, sync: { key: 'all' } },
+      hooks: { setCursor: [moved], draw: [(u) => drawMarks(u, shownMarks.current, color)] },
       scales: { y: { range: (_u, _low, high) => [0, Math.max(high, least) * 1.15] } },
       axes: [
-        { ...axis, size: 24, values: (_u, ticks, _i, _s, step) => ticks.map((t) => clock(t, step < 60)) },
-        { ...axis, size: 62, values: (_u, ticks) => ticks.map(show) },
+        { ...axis, size: 24, space: 80, values: (_u, ticks, _i, _s, step) => ticks.map((t) => clock(t, step < 60)) },
+        { ...axis, size: 62, space: 32, values: (_u, ticks) => ticks.map(show) },
       ],
       series: [
         {},
@@ -56,6 +93,7 @@ export function Plot({ title, times, lines, show, least = 1e-9 }: {
     <figure class="plot">
       <figcaption>{title}{at !== null && <time> at {new Date(times[at] * 1000).toLocaleTimeString()}</time>}</figcaption>
       <div ref={box} aria-hidden="true" />
+      {near && <p class="near" role="tooltip">{near}</p>}
       <ul class="legend">{lines.map((l, i) => <li key={l.name} class={'line-' + (i % colors + 1)}>{l.name} <b>{told(l)}</b></li>)}</ul>
     </figure>
   );

@@ -24,6 +24,11 @@ type Stored = Partial<Pick<Meaning, 'object' | 'note' | 'secret'>>;
 /** The prefixes of such values: protobuf, encrypted, and CBOR. */
 const binaryForm = /^(k8s\0|k8s:enc:|\xd9\xd9\xf7)/;
 
+/** Whether a key or its value may be Kubernetes'. The API server can use any prefix. */
+export const isKubernetes = (key: Bytes, value: Bytes): boolean =>
+  key.startsWith('/registry/') || binaryForm.test(value) ||
+  (value.includes('"apiVersion"') && value.includes('"uid"'));
+
 /** Decodes a value on the server, which shares the command line's decoder. */
 async function stored(b: Bytes): Promise<Stored> {
   try {

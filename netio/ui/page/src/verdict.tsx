@@ -7,33 +7,33 @@ const unchecked: Verdict = {
   summary: { text: 'Unchecked: the cluster has a leader, but the health of its members is unknown' },
 };
 
-/** Without a verdict it shows the fallback problems, and never calls the cluster healthy. */
-export function Health({ verdict, fallback }: { verdict?: Verdict; fallback: Problem[] }) {
-  if (outage.value?.kind === 'silent') return null; // the banner reports it
-  const list = verdict ? verdict.problems ?? [] : fallback;
-  return (
-    <>
-      {(verdict || list.length === 0) && <Summary verdict={verdict ?? unchecked} />}
-      {list.length > 0 && <ul class="problems" role="status" aria-label="Problems">
-        {list.map((p) => <li key={p.text} class={'note ' + (p.urgent ? 'bad' : 'warn')}>
-          <strong>{p.text}</strong> {p.advice}
-        </li>)}
-      </ul>}
-    </>
-  );
-}
-
 const styles: Record<string, string> = { healthy: 'good', unchecked: '' };
 
-function Summary({ verdict: { state, summary } }: { verdict: Verdict }) {
-  // The page's own probe detects quorum loss before the member does.
-  if (!summary.urgent && !confirmed.value) return null;
-  const style = summary.urgent ? 'bad' : styles[state] ?? 'warn';
+/**
+ * One box has the verdict and the problems. Without a verdict it shows the fallback problems, and
+ * never calls the cluster healthy. During an outage the banner has the verdict.
+ */
+export function Health({ verdict, fallback }: { verdict?: Verdict; fallback: Problem[] }) {
+  if (outage.value?.kind === 'silent') return null;
+  const list = (verdict ? verdict.problems ?? [] : outage.value ? [] : fallback)
+    .filter((p) => !outage.value || !p.text.includes('unhealthy (no_quorum)'));
+  const { state, summary } = verdict ?? unchecked;
+  const summed = !outage.value && (verdict || list.length === 0) &&
+    (summary.urgent || confirmed.value);
+  if (!summed && list.length === 0) return null;
+  const urgent = summed && summary.urgent || list.some((p) => p.urgent);
+  const style = urgent ? 'bad' : list.length > 0 ? 'warn' : styles[state] ?? 'warn';
   const single = state === 'healthy' && members.value.length === 1;
   return (
-    <p class={'note ' + style} role="status" data-test="verdict" data-state={state}>
-      <strong>{summary.text}.</strong> {summary.advice}
-      {single && 'A single member has no fault tolerance.'}
-    </p>
+    <div class={'note verdict ' + style} role="status"
+      data-test={summed ? 'verdict' : undefined} data-state={state}>
+      {summed && <p>
+        <strong>{summary.text}.</strong> {summary.advice}
+        {single && 'A single member has no fault tolerance.'}
+      </p>}
+      {list.length > 0 && <ul aria-label="Problems">
+        {list.map((p) => <li key={p.text}><b>{p.text}</b> {p.advice}</li>)}
+      </ul>}
+    </div>
   );
 }

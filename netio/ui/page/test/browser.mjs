@@ -72,12 +72,16 @@ async function write(page) {
   await page.locator('.edit').waitFor({ state: 'detached' });
 }
 
+const noQuorum = /Quorum lost|No leader/;
+
 /** Each view tells of an outage, and shows what the member knows. */
 async function looksWithoutMajority(page) {
-  await page.getByRole('alert').getByText('has had no quorum').waitFor();
+  await page.getByRole('alert').getByText(noQuorum).waitFor();
   await view(page, 'Cluster');
-  await page.getByRole('cell', { name: 'm2' }).first().waitFor();
+  await button(page, 'm2').first().click();
+  await shows(page.locator('.events'), 'became unhealthy (no_quorum)');
   check(await page.locator('.note.good').count() === 0, 'all is said to be well');
+  same(await page.getByText(noQuorum).count(), 1);
   await shows(page.locator('.command'), 'detcdctl top --cluster');
   check(await page.getByText('endpoint status').count() === 0, 'a command is named that needs a majority');
   await view(page, 'Keys');
@@ -142,7 +146,8 @@ const steps = {
     const row = (name) => page.getByRole('row').filter({ hasText: name });
     for (const name of Object.keys(members)) {
       await row(name).getByRole('cell', { name: /^\d+\.\d+\.\d+(-dev)?$/ }).waitFor();
-      await row(name).locator('time.bad').waitFor();
+      await row(name).getByRole('button').click();
+      await page.getByRole('region', { name: 'Details of ' + name }).locator('time.bad').waitFor();
     }
     await page.getByText("m2's TLS certificate for clients expires").waitFor();
     // An older member sends no details.
@@ -151,6 +156,58 @@ const steps = {
     await page.route('**/maintenance/status', (route) => route.fulfill({
       json: { header: { member_id: '1', revision: '1234567' }, leader: '1' } }));
     await page.getByText('1234567', { exact: true }).waitFor();
+    await page.context().close();
+  },
+
+  async 'a late response is no quorum loss'() {
+    const page = await open(members.m0);
+    await logIn(page, root);
+    await page.locator('[data-test=verdict]').waitFor();
+    await page.route('**/member/list', () => {}); // never answered
+    const judged = page.waitForResponse((r) => /"seconds":1,/.test(r.request().postData() ?? ''));
+    await shows(page.getByRole('alert'), 'No response from member m0');
+    await (await judged).finished();
+    await page.waitForTimeout(200);
+    same((await page.locator('body').innerText()).match(/no quorum|Quorum lost|Restart the/i), null);
+    await page.context().close();
+  },
+
+  async 'the first screen has the verdict, members and events, whatever their names'() {
+    const page = await open(members.m0, { viewport: { width: 1280, height: 720 } });
+    const name = '<img src=x onerror=alert(1)>';
+    await page.route(/activity|member\/list/, async (route) => {
+      const response = await route.fetch();
+      // In JSON, a bare word m1 occurs only as the name.
+      await route.fulfill({ response, body: (await response.text()).replace(/\bm1\b/g, name) });
+    });
+    await logIn(page, root);
+    await button(page, name).first().waitFor();
+    await shows(page.locator('.events li'), name);
+    await shows(page.locator('.events'), 'was elected leader');
+    for (const part of ['[data-test=verdict]', '.members', '.events li']) {
+      const { y, height } = await page.locator(part).first().boundingBox();
+      check(y + height <= 720, part + ' is below the first screen');
+    }
+    same(await page.locator('main img').count(), 0);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+    await page.context().close();
+  },
+
+  async 'charts share a range and a cursor, and mark events'() {
+    const page = await open(members.m0);
+    const now = Date.now();
+    const times = Array.from({ length: 360 }, (_, i) => String(now - (359 - i) * 10_000));
+    await page.route('**/activity', (route) => route.fulfill({ json: {
+      unix_ms: times, series: ['puts', 'ranges'].map((name) => ({ name, values: times.map(() => 5) })),
+      timeline: [{ unix_ms: String(now - 150_000), text: 'the <b>incident</b>', members: ['1'] }] } }));
+    await logIn(page, root);
+    const middleOfFirstChart = () => page.locator('.u-over').first().hover();
+    await middleOfFirstChart();
+    await page.locator('.plot figcaption time').nth(1).waitFor();
+    same(await page.getByRole('tooltip').count(), 0);
+    await button(page, '5 min').click();
+    await middleOfFirstChart();
+    await shows(page.getByRole('tooltip'), 'the <b>incident</b>');
     await page.context().close();
   },
 
@@ -185,6 +242,7 @@ const steps = {
     await page.getByText('live').waitFor();
     await ask('put', 'app/new', '1');
     await page.getByRole('link', { name: 'app/new' }).waitFor();
+    await shows(page.locator('.changes li'), /revision \d+\s*by root from 127/);
     await page.context().close();
   },
 
@@ -270,7 +328,8 @@ const steps = {
     await ask('delete', '/registry/configmaps/default/a');
     await openKey(page, '/registry/configmaps/default/a');
     await button(page, 'Restore…').click();
-    await page.getByText('Stop kube-controller-manager').waitFor();
+    await shows(page.locator('.edit .command'), /restore \/registry\/configmaps\/default\/a --to-revision \d/);
+    same(await button(page, 'Save').count(), 0);
     await page.context().close();
   },
 
@@ -371,9 +430,11 @@ const steps = {
     await ask('kill', first);
     await watching.locator('[data-test=leader]').filter({ hasText: /^m\d$/ }).filter({ hasNotText: first }).waitFor();
     check(await watching.getByRole('heading', { name: 'Log in' }).count() === 0, 'the page has logged out');
-    if (watching !== page) await page.getByText('has been unreachable').waitFor();
+    await shows(watching.locator('.events .problem'), new RegExp(`elected leader .*: ${first} (exited|was silent)`));
+    await shows(watching.locator('.timeline'), 'No events from ' + first);
+    if (watching !== page) await page.getByText('No response from').waitFor();
     await ask('start', first);
-    await page.getByText('has been unreachable').waitFor({ state: 'detached' });
+    await page.getByText('No response from').waitFor({ state: 'detached' });
     await shows(page.locator('[data-test=leader]'), /^m\d$/);
     for (const context of browser.contexts()) await context.close();
   },
@@ -393,7 +454,7 @@ const steps = {
     for (const name of ['m1', 'm2']) await ask('kill', name);
     await page.reload();
     await looksWithoutMajority(page);
-    await page.getByRole('alert').getByText('m1 and m2 are unreachable').waitFor();
+    await page.getByRole('alert').getByText(/m1 and m2 are (unreachable|down)/).waitFor();
     await view(limited, 'Keys');
     await limited.getByRole('treeitem', { name: 'app/' }).click();
     await limited.getByRole('treeitem', { name: 'color' }).waitFor();
@@ -403,11 +464,11 @@ const steps = {
     await view(page, 'Users');
     await ask('start', 'm1');
     await page.getByRole('cell', { name: 'alice' }).waitFor();
-    await page.getByText('has had no quorum').waitFor({ state: 'detached' });
+    await page.getByRole('alert').waitFor({ state: 'detached' });
     await ask('pause', 'm0');
-    await page.getByText('Member m0 has been unreachable').waitFor();
+    await page.getByText('No response from member m0').waitFor();
     await ask('resume', 'm0');
-    await page.getByText('has been unreachable').waitFor({ state: 'detached' });
+    await page.getByText('No response from').waitFor({ state: 'detached' });
     for (const context of browser.contexts()) await context.close();
   },
 };

@@ -1,0 +1,69 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
+)
+
+// timeline is the merged events of a cluster, oldest first.
+type timeline struct {
+	Events  []event         `json:"events"`
+	Missing []missingMember `json:"missing,omitempty"`
+}
+
+// event is an inspectpb.Event of a timeline.
+type event struct {
+	Time    time.Time `json:"time"`
+	Kind    string    `json:"kind"`
+	Members []string  `json:"members"` // those that recorded it
+	Text    string    `json:"text"`
+	Problem bool      `json:"problem"`
+	Repeats uint32    `json:"repeats,omitempty"`
+	Last    time.Time `json:"last,omitzero"` // of the last repeat
+}
+
+// missingMember is a member whose events a timeline lacks.
+type missingMember struct {
+	Member string `json:"member"`
+	Reason string `json:"reason"`
+}
+
+// answer shows a timeline as text, or as JSON.
+func (t timeline) answer() show.Answer {
+	t.Events = append([]event{}, t.Events...) // not null in JSON
+	lines := eventLines(t.Events, time.Local)
+	if len(lines) == 0 {
+		lines = []string{"No events."}
+	}
+	lines = append(lines, "")
+	for _, m := range t.Missing {
+		lines = append(lines, show.Plain(fmt.Sprintf("No events from %s: %s.", m.Member, m.Reason)))
+	}
+	lines = append(lines, "A restart empties a member's list: its server log has earlier events.\n")
+	return show.Told(strings.Join(lines, "\n"), t)
+}
+
+func eventLines(events []event, zone *time.Location) (lines []string) {
+	members := func(e event) string { return show.Plain(strings.Join(e.Members, ",")) }
+	width := 0
+	for _, e := range events {
+		width = max(width, utf8.RuneCountInString(members(e)))
+	}
+	for _, e := range events {
+		sign := " "
+		if e.Problem {
+			sign = "!"
+		}
+		line := fmt.Sprintf("%s  %-*s %s %s", e.Time.In(zone).Format("2006-01-02 15:04:05.0"), width,
+			members(e), sign, show.Plain(e.Text))
+		if e.Repeats > 0 {
+			line += fmt.Sprintf(" (%d times, until %s)", e.Repeats+1, e.Last.In(zone).Format(time.TimeOnly))
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}

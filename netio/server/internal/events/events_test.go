@@ -1,0 +1,129 @@
+package events
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/port"
+)
+
+func logOf(l *List) port.Logger { return logging.NewPort(zap.New(l.Core())) }
+
+func wantTexts(t *testing.T, l *List, want ...string) {
+	t.Helper()
+	var got []string
+	for _, e := range l.All() {
+		got = append(got, e.GetText())
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// A reworded log line would silently stop being an event.
+func TestRules_MatchTheServerLog(t *testing.T) {
+	var source strings.Builder
+	for _, dir := range []string{"node", "netio"} {
+		err := filepath.WalkDir("../../../../"+dir, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") ||
+				filepath.Base(path) == "rules.go" {
+				return err
+			}
+			text, err := os.ReadFile(path)
+			source.Write(text)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	joined := regexp.MustCompile(`"\s*\+\s*"`).ReplaceAllString(source.String(), "")
+	for _, r := range rules {
+		// This line is composed of two constants.
+		prefix := strings.TrimPrefix(r.prefix, "transferring leadership because ")
+		if !strings.Contains(joined, `"`+prefix) {
+			t.Errorf("no log line begins with %q", r.prefix)
+		}
+	}
+}
+
+func TestList_HasNoTextOfAnError(t *testing.T) {
+	var l List
+	private := errors.New("get s3://PRIVATE/x: AccessDenied")
+	for _, r := range rules {
+		logOf(&l).Log(port.Warn, r.prefix, "error", private, "files", "PRIVATE", "url", "PRIVATE",
+			"object", "PRIVATE", "name", "PRIVATE", "file", "PRIVATE", "short-of", "PRIVATE")
+	}
+	if all := fmt.Sprint(l.All()); strings.Contains(all, "PRIVATE") || !strings.Contains(all, "denied") {
+		t.Error(all)
+	}
+}
+
+func TestList_KeepsRareEventsBesideAFlappingPeer(t *testing.T) {
+	var l List
+	log := logOf(&l)
+	log.Log(port.Info, "starting member")
+	log.Log(port.Info, "connected to a peer", "remote-peer-id", port.MemberID(0xa))
+	for range 3 {
+		log.Log(port.Warn, "aborted sending a snapshot; will retry", "to", port.MemberID(0xa))
+	}
+	wantTexts(t, &l, "started", "aborted the snapshot for {a}")
+	for range maxPerKind {
+		log.Log(port.Warn, "lost the connection to a peer", "remote-peer-id", port.MemberID(0xa))
+		log.Log(port.Info, "connected to a peer", "remote-peer-id", port.MemberID(0xa))
+	}
+	if all := l.All(); len(all) != 2+maxPerKind || all[1].GetRepeats() != 2 {
+		t.Errorf("%d events, which begin with %v", len(all), all[:3])
+	}
+}
+
+func TestObserver_ExplainsElections(t *testing.T) {
+	follows := func(leader port.MemberID, term uint64) node.Standing {
+		return node.Standing{Term: term, Leader: leader, Role: node.Follower}
+	}
+	leads := node.Standing{Term: 3, Leader: 1, Role: node.Leader}
+	candidate := node.Standing{Term: 3, Role: node.Candidate}
+	for want, c := range map[string]struct {
+		logged string
+		next   []node.Standing
+	}{
+		": {2} was silent for an election timeout": {"", []node.Standing{follows(0, 2), candidate, leads}},
+		": {2} handed leadership over":             {"", []node.Standing{candidate, leads}},
+		": {2} exited":                             {"the leader's process exited", []node.Standing{follows(0, 2), candidate, leads}},
+		// The report was false, and the leader went on.
+		"": {"the leader's process exited",
+			[]node.Standing{follows(0, 2), follows(2, 2), follows(0, 3), leads}},
+	} {
+		var l List
+		o := l.Observer(1, true, node.Ignore{})
+		o.RoleChanged(follows(2, 2))
+		logOf(&l).Log(port.Info, c.logged)
+		for _, s := range c.next {
+			o.RoleChanged(s)
+		}
+		wantTexts(t, &l, "{2} leads term 2", "{1} was elected leader in term 3"+want)
+	}
+}
+
+func TestCheckAlarms(t *testing.T) {
+	var l List
+	full := []*pb.AlarmMember{{MemberID: 0xa, Alarm: pb.AlarmType_NOSPACE}}
+	l.CheckAlarms([]*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}})
+	l.CheckAlarms(full)
+	l.CheckAlarms(full)
+	wantTexts(t, &l, "CORRUPT alarm was active when this member started",
+		"NOSPACE alarm of {a} was raised: writes that add data are rejected",
+		"CORRUPT alarm was cleared")
+}

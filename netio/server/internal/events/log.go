@@ -1,0 +1,132 @@
+package events
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/detcd/detcd/node/inspectpb"
+)
+
+// logCore turns lines of the server log into events. No rule needs the fields of With.
+type logCore struct {
+	zapcore.LevelEnabler
+	list *List
+}
+
+// Core returns a destination for the server log.
+func (l *List) Core() zapcore.Core { return logCore{zapcore.InfoLevel, l} }
+
+func ruleOf(message string) int {
+	return slices.IndexFunc(rules, func(r rule) bool { return strings.HasPrefix(message, r.prefix) })
+}
+
+// With implements zapcore.Core.
+func (c logCore) With([]zapcore.Field) zapcore.Core { return c }
+
+// Sync implements zapcore.Core.
+func (c logCore) Sync() error { return nil }
+
+// Check implements zapcore.Core.
+func (c logCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+	if c.Enabled(e.Level) && ruleOf(e.Message) >= 0 {
+		return checked.AddCore(e, c)
+	}
+	return checked
+}
+
+var placeholder = regexp.MustCompile(`<[a-z-]+>`)
+
+// Write implements zapcore.Core.
+func (c logCore) Write(line zapcore.Entry, fields []zapcore.Field) error {
+	i := ruleOf(line.Message)
+	if i < 0 {
+		return nil
+	}
+	encoded := zapcore.NewMapObjectEncoder()
+	for _, f := range fields {
+		f.AddTo(encoded)
+	}
+	text := placeholder.ReplaceAllStringFunc(rules[i].text, func(key string) string {
+		key = strings.Trim(key, "<>")
+		return field(key, encoded.Fields[key])
+	})
+	problem := line.Level >= zapcore.WarnLevel
+
+	l := c.list
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch rules[i].kind {
+	case kindReason:
+		l.election.explain(reason{text, rankOwnReason, problem})
+		return nil
+	case kindExited:
+		l.election.explain(reason{text, rankExited, true})
+		return nil
+	case "peer":
+		peer := fmt.Sprint(encoded.Fields["remote-peer-id"])
+		if !problem && !l.unreachable[peer] {
+			return nil // the first connection
+		}
+		if l.unreachable == nil {
+			l.unreachable = map[string]bool{}
+		}
+		l.unreachable[peer] = problem
+	}
+	l.add(&inspectpb.Event{Kind: rules[i].kind, Text: text, Problem: problem})
+	return nil
+}
+
+// field formats a field for a text. Rules name only errors, and fields that the program words.
+func field(key string, value any) string {
+	text, isString := value.(string)
+	switch {
+	case key == "error":
+		return errorClass(text)
+	case key == "quota":
+		bytes, _ := value.(int64)
+		return humanize.IBytes(uint64(bytes))
+	case isString && (key == "to" || strings.HasSuffix(key, "-id")):
+		return "{" + text + "}"
+	}
+	return fmt.Sprint(value)
+}
+
+// errorClasses pairs a part of an error's text with the words for it. The text itself may name
+// files, hosts or users.
+var errorClasses = [][2]string{
+	{"private key does not match", "the key does not match the certificate"},
+	{"failed to find", "a file has no certificate or key"},
+	{"no such file", "a file is missing"},
+	{"permission denied", "permission denied"},
+	{"AccessDenied", "access denied"},
+	{"no space left", "the disk is full"},
+	{"x509:", "a certificate is invalid"},
+	{"tls:", "TLS error"},
+	{"connection refused", "connection refused, so no process listens there"},
+	{"no route to host", "no route to the host"},
+	{"network is unreachable", "no route to the host"},
+	{"no such host", "the host name does not resolve"},
+	{"timeout", "no response"},
+	{"deadline exceeded", "no response"},
+	{"no answer", "no response"},
+	{"no data received", "no response"},
+	{"connection reset", "the other side closed the connection"},
+	{"closed by peer", "the other side closed the connection"},
+	{"broken pipe", "the other side closed the connection"},
+	{"EOF", "the other side closed the connection"},
+}
+
+// errorClass returns a suffix for a text, or "" for an unknown error.
+func errorClass(text string) string {
+	for _, class := range errorClasses {
+		if strings.Contains(text, class[0]) {
+			return ": " + class[1]
+		}
+	}
+	return ""
+}

@@ -148,8 +148,8 @@ func (l *eventLists) timeline(since time.Time) (t timeline) {
 	return t
 }
 
-func toEvent(e *inspectpb.Event, name func(id uint64) string) event {
-	shown := event{Time: time.UnixMilli(e.GetUnixMs()).UTC(), Kind: e.GetKind(),
+func toEvent(e *inspectpb.Event, name func(id uint64) string) timelineEvent {
+	shown := timelineEvent{Time: time.UnixMilli(e.GetUnixMs()).UTC(), Kind: e.GetKind(),
 		Text: e.GetText(), Problem: e.GetProblem(), Repeats: e.GetRepeats()}
 	if e.GetRepeats() > 0 {
 		shown.Last = time.UnixMilli(e.GetLastUnixMs()).UTC()

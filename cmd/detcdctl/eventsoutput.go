@@ -11,12 +11,12 @@ import (
 
 // timeline is the merged events of a cluster, oldest first.
 type timeline struct {
-	Events  []event         `json:"events"`
+	Events  []timelineEvent `json:"events"`
 	Missing []missingMember `json:"missing,omitempty"`
 }
 
-// event is an inspectpb.Event of a timeline.
-type event struct {
+// timelineEvent is an inspectpb.Event of a timeline.
+type timelineEvent struct {
 	Time    time.Time `json:"time"`
 	Kind    string    `json:"kind"`
 	Members []string  `json:"members"` // those that recorded it
@@ -34,7 +34,7 @@ type missingMember struct {
 
 // answer shows a timeline as text, or as JSON.
 func (t timeline) answer() show.Answer {
-	t.Events = append([]event{}, t.Events...) // not null in JSON
+	t.Events = append([]timelineEvent{}, t.Events...) // not null in JSON
 	lines := eventLines(t.Events, time.Local)
 	if len(lines) == 0 {
 		lines = []string{"No events."}
@@ -43,12 +43,13 @@ func (t timeline) answer() show.Answer {
 	for _, m := range t.Missing {
 		lines = append(lines, show.Plain(fmt.Sprintf("No events from %s: %s.", m.Member, m.Reason)))
 	}
-	lines = append(lines, "A restart empties a member's list: its server log has earlier events.\n")
+	lines = append(lines, "Each line names the members that recorded it, and ! marks a problem.",
+		"A restart empties a member's list: its server log has earlier events.\n")
 	return show.Told(strings.Join(lines, "\n"), t)
 }
 
 func eventLines(events []event, zone *time.Location) (lines []string) {
-	members := func(e event) string { return show.Plain(strings.Join(e.Members, ",")) }
+	members := func(e timelineEvent) string { return show.Plain(strings.Join(e.Members, ",")) }
 	width := 0
 	for _, e := range events {
 		width = max(width, utf8.RuneCountInString(members(e)))

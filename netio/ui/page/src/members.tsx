@@ -76,7 +76,8 @@ function Expiry({ details }: { details?: Details }) {
 function Role({ member, leader, peer }: { member: Member; leader?: string; peer?: Peer }) {
   if (peer?.pending) return <span class="badge">pending voter</span>;
   if (member.ID === leader) return <span class="badge accent">leader</span>;
-  const role = member.isLearner ? 'learner' : Number(leader ?? 0) ? 'follower' : 'voter';
+  const follows = Number(leader ?? 0) !== 0 && (!peer || peer.reached);
+  const role = member.isLearner ? 'learner' : follows ? 'follower' : 'voter';
   return <span class="badge">{role}</span>;
 }
 

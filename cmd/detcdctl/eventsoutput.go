@@ -48,7 +48,7 @@ func (t timeline) answer() show.Answer {
 	return show.Told(strings.Join(lines, "\n"), t)
 }
 
-func eventLines(events []event, zone *time.Location) (lines []string) {
+func eventLines(events []timelineEvent, zone *time.Location) (lines []string) {
 	members := func(e timelineEvent) string { return show.Plain(strings.Join(e.Members, ",")) }
 	width := 0
 	for _, e := range events {

@@ -193,14 +193,15 @@ func (l *lineage) highestRevision() (highest int64) {
 	return highest
 }
 
-// begunAt returns the series of a cluster that began at a start revision, or "". Its first upload
-// comes within seconds.
-func (l *lineage) begunAt(start int64) string {
+// begunAt returns the series of a cluster that began at a start revision, later than the source
+// series, or "". Its first upload comes within seconds.
+func (l *lineage) begunAt(start int64, source string) string {
 	const maxEarlyWrites = 1_000_000
+	restored := l.uploads[source]
 	for _, c := range l.all {
 		own := l.uploads[c.History]
-		if start > 0 && len(own) > 0 && start <= own[0].Revision &&
-			own[0].Revision < start+maxEarlyWrites {
+		if start > 0 && len(own) > 0 && len(restored) > 0 && own[0].UnixMs > restored[0].UnixMs &&
+			start <= own[0].Revision && own[0].Revision < start+maxEarlyWrites {
 			return c.History
 		}
 	}

@@ -175,7 +175,7 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	r.revisions.printFirst(out, reached.Revision)
 	warnings := r.seriesWarnings(series)
 	known := r.related.highestRevision()
-	if running := r.related.begunAt(r.revisions.start); running != "" {
+	if running := r.related.begunAt(r.revisions.start, series.History); running != "" {
 		warnings = append(warnings, fmt.Sprintf("the cluster of series %s has already begun at "+
 			"this revision. That is expected if this member belongs to it. Another cluster needs "+
 			"--start-revision auto, or it reuses revisions.", running))
@@ -201,7 +201,8 @@ const whichSeries = "Yours is the last value of the metric detcd_backup_series_i
 
 // seriesWarnings returns the reasons to doubt the chosen series, and how to resolve them.
 func (r *bucketRestore) seriesWarnings(series *archive.Catalog) []string {
-	warnings := r.related.warnings(series.History, r.related.begunAt(r.revisions.start))
+	running := r.related.begunAt(r.revisions.start, series.History)
+	warnings := r.related.warnings(series.History, running)
 	if len(warnings) > 0 {
 		warnings = append(warnings, "check the series. "+whichSeries)
 	}

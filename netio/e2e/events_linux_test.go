@@ -40,7 +40,7 @@ var incidents = []struct {
 	{"NOSPACE", stageNoSpace, []string{
 		`m0 +! rejected a write that exceeds the quota of 4.0 MiB`, `! NOSPACE alarm of m0 was raised`}},
 	{"bad certificate", stageBadCertificate, []string{
-		`m1 +! failed to reload its TLS files: the key does not match the certificate`}},
+		`m1 +! kept its old TLS files, as the reload failed: the key does not match the certificate`}},
 }
 
 // DETCD_E2E_LOGS also gets the output, and pictures of the web UI.

@@ -19,6 +19,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -71,6 +72,18 @@ func TestLines_AreTheLastOnes(t *testing.T) {
 	all := kept.Last()
 	if len(all) != maxLines || !strings.HasSuffix(all[0], " i=7") || !strings.HasSuffix(all[maxLines-1], fmt.Sprintf(" i=%d", maxLines+6)) {
 		t.Errorf("%d lines from %q to %q", len(all), all[0], all[len(all)-1])
+	}
+}
+
+func TestLines_AlsoKeepsTheLogLevel(t *testing.T) {
+	for _, format := range []string{Person, "json"} {
+		also, observed := observer.New(zap.InfoLevel)
+		written := lines(t, Config{Format: format, Level: "error"}, func(l *zap.Logger, _ zap.AtomicLevel) {
+			(&Lines{Also: also}).Keep(l).Info("a line")
+		})
+		if strings.Contains(fmt.Sprint(written), "a line") || observed.Len() != 1 {
+			t.Errorf("%s: the log has %q, and Also has %d lines", format, written, observed.Len())
+		}
 	}
 }
 

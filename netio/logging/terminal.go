@@ -44,11 +44,9 @@ func (c personCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 		strings.Contains(e.Caller.Function, "(*raftLogger)")
 	if e.Level == zapcore.InfoLevel && fromRaft {
 		e.Level = zapcore.DebugLevel
-		if !c.Enabled(e.Level) {
-			return nil
-		}
 	}
-	return c.Core.Write(e, fields)
+	c.Core.Check(e, nil).Write(fields...) // the parts of a tee may have different levels
+	return nil
 }
 
 // personEncoder writes a line as "15:04:05.000 INFO  message: error (key value, key value)".

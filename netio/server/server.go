@@ -131,7 +131,7 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
-	recent := &events.List{}
+	recent := events.NewList()
 	lines := &logging.Lines{Also: recent.Core()}
 	c.Logger = lines.Keep(c.Logger)
 	s := &Server{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration), events: recent}
@@ -289,7 +289,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		WALLane: s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
 		// These lanes' work is optional: the WAL has all the data of a snapshot or value file.
 		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
-		Observer: s.events.Observer(self, c.PreVote, s.metrics.Observer(self, logger, s.tracer,
+		Observer: s.events.Observer(self, c, s.metrics.Observer(self, logger, s.tracer,
 			failureObserver{s: s, repairCommand: s.startup.Healing()})),
 		Joined: func() { close(s.joined) }, TokenKey: secrets.NewKey, Scratch: s.startup.Means.Scratch,
 		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,

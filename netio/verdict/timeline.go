@@ -31,13 +31,21 @@ func Timeline(lists map[uint64][]*inspectpb.Event, members []*inspectpb.Peer) []
 		return cmp.Compare(a.GetUnixMs(), b.GetUnixMs())
 	})
 	var timeline []*inspectpb.Event
-	latest := map[string]*inspectpb.Event{} // by key, or else by text
+	// These count lines from 1: the last of each key or text, and the last of each member.
+	lineOf, reached := map[string]int{}, map[uint64]int{}
 	for _, e := range all {
-		identity := cmp.Or(e.GetKey(), e.GetText())
-		if first := latest[identity]; first == nil || !merge(first, e) {
-			latest[identity] = e
+		identity, member := cmp.Or(e.GetKey(), e.GetText()), e.GetMembers()[0]
+		line := lineOf[identity]
+		// Without a key, a merge must keep the order of the member's own events.
+		same := line > 0 && (e.GetKey() != "" || line > reached[member] && e.GetKind() != "start" &&
+			e.GetUnixMs()-timeline[line-1].GetUnixMs() <= sameEventMs)
+		if same {
+			merge(timeline[line-1], e)
+		} else {
 			timeline = append(timeline, e)
+			lineOf[identity] = len(timeline)
 		}
+		reached[member] = max(reached[member], lineOf[identity])
 	}
 	names := memberNames(members)
 	for _, e := range timeline {
@@ -46,13 +54,9 @@ func Timeline(lists map[uint64][]*inspectpb.Event, members []*inspectpb.Peer) []
 	return timeline
 }
 
-// merge adds a member's event to an earlier one of the same identity, unless it is another fact.
-func merge(first, e *inspectpb.Event) bool {
-	known := slices.Contains(first.GetMembers(), e.GetMembers()[0])
-	if e.GetKey() == "" && (known || e.GetUnixMs()-first.GetUnixMs() > sameEventMs) {
-		return false
-	}
-	if !known {
+// merge adds a member's event to an earlier one of the same fact.
+func merge(first, e *inspectpb.Event) {
+	if !slices.Contains(first.GetMembers(), e.GetMembers()[0]) {
 		first.Members = append(first.Members, e.GetMembers()...)
 	}
 	if e.GetRank() > first.GetRank() {
@@ -62,7 +66,6 @@ func merge(first, e *inspectpb.Event) bool {
 	}
 	first.Repeats = max(first.GetRepeats(), e.GetRepeats())
 	first.LastUnixMs = max(first.GetLastUnixMs(), e.GetLastUnixMs())
-	return true
 }
 
 // memberNames replaces {ID} by a name, and leaves the ID of an unknown member without its braces.

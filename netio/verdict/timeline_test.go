@@ -27,3 +27,14 @@ func TestTimeline_HasEachFactOnce(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// The second member must not seem to have stayed unhealthy.
+func TestTimeline_KeepsEachMembersOrder(t *testing.T) {
+	got := Timeline(map[uint64][]*inspectpb.Event{
+		1: {{UnixMs: 5000, Text: "healthy"}},
+		2: {{UnixMs: 6000, Text: "unhealthy"}, {UnixMs: 7500, Text: "healthy"}},
+	}, nil)
+	if len(got) != 3 || got[2].GetText() != "healthy" {
+		t.Errorf("got %v", got)
+	}
+}

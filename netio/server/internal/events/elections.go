@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
@@ -31,32 +32,29 @@ type election struct {
 	term   uint64        // of that leader
 	lost   bool          // no leader is known now
 	reason reason
-	// staleAt is when a reason has come to nothing, such as that of a transfer that failed.
-	staleAt time.Time
+	// reasonAt is when the reason was offered.
+	reasonAt time.Time
 }
-
-// reasonLifetime exceeds the time from a reason to the loss of the leader.
-const reasonLifetime = 10 * time.Second
 
 // explain offers a reason for the next change of leader.
 func (e *election) explain(r reason) {
-	if r.rank >= e.reason.rank || !e.lost && time.Now().After(e.staleAt) {
+	if r.rank >= e.reason.rank {
 		e.reason = r
-		e.staleAt = time.Now().Add(reasonLifetime)
+		e.reasonAt = time.Now()
 	}
 }
 
-// observer records elections and snapshot transfers.
+// observer records elections.
 type observer struct {
 	node.Observer
-	list    *List
-	self    port.MemberID
-	preVote bool
+	list   *List
+	self   port.MemberID
+	config *config.Member
 }
 
 // Observer returns an observer of member self, which forwards all calls to next.
-func (l *List) Observer(self port.MemberID, preVote bool, next node.Observer) node.Observer {
-	return &observer{Observer: next, list: l, self: self, preVote: preVote}
+func (l *List) Observer(self port.MemberID, c *config.Member, next node.Observer) node.Observer {
+	return &observer{Observer: next, list: l, self: self, config: c}
 }
 
 // RoleChanged implements node.Observer.
@@ -66,6 +64,9 @@ func (o *observer) RoleChanged(s node.Standing) {
 	defer o.list.mu.Unlock()
 	e := &o.list.election
 	if e.leader != 0 && !e.lost && (s.Leader != e.leader || s.Term != e.term) {
+		if time.Since(e.reasonAt) > o.config.ElectionTimeout {
+			e.reason = reason{} // it has come to nothing, as a transfer does after that time
+		}
 		e.explain(o.infer(s, e))
 		e.lost = true
 	}
@@ -84,9 +85,9 @@ func (o *observer) infer(s node.Standing, e *election) reason {
 	switch {
 	case s.Term == e.term && e.leader == o.self:
 		return reason{"lost contact with a quorum", rankInferred, true}
-	case s.Term == e.term, s.Role == node.Candidate && !o.preVote:
+	case s.Term == e.term:
 		return reason{"was silent for an election timeout", rankInferred, true}
-	case s.Role == node.Candidate:
+	case s.Role == node.Candidate && o.config.PreVote:
 		return reason{"handed leadership over", rankInferred, false}
 	}
 	return reason{}
@@ -106,14 +107,4 @@ func (o *observer) elected(s node.Standing, e *election) *inspectpb.Event {
 		event.Rank = e.reason.rank
 	}
 	return event
-}
-
-// SnapshotSent implements node.Observer. The server log has the failures, with their causes.
-func (o *observer) SnapshotSent(follower port.MemberID, succeeded bool) {
-	o.Observer.SnapshotSent(follower, succeeded)
-	if succeeded {
-		o.list.mu.Lock()
-		defer o.list.mu.Unlock()
-		o.list.add(&inspectpb.Event{Kind: "snapshot", Text: "sent a snapshot to " + mention(follower)})
-	}
 }

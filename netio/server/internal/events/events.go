@@ -23,7 +23,7 @@ import (
 // maxPerKind bounds the list. A flapping link then does not push out the start or an alarm.
 const maxPerKind = 100
 
-// List is a member's recent events. The zero value is empty.
+// List is a member's recent events.
 type List struct {
 	mu     sync.Mutex
 	events []*inspectpb.Event // oldest first
@@ -32,7 +32,12 @@ type List struct {
 	// alarms has the active alarms by their names in texts. It is nil before the first check.
 	alarms   map[string]bool
 	election election
+	// joined is set once the member has applied the entries from before its start.
+	joined bool
 }
+
+// NewList returns an empty list.
+func NewList() *List { return &List{unreachable: map[string]bool{}} }
 
 // All returns a copy of the events, oldest first.
 func (l *List) All() (all []*inspectpb.Event) {

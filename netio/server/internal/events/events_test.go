@@ -10,10 +10,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
@@ -60,10 +63,10 @@ func TestRules_MatchTheServerLog(t *testing.T) {
 }
 
 func TestList_HasNoTextOfAnError(t *testing.T) {
-	var l List
+	l := NewList()
 	private := errors.New("get s3://PRIVATE/x: AccessDenied")
 	for _, r := range rules {
-		logOf(&l).Log(port.Warn, r.prefix, "error", private, "files", "PRIVATE", "url", "PRIVATE",
+		logOf(l).Log(port.Warn, r.prefix, "error", private, "files", "PRIVATE", "url", "PRIVATE",
 			"object", "PRIVATE", "name", "PRIVATE", "file", "PRIVATE", "short-of", "PRIVATE")
 	}
 	if all := fmt.Sprint(l.All()); strings.Contains(all, "PRIVATE") || !strings.Contains(all, "denied") {
@@ -72,14 +75,14 @@ func TestList_HasNoTextOfAnError(t *testing.T) {
 }
 
 func TestList_KeepsRareEventsBesideAFlappingPeer(t *testing.T) {
-	var l List
-	log := logOf(&l)
+	l := NewList()
+	log := logOf(l)
 	log.Log(port.Info, "starting member")
 	log.Log(port.Info, "connected to a peer", "remote-peer-id", port.MemberID(0xa))
 	for range 3 {
 		log.Log(port.Warn, "aborted sending a snapshot; will retry", "to", port.MemberID(0xa))
 	}
-	wantTexts(t, &l, "started", "aborted the snapshot for {a}")
+	wantTexts(t, l, "started", "aborted the snapshot for {a}")
 	for range maxPerKind {
 		log.Log(port.Warn, "lost the connection to a peer", "remote-peer-id", port.MemberID(0xa))
 		log.Log(port.Info, "connected to a peer", "remote-peer-id", port.MemberID(0xa))
@@ -101,29 +104,49 @@ func TestObserver_ExplainsElections(t *testing.T) {
 	}{
 		": {2} was silent for an election timeout": {"", []node.Standing{follows(0, 2), candidate, leads}},
 		": {2} handed leadership over":             {"", []node.Standing{candidate, leads}},
-		": {2} exited":                             {"the leader's process exited", []node.Standing{follows(0, 2), candidate, leads}},
+		": {2} exited or was killed":               {"the leader's process exited", []node.Standing{follows(0, 2), candidate, leads}},
 		// The report was false, and the leader went on.
 		"": {"the leader's process exited",
 			[]node.Standing{follows(0, 2), follows(2, 2), follows(0, 3), leads}},
 	} {
-		var l List
-		o := l.Observer(1, true, node.Ignore{})
+		l := NewList()
+		o := l.Observer(1, &config.Member{PreVote: true, ElectionTimeout: time.Hour}, node.Ignore{})
 		o.RoleChanged(follows(2, 2))
-		logOf(&l).Log(port.Info, c.logged)
+		logOf(l).Log(port.Info, c.logged)
 		for _, s := range c.next {
 			o.RoleChanged(s)
 		}
-		wantTexts(t, &l, "{2} leads term 2", "{1} was elected leader in term 3"+want)
+		wantTexts(t, l, "{2} leads term 2", "{1} was elected leader in term 3"+want)
 	}
 }
 
 func TestCheckAlarms(t *testing.T) {
-	var l List
+	l := NewList()
 	full := []*pb.AlarmMember{{MemberID: 0xa, Alarm: pb.AlarmType_NOSPACE}}
 	l.CheckAlarms([]*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}})
 	l.CheckAlarms(full)
 	l.CheckAlarms(full)
-	wantTexts(t, &l, "CORRUPT alarm was active when this member started",
+	wantTexts(t, l, "CORRUPT alarm was active when this member started",
 		"NOSPACE alarm of {a} was raised: writes that add data are rejected",
 		"CORRUPT alarm was cleared")
+}
+
+func TestObserver_ForgetsATransferThatFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewList()
+		o := l.Observer(1, &config.Member{ElectionTimeout: time.Second}, node.Ignore{})
+		o.RoleChanged(node.Standing{Term: 2, Leader: 1, Role: node.Leader})
+		logOf(l).Log(port.Info, "leadership transfer starting")
+		time.Sleep(2 * time.Second)
+		o.RoleChanged(node.Standing{Term: 3, Leader: 2, Role: node.Follower})
+		wantTexts(t, l, "{1} was elected leader in term 2", "{2} was elected leader in term 3")
+	})
+}
+
+func TestList_OmitsTheChangesThatAJoiningMemberReplays(t *testing.T) {
+	l := NewList()
+	logOf(l).Log(port.Info, "added member", "added-peer-id", port.MemberID(1))
+	logOf(l).Log(port.Info, "published local member to cluster")
+	logOf(l).Log(port.Info, "added member", "added-peer-id", port.MemberID(2))
+	wantTexts(t, l, "{2} was added")
 }

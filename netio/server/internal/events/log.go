@@ -56,6 +56,7 @@ func (c logCore) Write(line zapcore.Entry, fields []zapcore.Field) error {
 		return field(key, encoded.Fields[key])
 	})
 	problem := line.Level >= zapcore.WarnLevel
+	event := &inspectpb.Event{Kind: rules[i].kind, Text: text, Problem: problem}
 
 	l := c.list
 	l.mu.Lock()
@@ -72,12 +73,19 @@ func (c logCore) Write(line zapcore.Entry, fields []zapcore.Field) error {
 		if !problem && !l.unreachable[peer] {
 			return nil // the first connection
 		}
-		if l.unreachable == nil {
-			l.unreachable = map[string]bool{}
-		}
 		l.unreachable[peer] = problem
+	case kindJoined:
+		l.joined = true
+		return nil
+	case "member", "format":
+		if !l.joined {
+			return nil // the change is old
+		}
+		if !strings.HasPrefix(line.Message, "updated") {
+			event.Key = text // it happens once, but a lagging member applies it late
+		}
 	}
-	l.add(&inspectpb.Event{Kind: rules[i].kind, Text: text, Problem: problem})
+	l.add(event)
 	return nil
 }
 

@@ -13,14 +13,16 @@ type rule struct {
 const (
 	kindReason = "reason" // explains the next election
 	kindExited = "exited" // the same, as a follower knows it
+	kindJoined = "joined" // sets List.joined
 )
 
 // rules lists the lines that are events. A line of level warn or above is a problem.
 // TestRules_MatchTheServerLog checks that each still has its line.
 var rules = []rule{
 	{"starting member", "start", "started"},
+	{"published local member to cluster", kindJoined, ""},
 
-	{"the leader's process exited", kindExited, "exited"},
+	{"the leader's process exited", kindExited, "exited or was killed"},
 	{"leadership transfer starting", kindReason, "handed leadership over, as a client requested"},
 	{"transferring leadership before this member is removed", kindReason,
 		"handed leadership over before its removal"},
@@ -66,7 +68,7 @@ var rules = []rule{
 	{"the backups have a gap", "backup", "the backups have a gap"},
 	{"the bucket has entries that are not in", "backup", "found another writer's backups"},
 
-	{"failed to reload TLS files", "tls", "failed to reload its TLS files<error>"},
+	{"failed to reload TLS files", "tls", "kept its old TLS files, as the reload failed<error>"},
 	{"reloaded TLS files", "tls", "reloaded its TLS files"},
 	{"this member's certificate has expired", "tls", "its TLS certificate has expired"},
 }

@@ -72,7 +72,8 @@ func (i *inspector) nextRequest() proto.Message {
 			WithoutValues: c.Permille(300)}
 	case 3:
 		seconds := c.Between(0, 100)
-		return &inspectpb.ActivityRequest{Seconds: seconds, Others: seconds%2 == 1}
+		return &inspectpb.ActivityRequest{Seconds: seconds, Others: seconds%2 == 1,
+			Events: seconds%3 == 1}
 	}
 	if i.Seen%2 == 1 { // a draw would shift the later ones
 		return &inspectpb.BackupStateRequest{}

@@ -25,6 +25,11 @@ func (se *Setup) pickBackups() {
 	scale(scaler, "ship interval", &l.ShipInterval, 300*time.Millisecond, 5*time.Second)
 	scale(scaler, "survey interval", &l.SurveyInterval, 2*time.Second, time.Minute)
 	scale(scaler, "base interval", &l.BaseInterval, 8*time.Second, 2*time.Minute)
+	files := &se.Node.EtcdSnapshotInterval
+	scale(scaler, "snapshot file interval", files, 8*time.Second, 2*time.Minute)
+	if prng.New(se.Seed, "no snapshot files").Permille(100) {
+		*files = -1
+	}
 	l.BaseAfterBytes = []int64{0, 1, 16 << 10}[s.Intn(3)]
 	se.Scaled = append(se.Scaled, scaler.descriptions...)
 }

@@ -129,6 +129,7 @@ var fields = map[protoreflect.FullName]fieldSpec{
 	"detcd.v1.HistoryRequest.without_values": {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.ActivityRequest.seconds":       {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.ActivityRequest.others":        {drawnIn: "sim/actor/inspector.go"},
+	"detcd.v1.ActivityRequest.events":        {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.ShadowCommand.action":          {drawnIn: "sim/shadow/operator.go"},
 	"detcd.v1.ShadowCommand.deadline_ms":     {drawnIn: "sim/shadow/operator.go"},
 	"detcd.v1.ShadowCommand.stopped_members": {drawnIn: "sim/shadow/operator.go"},

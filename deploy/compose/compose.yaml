@@ -7,7 +7,7 @@
 #   detcdctl endpoint status -w table
 
 x-member: &member
-  image: ghcr.io/detcd/detcd:0.3.0
+  image: ghcr.io/detcd/detcd:0.4.0
   restart: on-failure
   read_only: true
   cap_drop: [ALL]

@@ -81,7 +81,7 @@ spec:
             matchLabels: *labels
       containers:
         - name: detcd
-          image: ghcr.io/detcd/detcd:0.3.0
+          image: ghcr.io/detcd/detcd:0.4.0
           command: [/usr/local/bin/detcd]
           args:
             - --name=$(POD_NAME)

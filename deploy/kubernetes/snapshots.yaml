@@ -38,7 +38,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           initContainers:
             - name: save
-              image: ghcr.io/detcd/detcd:0.3.0
+              image: ghcr.io/detcd/detcd:0.4.0
               command: [/usr/local/bin/detcdctl]
               # The pod name includes the scheduled time, so file names are unique.
               args: [snapshot, save, /snapshots/$(POD_NAME).db]

@@ -269,7 +269,7 @@ func TestAuth_NewPasswordsRevokeLeakedTokens(t *testing.T) {
 	revokesLeakedTokens(t, m)
 }
 
-// revokesLeakedTokens follows docs/upgrading.md#exposed-tokens-and-passwords.
+// revokesLeakedTokens follows docs/older-builds.md#exposed-tokens-and-passwords.
 func revokesLeakedTokens(t *testing.T, m *member) {
 	leaked := []string{tokenOf(t, m, "root", "root-word"), tokenOf(t, m, "alice", "word")}
 	for _, token := range leaked {

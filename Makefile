@@ -4,7 +4,7 @@ BIN := bin
 
 # Tests use Go's default configuration, so they share the build cache with plain `go` commands. The
 # compiler only collects less garbage, which saves time and changes no output.
-export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) '-toolexec=env GOGC=off GOMEMLIMIT=2GiB')
+export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) '-toolexec=env GOGC=400')
 
 # Binaries for users have no cgo, which costs a member CPU time (see cmd/detcd/slack). Nor have they
 # gRPC's trace pages, which detcd never serves, and which cost 4 MB of memory.

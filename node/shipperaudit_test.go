@@ -8,6 +8,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -178,6 +179,24 @@ func TestShipper_EtcdSnapshotInterval(t *testing.T) {
 			t.Errorf("an interval of %v gives %d further files, want %d", interval, got, want)
 		}
 	}
+}
+
+// The runbook takes the latest line of all members, so one that may be outdated must stay silent.
+func TestShipper_LogsTheSeriesOnlyWithALeader(t *testing.T) {
+	c, l := newShippingCluster(t, 3)
+	c.run(time.Minute)
+	f := c.seat(l.id%3 + 1)
+	logged := func() bool { return slices.Contains(f.lines[port.Info], "this cluster's backup series") }
+	f.kill()
+	f.lines = nil
+	f.cut = true
+	f.open()
+	c.run(time.Minute)
+	if logged() {
+		t.Error("an isolated member has logged its series")
+	}
+	f.cut = false
+	c.until("it logs the series", logged)
 }
 
 // The next leader has a snapshot in place of the entries between the last note and the last upload.

@@ -80,6 +80,8 @@ type eventLists struct {
 	lists    map[uint64][]*inspectpb.Event
 	failures map[uint64]string
 	members  []*inspectpb.Peer
+	// clusters has the given endpoints' cluster IDs. A discovered address may have been reused.
+	clusters []uint64
 }
 
 // query adds the responses of the prober's endpoints, and with others, those of their peers.
@@ -99,6 +101,13 @@ func (l *eventLists) query(pr *prober, others bool) {
 		m := pr.members[i]
 		if response == nil {
 			l.failures[m.info.GetID()] = m.err.Error()
+			continue
+		}
+		cluster := m.status.GetHeader().GetClusterId()
+		if others {
+			l.clusters = append(l.clusters, cluster)
+		} else if !slices.Contains(l.clusters, cluster) {
+			l.failures[m.info.GetID()] = "another cluster answers at its address"
 			continue
 		}
 		l.lists[m.status.GetHeader().GetMemberId()] = response.GetEvents()

@@ -180,9 +180,13 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 			"this revision. That is expected if this member belongs to it. Another cluster needs "+
 			"--start-revision auto, or it reuses revisions.", running))
 	} else if r.revisions.skips() && result.Revision < known {
+		advice := "Watchers would silently miss events. Restore again with --start-revision auto."
+		if running := r.related.begunAt(result.Revision, series.History); running != "" {
+			advice = fmt.Sprintf("That is expected if this member belongs to the running cluster "+
+				"of series %s: then just start it. In another cluster: %s", running, advice)
+		}
 		warnings = append(warnings, fmt.Sprintf("revisions go backwards: the bucket has revision "+
-			"%d, and the new cluster begins at %d. Watchers would silently miss events. Restore "+
-			"again with --start-revision auto.", known, result.Revision))
+			"%d, and the new cluster begins at %d. %s", known, result.Revision, advice))
 	}
 	defer printWarnings(b.stderr, warnings) // last, where they are seen
 	flags := r.sameStateFlags(series, target.Revision, reached.Index)
@@ -197,7 +201,8 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 
 // whichSeries says how to identify a cluster's series.
 const whichSeries = "Yours is the last value of the metric detcd_backup_series_info, and the last " +
-	"that its members have logged. The newest may be a clone's."
+	"that its members have logged, or else the last that its hosts wrote. The newest may be a " +
+	"clone's."
 
 // seriesWarnings returns the reasons to doubt the chosen series, and how to resolve them.
 func (r *bucketRestore) seriesWarnings(series *archive.Catalog) []string {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -73,6 +74,9 @@ func setAside(out io.Writer, dataDir, walDir, minFree string) (err error) {
 		fmt.Fprintf(out, "The old data is in %s.\n", data)
 	} else {
 		fmt.Fprintf(out, "%s had no data.\n", dataDir)
+	}
+	if walInMember {
+		wal = filepath.Join(data, strings.TrimPrefix(walDir, dataDir))
 	}
 	if disk.System.Exists(wal) {
 		fmt.Fprintf(out, "The old WAL is in %s.\n", wal)

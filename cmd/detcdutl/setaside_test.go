@@ -179,9 +179,11 @@ func TestSetAside_MovesAWALInsideMemberWithIt(t *testing.T) {
 		return err
 	}
 	during(t, startedWith(t, config), put)
-	if out := says(t, "set-aside --data-dir data --wal-dir", config.WALDir); strings.Contains(out, " WAL") {
-		t.Errorf("printed %s", out)
-	}
+	moved := filepath.Join(config.DataDir, "set-aside-1", "member", "wal")
+	mentions(t, says(t, "set-aside --data-dir data --wal-dir", config.WALDir),
+		"The old WAL is in "+moved)
+	mentions(t, says(t, "restore --from data/set-aside-1 --to-revision 2 --from-wal-dir", moved,
+		"--data-dir", vacant(t)), "revision 2")
 	succeed(t, os.CopyFS("data", os.DirFS("data/set-aside-1")))
 	during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
 		got, err := c.Get(ctx, "k")

@@ -76,6 +76,10 @@ func TestStartRevision_NoSequenceReusesARevision(t *testing.T) {
 		fmt.Sprint("begins at revision ", seen+usualBump))
 	mentions(t, says(t, early+" --bump-revision=1000000000 --mark-compacted --data-dir", vacant(t)),
 		"WARNING: revisions go backwards", "begins at revision 1000000002")
+	// Nor must one that repeats the flags of a cluster that was restored with a bump.
+	bump := fmt.Sprint("--bump-revision=", seen-3)
+	mentions(t, says(t, early, bump, "--mark-compacted", "--data-dir", vacant(t)),
+		"expected if this member belongs")
 	for _, command := range []string{late, file("late")} {
 		made := vacant(t)
 		mentions(t, refuses(t, command, "--data-dir", made, "--start-revision=3"), "does not exceed")

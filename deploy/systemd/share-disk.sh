@@ -20,6 +20,8 @@ if ! mountpoint -q "$dir"; then
       "$2.service. If a restore had written it, repeat the restore."
   ! mountpoint -q "$hidden" || umount "$hidden"
   install -d -m 700 "$hidden" "$hidden/live"
+  # On a replaced disk the directory is new, and systemd gives only /var/lib/detcd to the user.
+  chown "$(systemctl show --value -pUser detcd):" "$hidden/live"
   mount --bind "$hidden/live" "$dir"
 fi
 if ! mountpoint -q "$hidden"; then

@@ -17,6 +17,7 @@ package suite
 import (
 	"flag"
 	"os"
+	"strings"
 	"testing"
 	"time"
 )
@@ -57,6 +58,8 @@ func isQuick() bool {
 	// These variables ask for long forms or for another server, so they imply the long tests.
 	asked := Nightly() || os.Getenv("DETCD_E2E") == "full" || os.Getenv("DETCD_RUNBOOKS") == "all" ||
 		os.Getenv("DETCD_E2E_SERVER") != ""
+	// So does a package's own flag, such as -seed, which a skipped test would silently ignore.
+	flag.Visit(func(f *flag.Flag) { asked = asked || !strings.HasPrefix(f.Name, "test.") })
 	return !asked && flag.Lookup("test.run").Value.String() == ""
 }
 

@@ -52,6 +52,17 @@ func TestTiers_OnlyAPlainRunIsQuick(t *testing.T) {
 	}
 }
 
+func TestTiers_AnOwnFlagAsksForLongTests(t *testing.T) {
+	saved := flag.CommandLine
+	defer func() { flag.CommandLine = saved }()
+	flag.CommandLine = flag.NewFlagSet("", flag.PanicOnError)
+	flag.String("test.run", "", "")
+	flag.Int("seed", 0, "")
+	if err := flag.Set("seed", "5"); err != nil || isQuick() {
+		t.Errorf("-seed leaves the run quick; error %v", err)
+	}
+}
+
 func TestTimeout_FollowsTheDeadline(t *testing.T) {
 	for limit, want := range map[string]time.Duration{"30m": 10 * time.Minute, "0": time.Hour} {
 		setFlag(t, "test.timeout", limit)

@@ -84,6 +84,19 @@ func TestEvents_NameTheCause(t *testing.T) {
 	}
 }
 
+func TestEvents_IgnoreAnotherClusterAtAMembersAddress(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	ownFiles(t)
+	t.Parallel()
+	c, other := startCluster(t, 3), newCluster(t, 1).members[0]
+	c.members[0].kill()
+	other.client = c.members[0].client
+	other.flags = append(other.flags, "--listen-client-urls", "http://"+other.client)
+	other.start()
+	other.awaitServing()
+	checkEvents(t, c, []string{"No events from m0: another cluster answers"})
+}
+
 func idOf(t *testing.T, m *member) uint64 {
 	status, err := m.status()
 	noError(t, err)

@@ -166,8 +166,9 @@ func TestMetrics_AReplayIsNoNews(t *testing.T) {
 	client := newClient(t, m)
 	put(t, client, "a", "1")
 	put(t, client, "a", "2")
-	_, compactErr := client.Compact(t.Context(), 3, clientv3.WithCompactPhysical())
 	_, addErr := client.MemberAddAsLearner(t.Context(), []string{"http://" + freeAddress(t)})
+	// The saved commit index does not cover the last entry.
+	_, compactErr := client.Compact(t.Context(), 3, clientv3.WithCompactPhysical())
 	if err := errors.Join(compactErr, addErr, m.process.Stop()); err != nil {
 		t.Fatal(err)
 	}

@@ -74,7 +74,9 @@ func TestUpgrade_FromThePreviousRelease(t *testing.T) {
 		m.start()
 	}
 	c.awaitServing()
-	asUser(t, etcdctlBinary, "", c.members, "success", "downgrade", "enable", "3.6")
+	if c.members[0].formatVersion() != newestFormat { // the same format needs no hold
+		asUser(t, etcdctlBinary, "", c.members, "success", "downgrade", "enable", "3.6")
+	}
 	s, counters := startStorm(t, c, 3), startCounters(t, c)
 	for _, build := range []string{serverBinary, previous, serverBinary} {
 		for _, m := range c.members {

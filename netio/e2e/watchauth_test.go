@@ -54,8 +54,8 @@ func TestAuth_AdministrationKeepsWatches(t *testing.T) {
 	c, ctx := startCluster(t, 3, "--bcrypt-cost=4"), t.Context()
 	root, alice := clientWith(t, c, rootLogin), clientWith(t, c, aliceLogin)
 	quiet := alice.Watch(ctx, "app/quiet")
-	put(t, root, "other", "")
-	noError(t, errorOf(root.Compact(ctx, put(t, root, "app/busy", "before the watches"))))
+	put(t, root, "app/busy", "before the watches")
+	noError(t, errorOf(root.Compact(ctx, put(t, root, "other", ""))))
 	for _, m := range c.members { // none may create a watch before it has applied that
 		noError(t, errorOf(newClient(t, m).Get(ctx, "other")))
 	}

@@ -68,8 +68,6 @@ type watcher struct {
 	progressNotify bool // requested periodic progress notifications
 	sentEvents     bool // was sent events since the last progress interval
 	progressDue    bool
-	// startsNow is set until a watcher without a start revision is sent events; see mayReplay.
-	startsNow bool
 }
 
 func (c *cohort) matches(e statemachine.Event) bool {

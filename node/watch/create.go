@@ -59,7 +59,6 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 	w := &watcher{id: id, next: r.GetStartRevision(), fragment: r.GetFragment(), progressNotify: r.GetProgressNotify()}
 	if w.next == 0 {
 		w.next = head + 1
-		w.startsNow = true
 	}
 	w.sentUpTo = w.next - 1
 	markWatchFuture.HitIf(w.next > head+1)

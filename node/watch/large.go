@@ -74,7 +74,6 @@ func (s *Stream) appendLarge(l *Large, v *statemachine.View, out []Response) []R
 			s.removeWatcher(w)
 		}
 		w.sentEvents = true
-		w.startsNow = false
 		w.sentUpTo = l.revision
 		w.progressDue = false
 		out = append(out, r)

@@ -3,8 +3,6 @@ package watch
 import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/detcd/detcd/statemachine"
 )
 
 // This file ends a stream whose client will resume its watches on a new one.
@@ -25,7 +23,7 @@ func (s *Stream) End() []Response {
 }
 
 // NotifyUnresumable queues a progress notification for each watcher whose client would resume at a
-// compacted revision, or before its start. The notification stops before the first unsent event.
+// compacted revision. The notification stops before the first unsent event.
 //
 // A watcher that has requested notifications gets one for any old revision, as this member may have
 // missed a compaction. The others get none: their programs may expect events in every response. Nor
@@ -46,33 +44,11 @@ func (s *Stream) NotifyUnresumable() {
 		for _, w := range c.watchers {
 			syncedRev := max(scannedRev, w.next-1)
 			atRisk := w.progressNotify || w.sentUpTo < v.CompactRevision()
-			if atRisk && w.sentUpTo < syncedRev || w.mayReplay(v) {
+			if atRisk && w.sentUpTo < syncedRev {
 				s.progress.sentRev = max(s.progress.sentRev, syncedRev)
 				progress := Response{WatchID: w.id, Revision: syncedRev}
 				s.controlResponses = append(s.controlResponses, progress)
 			}
 		}
 	})
-}
-
-// maxReplayScan bounds the events that mayReplay reads. It assumes that a larger revision matches.
-const maxReplayScan = 128
-
-// mayReplay reports whether the watcher would resume with an event from before its start. clientv3
-// resumes a watch without a start revision at the revision of its creation, not after it.
-func (w *watcher) mayReplay(v *statemachine.View) bool {
-	if !w.startsNow {
-		return false
-	}
-	events, err := v.Events(w.sentUpTo)
-	for scanned := 0; err == nil && scanned < maxReplayScan; scanned++ {
-		e, ok := events.Next()
-		if !ok || e.Revision().Main > w.sentUpTo {
-			return false
-		}
-		if w.cohort.matches(e) {
-			break
-		}
-	}
-	return true
 }

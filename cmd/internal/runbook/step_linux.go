@@ -100,6 +100,12 @@ func (s *Step) Do(action func()) {
 	s.done = true
 }
 
+// Skip omits a step where the runbook says to.
+func (s *Step) Skip() {
+	s.runbook.site.must(s.begin(true))
+	s.done = true
+}
+
 var word = regexp.MustCompile(`\w+|…`)
 
 func (s *Step) script(m *Machine, commands []string) string {

@@ -92,10 +92,17 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 			restart(step, leader)
 		}
 		up := s.Open("upgrading.md#rolling-upgrade")
+		ifFormatRises := func(step *runbook.Step) {
+			if raisesFormat {
+				step.On(m[0])
+			} else {
+				step.Skip()
+			}
+		}
 		upgrade := func() {
-			up.Step(1).On(m[0])
+			ifFormatRises(up.Step(1))
 			if interrupted {
-				up.Step(1).On(m[0])
+				ifFormatRises(up.Step(1))
 			}
 			up.Step(2).Do(func() { s.Install(s.Detcd()) })
 			restartAll(up.Step(3))
@@ -109,10 +116,10 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 		back := s.Open("upgrading.md#roll-back")
 		back.Step(1).Do(func() { s.Install(old) })
 		restartAll(back.Step(2))
-		back.Step(3).On(m[0])
+		ifFormatRises(back.Step(3))
 
 		upgrade()
-		up.Step(4).On(m[0])
+		ifFormatRises(up.Step(4))
 		for _, machine := range m {
 			s.Eventually("raise the format", func() error {
 				if !usesNewestFormat(machine) {

@@ -23,7 +23,10 @@ func MissingMount(path string) string {
 func missingMount(path, declared, mounted string) string {
 	var want []string
 	for _, fields := range rows(declared, 2) {
-		if filepath.IsAbs(fields[1]) {
+		// A bind mount or a Btrfs subvolume can look like the sandbox's, which mountPoints omits.
+		options := strings.Join(fields[min(3, len(fields)):], " ")
+		ambiguous := strings.Contains(options, "bind") || strings.Contains(options, "subvol")
+		if filepath.IsAbs(fields[1]) && !ambiguous {
 			want = append(want, resolve(fields[1]))
 		}
 	}
@@ -56,7 +59,7 @@ func mountPoints(mounts [][]string) (points []string) {
 	return points
 }
 
-// rows returns the first columns of a table, without comments and short lines.
+// rows returns the lines of a table that have enough columns, without comments.
 func rows(table string, columns int) (all [][]string) {
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)
@@ -66,7 +69,7 @@ func rows(table string, columns int) (all [][]string) {
 		for i, field := range fields[:columns] {
 			fields[i], _ = strconv.Unquote(`"` + field + `"`) // a space is \040; "" matches no path
 		}
-		all = append(all, fields[:columns])
+		all = append(all, fields)
 	}
 	return all
 }

@@ -28,9 +28,13 @@ func TestMissingMount(t *testing.T) {
 		"a bind mount":         {"ROOT/disk", disk, rootFS + "3 1 8:0 /srv/disk ROOT/disk rw\n", ""},
 		"declared as the link": {"ROOT/disk", "/dev/sdb ROOT/link ext4\n", mounted, ""},
 		"a volume below it":    {"ROOT/disk/a", disk, "3 1 8:32 / ROOT/disk/a rw\n", ""},
-		"a comment":            {"ROOT/disk", " #" + disk, "", ""},
-		"a neighbour":          {"ROOT/disk2", disk, "", ""},
-		"the root and swap":    {"ROOT/disk", "/dev/sda / ext4\n/swap none swap\n\n", "", ""},
+		"bound onto itself": {"ROOT/disk", "ROOT/disk ROOT/disk none bind,nodev\n",
+			rootFS + "3 1 8:0 ROOT/disk ROOT/disk rw\n", ""},
+		"a nested subvolume": {"ROOT/disk", "/dev/sda ROOT/disk btrfs subvol=/@ROOT/disk 0 0\n",
+			"1 0 0:30 /@ / rw\n3 1 0:30 /@ROOT/disk ROOT/disk rw\n", ""},
+		"a comment":         {"ROOT/disk", " #" + disk, "", ""},
+		"a neighbour":       {"ROOT/disk2", disk, "", ""},
+		"the root and swap": {"ROOT/disk", "/dev/sda / ext4\n/swap none swap\n\n", "", ""},
 	} {
 		at := strings.NewReplacer("ROOT", root).Replace
 		if got := missingMount(at(c.path), at(c.declared), at(c.mounted)); got != at(c.want) {

@@ -46,6 +46,11 @@ type Member struct {
 func (m *Metrics) Show(member *Member) {
 	m.Registry.MustRegister(collectorFunc(member.collectState), collectorFunc(member.collectStatus), collectorFunc(member.collectPeers),
 		collectorFunc(member.collectResources), collectorFunc(m.collectCounters), collectorFunc(collectBuild))
+	m.Registry.MustRegister(collectorFunc(func(s sampleSink) {
+		if m.leaderChanges.Load() > 0 { // until then, it may have missed a change of the series
+			member.collectSeries(s)
+		}
+	}))
 }
 
 // collectorFunc is an unchecked collector: it describes its metrics as it collects them.
@@ -96,6 +101,14 @@ func (m *Metrics) collectCounters(s sampleSink) {
 	s.counter("etcd_debugging_store_expires_total", 0, "Total number of expired keys.")
 }
 
+func (m *Member) collectSeries(s sampleSink) {
+	if series := m.Driver.Status().Backup.History; series != "" {
+		s.boolGauge("detcd_backup_series_info", true,
+			"The cluster's backup series, as a label. A restore needs its last value. Always 1.",
+			"series", series)
+	}
+}
+
 func (m *Member) collectStatus(s sampleSink) {
 	status := m.Driver.Status()
 	s.boolGauge("etcd_server_id", true, "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", formatID(m.ID))
@@ -144,11 +157,6 @@ func (m *Member) collectStatus(s sampleSink) {
 			"its own WAL. It grows with the latency of its disk.")
 	s.gauge("detcd_foreign_peers", m.countForeign(status.Foreign),
 		"Number of peers that are rejected because they have a different history or cluster ID.")
-	if series := status.Backup.History; series != "" {
-		s.boolGauge("detcd_backup_series_info", true,
-			"The cluster's backup series, as a label. A restore needs its last value. Always 1.",
-			"series", series)
-	}
 	if status.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
 			status.Backup.Unshipped.Seconds(),

@@ -223,8 +223,9 @@ func (s *Shipper) Tick(now port.Instant) {
 		s.ticked = true
 	}
 	s.shipped = state.Shipped
-	if state.History != s.history && state.History != "" {
-		// Every member logs it, as a restore needs the name after most of them are lost.
+	if state.History != s.history && state.History != "" && s.env.Leader() != 0 {
+		// Every member logs it, as a restore needs the name after most of them are lost. One that
+		// starts without a leader may have missed a change, so its line must not be the latest.
 		level := port.Warn
 		if s.history == "" {
 			level = port.Info

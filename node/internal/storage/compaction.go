@@ -5,7 +5,6 @@ import (
 
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/raftlog"
 	"github.com/detcd/detcd/node/internal/state"
 	"github.com/detcd/detcd/node/port"
 )
@@ -16,7 +15,6 @@ type compactionSweep struct {
 	core.NopTask
 	env     *core.Env
 	ports   *Ports
-	log     *raftlog.Log
 	machine *state.Machine
 	views   *state.Views
 
@@ -32,6 +30,8 @@ type compactionSweep struct {
 	removed uint64
 	// replayed is the compact revision of an earlier process. Its compactions are not reported again.
 	replayed int64
+	// replayEnd is the last index of the log at the start, or 0 once that entry has been applied.
+	replayEnd uint64
 }
 
 // compactionWaiter is a client that waits for a physical compaction to finish.
@@ -44,8 +44,11 @@ type compactionWaiter struct {
 // AfterApply performs one step. If work remains, a timer causes another turn soon. A step changes
 // the sizes of the state, so a new view is published in the same turn.
 func (c *compactionSweep) AfterApply(uint64) {
-	if applied, _ := c.machine.Applied(); applied <= c.log.InitialHardState().GetCommit() {
+	if c.replayEnd > 0 {
 		c.replayed = c.machine.CompactRevision()
+		if applied, _ := c.machine.Applied(); applied >= c.replayEnd {
+			c.replayEnd = 0
+		}
 	}
 	if c.paused {
 		return

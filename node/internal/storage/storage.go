@@ -109,7 +109,7 @@ func New(
 		report:      raft.SnapshotSent,
 	}
 	s.transfers.open()
-	s.compactions = compactionSweep{env: env, ports: ports, log: log, machine: machine, views: views}
+	s.compactions = compactionSweep{env: env, ports: ports, machine: machine, views: views}
 	s.fileNames = fileNames{env: env, ports: ports, log: log}
 	s.history = history{
 		env:         env,
@@ -216,6 +216,7 @@ func (s *Storage) Start() error {
 		return fmt.Errorf("remove old snapshots: %w", err)
 	}
 	s.values.files.KeepOpen()
+	s.compactions.replayEnd = s.fileNames.log.LastIndex()
 	return nil
 }
 

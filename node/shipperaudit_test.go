@@ -182,7 +182,7 @@ func TestShipper_EtcdSnapshotInterval(t *testing.T) {
 }
 
 // The runbook takes the latest line of all members, so one that may be outdated must stay silent.
-func TestShipper_LogsTheSeriesOnlyWithALeader(t *testing.T) {
+func TestShipper_LogsTheSeriesOnlyOnceCaughtUp(t *testing.T) {
 	c, l := newShippingCluster(t, 3)
 	c.run(time.Minute)
 	f := c.seat(l.id%3 + 1)
@@ -191,6 +191,7 @@ func TestShipper_LogsTheSeriesOnlyWithALeader(t *testing.T) {
 	f.lines = nil
 	f.cut = true
 	f.open()
+	f.member.layers.membership.Joined = func() {} // so it publishes itself, as a server does
 	c.run(time.Minute)
 	if logged() {
 		t.Error("an isolated member has logged its series")

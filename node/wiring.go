@@ -251,7 +251,7 @@ func (m *Member) wireServices(env *core.Env) {
 	m.autoCompactor = quota.NewAutoCompactor(env, m.proposals)
 
 	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, MustUnpin: m.mustUnpin,
-		StateHashAt: m.hashCheck.Lookup}
+		StateHashAt: m.hashCheck.Lookup, Published: m.startup.Published}
 	m.shipper = shipper.New(env, &m.layers.shipper, hooks, m.log, m.views, m.proposals)
 
 	m.shadow = shadow.New(env, &m.layers.shadow, m.views, m.proposals, m.startup)

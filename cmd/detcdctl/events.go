@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -87,7 +88,9 @@ type eventLists struct {
 // query adds the responses of the prober's endpoints, and with others, those of their peers.
 func (l *eventLists) query(pr *prober, others bool) {
 	request := &inspectpb.ActivityRequest{Seconds: topSeconds, Events: true, Others: others}
+	var listed sync.Map // each address's member ID, which another cluster's list could replace
 	all := queryAll(pr, func(ctx context.Context, m *probedMember) *inspectpb.ActivityResponse {
+		listed.Store(m, m.info.GetID())
 		if m.err != nil {
 			return nil
 		}
@@ -107,7 +110,8 @@ func (l *eventLists) query(pr *prober, others bool) {
 		if others {
 			l.clusters = append(l.clusters, cluster)
 		} else if !slices.Contains(l.clusters, cluster) {
-			l.failures[m.info.GetID()] = "another cluster answers at its address"
+			id, _ := listed.Load(m)
+			l.failures[id.(uint64)] = "another cluster answers at its address"
 			continue
 		}
 		l.lists[m.status.GetHeader().GetMemberId()] = response.GetEvents()

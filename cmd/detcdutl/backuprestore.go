@@ -101,7 +101,12 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 		}
 		series := catalogs[0]
 		r.related = newLineage(relatedSeries(b, series))
-		printWarnings(b.stderr, r.seriesWarnings(series)) // before the download, which may be long
+		// The download may be long, so this comes first, with a bump's likely start revision.
+		start := r.revisions.start
+		if r.revisions.bump > 0 {
+			start = newestPoint(series).Revision + int64(r.revisions.bump)
+		}
+		printWarnings(b.stderr, r.seriesWarnings(series, start))
 		known := r.related.highestRevision()
 		if err := r.revisions.choose(time.Now(), known, r.restoration.DataDir); err != nil {
 			return err
@@ -173,7 +178,11 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has series %s up to %v.\n",
 		r.restoration.DataDir, uint64(result.Member), result.Cluster, series.History, reached)
 	r.revisions.printFirst(out, reached.Revision)
-	warnings := r.seriesWarnings(series)
+	var start int64
+	if r.revisions.skips() {
+		start = result.Revision
+	}
+	warnings := r.seriesWarnings(series, start)
 	known := r.related.highestRevision()
 	if running := r.related.begunAt(r.revisions.start, series.History); running != "" {
 		warnings = append(warnings, fmt.Sprintf("the cluster of series %s has already begun at "+
@@ -204,9 +213,10 @@ const whichSeries = "Yours is the last value of the metric detcd_backup_series_i
 	"that its members have logged, or else the last that its hosts wrote. The newest may be a " +
 	"clone's."
 
-// seriesWarnings returns the reasons to doubt the chosen series, and how to resolve them.
-func (r *bucketRestore) seriesWarnings(series *archive.Catalog) []string {
-	running := r.related.begunAt(r.revisions.start, series.History)
+// seriesWarnings returns the reasons to doubt the chosen series, and how to resolve them. start
+// is the new cluster's first revision if it skips any, or 0.
+func (r *bucketRestore) seriesWarnings(series *archive.Catalog, start int64) []string {
+	running := r.related.begunAt(start, series.History)
 	warnings := r.related.warnings(series.History, running)
 	if len(warnings) > 0 {
 		warnings = append(warnings, "check the series. "+whichSeries)

@@ -30,8 +30,9 @@ func importCommand(out io.Writer) *cobra.Command {
 		Long: `Convert a data directory of etcd 3.4 to 3.7, with its keys, history, leases, users, roles and
 alarms. etcd's directory is not modified.
 
-Stop or kill all etcd members first, and import the most recent member. Pass each other member's
-directory with --compare-with: the command fails if one of them has later entries.
+Stop all etcd members first, and import the most recent member. Pass each other member's directory
+with --compare-with: the command fails if one of them has later entries. Do not kill a single member
+older than 3.4.21 or 3.5.5, or it loses its last writes.
 
 A single member keeps its name and peer URLs. If etcd had several members, --initial-cluster is
 required. Either list only this member and add the others later, with empty directories. Or run

@@ -94,6 +94,10 @@ func TestEvents_IgnoreAnotherClusterAtAMembersAddress(t *testing.T) {
 	other.flags = append(other.flags, "--listen-client-urls", "http://"+other.client)
 	other.start()
 	other.awaitServing()
+	client := newClient(t, other)
+	for range 50 { // its member list now looks like the newer one
+		put(t, client, "k", "")
+	}
 	checkEvents(t, c, []string{"No events from m0: another cluster answers"})
 }
 

@@ -333,7 +333,7 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.writeError, Certificates: s.certificateExpiries,
 		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // s.peers is still nil
 
-		BackupUnset: s.backupUnset(), FailingReloads: s.failingReloads,
+		BackupUnset: s.backupUnset(), FailingReloads: s.failingReloads, Ready: s.isReady,
 	}
 	s.metrics.Show(member)
 	s.recorder = recorder.New(recorder.Source{

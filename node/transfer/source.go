@@ -27,8 +27,7 @@ type source struct {
 // small its stored form.
 type readCounter interface{ DiskReads() int }
 
-// maxJobReads keeps a job on a slow disk within the follower's timeout, and the leader's limit for
-// hung reads.
+// maxJobReads keeps a job on a slow disk within the follower's timeout.
 var maxJobReads = mark.NewThreshold("transfer.maxJobReads", 8, 256)
 
 func (s *source) hasReadsLeft() bool {

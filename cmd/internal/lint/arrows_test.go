@@ -93,11 +93,12 @@ var parts = map[string]map[string][]string{
 		"netio/door/internal/delivery": {},
 	},
 	"netio/server": {
-		"netio/server/secrets":  {},
-		"netio/server/capacity": {},
-		"netio/server/metrics":  {"netio/server/capacity"},
-		"netio/server/recorder": {"netio/server/capacity", "netio/server/metrics"},
-		"netio/atrest":          {"netio/server/capacity"}, // it starts no member
+		"netio/server/secrets":         {},
+		"netio/server/capacity":        {},
+		"netio/server/metrics":         {"netio/server/capacity"},
+		"netio/server/internal/events": {},
+		"netio/server/recorder":        {"netio/server/capacity", "netio/server/metrics"},
+		"netio/atrest":                 {"netio/server/capacity"}, // it starts no member
 	},
 }
 

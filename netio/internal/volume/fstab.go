@@ -23,10 +23,7 @@ func MissingMount(path string) string {
 func missingMount(path, declared, mounted string) string {
 	var want []string
 	for _, fields := range rows(declared, 2) {
-		// A bind mount or a Btrfs subvolume can look like the sandbox's, which mountPoints omits.
-		options := strings.Join(fields[min(3, len(fields)):], " ")
-		ambiguous := strings.Contains(options, "bind") || strings.Contains(options, "subvol")
-		if filepath.IsAbs(fields[1]) && !ambiguous {
+		if filepath.IsAbs(fields[1]) && !mayShowItself(fields) {
 			want = append(want, resolve(fields[1]))
 		}
 	}
@@ -40,6 +37,21 @@ func missingMount(path, declared, mounted string) string {
 		}
 	}
 	return ""
+}
+
+// mayShowItself reports whether a line of fstab may mount the directory that is there anyway: by a
+// bind onto itself, or as a nested Btrfs subvolume. mountPoints cannot tell that from a sandbox.
+func mayShowItself(fields []string) bool {
+	const source, point, options = 0, 1, 3
+	if len(fields) <= options {
+		return false
+	}
+	return slices.ContainsFunc(strings.Split(fields[options], ","), func(option string) bool {
+		name, value, _ := strings.Cut(option, "=")
+		return name == "subvolid" ||
+			name == "subvol" && filepath.Base(value) == filepath.Base(fields[point]) ||
+			(name == "bind" || name == "rbind") && resolve(fields[source]) == resolve(fields[point])
+	})
 }
 
 // mountPoints returns where the rows of mountinfo have mounted something. It omits a directory that

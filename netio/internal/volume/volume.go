@@ -1,4 +1,5 @@
-// Package volume determines whether directories share the same free space.
+// Package volume determines whether directories share the same free space, and whether their disk
+// is mounted.
 package volume
 
 import "path/filepath"

@@ -38,6 +38,8 @@ type Member struct {
 	Certificates func() map[string]time.Time
 	// FailingReloads, unless nil, reports for those ports whether their TLS files fail to reload.
 	FailingReloads func() map[string]bool
+	// Ready, unless nil, reports whether the member has begun to serve clients.
+	Ready func() bool
 	// BackupUnset is set if continuous backup is neither configured nor explicitly disabled.
 	BackupUnset bool
 }
@@ -46,11 +48,6 @@ type Member struct {
 func (m *Metrics) Show(member *Member) {
 	m.Registry.MustRegister(collectorFunc(member.collectState), collectorFunc(member.collectStatus), collectorFunc(member.collectPeers),
 		collectorFunc(member.collectResources), collectorFunc(m.collectCounters), collectorFunc(collectBuild))
-	m.Registry.MustRegister(collectorFunc(func(s sampleSink) {
-		if m.leaderChanges.Load() > 0 { // until then, it may have missed a change of the series
-			member.collectSeries(s)
-		}
-	}))
 }
 
 // collectorFunc is an unchecked collector: it describes its metrics as it collects them.
@@ -101,14 +98,6 @@ func (m *Metrics) collectCounters(s sampleSink) {
 	s.counter("etcd_debugging_store_expires_total", 0, "Total number of expired keys.")
 }
 
-func (m *Member) collectSeries(s sampleSink) {
-	if series := m.Driver.Status().Backup.History; series != "" {
-		s.boolGauge("detcd_backup_series_info", true,
-			"The cluster's backup series, as a label. A restore needs its last value. Always 1.",
-			"series", series)
-	}
-}
-
 func (m *Member) collectStatus(s sampleSink) {
 	status := m.Driver.Status()
 	s.boolGauge("etcd_server_id", true, "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", formatID(m.ID))
@@ -157,6 +146,12 @@ func (m *Member) collectStatus(s sampleSink) {
 			"its own WAL. It grows with the latency of its disk.")
 	s.gauge("detcd_foreign_peers", m.countForeign(status.Foreign),
 		"Number of peers that are rejected because they have a different history or cluster ID.")
+	// A member that has not caught up since its start may have missed a change of the series.
+	if series := status.Backup.History; series != "" && (m.Ready == nil || m.Ready()) {
+		s.boolGauge("detcd_backup_series_info", true,
+			"The cluster's backup series, as a label. A restore needs its last value. Always 1.",
+			"series", series)
+	}
 	if status.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
 			status.Backup.Unshipped.Seconds(),

@@ -85,6 +85,8 @@ type Hooks struct {
 	MustUnpin func(compacted int64) bool
 	// StateHashAt returns this member's state hash at a recent entry.
 	StateHashAt func(index uint64) (hash uint64, known bool)
+	// Published reports whether the member has committed an entry since its start, and applied it.
+	Published func() bool
 }
 
 // Shipper is the continuous backup task. The leader uploads. The other members retain the entries
@@ -98,6 +100,8 @@ type Shipper struct {
 	formatObstacle func() error
 	// stateHashAt is Hooks.StateHashAt.
 	stateHashAt func(uint64) (uint64, bool)
+	// published is Hooks.Published.
+	published func() bool
 	// propose is core.Proposer.ProposeBackupNote.
 	propose func(*statemachine.ShipNote, int64, func(core.Applied, error))
 
@@ -138,6 +142,7 @@ func New(
 		log:            log,
 		formatObstacle: hooks.FormatObstacle,
 		stateHashAt:    hooks.StateHashAt,
+		published:      hooks.Published,
 		propose:        p.ProposeBackupNote,
 		bases:          baseUploader{env: env, ports: ports, mustUnpin: hooks.MustUnpin},
 	}
@@ -223,9 +228,9 @@ func (s *Shipper) Tick(now port.Instant) {
 		s.ticked = true
 	}
 	s.shipped = state.Shipped
-	if state.History != s.history && state.History != "" && s.env.Leader() != 0 {
+	if state.History != s.history && state.History != "" && s.published() {
 		// Every member logs it, as a restore needs the name after most of them are lost. One that
-		// starts without a leader may have missed a change, so its line must not be the latest.
+		// has not caught up may have missed a change, so its line must not be the latest.
 		level := port.Warn
 		if s.history == "" {
 			level = port.Info

@@ -23,7 +23,7 @@ const (
 	oldFormat exclusion = "old formats"
 	// toolsOnly is a function that the linker leaves out of the server.
 	toolsOnly exclusion = "not in the server"
-	// assertion is a block that ends in a panic.
+	// assertion is a block that calls panic.
 	assertion exclusion = "assertions"
 )
 

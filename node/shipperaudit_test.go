@@ -191,7 +191,8 @@ func TestShipper_LogsTheSeriesOnlyOnceCaughtUp(t *testing.T) {
 	f.lines = nil
 	f.cut = true
 	f.open()
-	f.member.layers.membership.Joined = func() {} // so it publishes itself, as a server does
+	f.member.ports.Joined = func() {} // so it publishes itself, as a server does
+	c.rewire()
 	c.run(time.Minute)
 	if logged() {
 		t.Error("an isolated member has logged its series")

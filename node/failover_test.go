@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node/internal/wire"
 	"github.com/detcd/detcd/node/port"
 )
@@ -47,6 +48,32 @@ func TestFailover_ABusyDiskHoldsUpNoWord(t *testing.T) {
 		s.turn(func() { s.member.Gone(1) })
 	}
 	succeeds(t, c, term)
+}
+
+// The transfer would pin a view, and compete with the new leader's.
+func TestFailover_ADeposedLeaderSendsNoSnapshot(t *testing.T) {
+	mark.Named("a leader is deposed in the turn in which Raft requests a snapshot").Expect(t)
+	c := newCluster(t, 3, func(c *Config) {
+		c.SegmentBytes, c.SnapshotBytes, c.RetainBytes, c.CatchUpEntries = 8<<10, 4<<10, 8<<10, 1
+	})
+	l := c.elect(1).raised()
+	c.seat(3).cut = true
+	l.overwrites(200)
+	c.run(10 * time.Second)
+	term := l.member.env.Term()
+	receive := func(from uint64, msg *raftpb.Message) {
+		msg.From, msg.To = &from, new(uint64(1))
+		payload := wire.Seal(wire.EncodeRaft(msg), l.member.Status().HistoryID)
+		l.member.Receive(port.MemberID(from), payload)
+	}
+	l.turn(func() {
+		receive(3, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Term: &term, Reject: new(true),
+			Index: new(l.member.log.LastIndex()), RejectHint: new(c.seat(3).member.log.LastIndex())})
+		receive(2, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), Term: new(term + 1)})
+	})
+	if l.snapshotsSent > 0 {
+		t.Error("a follower has begun to send a snapshot")
+	}
 }
 
 // A leader that was paused gets old messages and a request in one turn.

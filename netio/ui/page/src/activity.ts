@@ -18,7 +18,7 @@ export interface Details {
 }
 /** A fact of the timeline. members are the IDs of those that recorded it. */
 export interface TimelineEvent {
-  unix_ms: string; text: string; problem?: boolean; members?: string[];
+  unix_ms: string; kind: string; text: string; problem?: boolean; members?: string[];
   repeats?: number; last_unix_ms?: string;
 }
 /** One member's time series, and the members as it sees them. */

@@ -7,6 +7,12 @@ import { Card, Command } from './parts';
 /** How many events fit on a laptop's first screen, and usually cover the last incident. */
 const latest = 7;
 
+/** A lost member causes several connection events, which must not displace their consequences. */
+function shortList(events: TimelineEvent[]): TimelineEvent[] {
+  const omitted = new Set(events.filter((e) => e.kind === 'peer').slice(3));
+  return events.filter((e) => !omitted.has(e)).slice(0, latest);
+}
+
 function memberName(id: string): string {
   return members.value.find((m) => m.ID === id)?.name || BigInt(id).toString(16);
 }
@@ -30,15 +36,16 @@ export function Timeline({ all, me }: { all: Activity; me: string }) {
   const events = (all.timeline ?? []).toReversed();
   if (events.length === 0) return null; // an older member
   const missing = members.value.filter((m) => !recordOf(all, m.ID, me)?.events);
+  const short = shortList(events);
   const toggle = (
     <button type="button" class="quiet" aria-expanded={whole} onClick={() => setWhole(!whole)}>
       {whole ? 'Show the latest' : `Show all ${events.length}`}
     </button>
   );
   return (
-    <Card title="Events" kind="timeline" wide extra={events.length > latest && toggle}>
+    <Card title="Events" kind="timeline" wide extra={events.length > short.length && toggle}>
       <ol class="events" aria-label="Events, newest first">
-        {events.slice(0, whole ? undefined : latest).map((e) => (
+        {(whole ? events : short).map((e) => (
           <li key={e.unix_ms + recorders(e) + e.text} class={e.problem ? 'problem' : ''}>
             <time dateTime={new Date(Number(e.unix_ms)).toISOString()}>{clock(e.unix_ms)}</time>
             <b>{recorders(e)}</b>

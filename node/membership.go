@@ -38,7 +38,8 @@ func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
 func (m *Member) logMembers(before []statemachine.MemberInfo) {
 	after := m.machine.Members()
 	find := func(in []statemachine.MemberInfo, id uint64) int {
-		return slices.IndexFunc(in, func(other statemachine.MemberInfo) bool { return other.ID == id })
+		return slices.IndexFunc(in,
+			func(other statemachine.MemberInfo) bool { return other.ID == id })
 	}
 	log := func(message, field string, id uint64, more ...any) {
 		fields := []any{"cluster-id", fmt.Sprintf("%x", m.env.Config().ClusterID),
@@ -48,7 +49,8 @@ func (m *Member) logMembers(before []statemachine.MemberInfo) {
 	for _, old := range before {
 		if find(after, old.ID) < 0 {
 			log("removed member", "removed-remote-peer-id", old.ID,
-				"removed-remote-peer-urls", old.PeerURLs, "removed-remote-peer-is-learner", old.Learner)
+				"removed-remote-peer-urls", old.PeerURLs,
+				"removed-remote-peer-is-learner", old.Learner)
 		}
 	}
 	for _, now := range after {

@@ -58,7 +58,8 @@ func (in *inheritance) carryOver(dataDir, walDir string) (variables []string, er
 		opt := in.options[s.name]
 		switch {
 		case opt.source == fromDefault || s.alias != "" || opt.value == "":
-		case slices.ContainsFunc(opt.items, func(item string) bool { return strings.Contains(item, ",") }):
+		case slices.ContainsFunc(opt.items,
+			func(item string) bool { return strings.Contains(item, ",") }):
 			return nil, fmt.Errorf("an item of %s has a comma, which a variable cannot express. "+
 				"Change it in etcd's configuration file", s.name)
 		default:
@@ -98,7 +99,8 @@ func (in *inheritance) dropUnwanted() {
 func (in *inheritance) change(name, value string) {
 	opt := in.options[name]
 	if opt.value != value && (value != opt.def || !opt.isDefault()) {
-		in.notes = append(in.notes, fmt.Sprintf("Changed: %s from %q to %q.", name, opt.value, value))
+		in.notes = append(in.notes,
+			fmt.Sprintf("Changed: %s from %q to %q.", name, opt.value, value))
 		in.set(name, value)
 	}
 }
@@ -120,7 +122,8 @@ func (in *inheritance) resolvePaths() error {
 	in.mapKeyFiles(func(setting, path string) string {
 		abs := in.process.Abs(path)
 		if abs != path {
-			in.notes = append(in.notes, fmt.Sprintf("Changed: %s from %q to %q.", setting, path, abs))
+			in.notes = append(in.notes,
+				fmt.Sprintf("Changed: %s from %q to %q.", setting, path, abs))
 		}
 		refusePrivate(setting, abs)
 		return abs

@@ -49,7 +49,8 @@ func readSettings(p *migrate.Process) (*inheritance, error) {
 		define(name, "", func(v string) error { retired[name] = v; return nil })
 	}
 	if err := fs.Parse(p.Args); err != nil {
-		return nil, fmt.Errorf("detcd cannot take etcd's arguments: %w. Restart etcd without that", err)
+		return nil, fmt.Errorf("detcd cannot take etcd's arguments: %w. Restart etcd without that",
+			err)
 	}
 	var err error
 	if file := cmp.Or(in.getString("config-file"), p.Getenv("ETCD_CONFIG_FILE")); file != "" {

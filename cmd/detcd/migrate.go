@@ -103,7 +103,8 @@ func (m *migration) describe() error {
 		return err
 	}
 	p := in.process
-	return m.print([]string{"etcd_data=" + in.dataDir(), "etcd_wal=" + p.Abs(in.getString("wal-dir")),
+	return m.print([]string{"etcd_data=" + in.dataDir(),
+		"etcd_wal=" + p.Abs(in.getString("wal-dir")),
 		"etcd_owner=" + p.UID + ":" + p.GID, "etcd_groups=" + p.Groups})
 }
 
@@ -221,5 +222,6 @@ func (m *migration) compare() error {
 // probe adds the answers of the ports that these settings open.
 func (o options) probe(a *migrate.Answers) error {
 	clients := slices.Concat(o.getURLs("listen-client-urls"), o.getURLs("listen-client-http-urls"))
-	return cmp.Or(a.Probe(migrate.Client, clients), a.Probe(migrate.Peer, o.getURLs("listen-peer-urls")))
+	return cmp.Or(a.Probe(migrate.Client, clients),
+		a.Probe(migrate.Peer, o.getURLs("listen-peer-urls")))
 }

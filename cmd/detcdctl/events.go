@@ -94,7 +94,8 @@ func (l *eventLists) query(pr *prober, others bool) {
 		if m.err != nil {
 			return nil
 		}
-		response, err := inspectpb.NewInspectClient(m.client.ActiveConnection()).Activity(ctx, request)
+		client := inspectpb.NewInspectClient(m.client.ActiveConnection())
+		response, err := client.Activity(ctx, request)
 		if err != nil {
 			m.err = pr.explain(err, pr.app.global.commandTimeout)
 		}

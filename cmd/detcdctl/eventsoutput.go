@@ -62,7 +62,8 @@ func eventLines(events []timelineEvent, zone *time.Location) (lines []string) {
 		line := fmt.Sprintf("%s  %-*s %s %s", e.Time.In(zone).Format("2006-01-02 15:04:05.0"), width,
 			members(e), sign, show.Plain(e.Text))
 		if e.Repeats > 0 {
-			line += fmt.Sprintf(" (%d times, until %s)", e.Repeats+1, e.Last.In(zone).Format(time.TimeOnly))
+			line += fmt.Sprintf(" (%d times, until %s)",
+				e.Repeats+1, e.Last.In(zone).Format(time.TimeOnly))
 		}
 		lines = append(lines, line)
 	}

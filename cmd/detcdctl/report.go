@@ -116,7 +116,8 @@ func (pr *prober) report() (r show.Report, summary show.Top) {
 	for _, result := range queryAll(pr, pr.fetchForReport) {
 		responses = append(responses, result.response)
 		r.Members = append(r.Members, result.section)
-		events.lists[result.response.status.GetHeader().GetMemberId()] = result.response.activity.GetEvents()
+		id := result.response.status.GetHeader().GetMemberId()
+		events.lists[id] = result.response.activity.GetEvents()
 	}
 	r.Events = eventLines(events.timeline(time.Time{}).Events, time.UTC)
 	v, _ := pr.judge(responses)

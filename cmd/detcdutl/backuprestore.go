@@ -209,9 +209,9 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 }
 
 // whichSeries says how to identify a cluster's series.
-const whichSeries = "Yours is the last value of the metric detcd_backup_series_info, and the last " +
-	"that its members have logged, or else the last that its hosts wrote. The newest may be a " +
-	"clone's."
+const whichSeries = "Yours is the last value of the metric detcd_backup_series_info, and the " +
+	"last that its members have logged, or else the last that its hosts wrote. The newest may be " +
+	"a clone's."
 
 // seriesWarnings returns the reasons to doubt the chosen series, and how to resolve them. start
 // is the new cluster's first revision if it skips any, or 0.

@@ -84,7 +84,8 @@ func Restore(m Machine, dir *datadir.Dir, opts Restoration) (revision int64, err
 		return 0, err
 	}
 	ident := opts.Who
-	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.Founding, RevisionBump: opts.RevisionBump,
+	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.Founding,
+		RevisionBump:  opts.RevisionBump,
 		StartRevision: opts.StartRevision}
 	config := node.Config{ID: ident.Self, ClusterID: ident.Cluster, SegmentBytes: opts.SegmentBytes, Limits: opts.Limits}
 	err = offline.WriteBeginning(config, portsOf(m, dir), func(o statemachine.Outside) (*statemachine.Machine, error) {

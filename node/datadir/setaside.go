@@ -154,7 +154,7 @@ func (s *SetAside) Destinations() (data, wal string) {
 	return data, wal
 }
 
-// walIsSeparate reports whether the WAL needs a move of its own. Within member/, it moves with that.
+// walIsSeparate reports whether the WAL needs a move of its own. In member/, it moves with that.
 func (s *SetAside) walIsSeparate() bool {
 	inside, err := filepath.Rel(filepath.Join(s.dir, MemberName), s.walDir)
 	return s.walDir != "" && (err != nil || !filepath.IsLocal(inside))

@@ -126,7 +126,8 @@ func (d *Disks) Reserve(l Limit) int64 {
 // Shortage is Limit.Shortage for the disks.
 func (d *Disks) Shortage(u *Use, wasShort bool) string {
 	sizes := diskspace.Sizes{
-		Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored, FullSegment: cmp.Or(u.Segment, d.Segment),
+		Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored,
+		FullSegment: cmp.Or(u.Segment, d.Segment),
 	}
 	s, low := diskspace.Disks(*d).Shortage(sizes, u.Reserve, wasShort)
 	if !low {

@@ -49,7 +49,8 @@ func newMemoryLimits(in *Injector) actions {
 		}
 		if !bool(*limited) {
 			if s := p.Member.Status(); s.Short || s.Health.Cause == node.DiskFull {
-				in.Failf(invariantLowSpace, "%s reports low space, but has never had a limit", p.Seat.Name)
+				in.Failf(invariantLowSpace, "%s reports low space, but has never had a limit",
+					p.Seat.Name)
 			}
 		}
 		m.checkJoiner(p)

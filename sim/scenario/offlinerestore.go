@@ -164,7 +164,8 @@ func (r *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 	}
 	if v := data.State; r.start > 0 && (v.CompactRevision() < r.start ||
 		v.Revision() != r.start && !dropped.Any()) {
-		return fmt.Errorf("it begins at revision %d, compacted at %d", v.Revision(), v.CompactRevision())
+		return fmt.Errorf("it begins at revision %d, compacted at %d",
+			v.Revision(), v.CompactRevision())
 	}
 	if r.bump == 0 && r.start == 0 && !dropped.Any() {
 		wantHash, _, _ := r.original.HashKV(0) // cannot fail at the current revision

@@ -110,7 +110,8 @@ func Salvage(r *Run) {
 	case salvaged.Index < summary.Snapshot.Index:
 		failf("it ends with entry %d, before the snapshot of entry %d: %v", salvaged.Index, summary.Snapshot.Index, salvaged.Damage)
 	case salvaged.Index < intact:
-		failf("it ends with entry %d, but the WAL is intact up to entry %d: %v", salvaged.Index, intact, salvaged.Damage)
+		failf("it ends with entry %d, but the WAL is intact up to entry %d: %v",
+			salvaged.Index, intact, salvaged.Damage)
 	case salvaged.Damage != nil && !strings.Contains(salvaged.Damage.Error(), "wal-"):
 		failf("the error does not name the WAL: %v", salvaged.Damage)
 	case salvaged.Index == salvaged.Committed && known && hash != salvaged.StateHash():

@@ -29,9 +29,11 @@ func Compare(etcd, detcd Answers) (c Comparison) {
 			c.Warnings = append(c.Warnings, "detcd refuses "+probe+", and etcd accepted that.")
 		}
 		login := Answer{Role: Client, Address: ours.Address, Probe: noLogin}
-		if ours.Role == Client && ours.Probe == plainHTTP && !slices.ContainsFunc(detcd.All, login.asks) {
+		if ours.Role == Client && ours.Probe == plainHTTP &&
+			!slices.ContainsFunc(detcd.All, login.asks) {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("%s was not probed at %s, which refuses the "+
-				"member's own certificate. Check that authentication is as in etcd.", noLogin, ours.Address))
+				"member's own certificate. Check that authentication is as in etcd.",
+				noLogin, ours.Address))
 		}
 	}
 	return c
@@ -69,7 +71,8 @@ func (a Answer) fix() string {
 	case plainHTTP:
 		return "Use https in " + urls
 	case noCertificate:
-		return fmt.Sprintf("Use https, with %[1]sCLIENT_CERT_AUTH=true and %[1]sTRUSTED_CA_FILE", prefix)
+		return fmt.Sprintf("Use https, with %[1]sCLIENT_CERT_AUTH=true and %[1]sTRUSTED_CA_FILE",
+			prefix)
 	}
 	return "Close that port as etcd's was, or enable authentication. A shadow copies that " +
 		"only every --follow-compare-interval"

@@ -90,7 +90,8 @@ func (p *Process) Seen(path string) string { return p.root + p.Abs(path) }
 
 // HasOpen reports whether the process has the file at path open.
 func (p *Process) HasOpen(path string) bool {
-	return slices.ContainsFunc(descriptors(p.proc), func(fd string) bool { return sameFile(fd, path) })
+	return slices.ContainsFunc(descriptors(p.proc),
+		func(fd string) bool { return sameFile(fd, path) })
 }
 
 // Private reports whether a path exists only for the process, or only while its unit runs it.

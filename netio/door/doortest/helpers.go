@@ -13,7 +13,8 @@ import (
 // Dial returns an etcd client that is closed when the test ends.
 func Dial(t testing.TB, address string) *clientv3.Client {
 	t.Helper()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: suite.Timeout()})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{address},
+		DialTimeout: suite.Timeout()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -121,7 +121,8 @@ func (m *methodTable) Collect(c chan<- prometheus.Metric) {
 		count(receivedDesc, &n.received, n.name, n.service, n.kind)
 		count(sentDesc, &n.sent, n.name, n.service, n.kind)
 		for code := range n.handled {
-			count(handledDesc, &n.handled[code], codes.Code(code).String(), n.name, n.service, n.kind)
+			count(handledDesc, &n.handled[code], codes.Code(code).String(),
+				n.name, n.service, n.kind)
 		}
 	}
 	m.requests.Collect(c)

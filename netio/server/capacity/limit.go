@@ -47,7 +47,8 @@ func (s systemLimits) effective(configured int64) memoryLimits {
 	}
 	limits.Limit = limits.hard
 	if configured == 0 && s.cgroupHigh < limits.Bytes {
-		limits.Limit = space.Limit{Bytes: s.cgroupHigh, By: container + ", memory.high", More: advice}
+		limits.Limit = space.Limit{Bytes: s.cgroupHigh, By: container + ", memory.high",
+			More: advice}
 	}
 	if limits.Bytes != unbounded && s.installed > 0 && s.installed < limits.Bytes {
 		limits.Limit = space.Limit{Bytes: s.installed, By: "total system memory", More: "a larger machine"}

@@ -38,7 +38,8 @@ var GroupRoot = "/"
 // NewMemory reads the limits, and sets the garbage collector's soft limit below them. limit and
 // budget are config.Member's MemoryLimit and MemoryBudget.
 func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
-	m := &Memory{configuredLimit: limit, configuredBudget: budget, root: GroupRoot, log: log, used: InUse}
+	m := &Memory{configuredLimit: limit, configuredBudget: budget, root: GroupRoot,
+		log: log, used: InUse}
 	m.Follow()
 	if hint := processCollector().hint; limit == 0 && hint < m.Limit().Bytes {
 		log.Info("GOMEMLIMIT only steers the garbage collector, and the data may exceed it; to "+

@@ -202,7 +202,8 @@ func (m *Member) collectState(s sampleSink) {
 	s.boolGauge("etcd_server_is_learner", self.Learner, "Whether or not this member is a learner. 1 if is, 0 otherwise.")
 	s.gauge("etcd_server_quota_backend_bytes", m.Quota, "Current backend storage quota size in bytes.")
 	s.gauge("etcd_mvcc_db_total_size_in_bytes", size, "Total size of the underlying database physically allocated in bytes.")
-	s.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", v.QuotaBytes(), "Total size of the underlying database logically in use in bytes.")
+	s.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", v.QuotaBytes(),
+		"Total size of the underlying database logically in use in bytes.")
 	s.gauge("detcd_mvcc_pinned_bytes", v.PinnedBytes(),
 		"Size of the compacted revisions that a backup or snapshot transfer still reads.")
 	s.gauge("etcd_debugging_mvcc_keys_total", int64(v.Keys()), "Total number of keys.")

@@ -78,7 +78,8 @@ func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diag
 	return &diagnosis{
 		failingReloads: failingReloads,
 		exemptBytes:    stored - v.QuotaBytes(),
-		now:            time.Now(), status: r.source.Driver.Status(), members: members, alarms: v.Alarms(), points: points,
+		now:            time.Now(), status: r.source.Driver.Status(), members: members,
+		alarms: v.Alarms(), points: points,
 		filesMissing: r.source.Astray() != nil, damagedFiles: r.source.Metrics.Damaged(), certExpiries: r.source.Certificates(),
 		maxConnections: r.source.Descriptors.MaxClients, manualDisarm: r.source.Config.KeepAlarms,
 		turnDuration: r.source.Turns.currentDuration(time.Now()), starting: r.source.Starting != nil && r.source.Starting(),

@@ -106,9 +106,10 @@ func (h *Handover) measure() leadership {
 	l.followers = make([]follower, len(successors))
 	for id, p := range m.members {
 		f := follower{
-			id: id, report: p.report, match: h.env.MatchIndex(id), healthyFor: l.now.Sub(p.healthySince),
-			voter:     slices.Contains(h.env.ConfState().GetVoters(), uint64(id)),
-			hasReport: p.hasReport, fresh: m.isFresh(p), inTerm: p.heardAt >= m.termAt,
+			id: id, report: p.report, match: h.env.MatchIndex(id),
+			healthyFor: l.now.Sub(p.healthySince),
+			voter:      slices.Contains(h.env.ConfState().GetVoters(), uint64(id)),
+			hasReport:  p.hasReport, fresh: m.isFresh(p), inTerm: p.heardAt >= m.termAt,
 		}
 		if f.voter {
 			l.received += min(f.match, l.commit) + uint64(h.log.Chunks(id))

@@ -143,7 +143,9 @@ func decodeReport(b []byte, fromLeader bool) (report, error) {
 		r.full = append(r.full, port.MemberID(id))
 	}
 	if rest := n[allFields:][n[12]:]; len(rest) >= 3 {
-		r.state.Memory, r.state.Keys, r.state.Compacted = int64(rest[0]), int64(rest[1]), int64(rest[2])
+		r.state.Memory = int64(rest[0])
+		r.state.Keys = int64(rest[1])
+		r.state.Compacted = int64(rest[2])
 	}
 	return r, nil
 }

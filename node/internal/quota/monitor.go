@@ -329,7 +329,8 @@ func (m *SpaceMonitor) Decide(quorum core.Quorum) {
 	case !m.DiskFull():
 		markMemoryFull.Hit()
 		m.env.Log(port.Warn, "this member lacks the memory to catch up, and takes no entries until "+
-			"it has more, or the cluster's data shrinks; the other members go on", "short-of", shortage)
+			"it has more, or the cluster's data shrinks; the other members go on",
+			"short-of", shortage)
 	default:
 		markDiskFull.Hit()
 		m.env.Log(port.Warn, "this member is low on disk space, and takes no entries until space "+

@@ -73,7 +73,8 @@ var policies = [...]struct {
 		policy{keep, true, "this member is out of space, and a quorum goes on"},
 	}, {
 		func(s situation) bool { return s.smallSegmentsFit && s.memory == core.Enough },
-		policy{mayClear, false, "the quorum needs this member, and its WAL goes on in small segments"},
+		policy{mayClear, false,
+			"the quorum needs this member, and its WAL goes on in small segments"},
 	}, {
 		func(s situation) bool {
 			return s.disk >= core.Low && s.quorum.Space >= core.Low && s.phase == joined

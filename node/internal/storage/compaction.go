@@ -28,7 +28,7 @@ type compactionSweep struct {
 	running bool
 	began   port.Instant
 	removed uint64
-	// replayed is the compact revision of an earlier process. Its compactions are not reported again.
+	// replayed is the compact revision of an earlier process, which is not reported again.
 	replayed int64
 	// replayEnd is the last index of the log at the start, or 0 once that entry has been applied.
 	replayEnd uint64

@@ -71,6 +71,18 @@ const steadyByteTime = 50 * time.Nanosecond
 // WidenWindows enlarges the clients' flow control windows for the steady state.
 func (cl *Clients) WidenWindows() { cl.SetWindows(steadyWindow) }
 
+// WidenWindowsForCatchUp enlarges the windows if a watch has advanced in the last second. A tiny
+// window lets a round trip carry a few bytes, so a long catch-up takes minutes. Streams that are
+// stuck get no such help.
+func (cl *Clients) WidenWindowsForCatchUp() {
+	if slices.ContainsFunc(cl.Watchers, func(w *Watcher) bool {
+		return w.Stream != nil && !w.Stream.Settled() &&
+			w.Run.World.Now()-w.Stream.steppedAt < time.Second
+	}) {
+		cl.WidenWindows()
+	}
+}
+
 // SetWindows sets the window of all streams, by a SETTINGS frame on each connection.
 func (cl *Clients) SetWindows(bytes int) {
 	if cl.transport == nil {

@@ -62,6 +62,8 @@ func Recover(r *Run, when string) {
 	if r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
 		awaitValueRepair(r, when) // this may take a while
 		awaitHistorySpill(r, when)
+	} else {
+		r.Clients.WidenWindowsForCatchUp()
 	}
 	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
 		if !actor.Relieved(r.Cluster) {

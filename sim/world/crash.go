@@ -127,6 +127,7 @@ func (h *Host) wipe() {
 	clear(h.tree.nodes)
 	for _, d := range h.disks {
 		d.Clear()
+		d.Direct() // a new disk has none of the old one's faults
 	}
 	h.w.Note(Crash, h.id, uint64(h.epoch), 3)
 }

@@ -292,7 +292,11 @@ func TestHost_LosesItsDisksAndGetsThemBack(t *testing.T) {
 	must(t, f.Sync())
 	must(t, d.SyncDir())
 	h.Crash(true)
+	d.Misdirect("new", Nowhere)
 	restore := h.Wipe()
+	if d.Misdirects("new") {
+		t.Error("the new disk has the old one's fault")
+	}
 	h.Begin()
 	if names, _ := d.List(); len(names) != 0 {
 		t.Fatalf("an emptied disk holds %q", names)

@@ -105,7 +105,8 @@ func restoreFromBucket(
 	r := s.Open("backup-restore.md#restore-from-a-bucket")
 	r.Step(1).On(m...)
 	s.Writer.Pause()
-	series := regexp.MustCompile(`"series":"(\w+)"`).FindStringSubmatch(r.Step(2).On(m[0]))[1]
+	logged := regexp.MustCompile(`"series":"(\w+)"`).FindAllStringSubmatch(r.Step(2).On(m[0]), -1)
+	series := logged[len(logged)-1][1] // the latest line
 	_, revision := lastUpload(m[0].Sh("detcdutl backup list s3://backups/prod --series " + series))
 	s.Writer.MayLoseAfter(max(revision, uploaded))
 	r.Fill("ID", series)

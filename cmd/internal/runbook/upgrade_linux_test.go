@@ -71,6 +71,9 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 			settings = []string{"ETCD_BACKUP_TO=s3://backups/prod"}
 		}
 		c, m := bootstrapDetcd(s, settings...)
+		if backups {
+			awaitUpload(s) // the first one comes seconds after the bootstrap
+		}
 		restart := func(step *runbook.Step, v *runbook.Service) {
 			if interrupted {
 				step.InterruptAfter(1, v.Machine)
@@ -109,6 +112,7 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 		}
 		upgrade()
 		if backups { // the held format keeps the bucket readable for the old tools
+			awaitUpload(s)
 			m[0].Setenv("OLD_TOOLS", old)
 			m[0].Sh("$OLD_TOOLS/detcdutl backup verify s3://backups/prod")
 		}

@@ -34,7 +34,7 @@ func TestAlerts_AskForWhatIsThere(t *testing.T) {
 	for _, g := range groups.Groups {
 		for _, r := range g.Rules {
 			shown.check(t, r.Alert, r.Expr)
-			if !strings.Contains(string(tests), `alertname="`+r.Alert+`"`) {
+			if !regexp.MustCompile(`alertname(="|: )` + r.Alert + `\b`).Match(tests) {
 				t.Errorf("no test says when %s fires", r.Alert)
 			}
 		}

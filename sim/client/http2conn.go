@@ -71,14 +71,24 @@ const steadyByteTime = 50 * time.Nanosecond
 // WidenWindows enlarges the clients' flow control windows for the steady state.
 func (cl *Clients) WidenWindows() { cl.SetWindows(steadyWindow) }
 
-// WidenWindowsForCatchUp enlarges the windows if a watch has advanced in the last second. A tiny
-// window lets a round trip carry a few bytes, so a long catch-up takes minutes. Streams that are
-// stuck get no such help.
+// WidenWindowsForCatchUp enlarges the windows if only watches are busy, and each of their streams
+// has taken a step in the last second. A tiny window lets a round trip carry a few bytes, so a long
+// catch-up takes minutes. One stuck stream prevents this, as a wider window could hide its bug.
 func (cl *Clients) WidenWindowsForCatchUp() {
-	if slices.ContainsFunc(cl.Watchers, func(w *Watcher) bool {
-		return w.Stream != nil && !w.Stream.Settled() &&
-			w.Run.World.Now()-w.Stream.steppedAt < time.Second
-	}) {
+	if slices.ContainsFunc(cl.clients, func(c *Client) bool { return c.Op >= 0 }) {
+		return
+	}
+	catchingUp := false
+	for _, w := range cl.Watchers {
+		if w.Stream == nil || w.Stream.Settled() {
+			continue
+		}
+		if w.Run.World.Now()-w.Stream.steppedAt >= time.Second {
+			return
+		}
+		catchingUp = true
+	}
+	if catchingUp {
 		cl.WidenWindows()
 	}
 }

@@ -125,8 +125,9 @@ type Shipper struct {
 	// progressAt is the last time at which the backups were up to date or advanced. Initially it is
 	// the time of the first tick.
 	progressAt port.Instant
-	// shipped and history are those of statemachine.Shipping as of the last tick.
+	// shipped is statemachine.Shipping.Shipped as of the last tick.
 	shipped uint64
+	// history is the backup series that this process has logged last.
 	history string
 	ticked  bool
 }

@@ -59,13 +59,20 @@ func Recover(r *Run, when string) {
 		return
 	}
 	r.Clients.Quiet = true
-	if r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
+	converge := func() bool {
+		return r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) })
+	}
+	ok := converge()
+	if !ok {
+		r.Clients.WidenWindowsForCatchUp()
+		ok = converge()
+	}
+	if ok {
 		awaitValueRepair(r, when) // this may take a while
 		awaitHistorySpill(r, when)
-	} else {
-		r.Clients.WidenWindowsForCatchUp()
+		ok = converge()
 	}
-	if !r.Advance(r.World.Now()+client.AgreeWithin, func() bool { return converged(r) }) {
+	if !ok {
 		if !actor.Relieved(r.Cluster) {
 			r.Failf("an alarm never outlives its cause", "%s: there is free space, but the NOSPACE alarm is still active after %v", when, client.AgreeWithin)
 			return

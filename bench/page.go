@@ -74,7 +74,7 @@ func pageJobs(opts options) ([]job, error) {
 	return slices.Insert(jobs, afterStores, largest...), nil
 }
 
-// headlinesHeader begins the README's table.
+// headlinesHeader begins the README's table, and any other without a spread.
 const headlinesHeader = "| | detcd | etcd |\n|---|---|---|\n"
 
 // writePages writes the outcomes into docs/benchmarks.md, and excerpts into the README and
@@ -95,12 +95,21 @@ func writePages(root string, env environment, outcomes []outcome) error {
 			etcd = outcomes[i]
 		}
 		section, rows := pageRows(out.workload)
+		_, singleRun := out.workload.(storeLoad)
+		header := "| | detcd | etcd | spread |\n|---|---|---|---|\n"
+		if singleRun {
+			header = headlinesHeader
+		}
 		if benchmarks[section] == "" {
-			benchmarks[section] = "| | detcd | etcd | spread |\n|---|---|---|---|\n"
+			benchmarks[section] = header
 		}
 		for _, r := range rows {
 			line := fmt.Sprintf("| %s | %s | %s |", r.label, out.cell(r.figure), etcd.cell(r.figure))
-			benchmarks[section] += fmt.Sprintf("%s %s / %s |\n", line, out.spreadCell(r.figure), etcd.spreadCell(r.figure))
+			spread := fmt.Sprintf(" %s / %s |", out.spreadCell(r.figure), etcd.spreadCell(r.figure))
+			if singleRun {
+				spread = ""
+			}
+			benchmarks[section] += line + spread + "\n"
 			if r.headline {
 				readme += line + "\n"
 			}

@@ -68,7 +68,8 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 		{
 			grayHeadlinePrefix + " 6 | not run |\n",
 			"commit abc1234", "a good one", "| puts/s, 100 clients | 330,000,000 | 110 | 18% / 18% |\n",
-			"| snapshot, 10,000,000 keys | 330,000,000 | not run |", "fsync` | 330,000,000 | failed |",
+			"| snapshot, 10,000,000 keys | 330,000,000 | not run |\n",
+			"fsync` | 330,000,000 | failed |",
 		},
 		{"| 10,000 | 330,000,000 | 1 GiB | 330,000,000 | 330,000,000 |\n", "\n## Tuning\n"},
 		{"| no fault | 6 / not run | 0 / not run | 2 ms /"},

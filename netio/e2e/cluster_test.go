@@ -65,10 +65,12 @@ func newCluster(t testing.TB, n int, flags ...string) *cluster {
 	dir := t.TempDir()
 	logs := dir
 	if keep := os.Getenv("DETCD_E2E_LOGS"); keep != "" {
-		logs = filepath.Join(keep, filepath.FromSlash(t.Name()))
-		if err := os.MkdirAll(logs, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		// Tests wait for log lines, so a cluster must not append to the logs of an earlier one.
+		parent := filepath.Join(keep, filepath.FromSlash(t.Name()))
+		noError(t, os.MkdirAll(parent, 0o700))
+		var err error
+		logs, err = os.MkdirTemp(parent, "cluster-")
+		noError(t, err)
 	}
 	for i := range n {
 		name := fmt.Sprint("m", i)

@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/internal/health"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
@@ -274,6 +275,44 @@ func TestFullDisk_AFarLeaderLeaves(t *testing.T) {
 	load(100)
 	if l.leads() {
 		t.Errorf("it still leads, with %+v", l.health())
+	}
+}
+
+// newDistantCluster is newMeasuredCluster with a leader so far away that no member is healthy.
+func newDistantCluster(t *testing.T) *cluster {
+	c := newMeasuredCluster(t)
+	for step := range time.Duration(9) {
+		c.delay(1, (step+1)*200*time.Millisecond)
+		c.run(2 * time.Second)
+	}
+	if !c.seat(1).leads() || c.seat(1).health().Cause != health.NoQuorum {
+		t.Fatalf("member 1 is no distant leader: %+v", c.seat(1).health())
+	}
+	return c
+}
+
+func TestFullDisk_ADistantLeaderGoesOnWithoutAFullFollower(t *testing.T) {
+	c := newDistantCluster(t)
+	l, f := c.seat(1), c.seat(3)
+	f.leaveFree(400 << 10)
+	c.run(10 * time.Second)
+	if len(l.alarms()) > 0 || !l.member.health.IsFull(f.id) || !f.health().Redirects(0) {
+		t.Errorf("the alarms are %v, and the follower has %+v", l.alarms(), f.health())
+	}
+	o := c.seat(2).propose(put("k", 0))
+	c.run(10 * time.Second)
+	if !o.come() || o.err != nil {
+		t.Errorf("a put at the other follower does not succeed: %v", o.err)
+	}
+}
+
+func TestFullDisk_AFullDistantLeaderRaisesTheAlarm(t *testing.T) {
+	c := newDistantCluster(t)
+	l := c.seat(1)
+	l.leaveFree(400 << 10)
+	c.run(10 * time.Second)
+	if l.leads() && len(l.alarms()) == 0 {
+		t.Errorf("it leads without an alarm, with %+v", l.health())
 	}
 }
 

@@ -257,7 +257,11 @@ func (m *Monitor) summarize(now port.Instant) {
 			s.full = append(s.full, id)
 		}
 	}
-	s.flags = m.quorumSpace.flags(m.reports, now, timeout, now.Sub(m.contactAt))
+	silence := now.Sub(m.contactAt)
+	if m.space >= core.Low {
+		silence = 0 // this leader transfers to no late follower, so it needs the alarm
+	}
+	s.flags = m.quorumSpace.flags(m.reports, now, timeout, silence)
 	s.delay = m.quorumMax(own.delay, func(p *peer) time.Duration { return latest(p).delay })
 	s.state = m.env.Footprint()
 	m.summary = s

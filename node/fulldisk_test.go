@@ -296,13 +296,29 @@ func TestFullDisk_ADistantLeaderGoesOnWithoutAFullFollower(t *testing.T) {
 	l, f := c.seat(1), c.seat(3)
 	f.leaveFree(400 << 10)
 	c.run(10 * time.Second)
-	if len(l.alarms()) > 0 || !l.member.health.IsFull(f.id) || !f.health().Redirects(0) {
+	if len(l.alarms()) > 0 || !l.member.health.IsFull(f.id) {
 		t.Errorf("the alarms are %v, and the follower has %+v", l.alarms(), f.health())
 	}
 	o := c.seat(2).propose(put("k", 0))
 	c.run(10 * time.Second)
 	if !o.come() || o.err != nil {
 		t.Errorf("a put at the other follower does not succeed: %v", o.err)
+	}
+	if !f.health().Redirects(0) {
+		t.Errorf("the full follower lags, but keeps its clients: %+v", f.health())
+	}
+}
+
+// Lease renewals leave a member only for the cause NoQuorum.
+func TestFullDisk_HidesNoPartition(t *testing.T) {
+	c := newMeasuredCluster(t)
+	f := c.seat(3)
+	f.leaveFree(400 << 10)
+	c.until("it is full", f.member.health.RefusesEntries)
+	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == f.id }
+	c.run(3 * time.Second)
+	if f.health().Cause != health.NoQuorum {
+		t.Errorf("it cannot reach the leader, but has %+v", f.health())
 	}
 }
 

@@ -57,8 +57,6 @@ type vitals struct {
 // delay is the measure by which members are compared: how long a call may have to wait here.
 func (v *vitals) delay() time.Duration { return max(v.lag, v.diskLatency) }
 
-func (v *vitals) hearsLeader() bool { return v.hasLeader && v.summaryAge <= v.maxLag() }
-
 // judgment is a verdict, and what the next one needs of the past.
 type judgment struct {
 	Verdict
@@ -97,8 +95,7 @@ func (j judgment) next(v *vitals) judgment {
 func (v *vitals) cause(was Cause) Cause {
 	switch {
 	case v.busy && was == Healthy && !v.full:
-	// A distant leader must learn that this member is full, to withhold its entries.
-	case v.silence > v.maxLag() && !(v.full && v.hearsLeader()):
+	case v.silence > v.maxLag():
 		return NoQuorum
 	case v.walWait >= v.election:
 		return WALStalled
@@ -121,8 +118,9 @@ func (j *judgment) expectedWait(v *vitals) time.Duration {
 	if j.Cause == Healthy {
 		return 0
 	}
+	hearsLeader := v.hasLeader && v.summaryAge <= v.maxLag()
 	// After an election, the reports still show the lag that it has caused at every member.
-	informed := (j.Cause != NoQuorum || v.hearsLeader()) && v.termAge > v.maxLag()
+	informed := (j.Cause != NoQuorum || hearsLeader) && v.termAge > v.maxLag()
 	reportAge := 2 * v.tick
 	if informed && j.Cause != DiskFull && (v.delay()-reportAge)/2 <= v.quorumDelay {
 		markAllSick.Hit()

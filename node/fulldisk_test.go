@@ -11,7 +11,6 @@ import (
 	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/health"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
@@ -285,7 +284,7 @@ func newDistantCluster(t *testing.T) *cluster {
 		c.delay(1, (step+1)*200*time.Millisecond)
 		c.run(2 * time.Second)
 	}
-	if !c.seat(1).leads() || c.seat(1).health().Cause != health.NoQuorum {
+	if !c.seat(1).leads() || c.seat(1).health().Cause != NoQuorum {
 		t.Fatalf("member 1 is no distant leader: %+v", c.seat(1).health())
 	}
 	return c
@@ -296,16 +295,13 @@ func TestFullDisk_ADistantLeaderGoesOnWithoutAFullFollower(t *testing.T) {
 	l, f := c.seat(1), c.seat(3)
 	f.leaveFree(400 << 10)
 	c.run(10 * time.Second)
-	if len(l.alarms()) > 0 || !l.member.health.IsFull(f.id) {
+	if len(l.alarms()) > 0 || !l.member.health.IsFull(f.id) || f.health().Cause != DiskFull {
 		t.Errorf("the alarms are %v, and the follower has %+v", l.alarms(), f.health())
 	}
 	o := c.seat(2).propose(put("k", 0))
 	c.run(10 * time.Second)
 	if !o.come() || o.err != nil {
 		t.Errorf("a put at the other follower does not succeed: %v", o.err)
-	}
-	if !f.health().Redirects(0) {
-		t.Errorf("the full follower lags, but keeps its clients: %+v", f.health())
 	}
 }
 
@@ -317,7 +313,7 @@ func TestFullDisk_HidesNoPartition(t *testing.T) {
 	c.until("it is full", f.member.health.RefusesEntries)
 	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == f.id }
 	c.run(3 * time.Second)
-	if f.health().Cause != health.NoQuorum {
+	if f.health().Cause != NoQuorum {
 		t.Errorf("it cannot reach the leader, but has %+v", f.health())
 	}
 }

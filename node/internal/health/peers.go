@@ -86,11 +86,8 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		r.full = m.summary.full
 	} else {
 		r.flags |= m.surveyFlags(now) | wantsSnapshot.when(m.wantsSnapshot)
-		switch refuses := m.RefusesEntries(); {
-		case r.cause == DiskFull && !refuses:
+		if r.cause == DiskFull && !m.RefusesEntries() {
 			r.cause = Healthy // or the leader would withhold them
-		case r.cause == NoQuorum && refuses:
-			r.cause = DiskFull // a distant leader must withhold them too
 		}
 		r.quorumRTT = m.survey.rtt.value
 	}

@@ -32,7 +32,7 @@ func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 	if i < 0 || c.Seats[i].Removed || c.Seats[i].Process == nil || c.Setup.Ways {
 		return
 	}
-	ledAt, behind := c.Led[c.Reached(c.Seats[i].Process)+1]
+	ledAt, behind := c.Led[c.Seats[i].Process.Member.Status().Applied+1]
 	stuck := behind && time.Duration(c.Now()-ledAt) > stuckTimeouts*c.Setup.ElectionTimeout()
 	if verdict.StuckAlarm.If(&c.Counts, stuck) {
 		return

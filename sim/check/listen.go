@@ -71,7 +71,7 @@ func (c *Checks) stateOf(p *cluster.Process) *processState {
 	return ps
 }
 
-// Reached returns a member's applied index.
+// Reached returns a member's applied index, or 0 if it has only loaded its snapshot so far.
 func (c *Checks) Reached(p *cluster.Process) uint64 { return c.stateOf(p).applied }
 
 // Committed returns a member's commit index after its last turn.

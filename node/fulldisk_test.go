@@ -278,10 +278,11 @@ func TestFullDisk_AFarLeaderLeaves(t *testing.T) {
 }
 
 // newDistantCluster is newMeasuredCluster with a leader so far away that no member is healthy.
-func newDistantCluster(t *testing.T) *cluster {
+func newDistantCluster(t *testing.T, rtt time.Duration) *cluster {
 	c := newMeasuredCluster(t)
-	for step := range time.Duration(9) {
-		c.delay(1, (step+1)*200*time.Millisecond)
+	const step = 200 * time.Millisecond
+	for d := step; d <= rtt; d += step {
+		c.delay(1, d)
 		c.run(2 * time.Second)
 	}
 	if !c.seat(1).leads() || c.seat(1).health().Cause != NoQuorum {
@@ -291,7 +292,7 @@ func newDistantCluster(t *testing.T) *cluster {
 }
 
 func TestFullDisk_ADistantLeaderGoesOnWithoutAFullFollower(t *testing.T) {
-	c := newDistantCluster(t)
+	c := newDistantCluster(t, 1800*time.Millisecond)
 	l, f := c.seat(1), c.seat(3)
 	f.leaveFree(400 << 10)
 	c.run(10 * time.Second)
@@ -302,6 +303,16 @@ func TestFullDisk_ADistantLeaderGoesOnWithoutAFullFollower(t *testing.T) {
 	c.run(10 * time.Second)
 	if !o.come() || o.err != nil {
 		t.Errorf("a put at the other follower does not succeed: %v", o.err)
+	}
+}
+
+func TestFullDisk_AFollowerTooDistantToKnowItsLinkTakesEntries(t *testing.T) {
+	c := newDistantCluster(t, 5*time.Second)
+	f := c.seat(3)
+	f.leaveFree(400 << 10)
+	c.run(30 * time.Second)
+	if f.member.health.RefusesEntries() {
+		t.Errorf("its state is frozen, with %+v", f.health())
 	}
 }
 
@@ -319,7 +330,7 @@ func TestFullDisk_HidesNoPartition(t *testing.T) {
 }
 
 func TestFullDisk_AFullDistantLeaderRaisesTheAlarm(t *testing.T) {
-	c := newDistantCluster(t)
+	c := newDistantCluster(t, 1800*time.Millisecond)
 	l := c.seat(1)
 	l.leaveFree(400 << 10)
 	c.run(10 * time.Second)

@@ -258,8 +258,10 @@ func (m *Monitor) summarize(now port.Instant) {
 		}
 	}
 	silence := now.Sub(m.contactAt)
-	if m.space >= core.Low {
-		silence = 0 // this leader transfers to no late follower, so it needs the alarm
+	// Distance is no excuse if this leader needs the alarm, as it transfers to no late follower. Nor
+	// if a full follower would take the link for dead, and keep its clients' watches.
+	if m.space >= core.Low || silence >= m.timing().maxRenewalWait() {
+		silence = 0
 	}
 	s.flags = m.quorumSpace.flags(m.reports, now, timeout, silence)
 	s.delay = m.quorumMax(own.delay, func(p *peer) time.Duration { return latest(p).delay })

@@ -6,7 +6,7 @@ import (
 )
 
 // Cause is why a member is unhealthy. If several apply, the verdict has the first of this list.
-// But a link that is only slow does not hide DiskFull: the state is frozen, so all waits must end.
+// But DiskFull, which ends all waits, precedes NoQuorum while round trips are under maxRenewalWait.
 type Cause uint8
 
 // The causes. Their numbers are sent to peers.

@@ -121,7 +121,7 @@ const steps = {
     await page.reload(); // which does not log out
     await view(page, 'Changes');
     await page.waitForURL(/changes\?in=app\/$/);
-    await page.getByText('live').waitFor();
+    await shows(page.getByRole('region', { name: 'Watch events' }).getByRole('status'), 'live');
     await button(page, 'Log out').click();
     await heading(page, 'Log in');
     await page.context().close();
@@ -239,7 +239,7 @@ const steps = {
       await page.getByRole('link', { name: /color/ }).first().waitFor();
     }
     await view(page, 'Changes');
-    await page.getByText('live').waitFor();
+    await shows(page.getByRole('region', { name: 'Watch events' }).getByRole('status'), 'live');
     await ask('put', 'app/new', '1');
     await page.getByRole('link', { name: 'app/new' }).waitFor();
     await shows(page.locator('.changes li'), /revision \d+\s*by root from 127/);

@@ -277,68 +277,6 @@ func TestFullDisk_AFarLeaderLeaves(t *testing.T) {
 	}
 }
 
-// newDistantCluster is newMeasuredCluster with a leader so far away that no member is healthy.
-func newDistantCluster(t *testing.T, rtt time.Duration) *cluster {
-	c := newMeasuredCluster(t)
-	const step = 200 * time.Millisecond
-	for d := step; d <= rtt; d += step {
-		c.delay(1, d)
-		c.run(2 * time.Second)
-	}
-	if !c.seat(1).leads() || c.seat(1).health().Cause != NoQuorum {
-		t.Fatalf("member 1 is no distant leader: %+v", c.seat(1).health())
-	}
-	return c
-}
-
-func TestFullDisk_ADistantLeaderGoesOnWithoutAFullFollower(t *testing.T) {
-	c := newDistantCluster(t, 1800*time.Millisecond)
-	l, f := c.seat(1), c.seat(3)
-	f.leaveFree(400 << 10)
-	c.run(10 * time.Second)
-	if len(l.alarms()) > 0 || !l.member.health.IsFull(f.id) || f.health().Cause != DiskFull {
-		t.Errorf("the alarms are %v, and the follower has %+v", l.alarms(), f.health())
-	}
-	o := c.seat(2).propose(put("k", 0))
-	c.run(10 * time.Second)
-	if !o.come() || o.err != nil {
-		t.Errorf("a put at the other follower does not succeed: %v", o.err)
-	}
-}
-
-func TestFullDisk_AFollowerTooDistantToKnowItsLinkTakesEntries(t *testing.T) {
-	c := newDistantCluster(t, 5*time.Second)
-	f := c.seat(3)
-	f.leaveFree(400 << 10)
-	c.run(30 * time.Second)
-	if f.member.health.RefusesEntries() {
-		t.Errorf("its state is frozen, with %+v", f.health())
-	}
-}
-
-// Lease renewals leave a member only for the cause NoQuorum.
-func TestFullDisk_HidesNoPartition(t *testing.T) {
-	c := newMeasuredCluster(t)
-	f := c.seat(3)
-	f.leaveFree(400 << 10)
-	c.until("it is full", f.member.health.RefusesEntries)
-	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == f.id }
-	c.run(3 * time.Second)
-	if f.health().Cause != NoQuorum {
-		t.Errorf("it cannot reach the leader, but has %+v", f.health())
-	}
-}
-
-func TestFullDisk_AFullDistantLeaderRaisesTheAlarm(t *testing.T) {
-	c := newDistantCluster(t, 1800*time.Millisecond)
-	l := c.seat(1)
-	l.leaveFree(400 << 10)
-	c.run(10 * time.Second)
-	if l.leads() && len(l.alarms()) == 0 {
-		t.Errorf("it leads without an alarm, with %+v", l.health())
-	}
-}
-
 func TestFullDisk_ACatchUpOutlivesAHungMeasurement(t *testing.T) {
 	c := newMeasuredCluster(t)
 	l, f := c.seat(1), c.seat(2)

@@ -95,7 +95,7 @@ func (j judgment) next(v *vitals) judgment {
 func (v *vitals) cause(was Cause) Cause {
 	switch {
 	case v.busy && was == Healthy && !v.full:
-	case v.silence > v.maxLag() && !(v.full && v.slowLink):
+	case v.silence > v.maxLag():
 		return NoQuorum
 	case v.walWait >= v.election:
 		return WALStalled

@@ -257,13 +257,7 @@ func (m *Monitor) summarize(now port.Instant) {
 			s.full = append(s.full, id)
 		}
 	}
-	silence := now.Sub(m.contactAt)
-	// Distance is no excuse if this leader needs the alarm, as it transfers to no late follower. Nor
-	// if a full follower would take the link for dead, and keep its clients' watches.
-	if m.space >= core.Low || silence >= m.timing().maxRenewalWait() {
-		silence = 0
-	}
-	s.flags = m.quorumSpace.flags(m.reports, now, timeout, silence)
+	s.flags = m.quorumSpace.flags(m.reports, now, timeout)
 	s.delay = m.quorumMax(own.delay, func(p *peer) time.Duration { return latest(p).delay })
 	s.state = m.env.Footprint()
 	m.summary = s

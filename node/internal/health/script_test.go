@@ -147,8 +147,6 @@ func (s *script) members() (all []follower) {
 				f.flags |= flagNames[name]
 			case name == "wal":
 				f.walLatency = s.parse(value)
-			case name == "delay":
-				f.delay = s.parse(value)
 			case name == "quorum-rtt":
 				f.flags, f.quorumRTT = f.flags|surveyed, s.parse(value)
 			case name == "healthy-for":
@@ -203,7 +201,7 @@ func (s *script) voters() string {
 	for _, f := range s.members() {
 		reports = append(reports, f.report)
 	}
-	summary := s.space.flags(reports, s.now, defaults.election, s.duration("silence", 0))
+	summary := s.space.flags(reports, s.now, defaults.election)
 	return "the best quorum's space is " + summary.quorumLevel().String()
 }
 

@@ -15,12 +15,8 @@ type quorumSpace struct{ enoughAt, goesOnAt port.Instant }
 // member that resumes must take all that it has missed, so the others may be away for a moment.
 const spaceTimeouts = 3
 
-// flags derives the flags of a leader's summary from the voters' reports. silence is the time since
-// its last round trip to a quorum began, in which full members take part. A voter whose delay that
-// explains still works: it is late because the leader is distant, as a full member would be too.
-func (q *quorumSpace) flags(
-	voters []report, now port.Instant, election, silence time.Duration,
-) flags {
+// flags derives the flags of a leader's summary from the voters' reports.
+func (q *quorumSpace) flags(voters []report, now port.Instant, election time.Duration) flags {
 	hasQuorum := func(match func(*report) bool) bool {
 		n := 0
 		for i := range voters {
@@ -32,9 +28,7 @@ func (q *quorumSpace) flags(
 	}
 	worksWithout := func(shortage flags, seenAt *port.Instant) bool {
 		hasSpace := func(r *report) bool { return !r.flags.has(shortage) && r.cause != DiskFull }
-		works := func(r *report) bool {
-			return r.cause == Healthy || r.cause == ReadStalled || r.delay/2 < silence
-		}
+		works := func(r *report) bool { return r.cause == Healthy || r.cause == ReadStalled }
 		if hasQuorum(func(r *report) bool { return hasSpace(r) && works(r) }) {
 			*seenAt = now
 		}

@@ -6,7 +6,6 @@ import (
 )
 
 // Cause is why a member is unhealthy. If several apply, the verdict has the first of this list.
-// But DiskFull, which ends all waits, precedes NoQuorum while round trips are under maxRenewalWait.
 type Cause uint8
 
 // The causes. Their numbers are sent to peers.

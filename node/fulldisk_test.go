@@ -277,6 +277,47 @@ func TestFullDisk_AFarLeaderLeaves(t *testing.T) {
 	}
 }
 
+// makeDistant slows a member's links in steps, so that the leader stays, until it is unhealthy.
+func (c *cluster) makeDistant(id port.MemberID, rtt time.Duration) {
+	const step = 200 * time.Millisecond
+	for d := step; d <= rtt; d += step {
+		c.delay(id, d)
+		c.run(2 * time.Second)
+	}
+	if h := c.seat(id).health(); !c.seat(1).leads() || h.Cause != NoQuorum {
+		c.t.Fatalf("member 1 no longer leads, or member %d is not distant: %+v", id, h)
+	}
+}
+
+// The verdict DiskFull ends watches and lock waits, which would otherwise wait on a frozen state.
+func TestFullDisk_IsNotHiddenByASlowLink(t *testing.T) {
+	c := newMeasuredCluster(t)
+	f := c.seat(3)
+	c.makeDistant(f.id, 1800*time.Millisecond)
+	f.leaveFree(400 << 10)
+	c.run(5 * time.Second)
+	if h := f.health(); h.Cause != DiskFull || !h.SlowLink || !c.seat(1).member.health.IsFull(f.id) {
+		t.Errorf("it has %+v, and the leader knows %v", h, c.seat(1).member.PeerHealth())
+	}
+}
+
+func TestFullDisk_HidesNoPartition(t *testing.T) {
+	c := newMeasuredCluster(t)
+	f := c.seat(3)
+	f.leaveFree(400 << 10)
+	c.until("it is full", f.member.health.RefusesEntries)
+	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == f.id }
+	c.run(2 * time.Second)
+	if h := f.health(); h.Cause != DiskFull || !h.Has(NoQuorum) || h.SlowLink {
+		t.Errorf("it only hears the leader, but has %+v", h)
+	}
+	c.lose = func(_, _ port.MemberID, _ []byte) bool { return true }
+	c.run(2 * time.Second)
+	if h := f.health(); h.Cause != NoQuorum {
+		t.Errorf("it may be the last survivor, but has %+v", h)
+	}
+}
+
 func TestFullDisk_ACatchUpOutlivesAHungMeasurement(t *testing.T) {
 	c := newMeasuredCluster(t)
 	l, f := c.seat(1), c.seat(2)

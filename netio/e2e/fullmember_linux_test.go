@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -27,6 +28,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -245,6 +247,29 @@ func TestDiskFull_LockWaitsEnd(t *testing.T) {
 	retry := s.beginLock("q/lock", waiter)
 	noError(t, errorOf(s.kv.Revoke(t.Context(), holder)))
 	locked(t, retry)
+}
+
+// The member is unhealthy before its disk fills. Renewals still work, and have no other endpoint.
+func TestDiskFull_LockWaitsEndBehindASlowLink(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	c := newClusterOnDisks(t, smallDisk, smallDisk, smallDisk)
+	m, proxy := c.startWithProxiedFollower(t)
+	leader := c.leader()
+	_, _, waits := waitInQueues(servicesOf(t, leader), dialPlain(t, "pick_first", m))
+	lease := keepAlive(t, newClient(t, m), "leased", 10)
+	lease.renewals.awaitSteps(1)
+	proxy.Set(processtest.Fault{Delay: 1800 * time.Millisecond})
+	m.awaitMetricLine(`detcd_unhealthy\{cause="no_quorum"\} 1`)
+	m.leaveFree(fullDisk)
+	for _, wait := range waits {
+		if _, err := wait.result(); status.Code(err) != codes.Unavailable {
+			t.Errorf("%s: got %v, want Unavailable", wait.what, err)
+		}
+	}
+	lease.renewals.awaitSteps(4) // longer than the TTL
+	lease.client = newClient(t, leader)
+	lease.lives(t)
+	lease.renewals.stop()
 }
 
 // The size decides whether a WAL segment or a value file takes the last free space.

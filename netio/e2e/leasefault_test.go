@@ -173,13 +173,8 @@ func TestLease_LeaderPaused(t *testing.T) {
 	}
 }
 
-// The follower hears its leader only in bursts, as behind large entries on a narrow link. It is
-// unhealthy in each pause, but its client has no other endpoint.
-func TestLease_IsRenewedOverASlowLink(t *testing.T) {
-	suite.Long(t, suite.RealTime)
-	t.Parallel()
-	ownFiles(t)
-	c := newCluster(t, 3)
+// startWithProxiedFollower starts the members. The others send to one follower through a proxy.
+func (c *cluster) startWithProxiedFollower(t *testing.T) (*member, *processtest.Proxy) {
 	slow := c.members[2]
 	proxy, address := processtest.ProxyTo(t, slow.peer)
 	slow.advertised = "http://" + address
@@ -195,6 +190,17 @@ func TestLease_IsRenewedOverASlowLink(t *testing.T) {
 		}
 		return nil
 	})
+	return slow, proxy
+}
+
+// The follower hears its leader only in bursts, as behind large entries on a narrow link. It is
+// unhealthy in each pause, but its client has no other endpoint.
+func TestLease_IsRenewedOverASlowLink(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	ownFiles(t)
+	c := newCluster(t, 3)
+	slow, proxy := c.startWithProxiedFollower(t)
 	lease := keepAlive(t, newClient(t, slow), "leased", 10)
 	lease.renewals.awaitSteps(1) // clientv3 gives the first response only 5 s
 	began := time.Now()

@@ -33,13 +33,15 @@ func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 		return nil
 	}
 	h := p.member.Status().Health
-	sheds := h.Cause == node.DiskFull || h.Stuck && !p.caller.Retries && p.step.Kind != Renew
+	renews := p.step.Kind == Renew
+	sheds := h.Cause == node.DiskFull && (!renews || p.catchesUp) ||
+		h.Stuck && !p.caller.Retries && !renews
 	if h.Wait == 0 || !p.caller.Retries && !sheds || !p.affectedBy(h) {
 		markRecovered.HitIf(waited && h.Wait == 0)
 		return nil
 	}
 	redirect := h.Redirects(p.timeLeft())
-	if !redirect && p.step.Kind == Renew {
+	if !redirect && renews {
 		return nil // each redirect would cost its client a new stream
 	}
 	if !sheds && !waited {
@@ -82,7 +84,7 @@ func (p *Pending[Req, Resp]) affectedBy(h node.Health) bool {
 	switch {
 	case kind == Renew && !p.catchesUp:
 		// It needs only the leader. On a slow link, package frontend decides for the whole stream.
-		return cause == node.NoQuorum && !(h.SlowLink && p.timeLeft() == 0)
+		return h.Has(node.NoQuorum) && !(h.SlowLink && p.timeLeft() == 0)
 	case p.caller.nested:
 		return false // an earlier part of the call may have had an effect
 	case cause == node.DiskFull && kind == Work:

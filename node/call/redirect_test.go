@@ -74,3 +74,28 @@ func TestRedirect_CoversCallsThatWaitForAuthState(t *testing.T) {
 		}
 	}
 }
+
+// A renewal needs no disk, so it is treated as at a member that has space.
+func TestRedirect_AFullDiskChangesNoRenewal(t *testing.T) {
+	g, c := withPasswords(t)
+	renew := starterOf(&call.LeaseKeepAlive, &pb.LeaseKeepAliveRequest{ID: 1})
+	for _, test := range []struct {
+		besides           node.HealthCause
+		slowLink, retries bool
+		want              error
+	}{
+		{node.Healthy, false, true, nil},
+		{node.NoQuorum, true, true, nil},
+		{node.NoQuorum, false, true, node.ErrElsewhere},
+		{node.NoQuorum, false, false, nil},
+	} {
+		m := c.members[0]
+		m.health = node.Health{
+			Cause: node.DiskFull, Besides: test.besides, SlowLink: test.slowLink, Wait: health.Forever,
+		}
+		need, err := renew(g, m, call.Caller{Token: "root", Retries: test.retries})
+		if err != test.want || (need == call.Renew) != (err == nil) {
+			t.Errorf("%+v: got need %d and error %v", test, need, err)
+		}
+	}
+}

@@ -20,13 +20,13 @@ var (
 // member has. Only a full disk, on which etcd would exit, ends the waits of all clients.
 func (l *Link) shouldRedirect(h node.Health) bool {
 	switch {
-	case h.Cause == node.DiskFull:
-		return l.kind != keepAliveCall && l.kind != healthWatchCall
+	case h.Cause == node.DiskFull && l.kind != keepAliveCall:
+		return l.kind != healthWatchCall
 	case !l.resumable() || !h.Redirects(0):
 		return false
 	case l.kind == keepAliveCall:
 		// A client that came back may have no other endpoint. A late renewal is better than none.
-		return h.Cause == node.NoQuorum && !(h.SlowLink && l.cameBack)
+		return h.Has(node.NoQuorum) && !(h.SlowLink && l.cameBack)
 	}
 	return l.requiresLeader && h.Cause != node.ReadStalled
 }

@@ -57,6 +57,8 @@ type vitals struct {
 // delay is the measure by which members are compared: how long a call may have to wait here.
 func (v *vitals) delay() time.Duration { return max(v.lag, v.diskLatency) }
 
+func (v *vitals) hearsLeader() bool { return v.hasLeader && v.summaryAge <= v.maxLag() }
+
 // judgment is a verdict, and what the next one needs of the past.
 type judgment struct {
 	Verdict
@@ -74,7 +76,12 @@ type sample struct {
 
 // next returns the judgment that follows j.
 func (j judgment) next(v *vitals) judgment {
-	j.Cause = v.cause(j.Cause)
+	j.Cause, j.Besides = v.cause(j.Cause), Healthy
+	// A full member's state is frozen while the cluster goes on, so it must end its clients' waits.
+	// If no leader is heard, it may be the last survivor, and must let its data be read.
+	if v.full && (j.Cause != NoQuorum || v.hearsLeader()) {
+		j.Cause, j.Besides = DiskFull, j.Cause
+	}
 	j.Lag = v.lag
 	j.Wait = j.expectedWait(v)
 	patience := v.request / 2
@@ -92,6 +99,7 @@ func (j judgment) next(v *vitals) judgment {
 	return j
 }
 
+// cause returns the first cause that applies, other than DiskFull.
 func (v *vitals) cause(was Cause) Cause {
 	switch {
 	case v.busy && was == Healthy && !v.full:
@@ -99,8 +107,6 @@ func (v *vitals) cause(was Cause) Cause {
 		return NoQuorum
 	case v.walWait >= v.election:
 		return WALStalled
-	case v.full:
-		return DiskFull
 	case v.lag > v.maxLag() && v.behind:
 		return Lagging
 	case v.readWait >= v.election:
@@ -118,9 +124,8 @@ func (j *judgment) expectedWait(v *vitals) time.Duration {
 	if j.Cause == Healthy {
 		return 0
 	}
-	hearsLeader := v.hasLeader && v.summaryAge <= v.maxLag()
 	// After an election, the reports still show the lag that it has caused at every member.
-	informed := (j.Cause != NoQuorum || hearsLeader) && v.termAge > v.maxLag()
+	informed := (j.Cause != NoQuorum || v.hearsLeader()) && v.termAge > v.maxLag()
 	reportAge := 2 * v.tick
 	if informed && j.Cause != DiskFull && (v.delay()-reportAge)/2 <= v.quorumDelay {
 		markAllSick.Hit()

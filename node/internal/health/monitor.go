@@ -123,7 +123,7 @@ func (m *Monitor) BeginTerm(term uint64) {
 	}
 	now := m.env.Now()
 	starting := m.term == 0 // it serves no client until the leader has heard it
-	if starting || m.env.IsLeader() || m.verdict.Cause != NoQuorum {
+	if starting || m.env.IsLeader() || !m.verdict.Has(NoQuorum) {
 		m.contactAt = now
 	}
 	m.term = term

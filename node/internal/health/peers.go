@@ -87,7 +87,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 	} else {
 		r.flags |= m.surveyFlags(now) | wantsSnapshot.when(m.wantsSnapshot)
 		if r.cause == DiskFull && !m.RefusesEntries() {
-			r.cause = Healthy // or the leader would withhold them
+			r.cause = m.verdict.Besides // or the leader would withhold them
 		}
 		r.quorumRTT = m.survey.rtt.value
 	}

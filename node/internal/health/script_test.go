@@ -109,6 +109,9 @@ func (s *script) member() string {
 	v.diskLatency = max(v.walWait, v.readWait)
 	s.judgment = s.judgment.next(&v)
 	result := s.judgment.Cause.String()
+	if s.judgment.Besides != Healthy {
+		result += " and " + s.judgment.Besides.String()
+	}
 	for _, effect := range []struct {
 		applies bool
 		text    string

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Cause is why a member is unhealthy. If several apply, the verdict has the first of this list.
+// Cause is why a member is unhealthy. If several apply, the verdict has DiskFull, unless the leader
+// is silent, or else the first of this list.
 type Cause uint8
 
 // The causes. Their numbers are sent to peers.
@@ -45,6 +46,8 @@ func (c Cause) Description() string { return causes[c].description }
 // Verdict is a member's health as of its last tick. The zero value is healthy.
 type Verdict struct {
 	Cause Cause
+	// Besides is the cause that DiskFull has taken the place of, or Healthy.
+	Besides Cause
 	// Lag is the time since the member was last known to have applied all committed entries. A
 	// healthy follower's is one or two heartbeat intervals.
 	Lag time.Duration
@@ -62,6 +65,10 @@ type Verdict struct {
 
 // Forever is the Wait of a member at which calls are expected to time out.
 const Forever time.Duration = math.MaxInt64
+
+// Has reports whether a cause applies, even beside a full disk. Lease renewals need no disk, so
+// they go by it.
+func (v Verdict) Has(c Cause) bool { return v.Cause == c || c != Healthy && v.Besides == c }
 
 // Redirects reports whether a call with this timeout is better off at another member. A timeout of
 // 0 means none.

@@ -301,6 +301,23 @@ func TestFullDisk_IsNotHiddenByASlowLink(t *testing.T) {
 	}
 }
 
+func TestFullDisk_StopsNoWritesUnderADistantLeader(t *testing.T) {
+	for _, rtt := range []time.Duration{1600, 3000, 5000} {
+		for _, id := range []port.MemberID{1, 3} {
+			c := newMeasuredCluster(t)
+			c.makeDistant(1, rtt*time.Millisecond)
+			full := c.seat(id)
+			full.leaveFree(400 << 10)
+			c.run(20 * time.Second)
+			if full.leads() || full.health().Cause != DiskFull || len(c.leader().alarms()) > 0 {
+				t.Fatalf("%d ms: member %d has %+v, and the alarms are %v",
+					rtt, id, full.health(), c.leader().alarms())
+			}
+			c.leader().apply(put("new", 0))
+		}
+	}
+}
+
 func TestFullDisk_HidesNoPartition(t *testing.T) {
 	c := newMeasuredCluster(t)
 	f := c.seat(3)

@@ -98,7 +98,7 @@ func (h *Handover) Tick(now port.Instant) {
 func (h *Handover) measure() leadership {
 	m, status := h.monitor, h.env.Raft().BasicStatus()
 	l := leadership{
-		timing: m.timing(), now: h.env.Now(), sent: h.sent,
+		timing: m.timing(), now: h.env.Now(), sent: h.sent, silence: h.env.Now().Sub(m.contactAt),
 		commit: status.GetCommit(), last: h.log.LastIndex(),
 		transferring: status.LeadTransferee != 0, quorumHasSpace: m.Quorum().Space == core.Enough,
 	}

@@ -150,6 +150,8 @@ func (s *script) members() (all []follower) {
 				f.flags |= flagNames[name]
 			case name == "wal":
 				f.walLatency = s.parse(value)
+			case name == "delay":
+				f.delay = s.parse(value)
 			case name == "quorum-rtt":
 				f.flags, f.quorumRTT = f.flags|surveyed, s.parse(value)
 			case name == "healthy-for":
@@ -174,6 +176,7 @@ func (s *script) leadership() leadership {
 	l := leadership{
 		timing: defaults, now: s.now, self: all[0], followers: all[1:], commit: 10, last: 10,
 		transferring: s.now < s.transferEnds, quorumHasSpace: !s.d.HasArg("no-space"),
+		silence: s.duration("silence", 0),
 	}
 	if s.d.HasArg("uncommitted") {
 		l.last++
@@ -204,7 +207,7 @@ func (s *script) voters() string {
 	for _, f := range s.members() {
 		reports = append(reports, f.report)
 	}
-	summary := s.space.flags(reports, s.now, defaults.election)
+	summary := s.space.flags(reports, s.now, defaults.election, s.duration("silence", 0))
 	return "the best quorum's space is " + summary.quorumLevel().String()
 }
 

@@ -15,8 +15,15 @@ type quorumSpace struct{ enoughAt, goesOnAt port.Instant }
 // member that resumes must take all that it has missed, so the others may be away for a moment.
 const spaceTimeouts = 3
 
+// isLateBy reports whether the leader's distance explains a member's delay. silence is the time
+// since its last round trip to a quorum began. Full members take part in those, so they would be as
+// late.
+func (r *report) isLateBy(silence time.Duration) bool { return r.delay/2 < silence }
+
 // flags derives the flags of a leader's summary from the voters' reports.
-func (q *quorumSpace) flags(voters []report, now port.Instant, election time.Duration) flags {
+func (q *quorumSpace) flags(
+	voters []report, now port.Instant, election, silence time.Duration,
+) flags {
 	hasQuorum := func(match func(*report) bool) bool {
 		n := 0
 		for i := range voters {
@@ -28,7 +35,9 @@ func (q *quorumSpace) flags(voters []report, now port.Instant, election time.Dur
 	}
 	worksWithout := func(shortage flags, seenAt *port.Instant) bool {
 		hasSpace := func(r *report) bool { return !r.flags.has(shortage) && r.cause != DiskFull }
-		works := func(r *report) bool { return r.cause == Healthy || r.cause == ReadStalled }
+		works := func(r *report) bool {
+			return r.cause == Healthy || r.cause == ReadStalled || r.isLateBy(silence)
+		}
 		if hasQuorum(func(r *report) bool { return hasSpace(r) && works(r) }) {
 			*seenAt = now
 		}

@@ -20,6 +20,8 @@ type leadership struct {
 	// commit and last are the commit index and the end of the log. received is the sum of what the
 	// voters have of the committed log, in entries and snapshot chunks.
 	commit, last, received uint64
+	// silence is the time since the last round trip to a quorum began.
+	silence time.Duration
 	// sent is the size of the entries that were sent since the last tick.
 	sent int
 	// transferring is set while Raft transfers leadership.
@@ -173,7 +175,8 @@ func (t tenure) next(l *leadership) (tenure, move) {
 func (l *leadership) improves(f *follower) (reason string) {
 	own := l.self.handicap()
 	switch {
-	case f.cause != Healthy:
+	case f.cause != Healthy && (l.self.cause != DiskFull || !f.isLateBy(l.silence)):
+		// A full leader is full because such followers count as working, so it must leave for them.
 	case l.self.cause == WALStalled:
 		// An entry that only the follower has on disk is proof even from a build without reports.
 		if f.match > l.self.match && 2*f.walLatency < l.self.walLatency {

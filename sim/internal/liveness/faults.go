@@ -106,10 +106,40 @@ func (c *core) makeDistant(s *cluster.Seat, chance *prng.Source) {
 	}
 }
 
-func (c *core) delay(from, to *cluster.Seat, by time.Duration) {
-	for class := port.Urgent; class <= port.Bulk; class++ {
-		c.Effects.Delay(from.Host, to.Host, class, by)
+// fillDiskAtADistance makes one member so distant that it is unhealthy, and fills its disk or
+// another's. The delay grows in steps, as a sudden one would depose a leader.
+func (c *core) fillDiskAtADistance(chance *prng.Source) {
+	outsiders, timeout := c.outsiders(), c.Setup.ElectionTimeout()
+	far, other := outsiders[len(outsiders)-1], outsiders[0]
+	if other == c.Leader() {
+		far, other = other, far
 	}
+	rtt := chance.Duration(timeout*5/4, 3*timeout)
+	c.Story.Highlight("%s's round trips grow to %v for good", far.Name, rtt)
+	var last effect.Handle
+	for step := range time.Duration(8) {
+		var next effect.Handle
+		for _, s := range c.Seats {
+			if by := rtt / 16 * (step + 1); s != far {
+				next = slices.Concat(next, c.delay(far, s, by), c.delay(s, far, by))
+			}
+		}
+		last.Release()
+		last = next
+		c.Advance(c.World.Now()+timeout/2, nil)
+	}
+	c.distant = append(c.distant, far)
+	c.fillDisk(other)
+	if chance.Permille(300) {
+		c.fillDisk(far)
+	}
+}
+
+func (c *core) delay(from, to *cluster.Seat, by time.Duration) (all effect.Handle) {
+	for class := port.Urgent; class <= port.Bulk; class++ {
+		all = append(all, c.Effects.Delay(from.Host, to.Host, class, by)...)
+	}
+	return all
 }
 
 func (c *core) loseMessages(s *cluster.Seat, chance *prng.Source) {

@@ -41,6 +41,7 @@ const (
 	promiseRedirect = "one sick member fails no client"
 	promiseLease    = "one sick member ends no lease"
 	promiseAlarm    = "a full disk stops no quorum that has space"
+	promiseFull     = "a member that a full disk has frozen says so"
 	promiseHandover = "a sick leader hands over"
 
 	// inFlight is for how long a message from before the heal may still arrive.
@@ -470,6 +471,7 @@ func (c *core) observe() (decided bool) {
 		return s.Process.Term > term && !s.Host.Paused()
 	})
 	end := began + window*c.Setup.ElectionTimeout()
+	reached := c.Checks.Reached(leader)
 	waits := func(p *probe) bool {
 		return c.owes(p) && (p.roundAt < end || p.succeededAt < began)
 	}
@@ -501,6 +503,31 @@ func (c *core) observe() (decided bool) {
 			}
 		}
 	}
+	if slices.ContainsFunc(c.Seats, c.holdsAlarm) {
+		return false // it was raised late, and must clear
+	}
+	c.checkFrozen(leader.Seat, reached)
 	c.countVerdict()
 	return true
+}
+
+// checkFrozen checks the members whose disk has kept them below an index that the leader had when
+// the observation began. Only the verdict DiskFull ends their clients' waits.
+func (c *core) checkFrozen(leader *cluster.Seat, index uint64) {
+	hasOtherFault := func(s *cluster.Seat) bool {
+		return damage.Damaged(s) || c.isErratic(s) ||
+			slices.ContainsFunc(c.Effects.On(s.Host), func(e effect.Target) bool {
+				return e.Kind != effect.FullDisk && e.Kind != effect.SlowLink
+			})
+	}
+	for _, s := range c.unfit {
+		if c.Failure != nil || s.Process == nil || c.Checks.Reached(s.Process) >= index ||
+			!c.Effects.Has(s.Host, effect.FullDisk) || c.isMixed() {
+			continue
+		}
+		cause, heard := leader.Process.Member.PeerHealth()[s.Peer.ID]
+		if heard && cause != node.DiskFull && !hasOtherFault(s) && !hasOtherFault(leader) {
+			c.Failf(promiseFull, "%s reports %v: %s", s.Name, cause, c.Positions())
+		}
+	}
 }

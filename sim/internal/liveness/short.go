@@ -77,10 +77,15 @@ func CheckShort(clients *client.Clients, stop func(s *cluster.Seat, done func())
 	for _, s := range c.candidates[:len(c.Seats)-faulty] {
 		c.add(s)
 	}
-	for _, s := range c.outsiders() {
-		if c.Setup.Drains {
+	switch {
+	case c.Setup.Drains:
+		for _, s := range c.outsiders() {
 			stop(s, func() {})
-		} else {
+		}
+	case len(c.outsiders()) > 1 && c.World.Stream("distance").Permille(400):
+		c.fillDiskAtADistance(chance)
+	default:
+		for _, s := range c.outsiders() {
 			c.breakMember(s, chance)
 		}
 	}

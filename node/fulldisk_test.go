@@ -277,14 +277,14 @@ func TestFullDisk_AFarLeaderLeaves(t *testing.T) {
 	}
 }
 
-// makeDistant slows a member's links in steps, so that the leader stays, until it is unhealthy.
+// makeDistant slows the links of a member, or with 0 all, in steps, so that the leader stays.
 func (c *cluster) makeDistant(id port.MemberID, rtt time.Duration) {
 	const step = 200 * time.Millisecond
 	for d := step; d <= rtt; d += step {
 		c.delay(id, d)
 		c.run(2 * time.Second)
 	}
-	if h := c.seat(id).health(); !c.seat(1).leads() || h.Cause != NoQuorum {
+	if h := c.seat(max(id, 1)).health(); !c.seat(1).leads() || h.Cause != NoQuorum {
 		c.t.Fatalf("member 1 no longer leads, or member %d is not distant: %+v", id, h)
 	}
 }
@@ -308,13 +308,25 @@ func TestFullDisk_StopsNoWritesUnderADistantLeader(t *testing.T) {
 			c.makeDistant(1, rtt*time.Millisecond)
 			full := c.seat(id)
 			full.leaveFree(400 << 10)
-			c.run(20 * time.Second)
+			c.run(40 * time.Second)
 			if full.leads() || full.health().Cause != DiskFull || len(c.leader().alarms()) > 0 {
 				t.Fatalf("%d ms: member %d has %+v, and the alarms are %v",
 					rtt, id, full.health(), c.leader().alarms())
 			}
 			c.leader().apply(put("new", 0))
 		}
+	}
+}
+
+// With such round trips, no election would succeed.
+func TestFullDisk_TheLeaderStaysIfAllAreDistant(t *testing.T) {
+	c := newMeasuredCluster(t)
+	c.makeDistant(0, 1800*time.Millisecond)
+	l := c.seat(1)
+	l.leaveFree(400 << 10)
+	c.run(20 * time.Second)
+	if !l.leads() || len(l.alarms()) == 0 || l.timesLogged("transferring leadership") > 0 {
+		t.Errorf("it leads: %v, with %+v and the alarms %v", l.leads(), l.health(), l.alarms())
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 //	member    vitals of a member. A duration may be "growing", as of one that makes no progress
 //	leader    a leader and its followers, a line each. No transfer succeeds
 //	stop      the same, for a leader that stops
-//	voters    the voters' reports, as their leader summarizes them
+//	voters    the voters' reports, as the first of them, their leader, summarizes them
 //	election  the election timer, in the last of some terms without a leader
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -207,7 +207,8 @@ func (s *script) voters() string {
 	for _, f := range s.members() {
 		reports = append(reports, f.report)
 	}
-	summary := s.space.flags(reports, s.now, defaults.election, s.duration("silence", 0))
+	low := reports[0].flags.has(lowOnDisk)
+	summary := s.space.flags(reports, low, s.now, defaults.election, s.duration("silence", 0))
 	return "the best quorum's space is " + summary.quorumLevel().String()
 }
 

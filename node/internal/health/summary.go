@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/node/internal/core"
@@ -18,12 +19,18 @@ const spaceTimeouts = 3
 // isLateBy reports whether the leader's distance explains a member's delay. silence is the time
 // since its last round trip to a quorum began. Full members take part in those, so they would be as
 // late.
-func (r *report) isLateBy(silence time.Duration) bool { return r.delay/2 < silence }
+func (r *report) isLateBy(silence, election time.Duration) bool {
+	return r.delay/2 < silence && r.walLatency <= maxWALTimeouts*election
+}
 
-// flags derives the flags of a leader's summary from the voters' reports.
+// flags derives the flags of a leader's summary from the voters' reports. A leader that is low on
+// space counts late voters only if they could elect another: otherwise it needs the alarm.
 func (q *quorumSpace) flags(
-	voters []report, now port.Instant, election, silence time.Duration,
+	voters []report, low bool, now port.Instant, election, silence time.Duration,
 ) flags {
+	if low && !slices.ContainsFunc(voters, func(r report) bool { return r.flags.has(otherQuorum) }) {
+		silence = 0
+	}
 	hasQuorum := func(match func(*report) bool) bool {
 		n := 0
 		for i := range voters {
@@ -36,7 +43,7 @@ func (q *quorumSpace) flags(
 	worksWithout := func(shortage flags, seenAt *port.Instant) bool {
 		hasSpace := func(r *report) bool { return !r.flags.has(shortage) && r.cause != DiskFull }
 		works := func(r *report) bool {
-			return r.cause == Healthy || r.cause == ReadStalled || r.isLateBy(silence)
+			return r.cause == Healthy || r.cause == ReadStalled || r.isLateBy(silence, election)
 		}
 		if hasQuorum(func(r *report) bool { return hasSpace(r) && works(r) }) {
 			*seenAt = now

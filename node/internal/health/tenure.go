@@ -174,9 +174,11 @@ func (t tenure) next(l *leadership) (tenure, move) {
 // improves returns why a follower would lead better than the leader, or "".
 func (l *leadership) improves(f *follower) (reason string) {
 	own := l.self.handicap()
+	// A distant leader is full because its late followers count as working, so it must leave.
+	relieves := l.self.cause == DiskFull && f.flags.has(otherQuorum) &&
+		f.isLateBy(l.silence, l.election)
 	switch {
-	case f.cause != Healthy && (l.self.cause != DiskFull || !f.isLateBy(l.silence)):
-		// A full leader is full because such followers count as working, so it must leave for them.
+	case f.cause != Healthy && !relieves:
 	case l.self.cause == WALStalled:
 		// An entry that only the follower has on disk is proof even from a build without reports.
 		if f.match > l.self.match && 2*f.walLatency < l.self.walLatency {

@@ -313,6 +313,9 @@ func TestFullDisk_StopsNoWritesUnderADistantLeader(t *testing.T) {
 				t.Fatalf("%d ms: member %d has %+v, and the alarms are %v",
 					rtt, id, full.health(), c.leader().alarms())
 			}
+			if c.seat(1).leads() && full.health().Has(NoQuorum) {
+				t.Errorf("%d ms: it sends renewals to members that are as late", rtt)
+			}
 			c.leader().apply(put("new", 0))
 		}
 	}

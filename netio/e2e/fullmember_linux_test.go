@@ -266,7 +266,7 @@ func TestDiskFull_LockWaitsEndBehindASlowLink(t *testing.T) {
 			t.Errorf("%s: got %v, want Unavailable", wait.what, err)
 		}
 	}
-	lease.renewals.awaitSteps(4) // longer than the TTL
+	time.Sleep(12 * time.Second) // longer than the TTL
 	lease.client = newClient(t, leader)
 	lease.lives(t)
 	lease.renewals.stop()

@@ -75,8 +75,8 @@ func TestRedirect_CoversCallsThatWaitForAuthState(t *testing.T) {
 	}
 }
 
-// A renewal needs no disk, so it is treated as at a member that has space.
-func TestRedirect_AFullDiskChangesNoRenewal(t *testing.T) {
+// A renewal needs no disk, so only the link decides.
+func TestRedirect_AFullMemberRenewsLeases(t *testing.T) {
 	g, c := withPasswords(t)
 	renew := starterOf(&call.LeaseKeepAlive, &pb.LeaseKeepAliveRequest{ID: 1})
 	for _, test := range []struct {

@@ -30,8 +30,9 @@ type vitals struct {
 	now port.Instant
 	// ticked is set if a tick has passed since the last vitals.
 	ticked bool
-	// silence is the time since the last round trip to a quorum began.
-	silence time.Duration
+	// silence is the time since the last round trip to a quorum began, and leaderSilence that of
+	// the leader, as it last reported.
+	silence, leaderSilence time.Duration
 	// lag is Verdict.Lag. behind is set if committed entries are known to wait.
 	lag    time.Duration
 	behind bool
@@ -59,13 +60,6 @@ func (v *vitals) delay() time.Duration { return max(v.lag, v.diskLatency) }
 
 func (v *vitals) hearsLeader() bool { return v.hasLeader && v.summaryAge <= v.maxLag() }
 
-// noQuorumBeats reports whether the leader knows no quorum with under half of a delay. After an
-// election, the reports still show the lag that it has caused at every member.
-func (v *vitals) noQuorumBeats(delay time.Duration) bool {
-	reportAge := 2 * v.tick
-	return v.termAge > v.maxLag() && (delay-reportAge)/2 <= v.quorumDelay
-}
-
 // judgment is a verdict, and what the next one needs of the past.
 type judgment struct {
 	Verdict
@@ -88,7 +82,7 @@ func (j judgment) next(v *vitals) judgment {
 	// If no leader is heard, it may be the last survivor, and must let its data be read.
 	if v.full && (j.Cause != NoQuorum || v.hearsLeader()) {
 		j.Cause, j.Besides = DiskFull, j.Cause
-		if j.Besides == NoQuorum && v.noQuorumBeats(v.silence) {
+		if j.Besides == NoQuorum && v.silence/2 <= v.leaderSilence {
 			j.Besides = Healthy // renewals would be as late elsewhere
 		}
 	}
@@ -127,14 +121,17 @@ func (v *vitals) cause(was Cause) Cause {
 
 var markAllSick = mark.New("an unhealthy member keeps its clients, as no quorum is better")
 
-// expectedWait returns Verdict.Wait. A member with a steady lag still serves calls, only late. If
-// the lag grows by a quarter of the time that passes, they will soon time out.
+// expectedWait returns Verdict.Wait. A quorum is better if it has under half of this member's
+// delay. A member with a steady lag still serves calls, only late. If the lag grows by a quarter of
+// the time that passes, they will soon time out.
 func (j *judgment) expectedWait(v *vitals) time.Duration {
 	if j.Cause == Healthy {
 		return 0
 	}
-	informed := j.Cause != NoQuorum || v.hearsLeader()
-	if informed && j.Cause != DiskFull && v.noQuorumBeats(v.delay()) {
+	// After an election, the reports still show the lag that it has caused at every member.
+	informed := (j.Cause != NoQuorum || v.hearsLeader()) && v.termAge > v.maxLag()
+	reportAge := 2 * v.tick
+	if informed && j.Cause != DiskFull && (v.delay()-reportAge)/2 <= v.quorumDelay {
 		markAllSick.Hit()
 		return 0
 	}

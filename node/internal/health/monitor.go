@@ -267,6 +267,7 @@ func (m *Monitor) judge(ticked bool) {
 		slowLink: now < m.slowUntil, renewalWait: m.hooks.RenewalWait(),
 		hasLeader: m.env.Leader() != 0, termAge: now.Sub(m.termAt),
 		summaryAge: now.Sub(m.summaryAt), quorumDelay: m.summary.delay,
+		leaderSilence: m.summary.silence,
 	})
 
 	v := m.verdict

@@ -257,7 +257,8 @@ func (m *Monitor) summarize(now port.Instant) {
 			s.full = append(s.full, id)
 		}
 	}
-	s.flags = m.quorumSpace.flags(m.reports, m.space >= core.Low, now, timeout, now.Sub(m.contactAt))
+	s.silence = now.Sub(m.contactAt)
+	s.flags = m.quorumSpace.flags(m.reports, m.space >= core.Low, now, timeout, s.silence)
 	s.delay = m.quorumMax(own.delay, func(p *peer) time.Duration { return latest(p).delay })
 	s.state = m.env.Footprint()
 	m.summary = s

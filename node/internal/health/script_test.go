@@ -104,7 +104,7 @@ func (s *script) member() string {
 		full: s.d.HasArg("full"), busy: s.d.HasArg("large-delete"),
 		slowLink: s.d.HasArg("slow-link"), renewalWait: s.duration("renewal", 0),
 		termAge: s.duration("since-election", time.Hour), summaryAge: s.duration("leader-silent", 0),
-		quorumDelay: s.duration("others", 0),
+		quorumDelay: s.duration("others", 0), leaderSilence: s.duration("distant-leader", 0),
 	}
 	v.diskLatency = max(v.walWait, v.readWait)
 	s.judgment = s.judgment.next(&v)

@@ -46,8 +46,8 @@ func (c Cause) Description() string { return causes[c].description }
 // Verdict is a member's health as of its last tick. The zero value is healthy.
 type Verdict struct {
 	Cause Cause
-	// Besides is the cause that DiskFull has taken the place of, or Healthy. It omits NoQuorum if no
-	// quorum has faster round trips.
+	// Besides is the cause that DiskFull has taken the place of, or Healthy. It omits NoQuorum if
+	// the leader's distance explains it.
 	Besides Cause
 	// Lag is the time since the member was last known to have applied all committed entries. A
 	// healthy follower's is one or two heartbeat intervals.

@@ -115,10 +115,11 @@ func (a *administrator) runSteps(steps []proto.Message, done func()) {
 	})
 }
 
-// hasOlderBuild reports whether a member's build cannot store users. The refusal then takes a
-// request timeout, which may exceed this client's.
-func (a *administrator) hasOlderBuild() bool {
-	return slices.ContainsFunc(a.Run.Present(), func(s *cluster.Seat) bool {
+// isHeldBack reports whether a member's build keeps the cluster from storing users. The refusal
+// then takes a request timeout, which may exceed this client's. Once there are users, such a build
+// cannot start.
+func (a *administrator) isHeldBack() bool {
+	return !a.anyLogged && slices.ContainsFunc(a.Run.Present(), func(s *cluster.Seat) bool {
 		return !s.Removed && s.Reads != 0 && s.Reads < format.Users
 	})
 }
@@ -134,7 +135,7 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 		o := &r.History[op]
 		if ok {
 			a.recordPassword(m)
-		} else if client.Says(o.Err, errTextOlderBuilds) || r.Healed && a.hasOlderBuild() {
+		} else if client.Says(o.Err, errTextOlderBuilds) || r.Healed && a.isHeldBack() {
 			verdict.NoUsers.If(&r.Counts, true)
 			a.settled = r.Healed
 			if !a.settled {

@@ -24,7 +24,14 @@ const (
 	usualBump = 1_000_000_000
 	// revisionLimit is where JavaScript, jq and Prometheus begin to round integers.
 	revisionLimit = 1 << 53
+	// luaRevisionLimit is where Lua clients, such as APISIX, begin to round: they print 14 digits.
+	luaRevisionLimit = 100_000_000_000_000
+	// revisionPeriod is the time for which the clock allows one write. No cluster sustains that
+	// rate, and counted from revisionEpoch, revisions stay below luaRevisionLimit until 2057.
+	revisionPeriod = 10 * time.Microsecond
 )
+
+var revisionEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // revisionHelp ends the help of the commands with revisionFlags.
 const revisionHelp = `Clients may have seen later revisions. With --start-revision auto, the new cluster begins above them
@@ -80,8 +87,8 @@ func (r *revisionFlags) isAuto() bool { return r.startFlag == "auto" }
 // choose resolves auto. known is the highest revision of the backups, and dirs are data directories
 // that may have had a later one.
 //
-// No cluster makes a write each microsecond. So the clock overtakes the revisions of an earlier
-// restore, also of one that has left no trace in the backups or on this machine.
+// The clock overtakes the revisions of an earlier restore, also of one that has left no trace in
+// the backups or on this machine.
 func (r *revisionFlags) choose(now time.Time, known int64, dirs ...string) error {
 	if !r.isAuto() {
 		return nil
@@ -90,11 +97,16 @@ func (r *revisionFlags) choose(now time.Time, known int64, dirs ...string) error
 		known = max(known, storedRevision(dir))
 	}
 	r.bump = usualBump
-	r.start = max(known+usualBump, now.UnixMicro())
-	if r.start >= revisionLimit {
-		return fmt.Errorf("--start-revision auto would exceed 2^53: the data has revision %d, and "+
-			"this machine's clock shows %s. Correct the clock, or use --bump-revision",
-			known, now.UTC().Format(time.RFC3339))
+	clock, limit := int64(now.Sub(revisionEpoch)/revisionPeriod), int64(luaRevisionLimit)
+	if known >= luaRevisionLimit { // a restore has used the Unix time, and a later one may have too
+		clock = now.UnixMicro()
+		limit = revisionLimit
+	}
+	r.start = max(known+usualBump, clock)
+	if r.start >= limit {
+		return fmt.Errorf("--start-revision auto would choose %d, which clients may round: the "+
+			"data has revision %d, and this machine's clock shows %s. Correct the clock, or give "+
+			"the start revision as a number", r.start, known, now.UTC().Format(time.RFC3339))
 	}
 	return nil
 }
@@ -125,8 +137,8 @@ func (r *revisionFlags) printFirst(out io.Writer, restored int64) {
 }
 
 // storedRevision returns the highest revision of the Raft snapshots in a data directory, and in
-// those that were set aside there. A restore that followed another within 1,000 s is ahead of the
-// clock, and its first snapshot shows that. Unreadable data is ignored: it is being replaced.
+// those that were set aside there. A restore that followed another within 10,000 s is ahead of
+// the clock, and its first snapshot shows that. Unreadable data is ignored: it is being replaced.
 func storedRevision(dataDir string) (highest int64) {
 	dirs := []string{dataDir}
 	entries, _ := os.ReadDir(dataDir)

@@ -30,7 +30,7 @@ func TestStartRevision_NoSequenceReusesARevision(t *testing.T) {
 		during(t, member, func(ctx context.Context, c *clientv3.Client) error {
 			watch := c.Watch(ctx, "k", clientv3.WithRev(seen+1))
 			put, err := c.Put(ctx, "k", name)
-			if err != nil || put.Header.Revision <= seen || put.Header.Revision >= revisionLimit {
+			if err != nil || put.Header.Revision <= seen || put.Header.Revision >= luaRevisionLimit {
 				return fmt.Errorf("%s: %v after revision %d: %v", name, put, seen, err)
 			}
 			if resumed := <-watch; seen > 2 && !errors.Is(resumed.Err(), rpctypes.ErrCompacted) {
@@ -98,8 +98,31 @@ func TestStartRevision_RefusesBadInput(t *testing.T) {
 			t.Errorf("%q: the error is %v", flags, err)
 		}
 	}
-	future := time.Date(2300, 1, 1, 0, 0, 0, 0, time.UTC)
-	if err := (&revisionFlags{startFlag: "auto"}).choose(future, 1); err == nil {
-		t.Error("a clock in 2300 gives a revision")
+}
+
+func TestStartRevision_Auto(t *testing.T) {
+	year := func(y int) time.Time { return time.Date(y, 1, 1, 0, 0, 0, 0, time.UTC) }
+	const oneYear, unixClock = 3_153_600_000_000, 1_798_761_600_000_000 // both at the start of 2027
+	for name, c := range map[string]struct {
+		now         time.Time
+		known, want int64 // want is 0 for a refusal
+	}{
+		"the clock":                       {year(2027), 5, oneYear},
+		"the last year with 14 digits":    {year(2057), 5, 97_830_720_000_000},
+		"a restore just before":           {year(2027), oneYear, oneYear + usualBump},
+		"an unset clock":                  {year(1970), 5, 5 + usualBump},
+		"a clock that gives 15 digits":    {year(2058), 5, 0},
+		"restored by the Unix time":       {year(2027), unixClock - 5*usualBump, unixClock},
+		"a clock that gives more than 53": {year(2300), unixClock, 0},
+	} {
+		r := &revisionFlags{startFlag: "auto"}
+		err := r.choose(c.now, c.known)
+		if (err != nil) != (c.want == 0) || err == nil && r.start != c.want {
+			t.Errorf("%s: revision %d and error %v, want %d", name, r.start, err, c.want)
+		}
+		asInLua := fmt.Sprintf("%.14g", float64(r.start+1))
+		if err == nil && c.known < luaRevisionLimit && asInLua != fmt.Sprint(r.start+1) {
+			t.Errorf("%s: Lua prints revision %d as %s", name, r.start+1, asInLua)
+		}
 	}
 }

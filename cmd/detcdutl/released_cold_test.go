@@ -25,8 +25,8 @@ import (
 )
 
 // These releases wrote a directory and buckets like those of disktest.DiskIDs. Version 0.3.0 is
-// commit e0b3f8e9.
-const olderRelease, previousRelease = "126c0001", "0.3.0"
+// commit e0b3f8e9, and 0.4.0 is 2b2eea90.
+const release020, release030, release040 = "126c0001", "0.3.0", "0.4.0"
 
 // A directory with values in files, authors, users and leases gives each answer that the build gave
 // which wrote it: all keys and HashKV at several revisions, and every version of every key with its
@@ -34,7 +34,7 @@ const olderRelease, previousRelease = "126c0001", "0.3.0"
 func TestReleasedData_AnswersAsItsBuildDid(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	for _, build := range []string{
-		disktest.Cold, disktest.LogNames, disktest.DiskIDs, olderRelease, previousRelease,
+		disktest.Cold, disktest.LogNames, disktest.DiskIDs, release020, release030, release040,
 	} {
 		t.Run(build, func(t *testing.T) { answersAsItsBuildDid(t, build) })
 	}
@@ -57,8 +57,8 @@ func TestReleasedData_BucketsRestoreWhatTheirBuildHad(t *testing.T) {
 	plain, secret, key := disktest.Buckets(t)
 	restoreWhatTheirBuildHad(t, disktest.Shipped, key, plain, secret)
 	for _, build := range []string{
-		disktest.LogNamesBuckets, disktest.DiskIDsBuckets, olderRelease + "-buckets",
-		previousRelease + "-buckets",
+		disktest.LogNamesBuckets, disktest.DiskIDsBuckets, release020 + "-buckets",
+		release030 + "-buckets", release040 + "-buckets",
 	} {
 		dir := disktest.DataDir(t, build)
 		restoreWhatTheirBuildHad(t, build, filepath.Join(dir, "key.txt"),
@@ -75,7 +75,7 @@ func restoreWhatTheirBuildHad(t *testing.T, build, key string, buckets ...string
 	for _, bucket := range buckets {
 		t.Run(build+"/"+filepath.Base(bucket), func(t *testing.T) {
 			replayed := len(filesOf(t, bucket, "*/log/*"))
-			if build == previousRelease+"-buckets" {
+			if build == release030+"-buckets" || build == release040+"-buckets" {
 				replayed-- // the first segment after a change of bucket continues the other bucket
 			}
 			mentions(t, says(t, "backup verify", urlOf(bucket), "--identity", key),
@@ -181,7 +181,7 @@ func lasting(t *testing.T, response []byte) string {
 func TestReleasedData_FormatVersions(t *testing.T) {
 	for build, want := range map[string]format.Version{
 		disktest.Early: 1, disktest.Users: 4, disktest.Values: 6, disktest.Cold: 8,
-		disktest.LogNames: 12, disktest.DiskIDs: 13, olderRelease: 13, previousRelease: 14,
+		disktest.LogNames: 12, disktest.DiskIDs: 13, release020: 13, release030: 14, release040: 14,
 	} {
 		if m, _ := releasedSnapshot(t, disktest.DataDir(t, build)); m.Format() != want {
 			t.Errorf("%s is of format version %d, want %d", build, m.Format(), want)

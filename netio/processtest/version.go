@@ -29,7 +29,7 @@ const (
 	StockEtcd Version = "stock"
 )
 
-const previousCommit = "e0b3f8e9"
+const previousCommit = "2b2eea90"
 
 var (
 	binaryDir string   // created and removed by Main

@@ -5,12 +5,12 @@
 #     cold.sh NAME PROGRAMS [HOST]     PROGRAMS has detcd and detcdctl of that build
 #
 # The builds 8f1f8e2 and, with RETAIN=1 for a timeline, 9bb790f (format version 12), 9e61b694 and
-# 126c0001 (13), and version 0.3.0 (14) made the files here. It takes curl and jq.
+# 126c0001 (13), and versions 0.3.0 and 0.4.0 (14) made the files here. It takes curl and jq.
 #
 # With BUCKETS=1 (and age-keygen) NAME.tar.gz has two buckets in place of the directory, as made of
-# 34389aa, 9bb790f, 9e61b694, 126c0001 and 0.3.0. "plain" begins with an empty base, and has all in
-# its log. "secret" begins with a base of the second start, and key.txt opens it. From format 14 on,
-# "plain" has a gap for that start, and then another base.
+# 34389aa, 9bb790f, 9e61b694, 126c0001, 0.3.0 and 0.4.0. "plain" begins with an empty base, and has
+# all in its log. "secret" begins with a base of the second start, and key.txt opens it. From format
+# 14 on, "plain" has a gap for that start, and then another base.
 #
 # The snapshot names values in files: large ones, older versions as differences, and small ones that
 # have aged or left a crowded memory. Entries of the log after it depend on such values.

@@ -1,6 +1,5 @@
-// Command apicheck compares the module's exported Go names and make targets with two recorded
-// lists: api.txt, which is meant for users, and api-legacy.txt, which has the rest. Both are
-// promises. So each addition needs a deliberate step, and shows in a diff.
+// Command apicheck compares the make targets, and the exported Go names that are meant for users,
+// with the recorded list api.txt. So each change needs a deliberate step, and shows in a diff.
 //
 // Run it in the module's root, as `go test . -run TestAPI [-record-api]` does.
 package main
@@ -15,6 +14,7 @@ import (
 	"go/types"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/tools/go/packages"
@@ -31,26 +31,31 @@ func main() {
 	}
 }
 
+// forUsers matches the facts of api.txt: make targets, the packages that are meant for users, and
+// the names that those need from others.
+var forUsers = regexp.MustCompile(`^(make:|(embed|sim/detcdtest|node/inspectpb|netio/config)\.|` +
+	`(netio/(discovery|server|tls|tracing)\.Config|node\.(History|Retained|ErrReopen))\b)`)
+
 func run(record bool) error {
-	const dir = "cmd/internal/apicheck"
-	recorded, err := readLists(dir)
+	const path = "cmd/internal/apicheck/api.txt"
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
+	recorded := strings.Split(strings.TrimSpace(string(text)), "\n")
 	today, err := describeModule()
 	if err != nil {
 		return err
 	}
-	if err := today.checkCompatible(recorded.facts); err != nil {
+	if err := today.checkCompatible(recorded); err != nil {
 		return err
 	}
-	added := today.unrecorded(recorded.facts)
-	if err := recorded.checkClosed(added, closedNames); err != nil {
-		return err
-	}
+	added := slices.DeleteFunc(today.unrecorded(recorded), func(fact string) bool {
+		return !forUsers.MatchString(fact)
+	})
 	if record {
-		recorded.facts = append(recorded.facts, added...)
-		return recorded.write(dir)
+		all := slices.Sorted(slices.Values(append(recorded, added...)))
+		return os.WriteFile(path, []byte(strings.Join(all, "\n")+"\n"), 0o644)
 	}
 	if len(added) > 0 {
 		return fmt.Errorf("%d new exported names:\n%s\nEach must work in every later release. "+
@@ -70,7 +75,8 @@ func (a *api) checkCompatible(recorded []string) error {
 	if errs == nil {
 		return nil
 	}
-	return fmt.Errorf("%w\nKeep the old name working, with an alias or a forwarder in deprecated.go",
+	return fmt.Errorf("%w\nKeep it working. If users gain from the break, delete its line "+
+		"from api.txt, and give the upgrade step in CHANGELOG.md",
 		errors.Join(errs...))
 }
 

@@ -26,11 +26,11 @@ require (
 	github.com/minio/minio-go/v7 v7.4.1 // the client of S3, for backups
 	github.com/olekukonko/tablewriter v1.1.4 // detcdctl's tables: etcdctl's library at its version, for the same bytes
 	github.com/petermattis/goid v0.0.0-20261109124353-7cfa343ad0ab // names goroutines where their schedules are explored, in tests only
-	github.com/pmezard/go-difflib v1.0.1-0.20181226105442-5d4384ee4fb2 // detcdctl restore shows how values differ, line by line
 	github.com/prometheus/client_golang v1.25.0 // /metrics
 	github.com/prometheus/client_model v0.6.3 // the types of metrics
 	github.com/prometheus/common v0.72.0 // reads metrics, and writes them into a report
-	github.com/prometheus/procfs v0.22.0 // detcd-torture looks at the memory and the sockets of members
+	github.com/prometheus/procfs v0.22.0 // detcd-torture looks at the memory and the sockets of members; detcdctl lock finds its command's children
+	github.com/rogpeppe/go-internal v1.16.0 // the line diff of detcdctl blame and restore, in O(n log n)
 	github.com/spf13/cobra v1.10.2 // detcdctl's commands
 	github.com/spf13/pflag v1.0.10 // detcdctl's flags, cobra's
 	github.com/tetratelabs/wazero v1.12.0 // runs the simulator as wasip1, in tests only
@@ -93,7 +93,7 @@ require (
 require (
 	github.com/golang-jwt/jwt/v5 v5.3.1
 	golang.org/x/crypto v0.58.0
-	mvdan.cc/sh/v3 v3.14.1
+	mvdan.cc/sh/v3 v3.14.1 // quotes advised commands; the playground's shell
 )
 
 require (
@@ -127,6 +127,7 @@ require (
 	github.com/minio/crc64nvme v1.1.1 // indirect
 	github.com/minio/md5-simd v1.1.2 // indirect
 	github.com/philhofer/fwd v1.2.0 // indirect
+	github.com/pmezard/go-difflib v1.0.1-0.20181226105442-5d4384ee4fb2 // indirect
 	github.com/rs/xid v1.6.0 // indirect
 	github.com/ryszard/goskiplist v0.0.0-20150312221310-2dfbae5fcf46 // indirect
 	github.com/sirupsen/logrus v1.10.2 // indirect

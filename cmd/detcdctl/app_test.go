@@ -201,7 +201,7 @@ func TestSnapshotSave_WritesAWholeFileOrNone(t *testing.T) {
 	} {
 		server := answering(t, map[string][]proto.Message{"/etcdserverpb.Maintenance/Snapshot": {
 			&pb.SnapshotResponse{RemainingBytes: 0, Blob: c.blob, Version: "3.7.0"},
-		}})
+		}, pb.KV_Range_FullMethodName: {&pb.RangeResponse{}}})
 		path := filepath.Join(t.TempDir(), "db")
 		a, stdout, _ := inProcess("etcdctl")
 		a.terminal = true // logs are not shown
@@ -247,9 +247,9 @@ func TestMistakenCommands_PointToTheRightOne(t *testing.T) {
 		exit          int
 	}{
 		{"undo key", "Did you mean this?\n\trestore", exitError},
-		{"snapshot restore file", "`detcdutl snapshot restore`", exitSuccess},
+		{"snapshot restore file", "`detcdutl snapshot restore`", exitError},
 		{"snapshot restore file --data-dir=new", "`detcdutl snapshot restore`", exitError},
-		{"snapshot status file", "`detcdutl snapshot status`", exitSuccess},
+		{"snapshot status file", "`detcdutl snapshot status`", exitError},
 	} {
 		a, _, stderr := inProcess("detcdctl")
 		exit := a.run(strings.Fields(c.command))

@@ -61,9 +61,9 @@ func (a *app) roleCan(cmd *cobra.Command, q accessQuery) error {
 	if a.terminal {
 		role := append(answer.OtherRoles, "ROLE")[0]
 		fmt.Fprintf(a.stderr,
-			"Grant a role with `%s user grant-role %s %s`, or extend one with `%s role "+
+			"Grant a role with `%s user grant-role %s`, or extend one with `%s role "+
 				"grant-permission ROLE %s KEY`.\n",
-			a.name, show.Plain(q.user), show.Plain(role), a.name, answer.Permission)
+			a.name, pastedArgs(q.user, role), a.name, answer.Permission)
 	}
 	return failure{code: exitError} // already reported
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/cmd/internal/parse"
 )
 
 // checkFlags are the flags of both checks.
@@ -60,6 +62,7 @@ func (a *app) checkCommand() *cobra.Command {
 	var perf, scale checkFlags
 	perfCommand := &cobra.Command{
 		Use:   "perf [options]",
+		Args:  cobra.NoArgs,
 		Short: "Check write throughput and latency for 60 seconds",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			size, err := perf.sizeIndex()
@@ -75,6 +78,7 @@ func (a *app) checkCommand() *cobra.Command {
 	}
 	scaleCommand := &cobra.Command{
 		Use:   "datascale [options]",
+		Args:  cobra.NoArgs,
 		Short: "Measure the memory usage of the first endpoint with many keys",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			size, err := scale.sizeIndex()
@@ -117,7 +121,8 @@ func (a *app) dialLoadClients(cmd *cobra.Command, l load) (clients []*clientv3.C
 		return clients, failure{exitError, err}
 	}
 	if len(found.Kvs) > 0 {
-		return clients, fail(exitInvalidInput, "prefix %q has keys. Delete with '%s del --prefix %s' first", l.prefix, a.name, l.prefix)
+		return clients, fail(exitInvalidInput, "prefix %q has keys. Delete with '%s del --prefix %s' first",
+			l.prefix, a.name, pastedArgs(l.prefix))
 	}
 	return clients, nil
 }
@@ -282,9 +287,7 @@ func (a *app) residentMemory(endpoint string) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if !strings.Contains(endpoint, "://") {
-		endpoint = "http://" + endpoint
-	}
+	endpoint = parse.Endpoint(endpoint, config.TLS != nil)
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: config.TLS}, Timeout: a.global.commandTimeout}
 	response, err := client.Get(endpoint + "/metrics")
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/cmd/internal/cleartext"
 )
 
 // logger returns the client's logger. It writes JSON to stderr, as etcdctl's does, but on a
@@ -77,6 +79,14 @@ func (a *app) configFromSpec(spec *clientv3.ConfigSpec) (*clientv3.Config, error
 	}
 	if !a.clientLogs && !a.global.debug {
 		config.Logger = zap.NewNop()
+	}
+	// A login that was given for TLS endpoints is not sent to a plain one of the member list.
+	inClear := func(endpoint string) bool { return !cleartext.Encrypts(config, endpoint) }
+	loginOverTLS := spec.Auth != nil && !slices.ContainsFunc(config.Endpoints, inClear)
+	if !spec.Secure.InsecureTransport || loginOverTLS {
+		if err := cleartext.Forbid(config); err != nil {
+			return nil, failure{exitBadArgs, err}
+		}
 	}
 	a.lastConfig = config
 	return config, nil
@@ -144,6 +154,9 @@ func (a *app) client() (*clientv3.Client, error) {
 }
 
 func dial(config *clientv3.Config) (*clientv3.Client, error) {
+	if err := cleartext.CheckList(config); err != nil {
+		return nil, failure{exitBadArgs, err}
+	}
 	c, err := clientv3.New(*config)
 	if err != nil {
 		return nil, failure{exitBadConnection, err}

@@ -61,10 +61,12 @@ func (a *app) campaign(ctx context.Context, c *clientv3.Client, s *concurrency.S
 	if err := a.print(showGet(resp)); err != nil {
 		return err
 	}
+	held, cancel := whileHeld(s, election.Key())
+	defer cancel()
 	select {
 	case <-ctx.Done():
 		return election.Resign(context.Background())
-	case <-s.Done():
+	case <-held.Done():
 		return errors.New("elect: session expired")
 	}
 }

@@ -20,11 +20,13 @@ func (a *app) endpointCommand() *cobra.Command {
 	var revision int64
 	health := &cobra.Command{
 		Use:   "health",
+		Args:  cobra.NoArgs,
 		Short: "Check the health of each endpoint",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.endpointHealth(cmd, cluster) },
 	}
 	status := &cobra.Command{
 		Use:   "status",
+		Args:  cobra.NoArgs,
 		Short: "Show the status of each endpoint",
 		Long: "Show the status of each endpoint. A line of the simple format holds: endpoint, ID, version, storage version, db size, in use,\n" +
 			"percentage not in use, quota, is leader, is learner, raft term, raft index, raft applied index, errors, downgrade target, downgrade.",
@@ -32,6 +34,7 @@ func (a *app) endpointCommand() *cobra.Command {
 	}
 	hashKV := &cobra.Command{
 		Use:   "hashkv",
+		Args:  cobra.NoArgs,
 		Short: "Show the hash of the key history of each endpoint",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.endpointHashKV(cmd, cluster, revision) },
 	}

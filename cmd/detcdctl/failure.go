@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -11,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
-	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/shellword"
 )
 
 // Exit codes, the same as etcdctl's.
@@ -72,7 +73,7 @@ func (a *app) printHint(err error) {
 		return
 	}
 	if advice := a.advice(err); advice != "" {
-		fmt.Fprintln(a.stderr, show.Harmless(advice))
+		fmt.Fprintln(a.stderr, advice)
 	}
 }
 
@@ -145,7 +146,7 @@ func (a *app) adviceFor(err error) string {
 	case errors.Is(err, rpctypes.ErrAuthFailed):
 		return "Wrong user name or password. --user NAME prompts for the password."
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		return "`" + a.name + " role can " + show.Plain(a.userName()) +
+		return "`" + a.name + " role can " + pastedArgs(a.userName()) +
 			" read KEY` (or write) explains a user's permissions. Administration requires the root " +
 			"role."
 	case errors.Is(err, rpctypes.ErrRootUserNotExist):
@@ -161,6 +162,15 @@ func (a *app) adviceFor(err error) string {
 		return "The server does not support this request."
 	}
 	return ""
+}
+
+// pastedArgs formats names as the arguments of an advised command, so that neither a shell nor the
+// flag parser interprets them.
+func pastedArgs(names ...string) string {
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "-") }) {
+		return "-- " + shellword.Join(names...)
+	}
+	return shellword.Join(names...)
 }
 
 // userName returns the name in --user, or "NAME".

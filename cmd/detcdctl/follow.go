@@ -53,7 +53,7 @@ func (a *app) followCommand() *cobra.Command {
 			return a.withShadow(cmd, (&promotion{app: a}).runner((*promotion).abort))
 		},
 	}
-	return strictParentCommand("follow", "Inspect a shadow of another cluster, and promote it",
+	return parentCommand("follow", "Inspect a shadow of another cluster, and promote it",
 		status, a.promoteCommand(), abort)
 }
 

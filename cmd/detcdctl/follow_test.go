@@ -253,7 +253,7 @@ func TestFollow_TheFormerSourceGetsNoPasswordInPlaintext(t *testing.T) {
 	config := &clientv3.Config{Endpoints: []string{"https://127.0.0.1:1"}, Password: "secret"}
 	for scheme, want := range map[string]string{"http": "", "https": "secret"} {
 		url := scheme + "://127.0.0.1:2"
-		s := &shadow{prober: &prober{config: config},
+		s := &shadow{prober: &prober{app: &app{}, config: config},
 			status: &inspectpb.ShadowStatus{SourceEndpoints: []string{url}}}
 		if got := s.formerSource().config.Password; got != want {
 			t.Errorf("%s gets the password %q, want %q", url, got, want)

@@ -128,7 +128,7 @@ func (a *app) setup(cmd *cobra.Command, valueOnly bool) error {
 	}
 	printer, ok := show.New(a.stdout, show.Options{
 		Format: a.global.format, Hex: a.global.hex, ValueOnly: valueOnly, Width: a.width,
-		Terminal: a.terminal,
+		Terminal: a.terminal, Escape: isTerminal(a.stdout),
 	})
 	if !ok {
 		return failure{exitBadFeature, errors.New("unsupported output format")}

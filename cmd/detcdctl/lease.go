@@ -61,6 +61,7 @@ func (a *app) leaseTimeToLiveCommand() *cobra.Command {
 func (a *app) leaseListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
+		Args:  cobra.NoArgs,
 		Short: "List all leases",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"os/signal"
 	"syscall"
 
@@ -21,7 +20,9 @@ func (a *app) lockCommand() *cobra.Command {
 		Use:   "lock <lockname> [exec-command arg1 arg2 ...]",
 		Short: "Hold a lock until interrupted, or while a command runs",
 		Long: "Hold a lock until interrupted, or while a command runs. The command gets " +
-			"ETCD_LOCK_KEY and\nETCD_LOCK_REV in its environment, and its exit code is returned.",
+			"ETCD_LOCK_KEY and\nETCD_LOCK_REV in its environment, stdin and signals, and its exit " +
+			"code is returned.\nIf the lock is lost, the command gets SIGTERM, and SIGKILL 2 s later, " +
+			"as do its\ndescendants on Linux. The exit code is then 1.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.Arguments(args); err != nil {
 				return err
@@ -68,7 +69,7 @@ func (a *app) lock(ctx context.Context, c *clientv3.Client, s *concurrency.Sessi
 		return err
 	}
 	if len(command) > 0 {
-		return a.runLocked(mutex, command)
+		return a.runLocked(s, mutex, command)
 	}
 	resp, err := c.Get(ctx, mutex.Key())
 	switch {
@@ -80,28 +81,35 @@ func (a *app) lock(ctx context.Context, c *clientv3.Client, s *concurrency.Sessi
 	if err := a.print(showGet(resp)); err != nil {
 		return err
 	}
+	held, cancel := whileHeld(s, mutex.Key())
+	defer cancel()
 	select {
 	case <-ctx.Done():
 		return mutex.Unlock(context.Background())
-	case <-s.Done():
+	case <-held.Done():
 		return errors.New("session expired")
 	}
 }
 
-// runLocked runs the command and releases the lock, even if the command fails.
-func (a *app) runLocked(mutex *concurrency.Mutex, command []string) error {
-	c := exec.Command(command[0], command[1:]...)
-	c.Env = append([]string{"ETCD_LOCK_KEY=" + mutex.Key(), fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().GetRevision())}, a.environ...)
-	c.Stdout = a.stdout
-	c.Stderr = a.stderr
-	err := c.Run()
-	unlockErr := mutex.Unlock(context.Background())
-	var exitErr *exec.ExitError
-	if errors.As(err, &exitErr) {
-		return failure{exitErr.ExitCode(), err}
+var errLockLost = errors.New("the lock was lost while the command ran: another holder may have " +
+	"run beside it")
+
+// runLocked runs the command for as long as the lock is held. It releases the lock, even if the
+// command fails.
+func (a *app) runLocked(s *concurrency.Session, mutex *concurrency.Mutex, command []string) error {
+	held, cancel := whileHeld(s, mutex.Key())
+	defer cancel()
+	err := a.supervise(held, a.child(command,
+		"ETCD_LOCK_KEY="+mutex.Key(), fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().GetRevision())))
+	if held.Err() != nil {
+		return errLockLost
 	}
-	if err != nil {
-		return err
+	// Unlike Unlock, this shows whether the key still existed.
+	released, releaseErr := s.Client().Delete(s.Ctx(), mutex.Key())
+	if releaseErr != nil {
+		fmt.Fprintln(a.stderr, "Warning: the lock stays until its TTL has passed:", releaseErr)
+	} else if released.Deleted == 0 {
+		return errLockLost
 	}
-	return unlockErr
+	return err
 }

@@ -28,6 +28,9 @@ func main() {
 		name: strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr,
 		environ: os.Environ(), terminal: terminal, clientLogs: !terminal, setGRPCLog: setGRPCLog,
 	}
+	if isTerminal(os.Stderr) {
+		a.stderr = show.Escaped(os.Stderr)
+	}
 	if width, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil {
 		a.width = width
 	}
@@ -67,11 +70,7 @@ func (a *app) run(args []string) int {
 		return exitError
 	}
 	if f.err != nil {
-		text := errorText(f.err)
-		if a.terminal {
-			text = show.Harmless(text)
-		}
-		fmt.Fprintln(a.stderr, "Error:", text)
+		fmt.Fprintln(a.stderr, "Error:", errorText(f.err))
 		a.printHint(f.err)
 	}
 	return f.code

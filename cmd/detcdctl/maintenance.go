@@ -32,6 +32,7 @@ func (a *app) defragCommand() *cobra.Command {
 	var cluster bool
 	c := &cobra.Command{
 		Use:   "defrag",
+		Args:  cobra.NoArgs,
 		Short: "Release the members' unused disk space",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.defrag(cmd, cluster) },
 	}

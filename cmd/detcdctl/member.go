@@ -11,6 +11,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/node/shellword"
 )
 
 func (a *app) memberCommand() *cobra.Command {
@@ -95,8 +96,17 @@ func (a *app) printMemberEnv(name, peerURLs string, response *clientv3.MemberAdd
 			cluster = append(cluster, memberName+"="+u)
 		}
 	}
-	return a.printer.Printf("\nETCD_NAME=%q\nETCD_INITIAL_CLUSTER=%q\nETCD_INITIAL_ADVERTISE_PEER_URLS=%q\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n",
-		name, strings.Join(cluster, ","), peerURLs)
+	return a.printer.Printf("\nETCD_NAME=%s\nETCD_INITIAL_CLUSTER=%s\nETCD_INITIAL_ADVERTISE_PEER_URLS=%s\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n",
+		envValue(name), envValue(strings.Join(cluster, ",")), envValue(peerURLs))
+}
+
+// envValue quotes a variable's value for a shell. Scripts parse etcdctl's double quotes, so those
+// stay wherever a shell takes their content literally.
+func envValue(value string) string {
+	if strings.ContainsAny(value, "$`!\\\"") || show.Plain(value) != value {
+		return shellword.Quote(value)
+	}
+	return `"` + value + `"`
 }
 
 func (a *app) memberRemoveCommand() *cobra.Command {

@@ -1,14 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/mirror"
 )
@@ -24,6 +26,7 @@ type mirrorFlags struct {
 	cert, key, cacert  string
 	insecureTransport  bool
 	user, password     string
+	extraKeys          string
 }
 
 func (a *app) makeMirrorCommand() *cobra.Command {
@@ -31,12 +34,16 @@ func (a *app) makeMirrorCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "make-mirror [options] <destination>",
 		Short: "Mirror keys continuously to another cluster",
+		Long: "Mirror keys and their deletions continuously to another cluster. Once the mirror " +
+			"stops, the\ncopies of leased keys expire within their TTL, or 10 s if that is longer.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) != 1:
 				return badArgs("make-mirror takes one destination argument")
 			case f.noDestPrefix && f.destPrefix != "":
 				return badArgs("`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one")
+			case !slices.Contains([]string{extraFail, extraDelete, extraKeep}, f.extraKeys):
+				return badArgs("--dest-extra-keys must be fail, delete or keep")
 			}
 			return a.makeMirror(cmd, &f, args[0])
 		},
@@ -46,7 +53,9 @@ func (a *app) makeMirrorCommand() *cobra.Command {
 	fs.StringVar(&f.destPrefix, "dest-prefix", "",
 		"prefix that replaces --prefix at the destination")
 	fs.BoolVar(&f.noDestPrefix, "no-dest-prefix", false, "strip --prefix at the destination")
-	fs.Int64Var(&f.rev, "rev", 0, "mirror only changes from this `revision` on")
+	fs.StringVar(&f.extraKeys, "dest-extra-keys", extraFail,
+		"`action` at the start for keys in the range that only the destination has: fail, delete or keep")
+	fs.Int64Var(&f.rev, "rev", 0, "mirror only leased keys, and changes from this `revision` on")
 	fs.UintVar(&f.maxTxnOps, "max-txn-ops", 128,
 		"maximum number of operations per transaction at the destination")
 	fs.StringVar(&f.cert, "dest-cert", "", "TLS certificate `file` for the destination")
@@ -72,13 +81,16 @@ func (a *app) makeMirror(cmd *cobra.Command, f *mirrorFlags, destination string)
 		return err
 	}
 	defer source.Close()
-	m := &mirrorer{flags: f, source: source, dest: dest}
+	ctx, stop := context.WithCancelCause(context.Background())
+	defer stop(nil)
+	m := &mirrorer{flags: f, source: source, dest: dest, leases: newMirrorLeases(source, dest, stop)}
 	go func() {
 		for range time.Tick(mirrorReportInterval) {
 			_ = a.printer.Printf("%d\n", m.total.Load())
 		}
 	}()
-	return failure{exitError, m.run(context.Background())}
+	err = m.run(ctx)
+	return failure{exitError, cmp.Or(context.Cause(ctx), err)}
 }
 
 func (a *app) dialDestination(f *mirrorFlags, endpoint string) (*clientv3.Client, error) {
@@ -104,21 +116,30 @@ type mirrorer struct {
 	flags  *mirrorFlags
 	source *clientv3.Client
 	dest   clientv3.KV
+	leases *mirrorLeases
 	total  atomic.Int64 // keys put and deleted
 }
 
 // run returns only on an error.
 func (m *mirrorer) run(ctx context.Context) error {
-	// The syncer's revision is the last one that the copy has.
-	syncer := mirror.NewSyncer(m.source, m.flags.prefix, max(m.flags.rev-1, 0))
-	if m.flags.rev <= 1 {
-		if err := m.syncBase(ctx, syncer); err != nil {
-			return err
-		}
+	current, err := m.source.Get(ctx, cmp.Or(m.flags.prefix, "\x00"), clientv3.WithCountOnly())
+	if err != nil {
+		return err
 	}
-	for response := range syncer.SyncUpdates(ctx) {
-		if response.CompactRevision != 0 {
-			return rpctypes.ErrCompacted
+	now := current.Header.GetRevision()
+	if err := m.settleExtraKeys(ctx, now); err != nil {
+		return err
+	}
+	if err := m.syncBase(ctx, now); err != nil {
+		return err
+	}
+	copied := now // the last revision that the copy has
+	if m.flags.rev > 1 {
+		copied = m.flags.rev - 1
+	}
+	for response := range mirror.NewSyncer(m.source, m.flags.prefix, copied).SyncUpdates(ctx) {
+		if err := response.Err(); err != nil {
+			return err
 		}
 		if err := m.applyEvents(ctx, response.Events); err != nil {
 			return err
@@ -127,11 +148,20 @@ func (m *mirrorer) run(ctx context.Context) error {
 	return errors.New("the watch was closed")
 }
 
-func (m *mirrorer) syncBase(ctx context.Context, syncer mirror.Syncer) error {
-	pages, errc := syncer.SyncBase(ctx)
+// syncBase copies the keys of a revision. With --rev it copies only the leased keys that no event
+// will bring, as the leases of an earlier mirror expire.
+func (m *mirrorer) syncBase(ctx context.Context, revision int64) error {
+	pages, errc := mirror.NewSyncer(m.source, m.flags.prefix, revision).SyncBase(ctx)
 	for page := range pages {
 		for _, kv := range page.Kvs {
-			if _, err := m.dest.Put(ctx, m.destKey(string(kv.Key)), string(kv.Value)); err != nil {
+			if m.flags.rev > 1 && (kv.Lease == 0 || kv.ModRevision >= m.flags.rev) {
+				continue
+			}
+			put, err := m.putOp(ctx, kv)
+			if err != nil {
+				return err
+			}
+			if _, err := m.dest.Do(ctx, put); err != nil {
 				return err
 			}
 			m.total.Add(1)
@@ -144,22 +174,39 @@ func (m *mirrorer) syncBase(ctx context.Context, syncer mirror.Syncer) error {
 func (m *mirrorer) applyEvents(ctx context.Context, events []*clientv3.Event) error {
 	var ops []clientv3.Op
 	for i, e := range events {
-		key := m.destKey(string(e.Kv.Key))
 		if e.Type == clientv3.EventTypeDelete {
-			ops = append(ops, clientv3.OpDelete(key))
+			ops = append(ops, clientv3.OpDelete(m.destKey(string(e.Kv.Key))))
 		} else {
-			ops = append(ops, clientv3.OpPut(key, string(e.Kv.Value)))
+			put, err := m.putOp(ctx, e.Kv)
+			if err != nil {
+				return err
+			}
+			ops = append(ops, put)
 		}
 		endsRevision := i == len(events)-1 || events[i+1].Kv.ModRevision != e.Kv.ModRevision
 		if !endsRevision && uint(len(ops)) < m.flags.maxTxnOps {
 			continue
 		}
-		if _, err := m.dest.Txn(ctx).Then(ops...).Commit(); err != nil {
+		if err := m.commit(ctx, ops); err != nil {
 			return err
 		}
-		m.total.Add(int64(len(ops)))
 		ops = nil
 	}
+	return nil
+}
+
+// putOp returns the write that copies a key.
+func (m *mirrorer) putOp(ctx context.Context, kv *mvccpb.KeyValue) (clientv3.Op, error) {
+	lease, err := m.leases.forCopy(ctx, kv.Lease)
+	return clientv3.OpPut(m.destKey(string(kv.Key)), string(kv.Value), clientv3.WithLease(lease)), err
+}
+
+// commit writes one transaction to the destination.
+func (m *mirrorer) commit(ctx context.Context, ops []clientv3.Op) error {
+	if _, err := m.dest.Txn(ctx).Then(ops...).Commit(); err != nil {
+		return err
+	}
+	m.total.Add(int64(len(ops)))
 	return nil
 }
 

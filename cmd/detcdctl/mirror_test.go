@@ -4,12 +4,19 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+
+	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/netio/processtest"
 )
 
 // txnLog is a KV service that writes transactions down.
@@ -42,6 +49,7 @@ func event(revision int64, key, value string) *clientv3.Event {
 func TestMirror_ATransactionForEachRevision(t *testing.T) {
 	log := &txnLog{}
 	m := &mirrorer{flags: &mirrorFlags{maxTxnOps: 2, prefix: "a/", destPrefix: "b/"}, dest: clientv3.NewKVFromKVClient(log, nil)}
+	m.leases = newMirrorLeases(nil, nil, nil)
 	err := m.applyEvents(context.Background(), []*clientv3.Event{
 		event(5, "a/1", "x"), event(6, "a/1", "y"), event(6, "a/2", ""), event(6, "a/3", "z"), event(7, "a/a/", "x"),
 	})
@@ -71,4 +79,112 @@ func TestMirror_Names(t *testing.T) {
 			t.Errorf("%+v: %q, want %q", c.flags, got, c.want)
 		}
 	}
+}
+
+// mirrorPair is a source and a destination, with a way to run make-mirror between them.
+type mirrorPair struct {
+	t            *testing.T
+	from, to     string
+	source, dest *clientv3.Client
+}
+
+func (p mirrorPair) step(flags ...string) step {
+	return step{Args: append([]string{"make-mirror", "--prefix=a/", "--dest-prefix=b/", p.to}, flags...)}
+}
+
+// runUntil mirrors until the destination has exactly these keys, and then calls meanwhile.
+func (p mirrorPair) runUntil(want string, meanwhile func(), flags ...string) {
+	p.t.Helper()
+	c := ourTool(p.t).command(p.t.Context(), p.step(flags...), p.from)
+	if err := c.Start(); err != nil {
+		p.t.Fatal(err)
+	}
+	defer func() {
+		_ = c.Process.Kill()
+		_ = c.Wait()
+	}()
+	p.await(want)
+	meanwhile()
+}
+
+func (p mirrorPair) await(want string) {
+	p.t.Helper()
+	var keys []string
+	if !processtest.Poll(suite.Timeout(), 20*time.Millisecond, func() bool {
+		keys = nil
+		err := listKeys(p.t.Context(), p.dest, "", 0, func(key string) { keys = append(keys, key) })
+		return err == nil && strings.Join(keys, " ") == want
+	}) {
+		p.t.Fatalf("the destination has %q, want %s", keys, want)
+	}
+}
+
+func TestMirror_KeepsNoKeyThatIsGone(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	p := mirrorPair{t: t, from: startServer(t, processtest.StockEtcd.Binary(t, "etcd"), "")}
+	p.to = startServer(t, serverBinary(t), "")
+	p.source, p.dest = connectAs(t, p.from, ""), connectAs(t, p.to, "")
+	source, dest := undoing{t, p.from, p.source}, undoing{t, p.to, p.dest}
+	lease, err := p.source.Grant(t.Context(), 5)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.source.KeepAlive(t.Context(), lease.ID); err != nil {
+		t.Fatal(err)
+	}
+	source.do(clientv3.OpPut("a/1", ""), clientv3.OpPut("a/2", ""), clientv3.OpPut("a/3", ""))
+	dest.do(clientv3.OpPut("other", ""))
+	p.runUntil("b/1 b/2 b/3 other", func() {
+		source.do(clientv3.OpDelete("a/1"), clientv3.OpPut("a/lock", "", clientv3.WithLease(lease.ID)))
+		p.await("b/2 b/3 b/lock other")
+	})
+	p.await("b/2 b/3 other")
+
+	resume := fmt.Sprint("--rev=", source.do(clientv3.OpDelete("a/2")))
+	p.runUntil("b/3 b/lock other", func() {}, resume)
+
+	source.do(clientv3.OpDelete("a/3"), clientv3.OpPut("a/4", ""))
+	if o := ourTool(t).run(t, p.step(), p.from); o.Exit != exitError || !strings.Contains(o.Stderr, `["b/3"]`) {
+		t.Errorf("with an extra key: %+v", o)
+	}
+	p.runUntil("b/3 b/4 b/lock other", func() {}, "--dest-extra-keys=keep")
+	p.runUntil("b/4 b/lock other", func() {}, "--dest-extra-keys=delete")
+}
+
+// expiringLeases grants leases that are gone at the third renewal. The first renewal fails.
+type expiringLeases struct {
+	clientv3.Lease
+	renewals int
+}
+
+func (*expiringLeases) TimeToLive(context.Context, clientv3.LeaseID, ...clientv3.LeaseOption) (
+	*clientv3.LeaseTimeToLiveResponse, error,
+) {
+	return &clientv3.LeaseTimeToLiveResponse{GrantedTTL: 60}, nil
+}
+
+func (*expiringLeases) Grant(_ context.Context, ttl int64) (*clientv3.LeaseGrantResponse, error) {
+	return &clientv3.LeaseGrantResponse{ID: clientv3.LeaseID(ttl)}, nil
+}
+
+func (l *expiringLeases) KeepAliveOnce(context.Context, clientv3.LeaseID) (
+	*clientv3.LeaseKeepAliveResponse, error,
+) {
+	l.renewals++
+	return nil, map[int]error{1: context.DeadlineExceeded, 3: rpctypes.ErrLeaseNotFound}[l.renewals]
+}
+
+func TestMirror_RenewsItsLeaseUntilThatIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancelCause(t.Context())
+		server, start := &expiringLeases{}, time.Now()
+		if id, err := newMirrorLeases(server, server, stop).forCopy(ctx, 7); id != 60 {
+			t.Fatalf("the lease has TTL %d, %v", id, err)
+		}
+		<-ctx.Done()
+		if context.Cause(ctx) != errMirrorLeaseLost || time.Since(start) != time.Minute {
+			t.Errorf("%v, after %v", context.Cause(ctx), time.Since(start))
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,13 +11,19 @@ import (
 	"syscall"
 
 	"golang.org/x/term"
+
+	"github.com/detcd/detcd/netio/password"
 )
 
 // exitAtPrompt is the exit code after a signal at a password prompt.
 const exitAtPrompt = 255
 
-// promptPassword prompts for a password, and reads a line without echo. It trims surrounding
-// spaces, as etcdctl does when it creates a user or logs in.
+// maxPasswordLineBytes ends an endless line. It is above the limit of password.Read, which so
+// refuses a line that was cut.
+const maxPasswordLineBytes = 64 << 10
+
+// promptPassword prompts for a password, and reads a line without echo. Package password
+// trims it, as it does every password.
 func (a *app) promptPassword(prompt string) (string, error) {
 	tty := a.stdinTerminal()
 	out := a.stdout
@@ -29,7 +36,10 @@ func (a *app) promptPassword(prompt string) (string, error) {
 		out = a.stderr // etcdctl exits in mid-line; end the line for the user only
 	}
 	fmt.Fprintln(out)
-	return strings.TrimSpace(line), err
+	if err != nil {
+		return "", err
+	}
+	return password.Read(strings.NewReader(line))
 }
 
 // stdinTerminal returns stdin if it is a terminal, or nil.
@@ -82,6 +92,7 @@ func (a *app) readPassword(tty *os.File) (string, error) {
 
 // readLine reads one line without buffering: a command may read its value from the following lines.
 func readLine(r io.Reader) (string, error) {
+	r = io.LimitReader(r, maxPasswordLineBytes)
 	var line []byte
 	for b := make([]byte, 1); ; {
 		n, err := r.Read(b)
@@ -97,13 +108,14 @@ func readLine(r io.Reader) (string, error) {
 	}
 }
 
-// newPassword prompts twice for a user's new password. Without interactive, it reads one word from
-// stdin instead.
+// newPassword prompts twice for a user's new password. Without interactive, it reads stdin instead.
 func (a *app) newPassword(user string, interactive bool) (string, error) {
 	if !interactive {
-		var password string
-		_, _ = fmt.Fscanf(a.stdin, "%s", &password) // no input is an empty password, as in etcdctl
-		return password, nil
+		entered, err := a.readNewPassword()
+		if err != nil {
+			return "", badArgs("cannot read the password: %w", err)
+		}
+		return entered, nil
 	}
 	first, err := a.promptPassword(fmt.Sprintf("Password of %s: ", user))
 	switch {
@@ -120,6 +132,27 @@ func (a *app) newPassword(user string, interactive bool) (string, error) {
 		return "", badArgs("given passwords are different")
 	}
 	return first, nil
+}
+
+// readNewPassword reads a password that is all of stdin. It stops after one line if that is typed,
+// or if the password of --user follows.
+func (a *app) readNewPassword() (string, error) {
+	if a.stdinTerminal() == nil && !a.promptsForLogin() {
+		return password.Read(a.stdin)
+	}
+	line, err := readLine(a.stdin)
+	if err != nil {
+		return "", err
+	}
+	return password.Read(strings.NewReader(line))
+}
+
+// promptsForLogin reports whether connecting will ask for a password. It works before setup.
+func (a *app) promptsForLogin() bool {
+	user := cmp.Or(a.global.user, a.getenv(envName("user")))
+	secret := cmp.Or(a.global.password, a.getenv(envName("password")),
+		a.global.token, a.getenv(envName("auth-jwt-token")))
+	return user != "" && secret == "" && !strings.Contains(user, ":")
 }
 
 // passwordPromptError wraps a read error, but passes an interruption through.

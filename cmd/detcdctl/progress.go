@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"time"
+
+	"github.com/detcd/detcd/cmd/detcdctl/show"
 )
 
 // progressInterval is the delay before the progress line appears, and between its updates.
@@ -17,6 +19,7 @@ func (a *app) startProgress(text func() string) *progress {
 		close(p.done)
 		return p
 	}
+	out := show.Unescaped(a.stderr)
 	go func() {
 		defer close(p.done)
 		start := time.Now()
@@ -26,10 +29,11 @@ func (a *app) startProgress(text func() string) *progress {
 			select {
 			case <-ticker.C:
 				shown = true
-				fmt.Fprintf(a.stderr, "\r\x1b[K%s (%s)", text(), time.Since(start).Round(time.Second))
+				fmt.Fprintf(out, "\r\x1b[K%s (%s)", show.Harmless(text()),
+					time.Since(start).Round(time.Second))
 			case <-p.quit:
 				if shown {
-					fmt.Fprint(a.stderr, "\r\x1b[K")
+					fmt.Fprint(out, "\r\x1b[K")
 				}
 				return
 			}

@@ -85,6 +85,9 @@ func (s *shadow) formerSource() *prober {
 		if usesTLS && strings.HasPrefix(url, "http://") {
 			config.Password = ""
 			config.Token = ""
+			if source.app.global.insecureTransport {
+				config.DialOptions = nil // they required TLS only for those credentials
+			}
 		}
 	}
 	return &source

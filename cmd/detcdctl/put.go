@@ -17,13 +17,16 @@ func (a *app) putCommand() *cobra.Command {
 		Use:   "put [options] <key> <value> (<value> can also be given from stdin)",
 		Short: "Set the value of a key",
 		Long: "Set the value of a key. If the value is omitted, it is read from stdin.\nIf the key " +
-			"or value starts with -, put -- before it: put -- <key> <value>",
+			"or value starts with -, put -- before it: put -- <key> <value>\n" + stdinLimitHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := f.Request(args, a.stdin)
+			if err := a.setup(cmd, false); err != nil {
+				return err
+			}
+			r, err := f.Request(args, a.requestInput())
 			if err != nil {
 				return err
 			}
-			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
 				response, err := c.Put(ctx, string(r.GetKey()), string(r.GetValue()), putOptions(r)...)
 				return show.Put((*pb.PutResponse)(response)), err
 			})

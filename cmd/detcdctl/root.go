@@ -73,17 +73,11 @@ func (a *app) addCommands(root *cobra.Command, group string, commands ...*cobra.
 	}
 }
 
-// parentCommand returns a command that only groups subcommands.
+// parentCommand returns a command that only groups subcommands. An unknown one fails. etcdctl
+// prints the help and succeeds, which hides a typo from a script.
 func parentCommand(use, short string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short}
 	c.AddCommand(children...)
-	return c
-}
-
-// strictParentCommand is parentCommand for the groups that etcdctl lacks. An unknown subcommand
-// fails. In etcdctl's groups it prints the help and succeeds, which hides a typo from a script.
-func strictParentCommand(use, short string, children ...*cobra.Command) *cobra.Command {
-	c := parentCommand(use, short, children...)
 	c.Args = cobra.NoArgs // cobra checks the arguments only of a command that can run
 	c.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	return c
@@ -92,6 +86,7 @@ func strictParentCommand(use, short string, children ...*cobra.Command) *cobra.C
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
+		Args:  cobra.NoArgs,
 		Short: "Show the version",
 		Run: func(*cobra.Command, []string) {
 			fmt.Fprintln(a.stdout, "etcdctl version:", version.Version)
@@ -104,6 +99,7 @@ func (a *app) versionCommand() *cobra.Command {
 func (a *app) optionsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "options",
+		Args:  cobra.NoArgs,
 		Short: "Show the global options",
 		Run: func(cmd *cobra.Command, _ []string) {
 			fmt.Fprintf(a.stdout,

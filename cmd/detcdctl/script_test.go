@@ -52,7 +52,7 @@ func (s story) tape() string   { return filepath.Join("testdata", string(s)+".js
 //	< a line of standard input
 //	$ ETCDCTL_WRITE_OUT=json get foo  variables before the arguments
 //	$ interrupt 2 watch foo           SIGTERM after two lines; standard input stays open until then
-//	$ live snapshot save $TMP/db      not on the tape, because the server's answer is too long for it
+//	$ live snapshot save $TMP/db      not on the tape, as the answer is too long for it, or detcdctl makes further calls
 //	$ terminal --user=a get foo       standard input and output are a terminal; a line of input is typed when the command asks, ^C is that key
 type step struct {
 	Args      []string

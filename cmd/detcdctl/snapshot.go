@@ -14,26 +14,35 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/cmd/detcdctl/request"
 )
 
 func (a *app) snapshotCommand() *cobra.Command {
+	var consistency string
 	save := &cobra.Command{
 		Use:   "save <filename>",
 		Short: "Save a snapshot of a member to a file",
-		Long: "Save a snapshot of a member to a file. --endpoints must name exactly one member.\n" +
-			"There is no timeout unless --command-timeout is set.",
+		Long: "Save a snapshot of a member to a file. Of the --endpoints, it uses one that " +
+			"confirms\nthat it is current. The transfer has no timeout unless --command-timeout is set.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return badArgs("snapshot save expects one argument <filename>")
 			}
-			return a.snapshotSave(cmd, args[0])
+			serializable, err := request.Serializable(consistency)
+			if err != nil {
+				return err
+			}
+			return a.snapshotSave(cmd, args[0], serializable)
 		},
 	}
+	save.Flags().StringVar(&consistency, "consistency", "l",
+		"l: linearizable; s: the state of the one endpoint, even without quorum (may be stale)")
 	return parentCommand("snapshot <subcommand>", "Save snapshots (detcdutl restores and inspects them)", save)
 }
 
 // pointToDetcdutl explains the snapshot subcommands that etcdctl had before 3.6. They are not
-// registered, so that abbreviations, stdout and exit codes stay those of etcdctl 3.7.
+// registered, so that abbreviations stay those of etcdctl 3.7.
 func (a *app) pointToDetcdutl(executed *cobra.Command, args []string) {
 	for _, moved := range []string{"restore", "status"} {
 		if executed.Name() == "snapshot" && slices.Contains(args, moved) {
@@ -42,19 +51,22 @@ func (a *app) pointToDetcdutl(executed *cobra.Command, args []string) {
 	}
 }
 
-func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
+func (a *app) snapshotSave(cmd *cobra.Command, path string, serializable bool) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	config, err := a.config()
+	config, err := a.snapshotSource(serializable)
 	if err != nil {
-		return err
+		return orFailure(err, exitInterrupted)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	if a.isFlagSet(cmd, "command-timeout") {
 		ctx, cancel = a.commandContext()
 	}
 	defer cancel()
+	if !serializable { // behind a load balancer, another member may get this connection
+		ctx = clientv3.WithRequireLeader(ctx)
+	}
 	progress := a.startProgress(func() string { return "saving " + path + savedSizeText(path+".part") })
 	version, err := saveWithRetries(ctx, a.logger(), *config, path)
 	progress.stop()
@@ -65,6 +77,18 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string) error {
 		return orFailure(err, exitError)
 	}
 	return a.printer.Printf("Server version %s\n", version)
+}
+
+// snapshotSource returns the configuration of the member to save.
+func (a *app) snapshotSource(serializable bool) (*clientv3.Config, error) {
+	if serializable {
+		return a.config()
+	}
+	configs, err := a.endpointConfigs(false)
+	if err != nil {
+		return nil, err
+	}
+	return a.currentMember(configs)
 }
 
 // The pause lets the member apply the compaction that its peers have applied.

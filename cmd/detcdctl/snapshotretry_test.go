@@ -51,7 +51,8 @@ func TestSnapshotSave_StartsOverAtAnUnreadableValue(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "db")
 		a, _, _ := inProcess("detcdctl")
 		a.terminal = true // logs are not shown
-		code := a.run([]string{"--endpoints", l.Addr().String(), "snapshot", "save", path})
+		code := a.run([]string{"--endpoints", l.Addr().String(), "snapshot", "save", path,
+			"--consistency=s"})
 		written, _ := os.ReadFile(path) // missing after a failure
 		whole := bytes.Equal(written, append(content, sum[:]...))
 		if code != c.code || attempts.Load() != c.attempts || whole != (code == exitSuccess) {

@@ -27,7 +27,9 @@ comparisons, success requests and failure requests. For example:
   get --prefix key
 
 Compare value, version (ver), create (c), mod (m) or lease with =, !=, < or >.
-Requests are put, get and del, with their options.`,
+Requests are put, get and del, with their options. Quote a value that contains spaces.
+Only empty lines may follow the last section.
+` + stdinLimitHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 0 {
 				return badArgs("txn command does not accept argument")
@@ -43,7 +45,8 @@ func (a *app) txn(cmd *cobra.Command, interactive bool) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
-	r, err := request.ReadTxn(a.stdin, func(section string) {
+	typed := interactive || a.stdinTerminal() != nil
+	r, err := request.ReadTxn(a.requestInput(), typed, func(section string) {
 		if interactive {
 			_ = a.printer.Printf("%s:\n", section)
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 func readTxn(text string) (*pb.TxnRequest, error) {
-	return request.ReadTxn(strings.NewReader(text), func(string) {})
+	return request.ReadTxn(strings.NewReader(text), false, func(string) {})
 }
 
 func TestParseOp_ExitCodes(t *testing.T) {

@@ -22,7 +22,7 @@ func (a *app) upgradeCommand() *cobra.Command {
 		c.Args = cobra.NoArgs
 		return c
 	}
-	return strictParentCommand("upgrade <subcommand>", "Keep a rollback possible during an upgrade",
+	return parentCommand("upgrade <subcommand>", "Keep a rollback possible during an upgrade",
 		command("begin", "Hold the current data format", clientv3.DowngradeEnable),
 		command("finish", "Release the data format", clientv3.DowngradeCancel))
 }

@@ -21,11 +21,11 @@ func TestUpgrade_HoldsAndReleasesTheFormat(t *testing.T) {
 	awaitOutput(t, "the server is etcd", answering(t, nil), "upgrade", "begin")
 }
 
-func TestUnknownSubcommand_FailsInOwnGroups(t *testing.T) {
+func TestUnknownSubcommand_Fails(t *testing.T) {
 	for command, want := range map[string]int{
 		"upgrade start": exitError, "follow stop": exitError,
 		"upgrade": exitSuccess, "follow --help": exitSuccess,
-		"member start": exitSuccess, // as in etcdctl
+		"member start": exitError,
 	} {
 		a, stdout, stderr := inProcess("detcdctl")
 		got := a.run(strings.Fields(command))

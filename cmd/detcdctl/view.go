@@ -14,9 +14,10 @@ type viewFlags struct {
 
 func (f *viewFlags) register(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.Decode, "decode", false,
-		"decode JSON and Kubernetes objects, hide secrets and truncate large values (default: "+
+		"decode JSON and Kubernetes objects, and truncate large values (default: "+
 			"true on a terminal)")
-	fs.BoolVar(&f.Secrets, "show-secrets", false, "like --decode, but reveal secrets")
+	fs.BoolVar(&f.Secrets, "show-secrets", false,
+		"reveal secrets; implies --decode, unless --decode=false is given")
 	fs.BoolVar(&f.Full, "full", false,
 		"like --decode, but without truncation and with managedFields")
 	f.decode = fs.Lookup("decode")
@@ -25,7 +26,7 @@ func (f *viewFlags) register(fs *pflag.FlagSet) {
 // decodeRequested reports whether any flag requests decoded values.
 func (f viewFlags) decodeRequested() bool { return f.Decode || f.Secrets || f.Full }
 
-// view returns the options for showing values. A terminal on stdout suffices to hide secrets, even
+// view returns the options for showing values. A terminal on stdout suffices to decode them, even
 // if stderr is redirected.
 func (a *app) view(f viewFlags) show.View {
 	if !f.decode.Changed {

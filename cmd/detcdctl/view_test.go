@@ -35,6 +35,8 @@ func TestView_OnATerminalOrByAFlag(t *testing.T) {
 	expect(false, "history app/k --full", " n: 2\n", "")
 	expect(true, "blame a/secrets/s", "+ (hidden)\n", "")
 	expect(true, "blame a/secrets/s --show-secrets", "+ hunter2\n", "")
+	expect(false, "blame a/secrets/s", "+ (hidden)\n", "")
+	expect(false, "blame a/secrets/s --show-secrets --decode=false", "+ hunter2\n", "")
 	expect(true, "history app/k --deleted", "", "None of these keys is currently deleted")
 	for _, command := range []string{"blame", "history"} {
 		expect(false, command+" nokey", "", "")

@@ -3,8 +3,8 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
-	"os/exec"
 	"strings"
 	"sync/atomic"
 
@@ -13,6 +13,9 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 )
+
+// maxWatchLineBytes bounds a line of the interactive mode.
+const maxWatchLineBytes = defaultMaxRequestBytes
 
 func (a *app) watchCommand() *cobra.Command {
 	var interactive bool
@@ -23,13 +26,16 @@ func (a *app) watchCommand() *cobra.Command {
 		Long: "Watch a key or range, and print each event or run a command for it. The command " +
 			"gets\nETCD_WATCH_REVISION, _EVENT_TYPE, _KEY and _VALUE in its environment.\n\n" +
 			"ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can replace the arguments.\nWith -i, " +
-			"each line of stdin is a watch command or the word progress.",
+			"each line of stdin (up to 2 MiB) is a watch command or the word progress.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			env := request.WatchKeys{Key: a.getenv("ETCDCTL_WATCH_KEY"), End: a.getenv("ETCDCTL_WATCH_RANGE_END")}
 			if env.Key == "" && env.End != "" {
 				return badArgs("ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=%q", env.End)
 			}
 			if interactive {
+				if err := w.CheckInteractive(args); err != nil {
+					return err
+				}
 				return a.watchInteractive(cmd, env)
 			}
 			if err := w.Arguments(args, cmd.ArgsLenAtDash(), env); err != nil {
@@ -98,7 +104,7 @@ func (a *app) printWatchEvents(
 			continue
 		}
 		for _, e := range r.Events {
-			if err := a.runEventCommand(r.Header.GetRevision(), e, command); err != nil {
+			if err := a.runEventCommand(e, command); err != nil {
 				fmt.Fprintf(a.stderr, "command %q error (%v)\n", command, err)
 				return failure{code: exitError}
 			}
@@ -107,16 +113,12 @@ func (a *app) printWatchEvents(
 	return nil
 }
 
-func (a *app) runEventCommand(revision int64, e *clientv3.Event, command []string) error {
-	c := exec.Command(command[0], command[1:]...)
-	c.Env = append(a.environ[:len(a.environ):len(a.environ)],
-		fmt.Sprintf("ETCD_WATCH_REVISION=%d", revision),
+func (a *app) runEventCommand(e *clientv3.Event, command []string) error {
+	return a.child(command,
+		fmt.Sprintf("ETCD_WATCH_REVISION=%d", e.GetKv().GetModRevision()),
 		fmt.Sprintf("ETCD_WATCH_EVENT_TYPE=%q", e.GetType()),
 		fmt.Sprintf("ETCD_WATCH_KEY=%q", e.GetKv().GetKey()),
-		fmt.Sprintf("ETCD_WATCH_VALUE=%q", e.GetKv().GetValue()))
-	c.Stdout = a.stdout
-	c.Stderr = a.stderr
-	return c.Run()
+		fmt.Sprintf("ETCD_WATCH_VALUE=%q", e.GetKv().GetValue())).Run()
 }
 
 // watchInteractive reads watch commands until stdin ends or a command fails. It reports and skips
@@ -135,20 +137,24 @@ func (a *app) watchInteractive(cmd *cobra.Command, env request.WatchKeys) error 
 }
 
 func (a *app) watchLines(c *clientv3.Client, env request.WatchKeys, failed chan<- error) error {
-	in := bufio.NewReader(a.stdin)
+	in := bufio.NewReaderSize(a.stdin, maxWatchLineBytes)
 	var progressRequested atomic.Bool
 	for {
-		line, err := in.ReadString('\n')
+		read, err := in.ReadSlice('\n')
+		if errors.Is(err, bufio.ErrBufferFull) {
+			return fail(exitInvalidInput, "a watch request line is longer than %d bytes",
+				maxWatchLineBytes)
+		}
 		if err != nil {
 			return fail(exitInvalidInput, "error reading watch request line: %w", err)
 		}
-		line = strings.TrimSuffix(line, "\n")
+		line := strings.TrimSuffix(string(read), "\n")
 		args, err := request.Words(line)
 		if err != nil {
 			return err
 		}
 		switch {
-		case len(args) == 0:
+		case len(args) == 0, args[0] == "progress" && len(args) > 1:
 			fmt.Fprintf(a.stderr, "Invalid command: %s (watch and progress supported)\n", line)
 		case args[0] == "progress":
 			progressRequested.Store(true)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -22,5 +23,20 @@ func TestWatch_PrintsOnlyRequestedProgress(t *testing.T) {
 		if err != nil || out.String() != want {
 			t.Errorf("requested %t: got %q and error %v", requested, out.String(), err)
 		}
+	}
+}
+
+func TestWatch_CommandGetsTheEventsRevision(t *testing.T) {
+	responses := make(chan clientv3.WatchResponse, 1)
+	responses <- clientv3.WatchResponse{
+		Header: &pb.ResponseHeader{Revision: 9},
+		Events: []*clientv3.Event{event(2, "k", "a"), event(3, "k", "")},
+	}
+	close(responses)
+	a, stdout, _ := inProcess("detcdctl")
+	a.printer, _ = show.New(io.Discard, show.Options{Format: "simple"})
+	err := a.printWatchEvents(responses, []string{"sh", "-c", "echo $ETCD_WATCH_REVISION"}, nil)
+	if stdout.String() != "2\n3\n" {
+		t.Errorf("the command gets %q, %v", stdout, err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/cmd/internal/cleartext"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -83,7 +84,11 @@ func (c *clusterClient) configure() (err error) {
 	}
 	spec := &clientv3.ConfigSpec{DialTimeout: c.dialTimeout, Secure: &c.secure, Auth: &c.auth}
 	c.config, err = clientv3.NewClientConfig(spec, zap.NewNop())
-	return err
+	if err != nil || c.secure.InsecureTransport {
+		return err
+	}
+	c.config.Endpoints = c.endpoints
+	return cleartext.Forbid(c.config)
 }
 
 // backupState tries the endpoints in turn, until one responds or the timeout has passed.

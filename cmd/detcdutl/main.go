@@ -10,10 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"go.uber.org/zap"
-
+	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/version"
+	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/build"
@@ -38,7 +38,11 @@ func (e exitCodeError) Unwrap() error { return e.error }
 
 func main() {
 	capacity.NewMemory(0, 0, zap.NewNop()) // keeps the heap below the container's memory limit
-	root := rootCommand(strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), os.Stdout)
+	var out io.Writer = os.Stdout
+	if isatty.IsTerminal(os.Stdout.Fd()) {
+		out = show.Escaped(out)
+	}
+	root := rootCommand(strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), out)
 	err := root.Execute()
 	if err == nil {
 		return
@@ -93,6 +97,12 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 		backupCommand(p), importCommand(out), exportCommand(out), setAsideCommand(out),
 		defragCommand(out), migrateCommand(out), versionCommand(out), completionCommand(name, out),
 	)
+	for _, c := range root.Commands() {
+		if c.HasSubCommands() { // cobra refuses an unknown one only if its parent can run
+			c.Args = cobra.NoArgs
+			c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
+		}
+	}
 	return root
 }
 

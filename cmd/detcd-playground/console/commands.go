@@ -77,7 +77,7 @@ func txn(c *client) func([]string) error {
 		if len(args) > 0 {
 			return nil, errors.New("txn command does not accept argument")
 		}
-		return request.ReadTxn(c, func(prompt string) {
+		return request.ReadTxn(c, true, func(prompt string) {
 			if *interactive {
 				_ = c.printf("%s:\n", prompt)
 			}

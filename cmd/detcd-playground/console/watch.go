@@ -22,6 +22,9 @@ func watch(c *client) func([]string) error {
 	return func(args []string) error {
 		keys := request.WatchKeys{Key: c.Variable("ETCDCTL_WATCH_KEY"), End: c.Variable("ETCDCTL_WATCH_RANGE_END")}
 		if *interactive {
+			if err := r.CheckInteractive(args); err != nil {
+				return err
+			}
 			return c.watchInteractive(keys)
 		}
 		if err := r.Arguments(args, c.flags.ArgsLenAtDash(), keys); err != nil {
@@ -127,7 +130,7 @@ func (w *resumableWatch) handleResponse(c *client, r *pb.WatchResponse) error {
 	for _, e := range r.GetEvents() {
 		w.resumeRequest.StartRevision = e.GetKv().GetModRevision() + 1
 		if err == nil && len(w.options.Command) > 0 {
-			err = c.With("ETCD_WATCH_REVISION", fmt.Sprint(revision)).
+			err = c.With("ETCD_WATCH_REVISION", fmt.Sprint(e.GetKv().GetModRevision())).
 				With("ETCD_WATCH_EVENT_TYPE", fmt.Sprintf("%q", e.GetType())).
 				With("ETCD_WATCH_KEY", fmt.Sprintf("%q", e.GetKv().GetKey())).
 				With("ETCD_WATCH_VALUE", fmt.Sprintf("%q", e.GetKv().GetValue())).

@@ -60,9 +60,10 @@ func DowngradeEnable(args []string) (*pb.DowngradeRequest, error) {
 	return downgrade(pb.DowngradeRequest_ENABLE, args)
 }
 
-// DowngradeCancel returns a request to cancel a downgrade. It ignores arguments, as etcdctl does.
-func DowngradeCancel([]string) (*pb.DowngradeRequest, error) {
-	return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}, nil
+// DowngradeCancel returns a request to cancel a downgrade.
+func DowngradeCancel(args []string) (*pb.DowngradeRequest, error) {
+	return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL},
+		checkArgCount(args, 0, "downgrade cancel command accepts no arguments")
 }
 
 func downgrade(action pb.DowngradeRequest_DowngradeAction, args []string) (*pb.DowngradeRequest, error) {

@@ -17,8 +17,11 @@ func (l *MemberList) Register(fs *pflag.FlagSet) {
 		"l: linearizable; s: serializable (may be stale)")
 }
 
-// Request returns the list request. It ignores arguments, as etcdctl does.
-func (l *MemberList) Request([]string) (*pb.MemberListRequest, error) {
+// Request returns the list request.
+func (l *MemberList) Request(args []string) (*pb.MemberListRequest, error) {
+	if err := checkArgCount(args, 0, "member list command accepts no arguments"); err != nil {
+		return nil, err
+	}
 	serializable, err := Serializable(l.consistency)
 	if err != nil {
 		return nil, err

@@ -48,6 +48,16 @@ func checkArgCount(args []string, n int, usage string) error {
 	return nil
 }
 
+// checkLeftover refuses the arguments after the first n. etcdctl drops them, so that an unquoted
+// value is cut at its first space.
+func checkLeftover(args []string, n int) error {
+	if len(args) > n {
+		return badArgs("too many arguments: expected at most %d, got %d. Quote an argument that "+
+			"contains spaces", n, len(args))
+	}
+	return nil
+}
+
 // Exclusive returns an error if both flags are set.
 func Exclusive(a bool, nameA string, b bool, nameB string) error {
 	if a && b {
@@ -102,7 +112,7 @@ func (f *RangeFlags) parseRange(args []string) (key, end string, err error) {
 	case len(args) > 1 && (f.Prefix || f.FromKey):
 		return "", "", badArgs("too many arguments, only accept one argument when `--prefix` or `--from-key` is set")
 	case len(args) > 1:
-		return key, args[1], nil
+		return key, args[1], checkLeftover(args, 2)
 	case (f.FromKey || f.Prefix) && key == "":
 		return firstKey, openEnd, nil
 	case f.FromKey:

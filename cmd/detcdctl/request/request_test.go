@@ -167,8 +167,8 @@ func TestRequest_OfEachCommand(t *testing.T) {
 
 		// The empty key is the first one there is, and an end after it is passed over.
 		`role grant-permission r readwrite "" --prefix`: granted("r", permission(both, "\x00", "\x00")),
-		`role grant-permission r read "" z --from-key`:  granted("r", permission(read, "\x00", "\x00")),
-		`role grant-permission r read "" z`:             granted("r", permission(read, "\x00", "")),
+		`role grant-permission r read "" --from-key`:    granted("r", permission(read, "\x00", "\x00")),
+		`role grant-permission r read ""`:               granted("r", permission(read, "\x00", "")),
 
 		`member list`:                 &pb.MemberListRequest{Linearizable: true},
 		`member list --consistency=s`: &pb.MemberListRequest{},
@@ -179,14 +179,14 @@ func TestRequest_OfEachCommand(t *testing.T) {
 		`member remove 8e9e05c52164694d`:                                &pb.MemberRemoveRequest{ID: 0x8e9e05c52164694d},
 		`member promote ff`:                                             &pb.MemberPromoteRequest{ID: 255},
 
-		`alarm list`:                &pb.AlarmRequest{Action: pb.AlarmRequest_GET},
-		`alarm disarm`:              &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE},
-		`compaction 7`:              &pb.CompactionRequest{Revision: 7},
-		`compaction 7 --physical`:   &pb.CompactionRequest{Revision: 7, Physical: true},
-		`move-leader ff`:            &pb.MoveLeaderRequest{TargetID: 255},
-		`downgrade validate 3.6`:    &pb.DowngradeRequest{Action: pb.DowngradeRequest_VALIDATE, Version: "3.6"},
-		`downgrade enable 3.6`:      &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.6"},
-		`downgrade cancel anything`: &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL},
+		`alarm list`:              &pb.AlarmRequest{Action: pb.AlarmRequest_GET},
+		`alarm disarm`:            &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE},
+		`compaction 7`:            &pb.CompactionRequest{Revision: 7},
+		`compaction 7 --physical`: &pb.CompactionRequest{Revision: 7, Physical: true},
+		`move-leader ff`:          &pb.MoveLeaderRequest{TargetID: 255},
+		`downgrade validate 3.6`:  &pb.DowngradeRequest{Action: pb.DowngradeRequest_VALIDATE, Version: "3.6"},
+		`downgrade enable 3.6`:    &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.6"},
+		`downgrade cancel`:        &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL},
 	} {
 		if got, err := run(t, line); err != nil || !proto.Equal(got, want) {
 			t.Errorf("%s: %v, %v, want %v", line, got, err, want)

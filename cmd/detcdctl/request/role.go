@@ -99,12 +99,14 @@ func (c *RoleCan) Permission(args []string) (user string, p *authpb.Permission, 
 }
 
 // permissionRange is Range for permissions. Its error messages differ, and an empty key means the
-// first key and ignores any end argument.
+// first key.
 func (f *RangeFlags) permissionRange(args []string) (key, end string, err error) {
-	if args[0] == "" {
+	if len(args) == 2 && args[0] == "" && args[1] == "" {
 		args = args[:1]
 	}
 	switch {
+	case len(args) > 1 && args[0] == "":
+		return "", "", badArgs("an empty key takes no endkey: name the range's first key")
 	case len(args) > 1 && f.Prefix:
 		return "", "", badArgs("unexpected endkey argument with --prefix flag")
 	case len(args) > 1 && f.FromKey:

@@ -7,14 +7,16 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // ReadTxn reads a transaction's comparisons, success requests and failure requests. Each section
-// ends with an empty line. prompt is called before each.
-func ReadTxn(input io.Reader, prompt func(section string)) (r *pb.TxnRequest, err error) {
+// ends with an empty line. prompt is called before each. Only white space may follow the last; if
+// interactive is set, ReadTxn checks that without waiting for more input.
+func ReadTxn(input io.Reader, interactive bool, prompt func(section string)) (r *pb.TxnRequest, err error) {
 	in, r := bufio.NewReader(input), &pb.TxnRequest{}
 	prompt("compares")
 	r.Compare, err = readSection(in, "compares", ParseCompare)
@@ -27,12 +29,30 @@ func ReadTxn(input io.Reader, prompt func(section string)) (r *pb.TxnRequest, er
 		r.Failure, err = readSection(in, "failure requests", ParseOp)
 	}
 	if err == nil {
+		err = checkEnd(in, interactive)
+	}
+	if err == nil {
 		return r, nil
 	}
 	if argErr := (*Error)(nil); !errors.As(err, &argErr) {
 		err = &Error{InvalidInput, err}
 	}
 	return nil, err
+}
+
+// checkEnd refuses text after the last section. An empty line too many causes that, and has also
+// moved requests into the wrong section.
+func checkEnd(in *bufio.Reader, interactive bool) error {
+	var rest io.Reader = in
+	if interactive {
+		rest = io.LimitReader(in, int64(in.Buffered()))
+	}
+	text, err := io.ReadAll(rest)
+	if err == nil && strings.TrimSpace(string(text)) != "" {
+		return errors.New("text follows the failure requests, so nothing was done: separate the " +
+			"three sections by exactly one empty line")
+	}
+	return err
 }
 
 const txnFormatHelp = "Compares, success requests and failure requests each end with an empty line, " +
@@ -68,7 +88,8 @@ func ParseCompare(line string) (*pb.Compare, error) {
 		return nil, fmt.Errorf("malformed comparison: %s", line)
 	}
 	var key, operator, value string
-	n, err := fmt.Sscanf(rest, "%q) %s %q", &key, &operator, &value)
+	unread := strings.NewReader(rest)
+	n, err := fmt.Fscanf(unread, "%q) %s %q", &key, &operator, &value)
 	result, known := compareOperators[operator]
 	switch {
 	case n != 3:
@@ -77,6 +98,11 @@ func ParseCompare(line string) (*pb.Compare, error) {
 		return nil, fmt.Errorf("malformed comparison: %s (%w)", line, err)
 	case !known:
 		return nil, fmt.Errorf("malformed comparison: %s (unknown operator %s)", line, operator)
+	case unread.Len() > 0:
+		return nil, fmt.Errorf("malformed comparison: %s (text follows the value: write one "+
+			"comparison per line)", line)
+	case !utf8.ValidString(line):
+		return nil, errEncoding
 	}
 	c := &pb.Compare{Key: []byte(key), Result: result}
 	base := 10

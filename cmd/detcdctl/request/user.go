@@ -35,6 +35,9 @@ func (a *UserAdd) Request(args []string, prompt AskPassword) (*pb.AuthUserAddReq
 	if err := checkArgCount(args, 1, "user add command requires user name as its argument"); err != nil {
 		return nil, err
 	}
+	if err := Exclusive(a.noPassword, "no-password", a.password != "", "new-user-password"); err != nil {
+		return nil, err
+	}
 	r := &pb.AuthUserAddRequest{Name: args[0], Options: &authpb.UserAddOptions{NoPassword: a.noPassword}}
 	switch name, password, found := strings.Cut(args[0], ":"); {
 	case a.noPassword:

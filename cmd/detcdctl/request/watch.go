@@ -28,7 +28,7 @@ type Watch struct {
 	Flags   WatchFlags
 	Command []string
 
-	rangeArgs []string // key and range end; etcdctl ignores further arguments
+	rangeArgs []string // key and range end
 }
 
 // WatchKeys holds the key and range end from environment variables. If empty, the arguments supply
@@ -49,7 +49,7 @@ func (w *Watch) Arguments(args []string, dash int, env WatchKeys) error {
 		if len(w.rangeArgs) == 0 {
 			return errArgs
 		}
-		return nil
+		return checkLeftover(w.rangeArgs, 2)
 	}
 	if len(w.rangeArgs) > 0 {
 		return errArgsConflict
@@ -57,6 +57,14 @@ func (w *Watch) Arguments(args []string, dash int, env WatchKeys) error {
 	w.rangeArgs = []string{env.Key}
 	if env.End != "" {
 		w.rangeArgs = append(w.rangeArgs, env.End)
+	}
+	return nil
+}
+
+// CheckInteractive refuses arguments and flags beside -i, as each line of input has its own.
+func (w *Watch) CheckInteractive(args []string) error {
+	if len(args) > 0 || w.Flags != (WatchFlags{}) {
+		return badArgs("watch -i takes keys and their options from stdin: give them there")
 	}
 	return nil
 }

@@ -33,10 +33,16 @@ func (p *Put) Request(args []string, stdin io.Reader) (*pb.PutRequest, error) {
 		return nil, badArgs("put command needs only 1 argument when 'ignore-value' is set")
 	case p.ignoreValue:
 	case len(args) > 1:
+		if err := checkLeftover(args, 2); err != nil {
+			return nil, err
+		}
 		value = []byte(args[1])
 	default:
 		data, err := io.ReadAll(stdin)
-		if err != nil || len(data) == 0 {
+		if err != nil {
+			return nil, badArgs("cannot read the value: %w", err)
+		}
+		if len(data) == 0 {
 			return nil, badArgs(usage)
 		}
 		value = data

@@ -62,7 +62,7 @@ func UserGet(user string, r *pb.AuthUserGetResponse) Answer {
 		simple: func(w *simpleWriter) {
 			w.printf("User: %s\nRoles:", user)
 			for _, role := range r.GetRoles() {
-				w.printf(" %s", role)
+				w.printf(" %s", w.name(role))
 			}
 			w.line()
 		},
@@ -149,11 +149,11 @@ func (w *simpleWriter) permissions(all []*authpb.Permission, permType authpb.Per
 		key, end := string(p.GetKey()), string(p.GetRangeEnd())
 		switch {
 		case end == "":
-			w.printf("\t%s\n", key)
+			w.printf("\t%s\n", w.name(key))
 		case key != "" && request.PrefixEnd(key) == end:
-			w.printf("\t%s (prefix %s)\n", formatRange(key, end), key)
+			w.printf("\t%s (prefix %s)\n", w.name(formatRange(key, end)), w.name(key))
 		default:
-			w.printf("\t%s\n", formatRange(key, end))
+			w.printf("\t%s\n", w.name(formatRange(key, end)))
 		}
 	}
 }
@@ -169,7 +169,7 @@ func formatRange(key, end string) string {
 func simpleLines(all []string) func(*simpleWriter) {
 	return func(w *simpleWriter) {
 		for _, line := range all {
-			w.line(line)
+			w.line(w.name(line))
 		}
 	}
 }

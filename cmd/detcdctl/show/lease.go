@@ -1,6 +1,10 @@
 package show
 
-import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+import (
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
 
 // The JSON forms use the field names of clientv3.
 type (
@@ -83,7 +87,7 @@ func LeaseTimeToLive(r *pb.LeaseTimeToLiveResponse, keys bool) Answer {
 			}
 			w.printf("lease %016x granted with TTL(%ds), remaining(%ds)", r.GetID(), r.GetGrantedTTL(), r.GetTTL())
 			if keys {
-				w.printf(", attached keys(%s)", r.GetKeys())
+				w.printf(", attached keys(%s)", w.name(fmt.Sprintf("%s", r.GetKeys())))
 			}
 			w.line()
 		},

@@ -8,8 +8,8 @@ import (
 )
 
 // Keys, values and user names are untrusted input to an operator's terminal, so detcd's own
-// commands escape them with Plain. Output that etcdctl prints verbatim stays so, as scripts parse
-// it.
+// commands escape them with Plain. Output that etcdctl prints verbatim stays so for scripts, and
+// is escaped only with Options.Escape.
 
 // Plain escapes one line for display. It quotes text as in Go if it has unprintable characters, so
 // text cannot end, overwrite or start a line.
@@ -23,13 +23,13 @@ func Plain(text string) string {
 // Harmless escapes multi-line text, such as an error, so that it cannot move the cursor or control
 // the terminal.
 func Harmless(text string) string {
-	if isPrintable(text, "\n\t") {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, isUnsafe) {
 		return text
 	}
 	var b strings.Builder
 	for len(text) > 0 {
-		_, size := utf8.DecodeRuneInString(text)
-		if char := text[:size]; isPrintable(char, "\n\t") {
+		c, size := utf8.DecodeRuneInString(text)
+		if char := text[:size]; utf8.ValidString(char) && !isUnsafe(c) {
 			b.WriteString(char)
 		} else {
 			quoted := strconv.Quote(char)
@@ -38,6 +38,12 @@ func Harmless(text string) string {
 		text = text[size:]
 	}
 	return b.String()
+}
+
+// isUnsafe reports whether a character can control a terminal, or reorder or hide text. Scripts
+// such as Persian need the zero-width joiners.
+func isUnsafe(c rune) bool {
+	return !unicode.IsGraphic(c) && !strings.ContainsRune("\n\t\u200c\u200d", c)
 }
 
 // isPrintable reports whether text has only printable characters, spaces and those in allowed.

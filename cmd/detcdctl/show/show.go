@@ -52,6 +52,7 @@ type Options struct {
 	ValueOnly bool   // simple format: values without their keys
 	Width     int    // of the terminal, in columns; 0 without a terminal
 	Terminal  bool   // output goes to a terminal, so its wording may differ from piped output
+	Escape    bool   // escape control characters, which a terminal would obey
 }
 
 // Printer writes answers to one writer.
@@ -63,6 +64,9 @@ type Printer struct {
 
 // New returns a printer, or false if there is no such format.
 func New(out io.Writer, o Options) (*Printer, bool) {
+	if o.Escape {
+		out = Escaped(out)
+	}
 	return &Printer{out: out, options: o}, slices.Contains(Formats, o.Format)
 }
 

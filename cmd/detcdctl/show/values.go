@@ -10,22 +10,20 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/pmezard/go-difflib/difflib"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/detcd/detcd/decode"
 )
 
 // View controls how Blame, History and Restore show values in the simple and table formats. The
-// zero View shows all bytes, for scripts.
+// zero View shows the bytes of all values but secrets, for scripts.
 type View struct {
-	Decode  bool // show objects by field, hide secrets, and truncate large values
-	Secrets bool // with Decode: reveal secrets
+	Decode  bool // show objects by field, and truncate large values
+	Secrets bool // reveal secrets
 	Full    bool // with Decode: do not truncate or omit fields
 }
 
 const (
-	contextLines   = 2  // around a changed line
 	maxChangeLines = 60 // per change of a key
 	maxLineBytes   = 200
 	contextBytes   = 40 // before the first difference in a long line
@@ -59,10 +57,14 @@ type decodedValue struct {
 }
 
 func (v View) decodeValue(key []byte, kv *mvccpb.KeyValue) decodedValue {
-	if !v.Decode || kv == nil {
+	if kv == nil || v.Secrets && !v.Decode {
 		return decodedValue{KeyValue: kv}
 	}
-	return decodedValue{kv, decode.Read(key, kv.Value)}
+	decoded := decode.Read(key, kv.Value)
+	if !v.Decode {
+		decoded = decode.Value{Secret: decoded.Secret}
+	}
+	return decodedValue{kv, decoded}
 }
 
 // tree returns the fields to compare, or nil if the value has none.
@@ -188,6 +190,9 @@ func formatLiteral(value any) string {
 func (w *valueWriter) writeTextDiff(indent string, before, after []string, addedMark string) {
 	writeSide := func(mark string, lines, others []string) {
 		for i, line := range lines {
+			if w.limitReached() {
+				return
+			}
 			other := ""
 			if i < len(others) {
 				other = others[i]
@@ -195,31 +200,19 @@ func (w *valueWriter) writeTextDiff(indent string, before, after []string, added
 			w.writeLine(mark, indent+w.excerpt(line, other))
 		}
 	}
-	first := true
-	for len(before)+len(after) > 0 && !w.limitReached() {
-		from, toBefore, toAfter := 0, len(before), len(after)
-		if w.truncates() && max(toBefore, toAfter) > windowLines {
-			from, toBefore, toAfter = nextWindow(before, after)
+	for i, hunk := range diffHunks(before, after) {
+		if i > 0 {
+			w.writeLine(" ", indent+"...")
 		}
-		a := before[from:toBefore]
-		b := after[from:toAfter]
-		for _, group := range difflib.NewMatcher(a, b).GetGroupedOpCodes(contextLines) {
-			if !first {
-				w.writeLine(" ", indent+"...")
-			}
-			first = false
-			for _, op := range group {
-				removed, inserted := a[op.I1:op.I2], b[op.J1:op.J2]
-				if op.Tag == 'e' {
-					writeSide(" ", removed, nil)
-					continue
-				}
-				writeSide("-", removed, inserted)
-				writeSide(addedMark, inserted, removed)
-			}
+		for len(hunk) > 0 && !w.limitReached() {
+			var same, removed, inserted []string
+			same, hunk = cutMarked(hunk, " ")
+			removed, hunk = cutMarked(hunk, "-")
+			inserted, hunk = cutMarked(hunk, "+")
+			writeSide(" ", same, nil)
+			writeSide("-", removed, inserted)
+			writeSide(addedMark, inserted, removed)
 		}
-		before = before[toBefore:]
-		after = after[toAfter:]
 	}
 }
 

@@ -81,7 +81,9 @@ func TestView_HidesSecretsUntilAskedFor(t *testing.T) {
 		"encrypted, later": {inSecrets, secret("hunter1"), "k8s:enc:kms:v2:"},
 	} {
 		for _, o := range []Options{{Format: "simple"}, {Format: "table"}, {Format: "simple", Hex: true}} {
-			for _, view := range []View{{Decode: true, Full: true}, {Decode: true, Full: true, Secrets: true}} {
+			for _, view := range []View{
+				{}, {Secrets: true}, {Decode: true, Full: true}, {Decode: true, Full: true, Secrets: true},
+			} {
 				for command, answer := range threeWays(c.key, c.first, c.second, view) {
 					got := shown(t, answer, o)
 					shows := strings.Contains(got, "hunter") || strings.Contains(got, "aHVudGVy") ||

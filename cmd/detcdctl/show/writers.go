@@ -26,9 +26,25 @@ func (w *simpleWriter) keyValues(kvs []*mvccpb.KeyValue) {
 // keyValue writes the key and the value on separate lines.
 func (w *simpleWriter) keyValue(kv *mvccpb.KeyValue) {
 	if !w.ValueOnly {
-		w.line(w.bytes(kv.GetKey()))
+		w.line(w.name(w.bytes(kv.GetKey())))
 	}
-	w.line(w.bytes(kv.GetValue()))
+	w.line(w.text(w.bytes(kv.GetValue())))
+}
+
+// name returns a key, user or role as it is for scripts. On a terminal it stays on one line.
+func (w *simpleWriter) name(name string) string {
+	if w.Escape {
+		return Plain(name)
+	}
+	return name
+}
+
+// text is name for a value, which keeps its lines unless it has control characters.
+func (w *simpleWriter) text(value string) string {
+	if w.Escape && strings.ContainsFunc(strings.ReplaceAll(value, "\r\n", "\n"), isUnsafe) {
+		return Plain(value)
+	}
+	return value
 }
 
 func (w *simpleWriter) bytes(b []byte) string {
@@ -45,7 +61,7 @@ func (w *simpleWriter) bytes(b []byte) string {
 // joinRows writes each row as one comma-separated line.
 func (w *simpleWriter) joinRows(rows rows) {
 	for _, row := range rows {
-		w.line(strings.Join(row, ", "))
+		w.line(w.name(strings.Join(row, ", ")))
 	}
 }
 

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"bufio"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/mark/suite"
+)
+
+// lockedScript is a script that runs under `detcdctl lock`.
+type lockedScript struct {
+	*exec.Cmd
+	t   *testing.T
+	in  io.Writer
+	out *bufio.Reader
+}
+
+func startLocked(t *testing.T, address, script string) lockedScript {
+	t.Helper()
+	s := step{
+		Args: []string{"lock", t.Name(), "--", "sh", "-c", script},
+		Env:  []string{"ETCD_LOCK_KEY=of an outer lock"},
+	}
+	c := ourTool(t).command(t.Context(), s, address)
+	stdin, in, errIn := os.Pipe()
+	out, stdout, errOut := os.Pipe()
+	if errIn != nil || errOut != nil {
+		t.Fatal(errIn, errOut)
+	}
+	t.Cleanup(func() { in.Close(); out.Close() })
+	defer stdin.Close()
+	defer stdout.Close()
+	c.Stdin, c.Stdout = stdin, stdout
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	return lockedScript{c, t, in, bufio.NewReader(out)}
+}
+
+func (s lockedScript) line() string {
+	line, _ := s.out.ReadString('\n')
+	return strings.TrimSpace(line)
+}
+
+// ends waits until no process holds the output open any more.
+func (s lockedScript) ends(code int) {
+	s.t.Helper()
+	rest, _ := io.ReadAll(s.out)
+	if _ = s.Wait(); s.ProcessState.ExitCode() != code || len(rest) > 0 {
+		s.t.Errorf("%v, want exit %d; it went on to print %q", s.ProcessState, code, rest)
+	}
+}
+
+func TestLock_Command(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	address := startServer(t, serverBinary(t), "")
+	client := connectAs(t, address, "")
+	// The inner shell stands for a script's child, and ignores SIGTERM.
+	const stubborn = `sh -c 'trap "" TERM; echo $ETCD_LOCK_KEY; read x; echo inner'; echo outer`
+	t.Run("revoked", func(t *testing.T) {
+		s := startLocked(t, address, stubborn)
+		held, err := client.Get(t.Context(), s.line())
+		if err != nil || len(held.Kvs) != 1 {
+			t.Fatal(held, err)
+		}
+		if _, err := client.Revoke(t.Context(), clientv3.LeaseID(held.Kvs[0].Lease)); err != nil {
+			t.Fatal(err)
+		}
+		s.ends(exitError)
+	})
+	t.Run("deleted", func(t *testing.T) {
+		s := startLocked(t, address, `trap "echo cleans up; exit 0" TERM; echo $ETCD_LOCK_KEY; read x`)
+		if _, err := client.Delete(t.Context(), s.line()); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.line(); got != "cleans up" {
+			t.Errorf("it prints %q", got)
+		}
+		s.ends(exitError)
+	})
+	t.Run("stdin", func(t *testing.T) {
+		s := startLocked(t, address, `read code; exit $code`)
+		_, _ = io.WriteString(s.in, "7\n")
+		s.ends(7)
+	})
+	for signal, code := range map[syscall.Signal]int{
+		syscall.SIGUSR1: 9, syscall.SIGTERM: 143, syscall.SIGKILL: -1,
+	} {
+		t.Run(signal.String(), func(t *testing.T) {
+			s := startLocked(t, address, `trap "exit 9" USR1; echo ready; read x; echo ran on`)
+			s.line()
+			_ = s.Process.Signal(signal)
+			s.ends(code)
+		})
+	}
+}

@@ -30,8 +30,6 @@ type awsConfig struct {
 	env     config.EnvConfig
 	profile config.SharedConfig
 	file    string // path of the config file
-	// loadErr is the SDK's error, if this is the fallback configuration.
-	loadErr error
 }
 
 // loadAWSConfig sends no request. The region, if any, overrides the configured one.
@@ -42,11 +40,11 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 	if hasID != hasSecret {
 		return c, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set")
 	}
-	c.env, err = config.NewEnvConfig() // it reads the credentials and paths before it can fail
-	c.file = cmp.Or(c.env.SharedConfigFile, config.DefaultSharedConfigFilename())
+	c.env, err = config.NewEnvConfig()
 	if err != nil {
-		return c.fallback(err, region, o)
+		return c, fmt.Errorf("correct or unset the AWS_ variable: %w", err)
 	}
+	c.file = cmp.Or(c.env.SharedConfigFile, config.DefaultSharedConfigFilename())
 	c.Config, err = loadSDK(ctx, c.file, region, nil, o)
 	if err == nil && c.BaseEndpoint != nil {
 		// The SDK creates its STS client before it resolves the endpoint for all services, so it
@@ -54,7 +52,7 @@ func loadAWSConfig(ctx context.Context, region string, o Options) (c awsConfig, 
 		c.Config, err = loadSDK(ctx, c.file, region, c.BaseEndpoint, o)
 	}
 	if err != nil {
-		return c.fallback(fmt.Errorf("%s: %w", c.credentialSource(), err), region, o)
+		return c, fmt.Errorf("%s: %w", c.credentialSource(), err)
 	}
 	for _, source := range c.ConfigSources {
 		if profile, ok := source.(config.SharedConfig); ok {

@@ -366,3 +366,20 @@ func TestS3_CABundle(t *testing.T) {
 	useProfile(t, "[default]\n"+fileKeys+"ca_bundle = "+ca)
 	roundTrip(t, open(t, s3URL, Options{}))
 }
+
+// No other credentials or endpoint replace those of a rejected configuration.
+func TestAWSConfig_ReportsWhatTheSDKRejects(t *testing.T) {
+	for want, c := range map[string]struct{ config, variable string }{
+		"retry_mode":     {"[default]\nretry_mode = legacy\n" + fileKeys, "AWS_PROFILE="},
+		"AWS_RETRY_MODE": {"[default]\n" + fileKeys, "AWS_RETRY_MODE=legacy"},
+		`"missing"`:      {"[default]\n" + fileKeys, "AWS_PROFILE=missing"},
+	} {
+		t.Run(want, func(t *testing.T) {
+			serveKey(t, "")
+			useProfile(t, c.config)
+			buckettest.Setenv(t, c.variable)
+			_, err := loadAWSConfig(t.Context(), "", Options{})
+			wantError(t, err, want)
+		})
+	}
+}

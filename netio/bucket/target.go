@@ -38,9 +38,6 @@ type target struct {
 func newTarget(ctx context.Context, loc location, c awsConfig) (*target, error) {
 	t := &target{customEndpoint: loc.endpoint}
 	if t.customEndpoint == nil {
-		if c.hasUnloadedEndpoint() {
-			return nil, c.loadErr
-		}
 		var err error
 		t.customEndpoint, err = parseEndpoint(c.endpoint(ctx))
 		if err != nil {

@@ -4,9 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 
-	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 	"gopkg.in/natefinch/lumberjack.v2"
 )
@@ -37,11 +38,28 @@ func openSinks(paths []string, rotation string) ([]zapcore.WriteSyncer, error) {
 // openEach keeps the outputs apart, so that a blocked one need not hold up the others.
 func openEach(paths []string) (sinks []zapcore.WriteSyncer, _ error) {
 	for _, path := range paths {
-		sink, _, err := zap.Open(path)
+		sink, err := openSink(path)
 		if err != nil {
 			return nil, err
 		}
 		sinks = append(sinks, sink)
 	}
 	return sinks, nil
+}
+
+// openSink creates a missing file for its owner only, as rotation does: the request log has keys
+// and users. An existing file keeps the mode that the operator gave it.
+func openSink(path string) (zapcore.WriteSyncer, error) {
+	switch path {
+	case "stderr":
+		return zapcore.Lock(os.Stderr), nil
+	case "stdout":
+		return zapcore.Lock(os.Stdout), nil
+	}
+	const flags = os.O_WRONLY | os.O_APPEND | os.O_CREATE
+	file, err := os.OpenFile(strings.TrimPrefix(path, "file://"), flags, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return zapcore.Lock(file), nil
 }

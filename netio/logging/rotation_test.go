@@ -3,6 +3,7 @@ package logging
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -32,6 +33,23 @@ func TestNew_RotatesTheFile(t *testing.T) {
 	} {
 		if _, _, err := New(c); err == nil {
 			t.Errorf("%+v is taken", c)
+		}
+	}
+}
+
+func TestNew_CreatesPrivateFiles(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no file modes")
+	}
+	for _, c := range []struct{ scheme, rotation string }{{}, {"file://", ""}, {"", "{}"}} {
+		path := filepath.Join(t.TempDir(), "log")
+		log, _, err := New(Config{Outputs: []string{c.scheme + path}, Rotation: c.rotation})
+		if err != nil {
+			t.Fatal(err)
+		}
+		log.Info("a line")
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 || info.Size() == 0 {
+			t.Errorf("%+v: got %+v, %v", c, info, err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -59,6 +60,9 @@ func TestCompose_MembersFitTogether(t *testing.T) {
 		ports := checkMember(t, where, told)
 		if told["name"] != name || told["initial-advertise-peer-urls"] != "https://"+name+":"+ports["listen-peer-urls"] {
 			t.Errorf("%s: the member is %q, at %s", where, told["name"], told["initial-advertise-peer-urls"])
+		}
+		if told["peer-cert-allowed-cn"] != strings.Join(slices.Sorted(maps.Keys(c.Services)), ",") {
+			t.Errorf("%s: the peer port admits %q", where, told["peer-cert-allowed-cn"])
 		}
 		client := clientFlags(t).settings(t, where, nil, s.Environment)
 		if client["endpoints"] != "https://localhost:"+ports["listen-client-urls"] {
@@ -264,6 +268,28 @@ func TestKubernetes_ObjectsFitTogether(t *testing.T) {
 		if !strings.Contains(read(t, "../netio/door/web/health.go"), `s.handleChecks(mux, "`+path[1:]+`"`) {
 			t.Errorf("detcd no longer serves %s", path)
 		}
+	}
+}
+
+func TestKubernetes_OnlyMembersReachThePeerPort(t *testing.T) {
+	all := documents(t, "kubernetes/detcd.yaml")
+	policy := all["NetworkPolicy/detcd"]
+	members := all["StatefulSet/detcd"].get("spec", "selector")
+	sources := map[any]string{} // by port
+	for _, rule := range policy.list("spec", "ingress") {
+		for _, p := range rule.list("ports") {
+			sources[p["port"]] += fmt.Sprint(rule["from"])
+		}
+	}
+	want := map[any]string{}
+	for _, p := range all["Service/detcd"].list("spec", "ports") {
+		want[p["port"]] = "<nil>"
+		if p["name"] == "peer" {
+			want[p["port"]] = fmt.Sprint([]object{{"podSelector": members}})
+		}
+	}
+	if fmt.Sprint(policy.get("spec", "podSelector")) != fmt.Sprint(members) || !maps.Equal(sources, want) {
+		t.Errorf("the policy is %v; want these sources: %v", policy["spec"], want)
 	}
 }
 

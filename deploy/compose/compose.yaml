@@ -33,6 +33,7 @@ x-environment: &environment
   ETCD_PEER_KEY_FILE: /tls/key.pem
   ETCD_PEER_TRUSTED_CA_FILE: /tls/ca.pem
   ETCD_PEER_CLIENT_CERT_AUTH: "true"
+  ETCD_PEER_CERT_ALLOWED_CN: m1,m2,m3 # the same CA signs the client's certificate
   # For detcdctl in the container: the health check, and `docker compose exec m1 detcdctl ...`
   ETCDCTL_ENDPOINTS: https://localhost:2379
   ETCDCTL_CACERT: /tls/ca.pem

@@ -135,3 +135,25 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 8Gi}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: detcd
+  labels: &labels
+    app.kubernetes.io/name: detcd
+spec:
+  # The peer port bypasses authentication, so only members may reach it. The cluster's network
+  # plugin must enforce NetworkPolicies.
+  podSelector:
+    matchLabels: *labels
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: *labels
+      ports:
+        - port: 2380
+    - ports:
+        - port: 2379
+        - port: 2381

@@ -9,6 +9,7 @@ import (
 	apps "k8s.io/api/apps/v1"
 	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
+	networking "k8s.io/api/networking/v1"
 	policy "k8s.io/api/policy/v1"
 	"sigs.k8s.io/yaml"
 )
@@ -22,8 +23,10 @@ func TestManifests_HaveOnlyFieldsThatExist(t *testing.T) {
 		"apps/v1 StatefulSet":           func() any { return new(apps.StatefulSet) },
 		"batch/v1 CronJob":              func() any { return new(batch.CronJob) },
 		"policy/v1 PodDisruptionBudget": func() any { return new(policy.PodDisruptionBudget) },
+
+		"networking.k8s.io/v1 NetworkPolicy": func() any { return new(networking.NetworkPolicy) },
 	}
-	for path, want := range map[string]int{"detcd.yaml": 4, "snapshots.yaml": 2, "drill.yaml": 1,
+	for path, want := range map[string]int{"detcd.yaml": 5, "snapshots.yaml": 2, "drill.yaml": 1,
 		"../kubeadm/etcd0+strategic.yaml": 1} {
 		text, err := os.ReadFile(path)
 		if err != nil {

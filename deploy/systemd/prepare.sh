@@ -52,9 +52,9 @@ check_access() {
   rm -r "$unit" "$unit.d" "$notes/check.log"
   systemctl daemon-reload
   [[ ! $failed ]] || fail "detcd's unit cannot use etcd's files as the user $as." \
-    $'\n'"${why#Error: }"$'\n'"The unit has no capabilities, even as root, and sees neither" \
-    "/home, /root nor /tmp. Move the files and restart etcd, or use systemctl edit detcd to set" \
-    "User=, SupplementaryGroups= or ProtectHome= yourself."
+    $'\n'"${why#Error: }"$'\n'"If a file cannot be read: the unit has no capabilities, even as" \
+    "root, and sees neither /home, /root nor /tmp. Move the files and restart etcd, or use" \
+    "systemctl edit detcd to set User=, SupplementaryGroups= or ProtectHome= yourself."
 }
 
 # report_unit names the directives of etcd's unit that detcd's does not have.

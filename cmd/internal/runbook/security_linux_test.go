@@ -1,6 +1,7 @@
 package runbook_test
 
 import (
+	"fmt"
 	"os/exec"
 	"testing"
 
@@ -82,6 +83,13 @@ func TestRotateCertificatesAndCA(t *testing.T) {
 		const asOldClient = "curl -f --cacert $ETCDCTL_CACERT --cert client.pem --key client.key " +
 			"https://127.0.0.1:2379/version"
 		m[0].Sh("cp /etc/detcd/client.* .")
+		// The client's certificate is of the same CA, and even has this member's address.
+		const atPeerPort = "curl -f --cacert $ETCDCTL_CACERT --cert /etc/detcd/%[1]s.pem " +
+			"--key /etc/detcd/%[1]s.key https://10.0.0.1:2380/members"
+		m[0].Sh(fmt.Sprintf(atPeerPort, "member"))
+		if _, err := m[0].Try(fmt.Sprintf(atPeerPort, "client")); err == nil {
+			s.T.Error("the peer port accepts an application's certificate")
+		}
 		ca := s.Open("security.md#rotate-the-ca")
 		if interrupted {
 			ca.Step(1).InterruptAfter(1, admin)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/server"
 )
 
 // carryOver returns the variables with which detcd's unit behaves as etcd does, on other
@@ -38,8 +39,12 @@ func (in *inheritance) carryOver(dataDir, walDir string) (variables []string, er
 	}
 	in.warn(warnings)
 	cfg, _, err := in.serverConfig()
+	if err == nil {
+		err = server.CheckRestrictions(&cfg)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("detcd would not start with etcd's settings: %w", err)
+		return nil, fmt.Errorf("detcd would not start with etcd's settings: %w. Then restart etcd",
+			err)
 	}
 	if in.options["listen-client-urls"].source != fromDefault { // only a file may omit the other
 		in.set("advertise-client-urls", strings.Join(config.Texts(cfg.AdvertiseClientURLs), ","))
@@ -62,6 +67,9 @@ func (in *inheritance) carryOver(dataDir, walDir string) (variables []string, er
 			func(item string) bool { return strings.Contains(item, ",") }):
 			return nil, fmt.Errorf("an item of %s has a comma, which a variable cannot express. "+
 				"Change it in etcd's configuration file", s.name)
+		case s.meansOff(opt.value):
+			return nil, fmt.Errorf("%s is %q, which as a variable would disable it. Change it in "+
+				"etcd's configuration file", s.name, opt.value)
 		default:
 			variables = append(variables, environmentName(s.name)+"="+opt.value)
 		}

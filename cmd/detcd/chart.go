@@ -38,12 +38,13 @@ func (o options) applyChartDefaults(d chart.Defaults) error {
 	for _, variable := range slices.Sorted(maps.Keys(d.Settings)) {
 		opt := o.forChartVariable(variable)
 		if opt == nil {
-			if err := checkMisspelledKey(strings.TrimPrefix(variable, "ETCD_CFG_")); err != nil {
-				return fmt.Errorf("%s: %w", variable, err)
+			name := strings.TrimPrefix(variable, "ETCD_CFG_")
+			if err := checkProtectiveName(variable, name); err != nil {
+				return err
 			}
 		}
 		switch {
-		case d.Settings[variable] == "" && (opt == nil || !opt.protectsData()):
+		case d.Settings[variable] == "" && (opt == nil || !opt.needsValue()):
 		case opt == nil && chart.Guards(variable):
 			return fmt.Errorf("%s looks like a security setting, but matches no flag: unset it, "+
 				"or use the equivalent flag (see --help)", variable)

@@ -30,8 +30,13 @@ func (k kind) canonical(v string) (string, error) {
 	return v, k.check(v)
 }
 
-// protectsData reports whether a setting protects data. An empty value is usually an unset variable
-// or a missing file, so it must not disable the protection.
+// needsValue reports whether an empty value is an error. It is usually an unset variable or a
+// missing file, so it must not disable a protection. For etcd's settings, empty means unset.
+func (s *spec) needsValue() bool {
+	return s.protectsData() || s.isDetcdSpecific() && s.isRestriction()
+}
+
+// protectsData reports whether a setting protects data.
 func (s *spec) protectsData() bool {
 	switch s.name {
 	case "backup-to", "backup-keep", "backup-recipient", "retain-log", "follow", "follow-cacert":
@@ -105,7 +110,7 @@ func (o options) validateDetcdFlags() error {
 		case (s.name == "backup-to" || s.name == "follow") && looksBoolean(v):
 			return fmt.Errorf("--%s (%s) is %q: set a URL, or off to disable it",
 				s.name, environmentName(s.name), v)
-		case !s.protectsData():
+		case !opt.needsValue():
 		case blank(v):
 			return fmt.Errorf("--%s (%s) is given but empty: set a value, or off to disable it",
 				s.name, environmentName(s.name))
@@ -124,13 +129,10 @@ func (o options) validateDetcdFlags() error {
 
 // parseFileWithDetcdFlags reads --config-file. As in etcd, the file replaces etcd's flags and
 // variables. detcd-specific ones still apply. A conflict is an error, as either choice would ignore
-// a setting.
+// a setting. So is a restriction that the file replaces.
 func (o options) parseFileWithDetcdFlags(path string, environ []string) (warnings []string, err error) {
-	flagsAndEnv := options{}
-	for name, opt := range o {
-		flagsAndEnv[name] = new(*opt)
-	}
-	warnings, err = flagsAndEnv.parseEnvironment(detcdVariables(environ))
+	flagsAndEnv := o.clone()
+	warnings, err = flagsAndEnv.parseEnvironment(variablesBesideFile(environ))
 	if err != nil {
 		return nil, err
 	}
@@ -153,14 +155,16 @@ func (o options) parseFileWithDetcdFlags(path string, environ []string) (warning
 				flagOrEnv.chartVariable, path)
 		}
 	}
-	return append(warnings, unknown...), nil
+	return append(warnings, unknown...), o.checkReplacedByFile(flagsAndEnv, path)
 }
 
-// detcdVariables returns the environment entries for detcd-specific settings.
-func detcdVariables(environ []string) (entries []string) {
+// variablesBesideFile returns the environment entries that a configuration file cannot replace
+// silently: those for detcd-specific settings and for restrictions.
+func variablesBesideFile(environ []string) (entries []string) {
 	for _, entry := range environ {
 		if slices.ContainsFunc(flagTable, func(s spec) bool {
-			return s.isDetcdSpecific() && strings.HasPrefix(entry, environmentName(s.name)+"=")
+			return (s.isDetcdSpecific() || s.isRestriction()) &&
+				strings.HasPrefix(entry, environmentName(s.name)+"=")
 		}) {
 			entries = append(entries, entry)
 		}

@@ -105,7 +105,7 @@ func ownRows(t *testing.T) map[string]ownRow {
 		"memory-budget-bytes": {"131072", "MemoryBudget", "131072", nil, []string{"half"}},
 		"retain-log":          {"1d,2kB", "RetainLog", "{24h0m0s 2000}", nil, []string{"", "30"}},
 
-		"client-cert-allowed-cn": {"a,b", "ClientTLS.AllowedCNs", "[a b]", nil, nil},
+		"client-cert-allowed-cn": {"a,b", "ClientTLS.AllowedCNs", "[a b]", nil, empty},
 
 		"request-log":        {"writes", "RequestLog", "writes", nil, []string{"true", "reads"}},
 		"request-log-prefix": {"/a/", "RequestLogPrefix", "/a/", values{"request-log": "all"}, nil},
@@ -165,8 +165,7 @@ func TestOwnSettings_FailClosed(t *testing.T) {
 				}
 			}
 			if s.protectsData() {
-				typo := s.name[:2] + s.name[3:]
-				refused = append(refused, everySource(values{typo: row.value})...)
+				refused = append(refused, everySource(values{s.name + "s": row.value})...)
 			}
 			for _, in := range refused {
 				if _, err := in.load(t); err == nil {
@@ -183,27 +182,24 @@ func TestOwnSettings_AreNeverDropped(t *testing.T) {
 		in   input
 		want string
 	}{
-		{input{file: "backup-recipients: a"}, "use backup-recipient,"},
-		{input{file: "backupTo: /b"}, "use backup-to,"},
+		{input{file: "backup-recipients: a"}, "as backup-recipient,"},
+		{input{file: "backupTo: /b"}, "as backup-to,"},
 		{input{args: words("--follow=")}, "given but empty"},
 		{input{environ: words("ETCD_FOLLOW= ETCD_FOLLOW_USER=root")}, "needs --follow"},
 		{input{environ: words("ETCD_AVOID_LEADERSHIP=on")}, "use true to enable it"},
 		{input{environ: words("ETCD_BACKUP_TO=false")}, "or off to disable it"},
 		{input{environ: words("ETCD_FOLLOW=false")}, "or off to disable it"},
-		{input{file: "retian-log: 1h"}, "use retain-log,"},
+		{input{file: "retain_log: 1h"}, "as retain-log,"},
 		{input{file: "root-password: p"}, "use the variable ETCD_ROOT_PASSWORD"},
-		{input{file: "peer-transport-security:\n  backup-to: /b"}, "backup-to would be ignored"},
-		{input{file: "---\nbackup-to: /b"}, "backup-to would be ignored"},
+		{input{file: "peer-transport-security:\n  backup-to: /b"}, "would be ignored"},
+		{input{file: "---\nbackup-to: /b"}, "would be ignored"},
 		{input{file: "backup-recipient: a\nbackup-recipient: b"}, "would be ignored"},
 		{input{file: "retain-log: 1h", args: words("--retain-log=2h")}, "remove one"},
 		{input{file: "retain-log: 1h", environ: words("ETCD_RETAIN_LOG=2h")}, "remove one"},
 		{input{file: "name: a", environ: words("ETCD_CFG_CLIENT_CERT_AUTH=true")}, "no effect"},
 		{input{environ: words("DETCD_BACKUP_TO=/b")}, "use ETCD_BACKUP_TO,"},
 		{input{environ: words("ETCD_BACKUP_RECIPIENT_FILE=/k")}, "use ETCD_BACKUP_RECIPIENT,"},
-		{input{environ: words("ETCD_BACKUP_OT=/b")}, "use ETCD_BACKUP_TO,"},
-		{input{environ: words("ETCD_BACKUP_T0=/b")}, "use ETCD_BACKUP_TO,"},
 		{input{environ: words("ETCD_RETAIN_LOGS=1h")}, "use ETCD_RETAIN_LOG,"},
-		{input{environ: words("ETCD_ROOT_PASSWD=p")}, "use ETCD_ROOT_PASSWORD,"},
 		{input{args: words("--ui --enable-grpc-gateway=false")}, "--ui needs"},
 	} {
 		if _, err := c.in.load(t); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -234,7 +230,7 @@ func TestOwnSettings_Accepted(t *testing.T) {
 		}
 	}
 	for _, s := range flagTable {
-		if err := checkMisspelledVariables([]string{environmentName(s.name) + "=1"}); err != nil {
+		if err := checkVariableNames([]string{environmentName(s.name) + "=1"}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -242,7 +238,8 @@ func TestOwnSettings_Accepted(t *testing.T) {
 
 func TestSettingsOfOtherPrograms_OnlyWarn(t *testing.T) {
 	for _, entry := range []string{"ETCD_MEMORY_LIMITS=1Gi", "ETCD_BACKUP_KEEP=7", "ETCD_FOLLOW=",
-		"ETCD_BACKUP_RECIPIENT=ops@example.test", "DETCD_UI=true", "backup-dir: /srv/copies",
+		"ETCD_BACKUP_RECIPIENT=ops@example.test", "DETCD_UI=true", "ETCD_CA_FILE=/ca",
+		"backup-dir: /srv/copies",
 		"backup-keep: 7", "backup:\n  to: /b", "memoryLimit: 2G"} {
 		in := input{file: entry}
 		if strings.Contains(entry, "=") {

@@ -3,7 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"regexp"
 	"sort"
 	"strings"
 	"time"
@@ -50,6 +52,19 @@ func flagForKey(section, key string) string {
 	return sections[section].prefix + key
 }
 
+// placeInFile returns the section and the key of a flag in etcd's files. The section may be empty.
+func placeInFile(name string) (section, key string) {
+	for section, s := range sections {
+		for key, flag := range s.keys {
+			if flag == name {
+				return section, key
+			}
+		}
+	}
+	section, _ = requiredSection(name)
+	return section, strings.TrimPrefix(name, sections[section].prefix)
+}
+
 // requiredSection returns the section of a flag that etcd's files do not accept at the top level.
 // There, such a key is unknown and has no effect.
 func requiredSection(name string) (section string, ok bool) {
@@ -73,32 +88,58 @@ func requiredSection(name string) (section string, ok bool) {
 	return "", false
 }
 
+// maxFileBytes bounds a configuration file. etcd's sample, with all its comments, has 4 KiB.
+const maxFileBytes = 1 << 20
+
+// readConfigFile returns a YAML file's text and top-level keys.
+func readConfigFile(path string) (data []byte, keys map[string]any, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer f.Close()
+	data, err = io.ReadAll(io.LimitReader(f, maxFileBytes+1))
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(data) > maxFileBytes {
+		return nil, nil, fmt.Errorf("%s is larger than 1 MiB: check that it is the configuration "+
+			"file", path)
+	}
+	if err := yaml.Unmarshal(data, &keys); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return data, keys, nil
+}
+
+// tlsKey matches the top-level keys of a file whose case is ignored. etcd ignores that of all keys,
+// but another one, such as Data-Dir, must not begin to apply to a running installation.
+var tlsKey = regexp.MustCompile(
+	`(?i)^((client|peer)-transport-security|tls-(min|max)-version|cipher-suites)$`)
+
 // parseFile reads a YAML configuration file, which replaces the flags and environment. Unknown keys
-// are tolerated, as in etcd, and returned as warnings.
+// are returned as warnings, unless checkIgnoredKeys refuses them.
 func (o options) parseFile(path string) (warnings []string, err error) {
-	data, err := os.ReadFile(path)
+	data, written, err := readConfigFile(path)
 	if err != nil {
 		return nil, err
 	}
-	var keys map[string]any
-	if err := yaml.Unmarshal(data, &keys); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if err := o.checkHiddenKeys(data, keys); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	folded := map[string]any{}
-	for _, key := range sortedKeys(keys) { // a restriction that etcd enforces must not be ignored
-		if err := checkTLSInfo(key, keys[key]); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		if name := strings.ToLower(key); tlsKey.MatchString(name) {
-			folded[name] = mergeFolded(folded[name], keys[key])
+	keys := map[string]any{}
+	for _, key := range sortedKeys(written) {
+		if tlsKey.MatchString(key) {
+			keys[strings.ToLower(key)] = written[key]
 		} else {
-			folded[key] = keys[key]
+			keys[key] = written[key]
 		}
 	}
-	return o.setFromKeys(path, folded)
+	warnings, err = o.setFromKeys(path, keys)
+	if err != nil {
+		return warnings, err
+	}
+	if err := o.checkIgnoredKeys(data, true); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return warnings, nil
 }
 
 // setFromKeys replaces all settings by a file's top-level keys.
@@ -130,7 +171,11 @@ func (o options) setFromKeys(path string, keys map[string]any) (warnings []strin
 		flat := map[string]any{}
 		flatten(flat, "", inner)
 		for _, k := range sortedKeys(flat) {
-			w, err := o.setFromFile(path, key+": "+k, flagForKey(key, k), flat[k])
+			name := flagForKey(key, k)
+			if tlsKey.MatchString(key) {
+				name = flagForKey(key, strings.ToLower(k))
+			}
+			w, err := o.setFromFile(path, key+": "+k, name, flat[k])
 			if err != nil {
 				return warnings, err
 			}
@@ -156,10 +201,15 @@ func flatten(dst map[string]any, prefix string, section map[any]any) {
 func (o options) setFromFile(path, key, name string, value any) (warnings []string, err error) {
 	opt, ok := o[name]
 	if !ok || name == "version" || name == "config-file" {
-		return []string{fmt.Sprintf("unknown key in %s: %s", path, key)},
-			wrapKeyError(path, key, checkMisspelledKey(name))
+		return []string{fmt.Sprintf("unknown key in %s: %s", path, key)}, nil
 	}
-	if opt.protectsData() && (value == nil || value == "") {
+	if name == "client-cert-allowed-cn" && key != name {
+		// This is etcd's key allowed-cn, for which off is a name, and no value is no restriction.
+		asInEtcd := *opt.spec
+		asInEtcd.group = groupSecurity
+		opt.spec = &asInEtcd
+	}
+	if opt.needsValue() && (value == nil || value == "") {
 		return nil, wrapKeyError(path, key, opt.assign("", fromFile)) // for validateDetcdFlags to refuse
 	}
 	if opt.isDetcdSpecific() && (value == false || value == 0 && opt.meansOff("0")) {

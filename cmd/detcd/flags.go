@@ -235,6 +235,14 @@ func newOptions() options {
 	return o
 }
 
+func (o options) clone() options {
+	copied := make(options, len(o))
+	for name, opt := range o {
+		copied[name] = new(*opt)
+	}
+	return copied
+}
+
 // parseCommandLine parses args as etcd does: one or two dashes, values after "=" or as the next
 // argument, and the last value wins. It writes errors and a usage hint to stderr.
 func (o options) parseCommandLine(args []string, stderr io.Writer) error {
@@ -287,13 +295,18 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 		switch {
 		case opt == nil || opt.name == "version":
 			warnings = append(warnings, "unrecognized environment variable "+name)
-		case value == "" && !opt.protectsData():
+		case value == "" && !opt.needsValue():
 		case value == "" && opt.name == "follow": // an existing shadow refuses to run without it
 			warnings = append(warnings, name+" is empty, and is ignored: set the source's URLs, "+
 				"or off")
 		case opt.source == fromCommandLine:
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by the flag --%s", name, opt.name))
 		case opt.source == fromFile: // the chart's file takes precedence, as in its image
+			shadowed := option{spec: opt.spec}
+			if shadowed.assign(value, fromEnvironment) == nil && shadowed.restricts() && !opt.restricts() {
+				return warnings, fmt.Errorf("%s restricts access, but ETCD_CFG_* or the chart's "+
+					"configuration file turns that off: remove one of them", name)
+			}
 			if opt.isDetcdSpecific() {
 				warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by "+
 					"ETCD_CFG_* or the chart's configuration file", name))

@@ -138,9 +138,9 @@ func TestFlags_Forms(t *testing.T) {
 	}
 }
 
-// As with etcd, who looks closely at the log may look at profiles, too.
-func TestFlags_DebugOpensProfiles(t *testing.T) {
-	for args, want := range map[string]bool{"--log-level=debug": true, "--log-level=info": false, "--enable-pprof": true} {
+// Profiles need no login, so the log level does not open them, unlike in etcd.
+func TestFlags_OnlyEnablePprofOpensProfiles(t *testing.T) {
+	for args, want := range map[string]bool{"--log-level=debug": false, "--log-level=info": false, "--enable-pprof": true} {
 		if cfg, _, err := settings(t, []string{args}, nil); err != nil || cfg.Profiles != want {
 			t.Errorf("%s: profiles %v, error %v", args, cfg.Profiles, err)
 		}
@@ -441,8 +441,8 @@ func TestConfigFile_KeepsWhatIsWritten(t *testing.T) {
 // In etcd's files these are keys of sections only; at the top stock does not know them, and they do nothing.
 func TestConfigFile_KeysOfSectionsAreUnknownAtTheTop(t *testing.T) {
 	for key, section := range map[string]string{
-		"cert-file": "client-transport-security", "client-cert-auth": "client-transport-security", "auto-tls": "client-transport-security",
-		"peer-cert-file": "peer-transport-security", "peer-auto-tls": "peer-transport-security", "peer-cert-allowed-cn": "peer-transport-security",
+		"cert-file": "client-transport-security", "auto-tls": "client-transport-security",
+		"peer-cert-file": "peer-transport-security", "peer-auto-tls": "peer-transport-security",
 		"peer-skip-client-san-verification": "peer-transport-security", "socket-reuse-port": "socket-options", "discovery-token": "discovery-config",
 	} {
 		path := filepath.Join(t.TempDir(), "config")

@@ -5,12 +5,9 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
-
-	"go.yaml.in/yaml/v2"
 
 	"github.com/detcd/detcd/cmd/internal/migrate"
 )
@@ -95,31 +92,46 @@ func (in *inheritance) readFile(path string) error {
 			in.drop("the flag or variable "+s.name, "etcd ignores it beside a configuration file")
 		}
 	}
-	data, err := os.ReadFile(in.process.Seen(path))
-	var written map[string]any
-	if err == nil {
-		err = yaml.Unmarshal(data, &written)
+	flagsAndEnv := in.clone()
+	if _, err := flagsAndEnv.parseEnvironment(in.restrictionVariables()); err != nil {
+		return err
 	}
+	data, written, err := readConfigFile(in.process.Seen(path))
 	if err != nil {
 		return fmt.Errorf("etcd's configuration file %s: %w", path, err)
 	}
 	keys := map[string]any{}
 	for _, key := range sortedKeys(written) {
 		name := strings.ToLower(key)
-		if err := checkTLSInfo(key, written[key]); err != nil {
-			return fmt.Errorf("%s: %w. Then restart etcd", path, err)
-		}
 		if _, isSection := sections[name]; isSection || in.isEtcds(name) {
-			keys[name] = mergeFolded(keys[name], written[key])
+			keys[name] = written[key]
 		} else if written[key] != nil {
 			in.dropUnknown(key, name, fmt.Sprint(written[key]))
 		}
 	}
 	warnings, err := in.setFromKeys(path, keys)
+	if err != nil {
+		return err
+	}
 	for _, w := range warnings {
 		in.notes = append(in.notes, "Dropped: "+w+".")
 	}
-	return err
+	err = cmp.Or(in.checkIgnoredKeys(data, false), in.checkReplacedByFile(flagsAndEnv, path))
+	if err != nil {
+		return fmt.Errorf("%s: %w. Then restart etcd", path, err)
+	}
+	return nil
+}
+
+// restrictionVariables returns etcd's variables that restrict access.
+func (in *inheritance) restrictionVariables() (entries []string) {
+	for _, name := range restrictions {
+		variable := environmentName(name)
+		if in.isEtcds(name) {
+			entries = append(entries, variable+"="+in.process.Getenv(variable))
+		}
+	}
+	return entries
 }
 
 // isEtcds reports whether both etcd and detcd have a setting.

@@ -12,21 +12,23 @@ import (
 
 func TestCarryOver(t *testing.T) {
 	always := []string{"ETCD_DATA_DIR=/new", "ETCD_INITIAL_CLUSTER_STATE=existing"}
+	const mutual = "listen-client-urls: https://10.0.0.1:2379\n" +
+		"client-transport-security:\n  trusted-ca-file: /ca\n"
 	for name, c := range map[string]struct {
 		args, environ, file string
 		want, notes         []string // beyond always; parts of the notes
 		refusal             string
 	}{
 		"flags and a drop-in": {
-			args: "--name a -max-txn-ops=9 --data-dir=/old", environ: "ETCD_CLIENT_CERT_AUTH=true PATH=/bin",
-			want:  []string{"ETCD_NAME=a", "ETCD_MAX_TXN_OPS=9", "ETCD_CLIENT_CERT_AUTH=true"},
+			args: "--name a -max-txn-ops=9 --data-dir=/old", environ: "ETCD_PEER_TRUSTED_CA_FILE=/ca PATH=/bin",
+			want:  []string{"ETCD_NAME=a", "ETCD_MAX_TXN_OPS=9", "ETCD_PEER_TRUSTED_CA_FILE=/ca"},
 			notes: []string{`Changed: data-dir from "/old" to "/new"`},
 		},
 		"a file replaces flags and variables": {
 			args: "--max-txn-ops=9", environ: "ETCD_NAME=a",
-			file: "name: b\nClient-Transport-Security:\n  Client-Cert-Auth: true\n  other: 1\n" +
+			file: "name: b\nPeer-Transport-Security:\n  Trusted-CA-File: /ca\nother: 1\n" +
 				"listen-client-urls: http://10.0.0.1:2379\nproxy: 'off'\ndiscovery-fallback: proxy\nui: true",
-			want: []string{"ETCD_NAME=b", "ETCD_CLIENT_CERT_AUTH=true",
+			want: []string{"ETCD_NAME=b", "ETCD_PEER_TRUSTED_CA_FILE=/ca",
 				"ETCD_LISTEN_CLIENT_URLS=http://10.0.0.1:2379",
 				"ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379"},
 			notes: []string{"variable max-txn-ops", "variable name", "Dropped: proxy",
@@ -55,8 +57,11 @@ func TestCarryOver(t *testing.T) {
 			args: "--cert-file=c --key-file=/k", want: []string{"ETCD_CERT_FILE=/cwd/c", "ETCD_KEY_FILE=/k"},
 			notes: []string{"Changed: cert-file"},
 		},
-		"the common names of clients": {file: "client-transport-security:\n  allowed-cn: [a, b]",
-			want: []string{"ETCD_CLIENT_CERT_ALLOWED_CN=a,b"}},
+		"the common names of clients": {file: mutual + "  allowed-cn: [a, b]",
+			want: []string{"ETCD_CLIENT_CERT_ALLOWED_CN=a,b", "ETCD_TRUSTED_CA_FILE=/ca",
+				"ETCD_LISTEN_CLIENT_URLS=https://10.0.0.1:2379",
+				"ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379"}},
+		"a client named off": {file: mutual + "  allowed-cn: ['off']", refusal: "would disable it"},
 		"repeated gates": {
 			args: "--feature-gates=InitialCorruptCheck=true --feature-gates=CompactHashCheck=true",
 			want: []string{"ETCD_FEATURE_GATES=InitialCorruptCheck=true,CompactHashCheck=true"}},
@@ -69,7 +74,8 @@ func TestCarryOver(t *testing.T) {
 			refusal: "absolute path"},
 		"a credential of the unit": {args: "--key-file=/run/credentials/etcd/key",
 			environ: "CREDENTIALS_DIRECTORY=/run/credentials/etcd", refusal: "only etcd's unit"},
-		"a comma in an item": {file: "peer-transport-security:\n  allowed-cn: ['a,b']", refusal: "comma"},
+		"a comma in an item": {file: "peer-transport-security:\n  trusted-ca-file: /ca\n  allowed-cn: ['a,b']",
+			refusal: "comma"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := &migrate.Process{Args: strings.Fields(c.args), Environ: strings.Fields(c.environ),
@@ -112,7 +118,7 @@ func TestCarryOver(t *testing.T) {
 func TestMigrateCheck_ReadsTheKeysInUse(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	for environ, want := range map[string]int{
-		"ETCD_TRUSTED_CA_FILE=KEY": exitOK, // etcd ignores it without TLS too
+		"ETCD_CERT_FILE=KEY ETCD_KEY_FILE=KEY":                                  exitOK, // etcd ignores them without TLS too
 		"ETCD_TRUSTED_CA_FILE=KEY ETCD_LISTEN_METRICS_URLS=https://127.0.0.1:1": exitFailed,
 		"ETCD_PEER_CERT_FILE=KEY ETCD_PEER_KEY_FILE=KEY":                        exitFailed,
 		"ETCD_AUTH_TOKEN=jwt,priv-key=KEY,sign-method=RS256":                    exitFailed,

@@ -87,6 +87,10 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	for _, w := range chartEnv.Warnings() {
 		logger.Warn(w)
 	}
+	// Check this now: a pod may change the cluster's members before its server starts.
+	if err := server.CheckTLS(&cfg); err != nil {
+		return fatal(logger, "failed to start", zap.Error(err))
+	}
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	return serve(cfg, chartEnv, logger)
 }
@@ -97,7 +101,7 @@ func configure(o options, argErr error, args, environ []string, interactive bool
 	if argErr != nil {
 		return server.Config{}, nil, argErr
 	}
-	if err := checkMisspelledVariables(environ); err != nil {
+	if err := checkVariableNames(environ); err != nil {
 		return server.Config{}, nil, err
 	}
 	file := o.getString("config-file")
@@ -265,6 +269,7 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 	if err != nil {
 		return fatal(logger, "failed to start", zap.Error(err))
 	}
+	go protector.Run(runCtx)
 	go func() {
 		select {
 		case <-s.Ready():
@@ -277,7 +282,6 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 		if err := notifySystemd(os.Getenv("NOTIFY_SOCKET")); err != nil {
 			logger.Warn("failed to notify systemd of readiness", zap.Error(err))
 		}
-		protector.Run(runCtx)
 	}()
 	select {
 	case err := <-s.Failed():

@@ -12,12 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"go.uber.org/zap"
-
 	"github.com/detcd/detcd/cmd/internal/migrate"
-	"github.com/detcd/detcd/netio/door/listen"
-	"github.com/detcd/detcd/netio/logging"
-	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/netio/server"
 )
 
 const migrateUsage = `Usage: detcd migrate COMMAND
@@ -31,7 +27,7 @@ docs/migration.md call them. PID is the main process of a systemd unit.
     Print etcd's settings as variables for detcd with these directories.
     Report each setting that is changed or dropped on stderr.
   check
-    Check that this process can use the files that its ETCD_ variables name.
+    Check this process's ETCD_ variables, and that it can use the files they name.
   record --pid PID
     Print which clients etcd refuses. The probes change nothing.
   compare --pid PID --with FILE
@@ -146,15 +142,7 @@ func (m *migration) check() error {
 	if err != nil {
 		return err
 	}
-	log := logging.NewPort(zap.NewNop())
-	_, err = tls.Open(cfg.PeerTLS, log)
-	errs := []error{err}
-	// Without TLS on a port, a stale path is harmless.
-	urls := slices.Concat(cfg.ListenClientURLs, cfg.ListenClientHTTPURLs, cfg.ListenMetricsURLs)
-	if slices.ContainsFunc(urls, listen.Secure) {
-		_, err = tls.Open(cfg.ClientTLS, log)
-		errs = append(errs, err)
-	}
+	errs := []error{server.CheckTLS(&cfg)}
 	for _, path := range o.socketPaths() {
 		f, err := os.CreateTemp(filepath.Dir(path), "detcd-check")
 		if err == nil {

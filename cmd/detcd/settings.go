@@ -47,7 +47,7 @@ func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 	cfg.HeartbeatInterval = time.Duration(o.getUint("heartbeat-interval")) * time.Millisecond
 	cfg.ElectionTimeout = time.Duration(o.getUint("election-timeout")) * time.Millisecond
 	cfg.KeepAlarms = !o.getBool("alarm-auto-disarm")
-	cfg.Profiles = o.getBool("enable-pprof") || o.getString("log-level") == "debug"
+	cfg.Profiles = o.getBool("enable-pprof")
 	cfg.ExtensiveMetrics = o.getString("metrics") == "extensive"
 	cfg.SetMemberLocalAddr = o.gateEnabled("SetMemberLocalAddr") || o.getBool("experimental-set-member-localaddr")
 	cfg.CorruptCheckTime = max(0, o.getDuration("corrupt-check-time"))
@@ -91,10 +91,6 @@ func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
 	cfg.PeerTLS, err = o.peerTLS()
 	if err != nil {
 		return cfg, notes, err
-	}
-	if cfg.PeerTLS.Auto && cfg.PeerTLS.CertFile == "" && (o.getBool("peer-client-cert-auth") || o.getString("peer-trusted-ca-file") != "") {
-		notes = append(notes, "peer certificates are not verified: --peer-auto-tls uses "+
-			"self-signed certificates")
 	}
 	if o.getUint("bootstrap-defrag-threshold-megabytes") > 0 {
 		notes = append(notes, "Skipping defragmentation") // etcd's text, which tests expect

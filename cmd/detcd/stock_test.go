@@ -151,6 +151,9 @@ func ourAnswer(t *testing.T, line, want string) string {
 		return exits1 + err.Error()
 	}
 	defer logger.Sync()
+	if err := server.CheckTLS(&cfg); err != nil {
+		return exits1 + err.Error()
+	}
 	if want != starts {
 		s, err := server.Start(cfg)
 		if err != nil {

@@ -111,7 +111,8 @@ var flagTable = []spec{
 			"three are off by default. etcd's other gates have no effect."},
 	{group: groupMember, name: "config-file", kind: kindString, def: "",
 		help: "Path to a YAML configuration file. If set, etcd's flags and environment variables " +
-			"are ignored; detcd-specific ones still apply."},
+			"are ignored, but one that restricts access prevents the start. detcd-specific ones " +
+			"still apply."},
 	{group: groupMember, name: "version", kind: kindBool, def: "false", help: "Print the version and exit."},
 
 	{group: groupClustering, name: "initial-advertise-peer-urls", kind: kindURLs, def: "http://localhost:2380",
@@ -188,8 +189,8 @@ var flagTable = []spec{
 	{group: groupSecurity, name: "key-file", kind: kindString, def: "",
 		help: "Path to the private key for --cert-file."},
 	{group: groupSecurity, name: "client-cert-auth", kind: kindBool, def: "false",
-		help: "Require client certificates (mTLS), verified against --trusted-ca-file or else " +
-			"the system's CAs. With authentication enabled, the common name is the user."},
+		help: "Require client certificates (mTLS), verified against --trusted-ca-file. With " +
+			"authentication enabled, the common name is the user."},
 	{group: groupSecurity, name: "client-cert-file", kind: kindString, def: "", support: noEffect,
 		help: "the JSON gateway calls the server in-process and needs no certificate"},
 	{group: groupSecurity, name: "client-key-file", kind: kindString, def: "", support: noEffect,
@@ -209,7 +210,7 @@ var flagTable = []spec{
 		help: "Path to the private key for --peer-cert-file."},
 	{group: groupSecurity, name: "peer-client-cert-auth", kind: kindBool, def: "false",
 		help: "Require certificates on incoming peer connections (mTLS), verified against " +
-			"--peer-trusted-ca-file or else the system's CAs."},
+			"--peer-trusted-ca-file."},
 	{group: groupSecurity, name: "peer-client-cert-file", kind: kindString, def: "",
 		help: "Path to the certificate for outgoing peer connections. If empty, --peer-cert-file " +
 			"is used."},
@@ -243,8 +244,8 @@ var flagTable = []spec{
 	{group: groupSecurity, name: "tls-max-version", kind: kindString, def: "",
 		help: "Maximum TLS version: TLS1.2 or TLS1.3. If empty, Go's default is used."},
 	{group: groupSecurity, name: "peer-skip-client-san-verification", kind: kindBool, def: "false",
-		help: "Do not check a peer's source address against the SANs of its certificate. Use " +
-			"this behind NAT."},
+		help: "Do not check a peer's source address against the SANs of its certificate, and " +
+			"accept one without SANs. Use this behind NAT, with --peer-cert-allowed-cn."},
 
 	{group: groupAuth, name: "auth-token", kind: kindString, def: "simple", field: "AuthToken",
 		help: "Type of authentication token: 'simple', or " +
@@ -255,8 +256,7 @@ var flagTable = []spec{
 		help: "Idle time after which a simple token expires, in seconds."},
 
 	{group: groupMonitoring, name: "enable-pprof", kind: kindBool, def: "false",
-		help: "Serve Go runtime profiles under /debug/pprof/. --log-level=debug also enables " +
-			"them."},
+		help: "Serve Go runtime profiles under /debug/pprof/, without a login."},
 	{group: groupMonitoring, name: "metrics", kind: kindString, def: "basic",
 		help: "Level of detail: 'basic', or 'extensive' to add gRPC latency histograms."},
 	{group: groupMonitoring, name: "listen-metrics-urls", kind: kindURLs, def: "",

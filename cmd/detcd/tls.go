@@ -18,20 +18,15 @@ func (o options) clientTLS() (tls.Config, error) {
 	return t, err
 }
 
-// peerTLS returns the TLS configuration for peer traffic. Self-signed certificates cannot be
-// verified, so with auto TLS the verification flags have no effect, as in etcd.
+// peerTLS returns the TLS configuration for peer traffic.
 func (o options) peerTLS() (tls.Config, error) {
 	t, err := o.commonTLS("peer-")
-	if t.Auto && t.CertFile == "" && t.KeyFile == "" {
-		t.TrustedCAFile = ""
-		t.ClientCertAuth = false
-		return t, err
-	}
 	t.DialCertFile, t.DialKeyFile = o.getString("peer-client-cert-file"), o.getString("peer-client-key-file")
 	t.AllowedCNs = o.getList("peer-cert-allowed-cn")
 	t.AllowedHostnames = o.getList("peer-cert-allowed-hostname")
 	t.CRLFile = o.getString("peer-crl-file")
-	t.CheckAddress = !o.getBool("peer-skip-client-san-verification")
+	t.AllowNamelessPeers = o.getBool("peer-skip-client-san-verification")
+	t.CheckAddress = !t.AllowNamelessPeers
 	return t, err
 }
 

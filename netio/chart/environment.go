@@ -10,11 +10,14 @@ package chart
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/detcd/detcd/netio/password"
 )
 
 // Default directories of the chart's image.
@@ -90,7 +93,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 		name, _, _ := strings.Cut(entry, "=")
 		return strings.TrimSuffix(name, "_FILE") == "ETCD_ROOT_PASSWORD"
 	})
-	environ, err = expandFileVariables(environ)
+	environ, fileWarnings, err := expandFileVariables(environ)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -127,7 +130,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 	slices.Sort(ignored)
 	e = &Environment{
 		password: values["ETCD_ROOT_PASSWORD"], onKubernetes: isYes(values["ETCD_ON_K8S"]), pod: values["MY_POD_NAME"], statefulSet: values["MY_STS_NAME"], domain: values["ETCD_CLUSTER_DOMAIN"],
-		settings: settings, ignored: ignored, warnings: warnings,
+		settings: settings, ignored: ignored, warnings: append(warnings, fileWarnings...),
 	}
 	if i := slices.IndexFunc(configFiles, isFile); i >= 0 {
 		e.configFile = configFiles[i]
@@ -156,7 +159,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 }
 
 // expandFileVariables replaces each NAME_FILE variable by NAME, with the file's content.
-func expandFileVariables(environ []string) (expanded []string, err error) {
+func expandFileVariables(environ []string) (expanded, warnings []string, err error) {
 	hasPassword := slices.ContainsFunc(environ, func(entry string) bool {
 		name, value, _ := strings.Cut(entry, "=")
 		return name == "ETCD_ROOT_PASSWORD" && value != ""
@@ -168,15 +171,19 @@ func expandFileVariables(environ []string) (expanded []string, err error) {
 		if !hasFileSuffix || !slices.Contains(fileVariables, name) || file == "" {
 			continue
 		}
-		text, err := os.ReadFile(file)
-		value := strings.TrimRight(string(text), "\r\n")
+		value, trimmed, err := readVariable(name, file)
+		if trimmed {
+			warnings = append(warnings, "the spaces or byte order mark in "+name+"_FILE are not part "+
+				"of the password. If root's current password has them, new pods cannot join: set "+
+				"it again with `detcdctl user passwd root`")
+		}
 		switch {
 		case value != "" && err == nil, slices.Contains(ignoredVariables, name):
 			values[name] = value
 		case err != nil:
-			return nil, fmt.Errorf("%s_FILE: %w", name, err)
+			return nil, nil, fmt.Errorf("%s_FILE: %w", name, err)
 		case name != "ETCD_ROOT_PASSWORD" || hasPassword: // else Read decides whether one is needed
-			return nil, fmt.Errorf("%s_FILE: %s is empty: write the value there, or unset "+
+			return nil, nil, fmt.Errorf("%s_FILE: %s is empty: write the value there, or unset "+
 				"the variable", name, file)
 		}
 	}
@@ -190,7 +197,24 @@ func expandFileVariables(environ []string) (expanded []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		expanded = append(expanded, name+"="+values[name])
 	}
-	return expanded, nil
+	return expanded, warnings, nil
+}
+
+// readVariable returns a variable's value from a file. trimmed is set if that is a password that
+// the chart's image would read differently, as the image removes only the line end.
+func readVariable(name, file string) (value string, trimmed bool, err error) {
+	if name != "ETCD_ROOT_PASSWORD" {
+		text, err := os.ReadFile(file)
+		return strings.TrimRight(string(text), "\r\n"), false, err
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return "", false, err
+	}
+	defer f.Close()
+	var text strings.Builder
+	value, err = password.Read(io.TeeReader(f, &text))
+	return value, value != "" && value != strings.TrimRight(text.String(), "\r\n"), err
 }
 
 func isFile(path string) bool {

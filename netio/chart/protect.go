@@ -29,20 +29,21 @@ type Protector struct {
 	log      *zap.Logger
 }
 
-// Protector adds an in-process listener to c, and returns a Protector that uses it. It returns nil
-// if no password is set. Call it before the member starts.
+// Protector adds an in-process listener to c, and returns a Protector that uses it. Other clients
+// wait until authentication is enabled. It returns nil if no password is set. Call it before the
+// member starts.
 func (e *Environment) Protector(c *server.Config) *Protector {
 	if e == nil || e.password == "" {
 		return nil
 	}
 	p := &Protector{e.password, bufconn.Listen(connBufferBytes), c.Logger}
 	c.ClientListeners = append(c.ClientListeners, p.listener)
-	c.ExpectsAuth = true
+	c.HoldUntilAuth = true
 	return p
 }
 
 // Run sets root's password and enables authentication. If authentication is already enabled, it
-// changes nothing. Call it once the member serves clients; all members may do so concurrently. It
+// changes nothing. Call it once the member has started; all members may do so concurrently. It
 // retries until it succeeds or ctx is canceled.
 func (p *Protector) Run(ctx context.Context) {
 	if p == nil {
@@ -66,7 +67,8 @@ func (p *Protector) Run(ctx context.Context) {
 			return
 		}
 		if attempt&(attempt-1) == 0 { // at powers of two
-			p.log.Warn("cannot confirm yet that the root password is set", zap.Error(err))
+			p.log.Warn("cannot confirm yet that the root password is set; with ETCD_ROOT_PASSWORD, "+
+				"clients wait until authentication is enabled", zap.Error(err))
 		}
 		select {
 		case <-time.After(retryInterval):

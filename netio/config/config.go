@@ -36,6 +36,9 @@ type Member struct {
 	// ExpectsAuth means that the caller enables authentication once the member is ready. Until
 	// then the member does not report its status to anonymous clients.
 	ExpectsAuth bool
+	// HoldUntilAuth delays readiness until authentication is enabled. Meanwhile only the in-process
+	// (bufconn) ClientListeners are served, through which the caller enables it.
+	HoldUntilAuth bool
 	// The URLs at which peers and clients reach this member.
 	AdvertisePeerURLs, AdvertiseClientURLs []url.URL
 	// ReusePort and ReuseAddress set SO_REUSEPORT and SO_REUSEADDR on the listeners.

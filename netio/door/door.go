@@ -113,7 +113,7 @@ func New(c Config, b Backend) (*Door, error) {
 // also allows plaintext.
 func (d *Door) Serve(l net.Listener, credentials *tls.Credentials, plain bool, traffic Traffic) {
 	s := listen.NewSplitter(l, credentials, plain, d.logRejection)
-	if d.holdClients.Load() {
+	if d.holdClients.Load() && !listen.InProcess(l.Addr()) {
 		s.Hold(d.starting, isDiagnostic)
 	}
 	d.mu.Lock()

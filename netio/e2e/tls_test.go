@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -207,40 +206,13 @@ func TestTLS_MetricsURLWithoutCertificateIsRefusedInEtcdsWords(t *testing.T) {
 	refuses(t, m, `client TLS key/cert \(--cert-file, --key-file\) must be provided for metrics secure url`)
 }
 
-// Without a file of authorities, those that the system trusts count.
-func TestTLS_ClientCertAuthWithoutAuthoritiesTakesTheSystems(t *testing.T) {
+// etcd starts, and trusts every CA of the system.
+func TestTLS_ClientCertAuthWithoutAuthoritiesIsRefused(t *testing.T) {
 	suite.Long(t, suite.RealTime)
-	if runtime.GOOS != "linux" {
-		t.Skip("only there a variable says whom the system trusts")
-	}
-	a, foreign := tlstest.NewAuthority(t, "authority"), tlstest.NewAuthority(t, "another")
-	t.Setenv("SSL_CERT_FILE", a.File)
-	m := startSecure(t, a, "--client-cert-auth")
-	ask := func(with ...*tlstest.Authority) error {
-		config := &tls.Config{RootCAs: a.Pool()}
-		for _, issuer := range with {
-			pair := issuer.Issue("client", nil).TLS()
-			config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
-		}
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: suite.Timeout()}
-		defer client.CloseIdleConnections()
-		resp, err := client.Get("https://" + m.client + "/health")
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("%s", resp.Status)
-		}
-		return nil
-	}
-	if err := ask(a); err != nil {
-		t.Errorf("a client whom the system's authority vouches for: %v", err)
-	}
-	if err := ask(foreign); err == nil {
-		t.Error("a client whom another authority vouches for was served")
-	}
-	if err := ask(); err == nil {
-		t.Error("a client without a certificate was served")
-	}
+	ownFiles(t)
+	t.Parallel()
+	m := newCluster(t, 1).members[0]
+	m.flags = append(m.flags, "--listen-client-urls", "https://"+m.client, "--auto-tls",
+		"--client-cert-auth")
+	refuses(t, m, `--client-cert-auth needs --trusted-ca-file`)
 }

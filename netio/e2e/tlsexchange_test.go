@@ -295,10 +295,10 @@ func TestTLS_BothPortsFollowTheRulesAboutCertificates(t *testing.T) {
 	}
 }
 
-// Without any files, members make their certificates themselves. Rules about members' certificates have no effect then, as nobody vouches for these.
+// Without any files, members make their certificates themselves.
 func TestTLS_MembersMakeTheirOwnCertificates(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, "--auto-tls", "--peer-auto-tls", "--peer-client-cert-auth", "--self-signed-cert-validity=2")
+	c := newCluster(t, 3, "--auto-tls", "--peer-auto-tls", "--self-signed-cert-validity=2")
 	for _, m := range c.members {
 		for i, f := range m.flags {
 			m.flags[i] = strings.ReplaceAll(f, "http://", "https://")

@@ -32,7 +32,7 @@ func (l *listener) url() string {
 }
 
 // inProcess reports whether only this process can reach the listener.
-func (l *listener) inProcess() bool { return l.Addr().Network() == "bufconn" }
+func (l *listener) inProcess() bool { return listen.InProcess(l.Addr()) }
 
 // openListeners opens a socket for each configured address, without accepting connections yet. http
 // and https URLs with the same address share a socket.

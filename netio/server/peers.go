@@ -81,7 +81,7 @@ func listenPeers(c *Config, log port.Logger) (s *peerSockets, err error) {
 	if slices.ContainsFunc(c.ListenPeerURLs, listen.Secure) && !c.PeerTLS.CanListen() {
 		return nil, fmt.Errorf("TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer urls %v with HTTPS scheme", config.Texts(c.ListenPeerURLs))
 	}
-	s.tls, err = tls.Open(c.PeerTLS, log)
+	s.tls, err = tls.OpenPeer(c.PeerTLS, log)
 	if err != nil {
 		return nil, err
 	}

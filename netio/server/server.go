@@ -205,6 +205,9 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	s.runPeriodically(driver.WatchdogInterval, func() { s.watchdog.Check(s.driver) })
 	s.runPeriodically(fileCheckInterval, s.checkFiles)
 	s.runPeriodically(time.Second, s.memory.Follow)
+	if c.ClientTLS.CRLFile != "" || c.PeerTLS.CRLFile != "" {
+		s.runPeriodically(revocationInterval, s.closeRevoked)
+	}
 	s.background.Go(s.serveWhenJoined)
 	s.background.Go(s.checkPeerURLs)
 	s.background.Go(s.warnIfBackupUnconfigured)
@@ -395,7 +398,7 @@ func (s *Server) serveWhenJoined() {
 	if !s.awaitJoined() {
 		return
 	}
-	if !s.checkHashes() {
+	if !s.checkHashes() || !s.awaitAuth() {
 		return
 	}
 	s.serving.Store(true)

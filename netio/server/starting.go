@@ -37,7 +37,8 @@ func (s *Server) awaitJoined() bool {
 		ticker.Stop()
 		s.apiServer.HoldClients()
 		for i := range s.listeners {
-			if s.listeners[i].traffic != door.Metrics {
+			// An in-process caller bypasses admit, so it must wait.
+			if s.listeners[i].traffic != door.Metrics && !s.listeners[i].inProcess() {
 				s.accept(&s.listeners[i])
 			}
 		}
@@ -45,8 +46,24 @@ func (s *Server) awaitJoined() bool {
 	}
 }
 
-// admit implements call.Gate.Admit. Until the member has joined and passed the initial corruption
-// check, it allows only calls that report a status. The gate still authenticates those.
+// awaitAuth implements Config.HoldUntilAuth. It returns false if the server closes first.
+func (s *Server) awaitAuth() bool {
+	if !s.config.HoldUntilAuth {
+		return true
+	}
+	for i := range s.listeners {
+		if s.listeners[i].inProcess() {
+			s.accept(&s.listeners[i])
+		}
+	}
+	return s.await(func(v *statemachine.View) bool {
+		enabled, _ := v.Auth()
+		return enabled
+	})
+}
+
+// admit implements call.Gate.Admit. Until the member is ready, it allows only calls that report a
+// status. The gate still authenticates those.
 func (s *Server) admit(method string) error {
 	if s.serving.Load() {
 		return nil
@@ -79,5 +96,5 @@ func (s *Server) canAuthenticate(v *statemachine.View) bool {
 	// Once root exists, the next entry may have enabled authentication. Its commit index need not
 	// have reached this member's WAL.
 	_, hasRoot := v.UserRoles("root")
-	return !hasRoot && !s.config.ExpectsAuth
+	return !hasRoot && !s.config.ExpectsAuth && !s.config.HoldUntilAuth
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/node/inspectpb"
@@ -249,4 +250,36 @@ func TestStarting_DefaultsZeroElectionTimeout(t *testing.T) {
 	if err != nil || put.Header.Revision != 2 {
 		t.Errorf("put: %v, %v", put, err)
 	}
+}
+
+// A diagnostic connection that was opened before the election must not get in either.
+func TestStarting_HoldsClientsUntilAuthIsEnabled(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	o := newOutage(t)
+	o.stop()
+	inProcess := bufconn.Listen(64 << 10)
+	c := o.servers[0].config
+	c.HoldUntilAuth = true
+	c.ClientListeners = []net.Listener{inProcess}
+	s := o.restart(c)
+	put := &pb.PutRequest{Key: []byte("key")}
+	diagnostic := pb.NewKVClient(o.connect(s, diagnosticMark))
+	mustRefuse := func(client pb.KVClient, want error) {
+		t.Helper()
+		if _, err := client.Put(o.ctx, put); !errors.Is(err, want) {
+			t.Fatalf("an anonymous put: got %v, want %v", err, want)
+		}
+	}
+	mustRefuse(diagnostic, inspectpb.ErrStarting)
+	o.restart(o.servers[1].config)
+	auth := pb.NewAuthClient(o.connect(s, grpc.WithContextDialer(
+		func(ctx context.Context, _ string) (net.Conn, error) { return inProcess.DialContext(ctx) })))
+	o.must(auth.UserAdd(o.ctx, &pb.AuthUserAddRequest{Name: "root", Password: "pw"}))
+	o.must(auth.UserGrantRole(o.ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}))
+	mustRefuse(diagnostic, inspectpb.ErrStarting)
+	if s.isReady() {
+		t.Error("the member is ready without authentication")
+	}
+	o.must(auth.AuthEnable(o.ctx, &pb.AuthEnableRequest{}))
+	mustRefuse(pb.NewKVClient(o.connect(s)), rpctypes.ErrGRPCUserEmpty)
 }

@@ -14,12 +14,15 @@ import (
 	"github.com/detcd/detcd/netio/tls"
 )
 
-// openTLS loads the client TLS credentials, if a listener needs them.
+// openTLS checks the TLS settings, and loads the client credentials if a listener needs them.
 func (s *Server) openTLS() (err error) {
 	c := &s.config
+	if err := CheckRestrictions(c); err != nil {
+		return err
+	}
 	s.warnUnusedTLS("client-url", &c.ClientTLS, slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs))
 	s.warnUnusedTLS("peer-url", &c.PeerTLS, c.ListenPeerURLs)
-	if slices.ContainsFunc(s.listeners, func(l listener) bool { return l.secure }) {
+	if servesClientTLS(c) {
 		s.clientTLS, err = tls.Open(c.ClientTLS, logging.NewPort(s.log))
 	}
 	return err
@@ -61,6 +64,16 @@ func hosts(urls ...[]url.URL) (hostPorts []string) {
 	}
 	slices.Sort(hostPorts)
 	return slices.Compact(hostPorts)
+}
+
+// revocationInterval bounds how long a connection outlives the revocation of its certificate.
+const revocationInterval = time.Second
+
+// closeRevoked applies the current CRLs to the open client and peer connections.
+func (s *Server) closeRevoked() {
+	for _, credentials := range s.credentialsByPort() {
+		credentials.CloseRevoked()
+	}
 }
 
 // certificateExpiries returns when this member's certificates expire, by port name.

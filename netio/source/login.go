@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/netio/password"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -157,9 +158,13 @@ func (a *authenticator) authenticate(ctx context.Context, conn *grpc.ClientConn,
 	return r, err
 }
 
-// readPassword returns the file's content without trailing newlines.
-func readPassword(file string) (string, error) {
-	text, err := os.ReadFile(file)
+// readPassword returns the password in a file.
+func readPassword(file string) (word string, err error) {
+	f, err := os.Open(file)
+	if err == nil {
+		defer f.Close()
+		word, err = password.Read(f)
+	}
 	if err != nil {
 		// Omit the path, which may be the password itself by mistake.
 		if pathErr, ok := err.(*os.PathError); ok {
@@ -167,11 +172,10 @@ func readPassword(file string) (string, error) {
 		}
 		return "", fmt.Errorf("can't read --follow-password-file: %w", err)
 	}
-	password := strings.TrimRight(string(text), "\r\n")
-	if password == "" {
+	if word == "" {
 		return "", fmt.Errorf("--follow-password-file %s is empty", file)
 	}
-	return password, nil
+	return word, nil
 }
 
 // matchesMessage compares only error messages: codes differ between calls and versions, and a watch

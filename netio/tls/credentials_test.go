@@ -179,19 +179,13 @@ func TestCredentials_AnonymousClientsAreServedUnlessACertificateIsAskedFor(t *te
 	a := tlstest.NewAuthority(t, "a")
 	pair := a.Issue("server", nil)
 	anonymous := func() func(context.Context, net.Conn) (*Conn, error) { return with(&tls.Config{RootCAs: a.Pool()}) }
-	// Rules about certificates concern those who have one.
-	s, _ := open(t, Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile, AllowedHostnames: []string{"x"}, CheckAddress: true})
+	s, _ := open(t, Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile, CheckAddress: true})
 	if served, dialled := meet(t, s, anonymous()); served != nil || dialled != nil {
 		t.Errorf("%v, %v", served, dialled)
 	}
-	for _, c := range []Config{
-		{CertFile: pair.CertFile, KeyFile: pair.KeyFile, ClientCertAuth: true},
-		{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: a.File},
-	} {
-		s, _ := open(t, c)
-		if served, dialled := meet(t, s, anonymous()); served == nil || dialled == nil {
-			t.Errorf("%+v: a client without a certificate is served", c)
-		}
+	s, _ = open(t, Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: a.File})
+	if served, dialled := meet(t, s, anonymous()); served == nil || dialled == nil {
+		t.Error("a client without a certificate is served")
 	}
 }
 

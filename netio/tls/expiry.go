@@ -32,7 +32,7 @@ func (cr *Credentials) expiry(cert certificate) time.Time {
 	if cr.trusted == nil {
 		return earliestExpiry(chain)
 	}
-	verifiedChains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: cr.trusted.get().servers, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	verifiedChains, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: cr.trusted.get().CertPool, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil { // expired, or issued by a CA that is not trusted here
 		return earliestExpiry(chain)
 	}

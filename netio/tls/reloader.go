@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -122,94 +121,31 @@ func parseCertificate(contents [][]byte) (certificate, error) {
 	return certificate{&c}, err
 }
 
+// parseNamedCertificate rejects a certificate that peers would reject. That fails a start, before a
+// rolling upgrade can split the cluster. After a rotation, the previous certificate stays in use.
+func parseNamedCertificate(contents [][]byte) (certificate, error) {
+	c, err := parseCertificate(contents)
+	if err == nil && isNameless(c.Leaf) {
+		err = errors.New("this member's peer certificate has no IP address or DNS name, so peers " +
+			"cannot tell it from an application's. Issue one with its address, or set " +
+			"--peer-cert-allowed-cn to the members' common names on all members")
+	}
+	return c, err
+}
+
 func (c certificate) logFields() []any {
 	return []any{"subject", c.Leaf.Subject, "issuer", c.Leaf.Issuer, "valid-until", c.Leaf.NotAfter.UTC().Format(time.RFC3339)}
 }
 
-// caPools holds the CAs for client certificates and for server certificates. They are nearly always
-// the same.
-type caPools struct {
-	clients, servers *x509.CertPool
-	count            int
+// caPool holds the trusted CAs.
+type caPool struct{ *x509.CertPool }
+
+func parseCAPool(contents [][]byte) (caPool, error) {
+	pool := caPool{x509.NewCertPool()}
+	if !pool.AppendCertsFromPEM(contents[0]) {
+		return pool, errors.New("no CA certificate found: expected PEM blocks of the type CERTIFICATE")
+	}
+	return pool, nil
 }
 
-func parseCAPools(contents [][]byte) (caPools, error) {
-	pools := caPools{clients: x509.NewCertPool(), servers: x509.NewCertPool()}
-	err := eachBlock(contents[0], func(der []byte, kind string) error {
-		var trust trustData
-		switch kind {
-		case "CERTIFICATE", "X509 CERTIFICATE":
-		case "TRUSTED CERTIFICATE":
-			var err error
-			if der, trust, err = cutTrustData(der); err != nil {
-				return err
-			}
-		default:
-			return nil
-		}
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return err
-		}
-		clients, servers := trust.allows(clientAuth), trust.allows(serverAuth)
-		if clients {
-			pools.clients.AddCert(c)
-		}
-		if servers {
-			pools.servers.AddCert(c)
-		}
-		if clients || servers {
-			pools.count++
-		}
-		return nil
-	})
-	if err == nil && pools.count == 0 {
-		err = errors.New("no CA certificate found")
-	}
-	return pools, err
-}
-
-func (p caPools) logFields() []any { return []any{"authorities", p.count} }
-
-// revocations is the set of revoked serial numbers. As in etcd, the issuer is ignored, so a CRL
-// applies even if its issuer's name differs from the certificate's.
-type revocations map[string]bool
-
-// parseRevocations accepts one CRL in DER, as etcd does, or several in PEM.
-func parseRevocations(contents [][]byte) (revocations, error) {
-	r := revocations{}
-	add := func(der []byte) error {
-		list, err := x509.ParseRevocationList(der)
-		if err != nil {
-			return err
-		}
-		for _, c := range list.RevokedCertificateEntries {
-			r[c.SerialNumber.String()] = true
-		}
-		return nil
-	}
-	if block, _ := pem.Decode(contents[0]); block == nil {
-		return r, add(contents[0])
-	}
-	return r, eachBlock(contents[0], func(der []byte, kind string) error {
-		if kind != "X509 CRL" {
-			return nil
-		}
-		return add(der)
-	})
-}
-
-func (r revocations) logFields() []any { return []any{"revoked", len(r)} }
-
-// eachBlock calls fn for each PEM block.
-func eachBlock(text []byte, fn func(der []byte, kind string) error) error {
-	for {
-		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
-			return nil
-		}
-		if err := fn(block.Bytes, block.Type); err != nil {
-			return err
-		}
-	}
-}
+func (caPool) logFields() []any { return nil }

@@ -24,17 +24,15 @@ func verificationError(state tls.ConnectionState, format string, args ...any) er
 
 // verify adds to the CA's checks: the remote certificate must not be revoked, and its name must be
 // allowed. It also runs when a session is resumed.
-func (cr *Credentials) verify(state tls.ConnectionState) error {
+func (cr *Credentials) verify(conn *Conn, state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
 		return nil
 	}
 	if cr.revoked != nil {
-		revoked := cr.revoked.get()
-		for _, c := range state.PeerCertificates {
-			if revoked[c.SerialNumber.String()] {
-				return verificationError(state, "certificate serial %x revoked", c.SerialNumber)
-			}
+		if serial := cr.revoked.get().find(state.PeerCertificates); serial != nil {
+			return verificationError(state, "certificate serial %x revoked", serial)
 		}
+		cr.revocable.add(conn, state.PeerCertificates)
 	}
 	leaf := state.PeerCertificates[0]
 	if names := cr.config.AllowedCNs; len(names) > 0 && !slices.Contains(names, leaf.Subject.CommonName) {
@@ -48,16 +46,27 @@ func (cr *Credentials) verify(state tls.ConnectionState) error {
 	return nil
 }
 
-// verifyAddress checks a client certificate against the client's source address, by etcd's rules. A
-// certificate without IPs and DNS names is valid anywhere. Otherwise the address must match one of
-// them, so a stolen certificate is useless elsewhere.
+func isNameless(c *x509.Certificate) bool { return len(c.IPAddresses)+len(c.DNSNames) == 0 }
+
+// verifyNamed implements the rule of OpenPeer. The client has presented a certificate.
+func verifyNamed(state tls.ConnectionState) error {
+	if isNameless(state.PeerCertificates[0]) {
+		return verificationError(state, "the certificate has no IP address or DNS name. If it is a "+
+			"member's, issue one with its address, or set --peer-cert-allowed-cn")
+	}
+	return nil
+}
+
+// verifyAddress checks a client certificate against the client's source address, by etcd's rules.
+// The address must match one of its IPs or DNS names, so a stolen certificate is useless elsewhere.
+// For a certificate that has none, see OpenPeer.
 func verifyAddress(ctx context.Context, state tls.ConnectionState, from net.Addr) error {
 	tcp, ok := from.(*net.TCPAddr)
 	if !ok || len(state.PeerCertificates) == 0 {
 		return nil
 	}
 	leaf := state.PeerCertificates[0]
-	if len(leaf.IPAddresses) == 0 && len(leaf.DNSNames) == 0 || slices.ContainsFunc(leaf.IPAddresses, tcp.IP.Equal) {
+	if isNameless(leaf) || slices.ContainsFunc(leaf.IPAddresses, tcp.IP.Equal) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)

@@ -23,6 +23,8 @@ type Caller struct {
 	Token string
 	// Address is the client's address, without the port. It identifies unauthenticated clients.
 	Address string
+	// InProcess marks a caller in the member's own process. Gate.Admit does not apply to it.
+	InProcess bool
 	// RequiresLeader refuses the call if the member has no leader. The call first waits while the
 	// member expects one (node.Status.ExpectsLeader).
 	RequiresLeader bool
@@ -149,7 +151,7 @@ func (g *Gate) checkMember(caller Caller, s *node.Status, method string, callSco
 	if g.Entered != nil {
 		g.Entered(caller, method)
 	}
-	if g.Admit != nil {
+	if g.Admit != nil && !caller.InProcess {
 		if err := g.Admit(method); err != nil {
 			return false, err
 		}

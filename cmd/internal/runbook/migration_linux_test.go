@@ -109,11 +109,11 @@ func TestCutOver_ComparesAccess(t *testing.T) {
 		s.refuses(run, "accepts a connection without a certificate at the client port")
 		s.Writer.Await(10) // etcd is not frozen
 		// The shadow's own URLs hide this one until the move.
-		edit(`s/^#ETCD/ETCD/; s|^ETCD_LISTEN_CLIENT_URLS=.*:2379|&,http://10.0.0.2:4001|`)
+		edit(`s/^#ETCD/ETCD/; s|^ETCD_LISTEN_CLIENT_URLS=.*:2379|&,http://127.0.0.1:4001|`)
 		s.refuses(run, "accepts plain HTTP at the client port")
 		s.Use(s.detcd)
 		s.Writer.Await(10) // the move has finished
-		m[1].Sh(`sed -i 's|,http://10.0.0.2:4001||' /etc/default/detcd`)
+		m[1].Sh(`sed -i 's|,http://127.0.0.1:4001||' /etc/default/detcd`)
 		r.Step(4).On(m[0])
 		r.Step(5).Do(func() { s.verify(s.detcd) })
 	})

@@ -57,3 +57,7 @@ func SocketPath(u url.URL) string {
 	}
 	return u.Host + u.Path
 }
+
+// InProcess reports whether a is the address of a listener or connection that only this process can
+// reach.
+func InProcess(a net.Addr) bool { return a != nil && a.Network() == "bufconn" }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/netio/door/listen"
 	"github.com/detcd/detcd/netio/door/rpcserver"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/node/call"
@@ -39,6 +40,7 @@ var _ serve.Meter = (*link)(nil)
 func (srv *Server) openCall(b frontend.ByteStream, peer *rpcserver.Peer, m *methodMetrics) *serve.Call {
 	l := &link{srv: srv, peer: peer, method: m, start: time.Now()}
 	caller := frontend.Caller(b, peer.Host)
+	caller.InProcess = listen.InProcess(peer.Addr)
 	certName := ""
 	if caller.Token == "" && srv.config.ClientTLS.ClientCertAuth && peer.TLS != nil {
 		if chains := peer.TLS.State.VerifiedChains; len(chains) > 0 {

@@ -1,0 +1,60 @@
+package chart
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/netio/server"
+)
+
+func TestProtector_FirstClientMustLogIn(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	e, _, err := Read([]string{"ETCD_ROOT_PASSWORD_FILE=" + tempFile(t, "\ufeffa long phrase \r\n")})
+	if err != nil || !strings.Contains(strings.Join(e.Warnings(), ""), "user passwd root") {
+		t.Fatalf("error %v, warnings %q", err, e.Warnings())
+	}
+	c := server.DefaultConfig()
+	c.DataDir = t.TempDir()
+	c.Logger = zap.NewNop()
+	c.ListenPeerURLs = nil
+	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
+	protector := e.Protector(&c)
+	s, err := server.Start(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close(context.Background())
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
+	defer cancel()
+	client, err := clientv3.New(
+		clientv3.Config{Endpoints: []string{s.ClientAddr().String()}, Logger: c.Logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	go protector.Run(ctx)
+	if _, err := client.Put(ctx, "key", "value"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+		t.Errorf("an anonymous put: %v", err)
+	}
+	if _, err := client.Authenticate(ctx, root, "a long phrase"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRead_PasswordFileHasOneLine(t *testing.T) {
+	e, _, err := Read([]string{"ETCD_ROOT_PASSWORD_FILE=" + tempFile(t, "secret\n")})
+	if err != nil || len(e.Warnings()) > 0 {
+		t.Errorf("error %v, warnings %q", err, e.Warnings())
+	}
+	if _, _, err := Read([]string{"ETCD_ROOT_PASSWORD_FILE=" + tempFile(t, "a\nb\n")}); err == nil {
+		t.Error("two lines are accepted")
+	}
+}

@@ -55,7 +55,7 @@ func Find(v *mvcc.View, permitted Filter, q *FindQuery, proceed ContinueFunc) (r
 				res.Next = keys.Key()
 				return res
 			}
-			p.visit()
+			p.visitComparing(q.Pattern.cost(keys.Key()))
 			var matched bool
 			matched, buf = q.Pattern.match(keys.Key(), buf)
 			newest := keys.Next()

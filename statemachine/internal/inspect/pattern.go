@@ -42,6 +42,14 @@ func (p *Pattern) match(key, buf []byte) (matched bool, _ []byte) {
 	return bytes.Contains(key, p.text), buf
 }
 
+// cost returns an upper bound of the bytes that match compares for a key.
+func (p *Pattern) cost(key []byte) int64 {
+	if p.glob {
+		return int64(len(key)) * int64(len(p.text))
+	}
+	return int64(len(key))
+}
+
 // appendLower appends key in lower case. If key is not valid UTF-8, only ASCII letters change.
 func appendLower(b, key []byte) []byte {
 	start := len(b)

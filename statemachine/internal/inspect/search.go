@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// checkInterval is the number of keys and versions that a search visits between two calls of
-	// its ContinueFunc. That takes tens of microseconds.
+	// checkInterval is the number of short keys and versions that a search visits between two calls
+	// of its ContinueFunc. That takes tens of microseconds.
 	checkInterval = 1 << 10
 	// bytesPerKey is the memory that a search reads for one key: two CPU cache lines.
 	bytesPerKey = 128
@@ -34,13 +34,19 @@ func SearchCost(v *mvcc.View, prefix []byte) int64 {
 type progress struct {
 	proceed   ContinueFunc
 	visited   int64
+	unchecked int64 // bytes of work since the last check
 	cancelled bool
 }
 
 // visit counts one key or version.
-func (p *progress) visit() {
+func (p *progress) visit() { p.visitComparing(0) }
+
+// visitComparing counts one key, for which the search compares up to so many bytes.
+func (p *progress) visitComparing(bytes int64) {
 	p.visited++
-	if p.visited%checkInterval == 0 {
+	p.unchecked += max(bytes, bytesPerKey)
+	if p.unchecked >= checkInterval*bytesPerKey {
+		p.unchecked = 0
 		p.checkCancelled()
 	}
 }

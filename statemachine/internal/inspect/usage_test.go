@@ -304,6 +304,18 @@ func TestSearch_EndsWhenItIsTold(t *testing.T) {
 	}
 }
 
+// A glob may compare each of its bytes with each of a key's, so few long keys use up the time.
+func TestFind_CountsTheBytesThatItCompares(t *testing.T) {
+	g := newKeyspace()
+	for i := range 10 {
+		g.put(fmt.Sprint(i, strings.Repeat("a", 10_000)), "")
+	}
+	q := &FindQuery{Pattern: NewPattern("*"+strings.Repeat("a", 1000)+"b", false), Limit: 10}
+	if f := Find(g.view(), allKeys, q, func() bool { return false }); f.Searched != 1 {
+		t.Errorf("it has searched %d keys before it asked whether to continue", f.Searched)
+	}
+}
+
 // Long keys do not make a large result.
 func TestFind_AnswersAreBounded(t *testing.T) {
 	g := newKeyspace()

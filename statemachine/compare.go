@@ -118,7 +118,8 @@ func (e *evaluator) value(v *store.Version) ([]byte, error) {
 }
 
 // compareKV evaluates c for one version. As in etcd, a target_union of the wrong kind counts as
-// zero, an unknown target compares as equal, and an unknown result always passes.
+// zero, an unknown target compares as equal, and an unknown result always passes. CheckTxn refuses
+// those, but stored logs may have them.
 func compareKV(c *pb.Compare, f store.KeyValue) bool {
 	var result int
 	switch c.GetTarget() {

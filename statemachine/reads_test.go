@@ -123,12 +123,29 @@ func TestRange_TellsNoMoreThanIsAskedFor(t *testing.T) {
 		keys := int64(max(1, len(end)+strings.Count(end, "c")))
 		r := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte(end), KeysOnly: true}
 		only, err := m.Publish().Range(r)
-		if err != nil || only.Count != keys || int64(only.Len()) != keys || only.Response().GetKvs()[0].GetValue() != nil || only.Response().GetKvs()[0].GetLease() != 0 {
+		if err != nil || only.Count != keys || int64(only.Len()) != keys || only.Response().GetKvs()[0].GetValue() != nil || only.Response().GetKvs()[0].GetLease() != 7 {
 			t.Errorf("keys up to %q: %v, %v", end, only.Response(), err)
 		}
 		r.KeysOnly, r.CountOnly = false, true
 		if count, err := m.Publish().Range(r); err != nil || count.Count != keys || count.Len() != 0 {
 			t.Errorf("count up to %q: %v, %v", end, count.Response(), err)
+		}
+	}
+}
+
+// etcd sorts only the first keys if a limit comes without a sort order.
+func TestRange_SortsAllKeysBeforeTheLimit(t *testing.T) {
+	m := newMember()
+	for i, key := range []string{"z", "y", "c", "b", "a"} {
+		m.do(t, put(key, strings.Repeat("v", i)))
+	}
+	for _, target := range []pb.RangeRequest_SortTarget{
+		pb.RangeRequest_CREATE, pb.RangeRequest_MOD, pb.RangeRequest_VALUE,
+	} {
+		r := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte{0}, SortTarget: target, Limit: 1}
+		got, err := m.Publish().Range(r)
+		if err != nil || got.Len() != 1 || !got.More || string(got.KeyValue(0).GetKey()) != "z" {
+			t.Errorf("by %v: %v, %v", target, got.Response(), err)
 		}
 	}
 }

@@ -176,7 +176,7 @@ func TestLeases(t *testing.T) {
 		{"attach another", put(&pb.PutRequest{Key: b, Lease: 7}), &pb.PutResponse{Header: head(3)}, nil},
 		{"detach", put(&pb.PutRequest{Key: b}), &pb.PutResponse{Header: head(4)}, nil},
 		{"keep the lease", put(&pb.PutRequest{Key: a, IgnoreLease: true}), &pb.PutResponse{Header: head(5)}, nil},
-		{"keys alone show no lease", get(&pb.RangeRequest{Key: a, KeysOnly: true}), &pb.RangeResponse{Header: head(5), Count: 1, Kvs: []*mvccpb.KeyValue{kv("a", "", 2, 5, 2, 0)}}, nil},
+		{"keys alone show the lease", get(&pb.RangeRequest{Key: a, KeysOnly: true}), &pb.RangeResponse{Header: head(5), Count: 1, Kvs: []*mvccpb.KeyValue{kv("a", "", 2, 5, 2, 7)}}, nil},
 		{"revoke", revoke(7), &pb.LeaseRevokeResponse{Header: head(6)}, nil},
 		{"revoke again", revoke(7), nil, rpctypes.ErrGRPCLeaseNotFound},
 		{"its key is gone, the other is not", get(&pb.RangeRequest{Key: a, RangeEnd: []byte{0}}), &pb.RangeResponse{Header: head(6), Count: 1, Kvs: []*mvccpb.KeyValue{kv("b", "", 3, 4, 2, 0)}}, nil},

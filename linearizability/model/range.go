@@ -2,7 +2,6 @@ package model
 
 import (
 	"bytes"
-	"math"
 	"slices"
 	"sort"
 
@@ -39,7 +38,7 @@ func (s *State) rangeAt(r *pb.RangeRequest, newest int64) (*pb.RangeResponse, er
 	if r.GetCountOnly() {
 		return resp, nil
 	}
-	versions = sorted(filtered(truncated(versions, r), r), r)
+	versions = sorted(filtered(versions, r), r)
 	if limit := r.GetLimit(); limit > 0 && int64(len(versions)) > limit {
 		versions = versions[:limit]
 		resp.More = true
@@ -48,20 +47,6 @@ func (s *State) rangeAt(r *pb.RangeRequest, newest int64) (*pb.RangeResponse, er
 		resp.Kvs = append(resp.Kvs, rangeResult(v, r))
 	}
 	return resp, nil
-}
-
-// truncated applies the limit before sorting, where etcd does. Without a sort order, etcd takes the
-// first keys, plus one to detect more, and sorts only these.
-func truncated(versions []*version, r *pb.RangeRequest) []*version {
-	unordered := r.GetSortOrder() == pb.RangeRequest_NONE ||
-		r.GetSortTarget() == pb.RangeRequest_KEY && r.GetSortOrder() == pb.RangeRequest_ASCEND
-	hasFilters := r.GetMinModRevision() != 0 || r.GetMaxModRevision() != 0 ||
-		r.GetMinCreateRevision() != 0 || r.GetMaxCreateRevision() != 0
-	limit := r.GetLimit()
-	if !unordered || hasFilters || limit <= 0 || limit == math.MaxInt64 || int64(len(versions)) <= limit {
-		return versions
-	}
-	return versions[:limit+1]
 }
 
 func filtered(versions []*version, r *pb.RangeRequest) []*version {
@@ -113,15 +98,11 @@ func (t *byTarget) Len() int           { return len(t.versions) }
 func (t *byTarget) Less(i, j int) bool { return t.less(t.versions[i], t.versions[j]) }
 func (t *byTarget) Swap(i, j int)      { t.versions[i], t.versions[j] = t.versions[j], t.versions[i] }
 
-// rangeResult returns a version as Range reports it. With keys_only, etcd reads its key index,
-// which has no leases, unless it sorts by value.
+// rangeResult returns a version as Range reports it.
 func rangeResult(v *version, r *pb.RangeRequest) *mvccpb.KeyValue {
 	kv := v.keyValue()
 	if r.GetKeysOnly() {
 		kv.Value = nil
-		if r.GetSortTarget() != pb.RangeRequest_VALUE {
-			kv.Lease = 0
-		}
 	}
 	return kv
 }

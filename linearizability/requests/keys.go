@@ -182,9 +182,6 @@ func rangeMatches(k keys, r *pb.RangeRequest, resp *pb.RangeResponse) bool {
 	if resp.GetMore() != limited {
 		return false
 	}
-	if limited && (r.GetSortOrder() == pb.RangeRequest_NONE || r.GetSortTarget() == pb.RangeRequest_KEY && r.GetSortOrder() == pb.RangeRequest_ASCEND) {
-		in = in[:r.GetLimit()+1] // without a sort order, etcd sorts only the first limit+1 keys
-	}
 	if r.GetSortTarget() == pb.RangeRequest_CREATE || r.GetSortTarget() == pb.RangeRequest_MOD {
 		return limited && int64(len(resp.GetKvs())) == r.GetLimit() && matchSubset(applyKeysOnly(in, r), sortedByKey(resp.GetKvs())) ||
 			!limited && matchAll(applyKeysOnly(in, r), sortedByKey(resp.GetKvs()))
@@ -231,8 +228,7 @@ func (t byTarget) Len() int           { return len(t.keys) }
 func (t byTarget) Less(i, j int) bool { return t.compare(t.keys[i], t.keys[j]) < 0 }
 func (t byTarget) Swap(i, j int)      { t.keys[i], t.keys[j] = t.keys[j], t.keys[i] }
 
-// applyKeysOnly applies keys_only: it drops values, and also leases unless the range sorts by
-// value.
+// applyKeysOnly applies keys_only, which drops the values.
 func applyKeysOnly(in keys, r *pb.RangeRequest) keys {
 	if !r.GetKeysOnly() {
 		return in
@@ -240,9 +236,6 @@ func applyKeysOnly(in keys, r *pb.RangeRequest) keys {
 	in = slices.Clone(in)
 	for i := range in {
 		in[i].value = nil
-		if r.GetSortTarget() != pb.RangeRequest_VALUE {
-			in[i].lease = 0
-		}
 	}
 	return in
 }

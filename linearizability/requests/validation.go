@@ -52,14 +52,21 @@ func isValidationError(err error) bool {
 	return err != nil && slices.Contains(validationMessages, rpctypes.ErrorDesc(err))
 }
 
-var errNegativeLimit = status.Error(codes.InvalidArgument, "detcd: a limit is negative")
+var (
+	errNegativeLimit  = status.Error(codes.InvalidArgument, "detcd: a limit is negative")
+	errUnknownCompare = status.Error(codes.InvalidArgument,
+		"detcd: a compare has an unknown target or result")
+	errCompareOperand = status.Error(codes.InvalidArgument, "detcd: a compare's operand is not "+
+		"that of its target: use version for VERSION (the default), create_revision for CREATE, "+
+		"mod_revision for MOD, value for VALUE, or lease for LEASE")
+)
 
 var validationMessages = func() (messages []string) {
 	for _, err := range []error{
 		rpctypes.ErrGRPCEmptyKey, rpctypes.ErrGRPCInvalidSortOption, rpctypes.ErrGRPCValueProvided,
 		rpctypes.ErrGRPCLeaseProvided, rpctypes.ErrGRPCTooManyOps, rpctypes.ErrGRPCKeyNotFound,
 		rpctypes.ErrGRPCDuplicateKey, rpctypes.ErrGRPCRequestTooLarge,
-		rpctypes.ErrGRPCLeaseTTLTooLarge, errNegativeLimit,
+		rpctypes.ErrGRPCLeaseTTLTooLarge, errNegativeLimit, errUnknownCompare, errCompareOperand,
 	} {
 		messages = append(messages, rpctypes.ErrorDesc(err))
 	}
@@ -117,6 +124,12 @@ func (l Limits) validateTxn(r *pb.TxnRequest, maxOps int) (all []error) {
 		if len(c.GetKey()) == 0 {
 			all = append(all, rpctypes.ErrGRPCEmptyKey)
 		}
+		if c.GetTarget() > pb.Compare_LEASE || c.GetResult() > pb.Compare_NOT_EQUAL {
+			all = append(all, errUnknownCompare)
+		}
+		if ignoresOperand(c) {
+			all = append(all, errCompareOperand)
+		}
 	}
 	unlimited := Limits{RequestBytes: math.MaxInt} // the size limit applies to the whole request
 	for _, op := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
@@ -134,6 +147,17 @@ func (l Limits) validateTxn(r *pb.TxnRequest, maxOps int) (all []error) {
 		}
 	}
 	return all
+}
+
+// ignoresOperand reports whether a compare has a non-zero operand that its target does not read.
+func ignoresOperand(c *pb.Compare) bool {
+	operands := []int64{
+		pb.Compare_VERSION: c.GetVersion(), pb.Compare_CREATE: c.GetCreateRevision(),
+		pb.Compare_MOD: c.GetModRevision(), pb.Compare_VALUE: int64(len(c.GetValue())),
+		pb.Compare_LEASE: c.GetLease(),
+	}
+	given := slices.IndexFunc(operands, func(n int64) bool { return n != 0 })
+	return given >= 0 && given != int(c.GetTarget())
 }
 
 // A change is a key that a list of operations may put, or a range that it may delete.

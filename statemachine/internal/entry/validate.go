@@ -56,7 +56,7 @@ func CheckDeleteRange(r *pb.DeleteRangeRequest) error {
 }
 
 // CheckTxn validates a transaction. It fails if there are too many operations (ErrGRPCTooManyOps),
-// if an operation is invalid, or if one branch would write a key twice (ErrGRPCDuplicateKey).
+// if a compare or operation is invalid, or if a branch writes a key twice (ErrGRPCDuplicateKey).
 //
 // maxOps limits the sum, along each path of nested transactions, of each transaction's longest
 // list. The depth is limited independently of maxOps (ErrTxnTooDeep).
@@ -80,8 +80,8 @@ func checkTxnParts(r *pb.TxnRequest, maxOps, depth int) error {
 		return rpctypes.ErrGRPCTooManyOps
 	}
 	for _, c := range r.GetCompare() {
-		if len(c.GetKey()) == 0 {
-			return rpctypes.ErrGRPCEmptyKey
+		if err := checkCompare(c); err != nil {
+			return err
 		}
 	}
 	for _, branch := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
@@ -90,6 +90,34 @@ func checkTxnParts(r *pb.TxnRequest, maxOps, depth int) error {
 				return err
 			}
 		}
+	}
+	return nil
+}
+
+var (
+	errUnknownCompare = status.Error(codes.InvalidArgument,
+		"detcd: a compare has an unknown target or result")
+	errCompareOperand = status.Error(codes.InvalidArgument, "detcd: a compare's operand is not "+
+		"that of its target: use version for VERSION (the default), create_revision for CREATE, "+
+		"mod_revision for MOD, value for VALUE, or lease for LEASE")
+)
+
+// checkCompare refuses a compare that would ignore a part of its input, and so could let a write
+// through. A zero operand of any kind is accepted, as it means the same as none.
+func checkCompare(c *pb.Compare) error {
+	_, knownTarget := pb.Compare_CompareTarget_name[int32(c.GetTarget())]
+	_, knownResult := pb.Compare_CompareResult_name[int32(c.GetResult())]
+	switch target := c.GetTarget(); {
+	case len(c.GetKey()) == 0:
+		return rpctypes.ErrGRPCEmptyKey
+	case !knownTarget || !knownResult:
+		return errUnknownCompare
+	case c.GetVersion() != 0 && target != pb.Compare_VERSION,
+		c.GetCreateRevision() != 0 && target != pb.Compare_CREATE,
+		c.GetModRevision() != 0 && target != pb.Compare_MOD,
+		len(c.GetValue()) != 0 && target != pb.Compare_VALUE,
+		c.GetLease() != 0 && target != pb.Compare_LEASE:
+		return errCompareOperand
 	}
 	return nil
 }

@@ -141,10 +141,7 @@ func (rd *Reader) selectVersions(req *pb.RangeRequest) (*RangeResult, error) {
 		res.versions = filter(res.versions, req)
 		res.size = 0
 	}
-	// etcd serves a keys-only request from its index, which has no leases. Only for a sort by value
-	// does it read the key-values, and then returns their leases.
 	res.keysOnly = req.GetKeysOnly()
-	res.withLease = req.GetSortTarget() == pb.RangeRequest_VALUE
 	if req.GetSortTarget() == pb.RangeRequest_VALUE && len(res.versions) > 1 {
 		res.unsorted = req
 		return res, rd.Err()
@@ -197,14 +194,9 @@ func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
 
 // scanLimit returns how many versions in key order suffice for the response, or 0 if all are
 // needed. It exceeds the request's limit by one, to determine More.
-//
-// As in etcd, a sort target without a sort order does not cause a full scan: the first keys are
-// selected, and only those are sorted by the target.
 func scanLimit(req *pb.RangeRequest) int64 {
-	keyOrder := req.GetSortOrder() == pb.RangeRequest_NONE ||
-		req.GetSortTarget() == pb.RangeRequest_KEY && req.GetSortOrder() == pb.RangeRequest_ASCEND
 	n := req.GetLimit()
-	if n <= 0 || n == math.MaxInt64 || !keyOrder || hasRevisionFilter(req) {
+	if n <= 0 || n == math.MaxInt64 || !inKeyOrder(req) || hasRevisionFilter(req) {
 		return 0
 	}
 	return n + 1

@@ -35,11 +35,10 @@ type RangeResult struct {
 	// loaded holds the encoded key-values that Load has read, by index.
 	loaded *[][]byte
 	// outside is set if some versions may have their values outside the store's blocks.
-	outside   bool
-	More      bool // the limit has excluded some keys
-	packed    bool // some elements of loaded are compressed; see LoadPacked
-	keysOnly  bool
-	withLease bool // a keys-only result includes leases
+	outside  bool
+	More     bool // the limit has excluded some keys
+	packed   bool // some elements of loaded are compressed; see LoadPacked
+	keysOnly bool
 	// unsorted is the request while the versions remain to be sorted by value and truncated.
 	unsorted *pb.RangeRequest
 	single   [1]*store.Version // backs versions for a single key
@@ -81,7 +80,7 @@ func (r *RangeResult) Response() *pb.RangeResponse {
 
 // KeyValue returns the i-th key-value, which shares the stored bytes.
 func (r *RangeResult) KeyValue(i int) *mvccpb.KeyValue {
-	kv := r.keysOnlyFields(r.versions[i])
+	kv := keysOnlyFields(r.versions[i])
 	if !r.keysOnly {
 		kv = store.ReadKeyValue(r.encoded(i))
 	}
@@ -111,7 +110,7 @@ func (r *RangeResult) AppendKV(dst []byte, i int) []byte {
 	r.prefetch(i)
 	v := r.versions[i]
 	if r.keysOnly {
-		kv := r.keysOnlyFields(v)
+		kv := keysOnlyFields(v)
 		return kv.Append(pbfield.BeginMessage(dst, kvsField, kv.Size()))
 	}
 	return append(pbfield.BeginMessage(dst, kvsField, v.Size()), r.encoded(i)...)
@@ -147,12 +146,11 @@ func (r *RangeResult) Take(limit int64, maxBytes int) *RangeResult {
 	}
 	r.size = 0
 	part := &RangeResult{
-		Revision:  r.Revision,
-		store:     r.store,
-		size:      size,
-		outside:   r.outside,
-		keysOnly:  r.keysOnly,
-		withLease: r.withLease,
+		Revision: r.Revision,
+		store:    r.store,
+		size:     size,
+		outside:  r.outside,
+		keysOnly: r.keysOnly,
 	}
 	part.versions = append(make([]*store.Version, 0, n), r.versions[:n]...)
 	clear(r.versions[:n])
@@ -223,12 +221,9 @@ func (r *RangeResult) keyValues() []*mvccpb.KeyValue {
 }
 
 // keysOnlyFields returns the fields of v that a keys-only result includes.
-func (r *RangeResult) keysOnlyFields(v *store.Version) store.KeyValue {
+func keysOnlyFields(v *store.Version) store.KeyValue {
 	kv := v.Fields()
 	kv.Value = nil
-	if !r.withLease {
-		kv.Lease = 0
-	}
 	return kv
 }
 
@@ -243,7 +238,7 @@ func (r *RangeResult) prefetch(i int) {
 func (r *RangeResult) encodedSize(v *store.Version) int {
 	size := v.Size()
 	if r.keysOnly {
-		kv := r.keysOnlyFields(v)
+		kv := keysOnlyFields(v)
 		size = kv.Size()
 	}
 	return pbfield.MessageSize(size)

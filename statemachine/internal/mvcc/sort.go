@@ -18,8 +18,7 @@ type lessFunc func(a, b *store.Version) bool
 // sort.Sort and compares only the sort target, so that ties come out in the same order as in etcd.
 func sortVersions(req *pb.RangeRequest, versions []*store.Version, less lessFunc, p *Pacer) {
 	descending := req.GetSortOrder() == pb.RangeRequest_DESCEND
-	inKeyOrder := req.GetSortTarget() == pb.RangeRequest_KEY && !descending
-	if less == nil || len(versions) < 2 || inKeyOrder {
+	if less == nil || len(versions) < 2 || inKeyOrder(req) {
 		return
 	}
 	if req.GetLimit() == 1 { // as for lock waiters; this needs no full sort
@@ -36,6 +35,11 @@ func sortVersions(req *pb.RangeRequest, versions []*store.Version, less lessFunc
 	} else {
 		sort.Sort(&versionSorter{versions, less, p})
 	}
+}
+
+// inKeyOrder reports whether req needs no sort. A sort target without an order is ascending.
+func inKeyOrder(req *pb.RangeRequest) bool {
+	return req.GetSortTarget() == pb.RangeRequest_KEY && req.GetSortOrder() != pb.RangeRequest_DESCEND
 }
 
 // lessBy returns the comparison for a sort target. It returns nil for values (see valueComparer),

@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
 )
@@ -34,6 +35,13 @@ func (v PacedView) Range(r *pb.RangeRequest) (*RangeResult, error) {
 func (v PacedView) RangePart(r *pb.RangeRequest, maxBytes int) (*RangeResult, error) {
 	rd := v.reader()
 	return rd.RangePart(r, maxBytes)
+}
+
+// QueueHead is like View.QueueHead, at the view's revision.
+func (v PacedView) QueueHead(prefix []byte) (*mvccpb.KeyValue, error) {
+	rd := v.reader()
+	head := rd.QueueHead(prefix, v.view.Revision())
+	return head, rd.Err()
 }
 
 // Txn is like View.TxnIfRoom.

@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/detcd/detcd/statemachine/internal/inspect"
 	"github.com/detcd/detcd/statemachine/internal/mvcc"
@@ -43,6 +44,17 @@ func (v *View) EachKey(f func(key []byte)) {
 // parts. It stops at r's limit or at maxBytes, and does not count. Errors are those of Range.
 func (v *View) RangePart(r *pb.RangeRequest, maxBytes int) (*RangeResult, error) {
 	return v.keys.RangePart(r, maxBytes)
+}
+
+// QueueHead returns the key that holds a lock or leads an election at an uncompacted revision,
+// without its value, or nil. prefix is the name and a slash.
+func (v *View) QueueHead(prefix []byte, rev int64) *mvccpb.KeyValue {
+	return v.keys.QueueHead(prefix, rev)
+}
+
+// QueuePredecessor returns the key for which the one with a create revision waits, or nil.
+func (v *View) QueuePredecessor(prefix []byte, createRev int64) *mvccpb.KeyValue {
+	return v.keys.QueuePredecessor(prefix, createRev)
 }
 
 // Events iterates over the changes from a revision on, which may be in the future. It returns

@@ -52,8 +52,9 @@ func keysRequiredToExist(r *pb.TxnRequest) (compared [][]byte) {
 	return compared
 }
 
-// isQueueKey reports whether key belongs to the named lock or election.
+// isQueueKey reports whether key belongs to the named lock or election, and not to one with a
+// longer name.
 func isQueueKey(key, name []byte) bool {
 	rest, hasPrefix := bytes.CutPrefix(key, name)
-	return hasPrefix && len(rest) > 0 && rest[0] == '/'
+	return hasPrefix && bytes.LastIndexByte(rest, '/') == 0
 }

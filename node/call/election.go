@@ -126,12 +126,16 @@ var Leader = Unary[*v3electionpb.LeaderRequest, *v3electionpb.LeaderResponse]{
 		return authorizeRange(answer, leaderRange(r))
 	},
 	Finish: func(r *v3electionpb.LeaderRequest, o Outcome) (*v3electionpb.LeaderResponse, error) {
-		answer, err := Range.Finish(leaderRange(r), o)
+		leader, err := o.paced().QueueHead(queuePrefix(r.GetName()))
 		switch {
 		case err != nil:
 			return nil, err
-		case answer.Result.Len() == 0:
+		case leader == nil:
 			return nil, errNoLeader
+		}
+		answer, err := Range.Finish(&pb.RangeRequest{Key: leader.GetKey()}, o)
+		if err != nil {
+			return nil, err
 		}
 		return &v3electionpb.LeaderResponse{Header: answer.Header, Kv: answer.Result.KeyValue(0)}, nil
 	},

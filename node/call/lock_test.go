@@ -523,6 +523,29 @@ func TestLock_TheEndOfALaterCallLeavesTheHolderAlone(t *testing.T) {
 	wantKeys(t, c, "n/2")
 }
 
+func TestLock_IgnoresLocksWithLongerNames(t *testing.T) {
+	c := newCluster(t, 1)
+	for lease := range int64(3) {
+		c.grant(lease+1, 60)
+	}
+	var calls []*locking
+	for i, name := range []string{"n/part", "n", "n"} {
+		calls = append(calls, lock(c.members[0], name, int64(i+1)))
+		c.settle()
+	}
+	wantState(t, calls[0], "n/part/1 at 2")
+	wantState(t, calls[1], "n/2 at 3")
+	wantState(t, calls[2], "waits")
+
+	repeated := lock(c.members[0], "n", 2)
+	repeated.cancel()
+	c.settle()
+	wantKeys(t, c, "n/part/1", "n/2", "n/3")
+	c.delete("n/2")
+	c.settle()
+	wantState(t, calls[2], "n/3 at 6")
+}
+
 func TestLock_AHolderThatLocksAgainHolds(t *testing.T) {
 	c := newCluster(t, 1)
 	c.grant(1, 60)

@@ -212,13 +212,7 @@ func (o *observer) finishIfDenied(v *statemachine.View) bool {
 
 // notifyLeaderAt reports the leader at a revision, unless it is unchanged.
 func (o *observer) notifyLeaderAt(v *statemachine.View, rev int64) {
-	r := firstCreatedRequest(o.prefix)
-	r.Revision = rev
-	r.KeysOnly = true
-	kv, err := firstKeyValue(v, r)
-	if err != nil {
-		panic("call: cannot read an uncompacted revision: " + err.Error())
-	}
+	kv := v.QueueHead(o.prefix, rev)
 	old := o.leader
 	o.leader = kv
 	if kv == nil || old != nil && string(kv.GetKey()) == string(old.GetKey()) && kv.GetModRevision() == old.GetModRevision() {

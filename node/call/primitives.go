@@ -32,7 +32,8 @@ func deleteOp(key []byte) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}}
 }
 
-// firstCreatedRequest returns a request for the oldest key under a prefix.
+// firstCreatedRequest returns a request for the oldest key under a prefix. That may belong to
+// another queue, with a longer name.
 func firstCreatedRequest(prefix []byte) *pb.RangeRequest {
 	return &pb.RangeRequest{Key: prefix, RangeEnd: prefixEnd(prefix), Limit: 1,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND}
@@ -49,25 +50,14 @@ func prefixEnd(prefix []byte) []byte {
 	return append(prefix[:last:last], prefix[last]+1)
 }
 
-// firstKeyAtHead returns the first key of a range at the view's revision, without its value, or
-// nil.
-func firstKeyAtHead(v *statemachine.View, r *pb.RangeRequest) *mvccpb.KeyValue {
-	r.KeysOnly = true
-	kv, err := firstKeyValue(v, r)
+// currentKey returns a key at the view's revision, without its value, or nil.
+func currentKey(v *statemachine.View, key []byte) *mvccpb.KeyValue {
+	res, err := v.Range(&pb.RangeRequest{Key: key, KeysOnly: true})
 	if err != nil {
 		panic("call: cannot read the view's current revision: " + err.Error())
 	}
-	return kv
-}
-
-// firstKeyValue returns the first key-value of a range, or nil. Its errors are those of View.Range.
-func firstKeyValue(v *statemachine.View, r *pb.RangeRequest) (*mvccpb.KeyValue, error) {
-	res, err := v.Range(r)
-	if err != nil || res.Len() == 0 {
-		return nil, err
+	if res.Len() == 0 {
+		return nil
 	}
-	if err := res.Load(); err != nil {
-		return nil, err
-	}
-	return res.KeyValue(0), nil
+	return res.KeyValue(0)
 }

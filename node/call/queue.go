@@ -14,7 +14,7 @@ import (
 )
 
 // contender is one Lock or Campaign call that waits in a queue. The queue consists of the keys
-// under a prefix, ordered by create revision. Each key is attached to a lease and named after it.
+// directly under a prefix, by create revision. Each key is attached to a lease and named after it.
 // The first key holds the lock, or leads. The layout is that of etcd's client library, whose users
 // can join the same queue.
 //
@@ -206,7 +206,7 @@ func (c *contender) enqueue() {
 			c.createRev = ops[0].GetResponseRange().GetKvs()[0].GetCreateRevision()
 		}
 		isOwner := ops[len(ops)-1].GetResponseRange().GetKvs()[0].GetCreateRevision() == c.createRev
-		c.keyShared = isOwner && c.alreadyQueued
+		c.keyShared = c.alreadyQueued && (isOwner || c.headsQueueAt(c.header.GetRevision()))
 		markAlreadyOwner.HitIf(c.keyShared)
 		switch {
 		case c.canceled:
@@ -217,6 +217,14 @@ func (c *contender) enqueue() {
 			c.checkPosition(false)
 		}
 	})
+}
+
+// headsQueueAt reports whether the key was first in the queue at a revision, or at the oldest one
+// that is left. The enqueuing transaction cannot tell if it finds an older key of another queue.
+func (c *contender) headsQueueAt(rev int64) bool {
+	v := c.member.AcquireView()
+	defer v.Release()
+	return v.QueueHead(c.prefix, max(rev, v.CompactRevision())).GetCreateRevision() == c.createRev
 }
 
 // enqueueTxn returns the transaction that joins the queue. It reads no values: a damaged one would
@@ -273,17 +281,14 @@ func (c *contender) checkPosition(linearized bool) {
 	}
 	v := c.member.AcquireView()
 	defer v.Release()
-	kv := firstKeyAtHead(v, &pb.RangeRequest{Key: c.key})
+	kv := currentKey(v, c.key)
 	if kv.GetCreateRevision() != c.createRev {
 		markKeyGone.Hit()
 		c.modRev = 0 // there is no key to delete
 		c.fail(c.expiredErr)
 		return
 	}
-	predecessor := firstKeyAtHead(v, &pb.RangeRequest{
-		Key: c.prefix, RangeEnd: prefixEnd(c.prefix), Limit: 1, KeysOnly: true, MaxCreateRevision: c.createRev - 1,
-		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
-	})
+	predecessor := v.QueuePredecessor(c.prefix, c.createRev)
 	// A caller that has lost its permission must not get the lock.
 	authErr := v.Access(c.caller.Caller).Txn(c.enqueueTxn())
 	drainErr := c.drainErr()

@@ -79,6 +79,7 @@ var Kinds = []Kind{
 	{Name: "repeats", Add: allowRepeats, Silent: true},
 	{Name: "load", Add: (*Actors).AddLoad},
 	{Name: "exchanges", Add: func(a *Actors) { exchange.Start(a.Clients) }},
+	{Name: "nested lockers", Add: addNestedLockers},
 }
 
 // allowRepeats makes operators send repeated, redundant requests in half of the runs.

@@ -106,7 +106,7 @@ func (r *Run) addEarlyRejection(rp *replay, i int) {
 func (r *Run) addCall(rp *replay, c *Call) {
 	if c.Stands {
 		end := len(r.Truth.Log())
-		rp.add(&decision{from: end, to: end, caller: c.By, requests: impliedRequests(c.Request), violation: func() *linearizability.Violation {
+		rp.add(&decision{from: end, to: end, running: true, caller: c.By, requests: impliedRequests(c.Request), violation: func() *linearizability.Violation {
 			return linearizability.Broken(invariantObserveEnds, nil, "the call of client %d as %s is still open at the end, without permission: %s", c.Client, describeCaller(c.By), linearizability.Text(c.Request)).
 				About(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From}})
 		}})
@@ -181,6 +181,7 @@ func (r *Run) addWatch(rp *replay, i int, w *watches.Record) {
 		}
 		open = resp.GetCreated() && !resp.GetCanceled() || open && !resp.GetCanceled()
 		d := decision{from: rp.stateAfter(received.From), to: rp.stateAfter(received.Applied), caller: w.By, requests: []proto.Message{w.Request}}
+		d.running = !resp.GetCreated()
 		switch {
 		case watches.Forbidden(resp.GetCancelReason()):
 			d.err = cancelReasonError(resp.GetCancelReason())
@@ -198,7 +199,7 @@ func (r *Run) addWatch(rp *replay, i int, w *watches.Record) {
 	}
 	if open && w.Live {
 		end := len(r.Truth.Log())
-		rp.add(&decision{from: end, to: end, caller: w.By, requests: []proto.Message{w.Request}, violation: func() *linearizability.Violation {
+		rp.add(&decision{from: end, to: end, running: true, caller: w.By, requests: []proto.Message{w.Request}, violation: func() *linearizability.Violation {
 			return linearizability.Broken(invariantWatchEnds, nil, "watch %d of %s (%s) is still open at the end, without permission", i, describeCaller(w.By), linearizability.Text(w.Request)).
 				About(linearizability.Subject{Watches: []int{i}})
 		}})

@@ -17,6 +17,7 @@ import (
 type decision struct {
 	from, to  int
 	caller    model.Caller
+	running   bool // it is about a watch or observer that has begun: see model.State.Continued
 	requests  []proto.Message
 	err       error // nil if allowed
 	violation func() *linearizability.Violation
@@ -74,11 +75,16 @@ func (r *replay) run() *linearizability.Violation {
 
 // matches reports whether state s leads to the same decision.
 func (d *decision) matches(s *model.State) bool {
+	caller := d.caller
+	if d.running {
+		caller = s.Continued(caller)
+	}
 	if isIdentityError(d.err) { // members check the token before the request
-		return isIdentityError(s.Proved(d.caller)) && (d.caller.User != "" || sameError(d.err, s.Proved(d.caller)))
+		err := s.Proved(caller)
+		return isIdentityError(err) && (caller.User != "" || sameError(d.err, err))
 	}
 	for _, m := range d.requests {
-		err := s.May(d.caller, m)
+		err := s.May(caller, m)
 		switch {
 		case d.err == nil && err != nil:
 			return false

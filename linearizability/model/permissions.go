@@ -55,6 +55,24 @@ func (s *State) Proved(c Caller) error {
 	return nil
 }
 
+// Continued returns the identity of a running watch or observer that c has begun. That is as good
+// as a new login if the user has the same password as then, and authentication was never disabled.
+func (s *State) Continued(c Caller) Caller {
+	loginHash := ""
+	for _, v := range s.auth.invalidations {
+		switch {
+		case v.name == "" && v.revision > c.Revision:
+			return c
+		case v.name == c.User && v.revision <= c.Revision:
+			loginHash = v.hash
+		}
+	}
+	if u := s.auth.user(c.User); u != nil && loginHash != "" && u.hash == loginHash {
+		c.Revision = s.auth.revision
+	}
+	return c
+}
+
 // May authorizes an API or logged request, following etcd's documentation. Errors:
 // rpctypes.ErrGRPCPermissionDenied, and those of Proved.
 func (s *State) May(c Caller, m proto.Message) error {

@@ -37,6 +37,7 @@ type role struct {
 type tokenInvalidation struct {
 	revision uint64
 	name     string
+	hash     string // of the user's password from then on
 }
 
 const rootName = "root"
@@ -72,8 +73,11 @@ func (s *authStore) bumpRevision() uint64 {
 }
 
 func (s *authStore) invalidateTokens(name string) {
-	revision := s.bumpRevision()
-	s.invalidations = append(slices.Clip(s.invalidations), tokenInvalidation{revision, name})
+	invalidation := tokenInvalidation{revision: s.bumpRevision(), name: name}
+	if usr := s.user(name); usr != nil {
+		invalidation.hash = usr.hash
+	}
+	s.invalidations = append(slices.Clip(s.invalidations), invalidation)
 }
 
 // applyAuth applies an auth write, or returns ErrNotModelled. It copies the slices first, so that
@@ -294,7 +298,7 @@ func (s *State) AskUsers(m proto.Message) (proto.Message, error) {
 			return nil, rpctypes.ErrGRPCAuthNotEnabled
 		case item != nil && item.hash == "":
 			return nil, errNoPassword
-		case item == nil || item.hash != HashOf(r.GetPassword()):
+		case item == nil || r.GetPassword() == "" || item.hash != HashOf(r.GetPassword()):
 			return nil, rpctypes.ErrGRPCAuthFailed
 		}
 		return &pb.AuthenticateResponse{Header: h}, nil

@@ -41,7 +41,7 @@ func newLoggedMember(t *testing.T, mode string) *loggedMember {
 	m.Put(testName+"/1", secret) // the holder of a lock, and leader of an election
 	m.Grant(1)
 	switchAuthOn(t, m.Single)
-	hash, _ := doortest.Secrets{}.Hash(secret)
+	hash, _ := doortest.Secrets{}.Hash(secret, nil)
 	for _, name := range []string{testName, "guest"} {
 		add := &pb.AuthUserAddRequest{Name: name, HashedPassword: string(hash)}
 		m.apply(&pb.InternalRaftRequest{AuthUserAdd: add})

@@ -134,8 +134,12 @@ func TestAuth_TheGuideFromBeginningToEnd(t *testing.T) {
 		wantToken(t, m, first, "app/1", saysVoid)
 	}
 	if !stockEtcd {
-		if r, err := stream.Recv(); err != nil || !r.GetCanceled() || !strings.HasSuffix(r.GetCancelReason(), saysVoid) {
-			t.Errorf("the watch is told %v, %v; want its end", r, err)
+		_, err := stream.Recv()
+		for err == nil { // it may first be told where to resume
+			_, err = stream.Recv()
+		}
+		if !strings.Contains(err.Error(), "log in again") {
+			t.Errorf("the watch ends with %v", err)
 		}
 	}
 	second := tokenOf(t, all[0], "alice", "other-word-3")

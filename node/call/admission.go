@@ -74,6 +74,9 @@ func (p *Pending[Req, Resp]) resumeAdmission(r Result) {
 	if r.View != nil {
 		defer r.View.Release()
 	}
+	if p.step.prefersCurrent && isTimeout(r.Err) && p.member.Status().Leader == 0 {
+		r.Err = nil // the quorum was already lost when the call began
+	}
 	p.err = Impatient(p.asNotProposed(p.asRetryableLogin(r.Err)), Linearize)
 	if p.err == nil {
 		p.admit(true, r.View)
@@ -196,7 +199,8 @@ var markDeniedLocally = mark.Rare("a call that the local state denies is authori
 func (p *Pending[Req, Resp]) needsLinearizedAuth() bool {
 	switch p.step.Kind {
 	case Work, Linearize, TimeToLive:
-		return p.step.Look != nil // otherwise the response's view authorizes
+		// Otherwise the response's view authorizes.
+		return p.step.Look != nil || p.step.prefersCurrent && p.member.Status().Leader != 0
 	}
 	v := p.member.AcquireView()
 	defer v.Release()
@@ -211,7 +215,9 @@ func (p *Pending[Req, Resp]) needsLinearizedAuth() bool {
 // authorizeEarly checks the caller's permission before a call with side effects.
 func (p *Pending[Req, Resp]) authorizeEarly(v *statemachine.View) error {
 	if p.step.Look != nil {
-		return p.step.Look(v)
+		if err := p.step.Look(v); err != nil || p.method.Anonymous {
+			return err
+		}
 	}
 	a := v.Access(p.caller.Caller)
 	switch p.step.Kind {

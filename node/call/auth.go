@@ -1,6 +1,8 @@
 package call
 
 import (
+	"strings"
+
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -66,6 +68,9 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 			return err
 		}
 		check := func(secrets Secrets) error {
+			if isEmptyPassword(r.GetPassword()) {
+				return rpctypes.ErrGRPCAuthFailed
+			}
 			if len(hash) == 0 {
 				secrets.Refuse(decoyHash, r.GetPassword())
 				return rpctypes.ErrGRPCAuthFailed
@@ -90,6 +95,13 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 		token, err := o.Tokens.Issue(o.View, r.GetName())
 		return &pb.AuthenticateResponse{Header: viewHeader(o), Token: token}, err
 	},
+}
+
+// isEmptyPassword reports whether a password matches the hash of the empty one, which never logs
+// in. bcrypt reads 72 bytes, and fills them by repeating the password and a zero byte.
+func isEmptyPassword(password string) bool {
+	const bcryptBytes = 72
+	return strings.Trim(password[:min(len(password), bcryptBytes)], "\x00") == ""
 }
 
 // passwordHash returns a user's password hash, or nil if the user does not exist.
@@ -118,7 +130,7 @@ var UserAdd = Unary[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse]{
 		case r.GetPassword() == "" && r.GetHashedPassword() != "":
 			prepare = prepareFromHash(&add.HashedPassword, r.GetHashedPassword())
 		default:
-			prepare = prepareFromPassword(&add.HashedPassword, r.GetPassword())
+			prepare = prepareFromPassword(&add.HashedPassword, r.GetPassword(), new([]byte))
 		}
 		return proposePassword(l, &pb.InternalRaftRequest{AuthUserAdd: add}, prepare)
 	},
@@ -127,18 +139,25 @@ var UserAdd = Unary[*pb.AuthUserAddRequest, *pb.AuthUserAddResponse]{
 
 // UserChangePassword sets a user's password and invalidates its tokens (Auth.UserChangePassword).
 // As in etcd, only root may call it, and a request with neither a password nor a hash locks the
-// user out until the next change.
+// user out until the next change. The same password keeps its hash, and so the user's watches
+// (statemachine.Login).
 var UserChangePassword = Unary[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse]{
 	Method: pb.Auth_UserChangePassword_FullMethodName,
 	scope:  adminScope[*pb.AuthUserChangePasswordRequest],
 	May:    requireAdmin[*pb.AuthUserChangePasswordRequest],
 	Begin: func(l Limits, r *pb.AuthUserChangePasswordRequest) (Step, error) {
 		change := &pb.AuthUserChangePasswordRequest{Name: r.GetName()}
-		prepare := prepareFromPassword(&change.HashedPassword, r.GetPassword())
+		var current []byte
+		prepare := prepareFromPassword(&change.HashedPassword, r.GetPassword(), &current)
 		if r.GetPassword() == "" {
 			prepare = prepareFromHash(&change.HashedPassword, r.GetHashedPassword())
 		}
-		return proposePassword(l, &pb.InternalRaftRequest{AuthUserChangePassword: change}, prepare)
+		s, err := proposePassword(l, &pb.InternalRaftRequest{AuthUserChangePassword: change}, prepare)
+		s.Look = func(v *statemachine.View) error {
+			current, _ = v.PasswordHash(r.GetName())
+			return nil
+		}
+		return s, err
 	},
 	Finish: appliedResponse[*pb.AuthUserChangePasswordRequest, *pb.AuthUserChangePasswordResponse],
 }
@@ -163,10 +182,11 @@ func proposePassword(l Limits, r *pb.InternalRaftRequest, prepare func(Secrets) 
 	return s, err
 }
 
-// prepareFromPassword returns a Step.Prepare that hashes password into *hash.
-func prepareFromPassword(hash *string, password string) func(Secrets) error {
+// prepareFromPassword returns a Step.Prepare that hashes password into *hash. *current is the
+// user's stored hash by then, if any.
+func prepareFromPassword(hash *string, password string, current *[]byte) func(Secrets) error {
 	return func(secrets Secrets) error {
-		hashed, err := secrets.Hash(password)
+		hashed, err := secrets.Hash(password, *current)
 		*hash = string(hashed)
 		return err
 	}

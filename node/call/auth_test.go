@@ -3,6 +3,7 @@ package call_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,9 +20,9 @@ type slowSecrets struct {
 	refused *[]string
 }
 
-func (slowSecrets) Hash(password string) ([]byte, error) { return []byte(password), nil }
-func (slowSecrets) Knows([]byte, string) bool            { return false }
-func (slowSecrets) Key() string                          { return "key" }
+func (slowSecrets) Hash(password string, _ []byte) ([]byte, error) { return []byte(password), nil }
+func (slowSecrets) Knows([]byte, string) bool                      { return false }
+func (slowSecrets) Key() string                                    { return "key" }
 func (s slowSecrets) Matches(hash []byte, password string) bool {
 	s.check()
 	return string(hash) == password
@@ -103,6 +104,22 @@ func TestAuthenticate_SomebodyStandsForAUserWhoIsNotThere(t *testing.T) {
 }
 
 // A password that was right as it was checked, and is another one by now, gives no token.
+// anyPassword is secrets for which every password matches.
+type anyPassword struct{ slowSecrets }
+
+func (anyPassword) Matches([]byte, string) bool { return true }
+
+func TestAuthenticate_RefusesTheEmptyPassword(t *testing.T) {
+	g, c := withPasswords(t)
+	g.Secrets = anyPassword{}
+	for _, password := range []string{"", "\x00", strings.Repeat("\x00", 72) + "ignored"} {
+		_, err := login(g, c.members[0], "alice", password, func() {})
+		if err != rpctypes.ErrGRPCAuthFailed {
+			t.Errorf("%q: the error is %v", password, err)
+		}
+	}
+}
+
 func TestAuthenticate_ThePasswordChangesMeanwhile(t *testing.T) {
 	g, c := withPasswords(t)
 	g.Secrets = slowSecrets{check: func() {}}

@@ -66,6 +66,8 @@ type Step struct {
 	Prepare func(Secrets) error
 	// Known, unless nil, reports that Prepare is cheap, as the password was verified before.
 	Known func(Secrets) bool
+	// prefersCurrent, with Work, first waits for all acknowledged writes if the member has a leader.
+	prefersCurrent bool
 	// loadsValues marks a write that loads stored values (see Pending.reserveForValues), and
 	// loadsManyValues one that may load more than a few. A ranged write is measured by a linearized
 	// view, as a lagging member does not know a range's size.

@@ -30,6 +30,9 @@ type Caller struct {
 	RequiresLeader bool
 	// Retries reports that the client repeats a call at its next endpoint after ErrElsewhere.
 	Retries bool
+	// HidesCancel reports that the client library shows no error when the member cancels a running
+	// watch. HidesRefusal reports the same for a watch that is refused.
+	HidesCancel, HidesRefusal bool
 	// Patience reports cancellation, as ErrClientGone or ErrClientLate. It may be nil.
 	Patience node.Patience
 	// Pace yields the CPU during a search. If nil, a search never yields.
@@ -122,8 +125,9 @@ type Tokens interface {
 // Secrets provides the operations that need randomness, or are too slow for the event loop. Any
 // goroutine may call it.
 type Secrets interface {
-	// Hash returns a password hash that is expensive to reverse.
-	Hash(password string) ([]byte, error)
+	// Hash returns a password hash that is expensive to reverse. It returns current, which may be
+	// nil, if that is such a hash of the same password.
+	Hash(password string, current []byte) ([]byte, error)
 	// Matches reports whether password has that hash. An empty hash never matches.
 	Matches(hash []byte, password string) bool
 	// Knows cheaply reports whether Matches has already accepted this hash and password.

@@ -18,6 +18,7 @@ import (
 type observer struct {
 	member   Replica
 	caller   Caller
+	login    statemachine.Login
 	prefix   []byte
 	onChange func(*Leading)
 	done     func(error)
@@ -79,6 +80,7 @@ func Observe(g *Gate, m Replica, caller Caller, r *v3electionpb.LeaderRequest, o
 	o := &observer{member: m, prefix: queuePrefix(r.GetName()), onChange: onChange, done: done}
 	g.admit(caller, m, v3electionpb.Election_Observe_FullMethodName, nil, func(caller Caller, err error) {
 		o.caller = caller
+		o.login.Caller = caller.Caller
 		switch {
 		case o.finished: // cancelled while it waited for a leader
 		case err != nil:
@@ -202,7 +204,7 @@ var markObserverForbidden = mark.Rare("an election's observer loses its read per
 
 // finishIfDenied ends the call and returns true if v denies the client access to the election.
 func (o *observer) finishIfDenied(v *statemachine.View) bool {
-	err := v.Access(o.caller.Caller).Read(o.prefix, prefixEnd(o.prefix))
+	err := o.login.Access(v).Read(o.prefix, prefixEnd(o.prefix))
 	if err != nil {
 		markObserverForbidden.HitIf(o.interest != nil)
 		o.finish(toClientLibraryError(err))

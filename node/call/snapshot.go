@@ -16,15 +16,16 @@ import (
 const defaultSnapshotBytes = 32<<10 - 256
 
 // OpenSnapshot starts a backup of this member's whole state (Maintenance.Snapshot). The returned
-// Snapshot must be closed. Learners and members without a leader serve it. Finish scans the whole
-// store, so run it outside the event loop.
+// Snapshot must be closed. It has all acknowledged writes, unless the member has no leader: a
+// backup is needed most after quorum loss. Learners serve it too. Finish scans the whole store, so
+// run it outside the event loop.
 var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 	Method:   pb.Maintenance_Snapshot_FullMethodName,
 	Learners: func(*pb.SnapshotRequest) bool { return true },
 	Begin: func(Limits, *pb.SnapshotRequest) (Step, error) {
-		return Step{Need: Need{Kind: Work, Effort: Backup}}, nil
+		return Step{Need: Need{Kind: Work, Effort: Backup}, prefersCurrent: true}, nil
 	},
-	May: requireAdmin[*pb.SnapshotRequest],
+	May: requireAdmin[*pb.SnapshotRequest], Mends: alwaysPriority[*pb.SnapshotRequest],
 	Finish: func(_ *pb.SnapshotRequest, o Outcome) (*Snapshot, error) {
 		file, err := backup.NewWriter(o.View)
 		if err != nil {

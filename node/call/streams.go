@@ -2,6 +2,7 @@ package call
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/statemachine"
 )
@@ -17,23 +18,42 @@ var (
 	KeepAliveStream = Stream{Method: pb.Lease_LeaseKeepAlive_FullMethodName, Anonymous: true}
 )
 
-// MayWatch returns the function that authorizes a watch stream's key ranges (watch.Options.May).
-// The client sends its token once, when it opens the stream. As in etcd, the token is verified for
-// each new watch, so an expired one creates none. A running watch outlives its token, but not a
-// password change.
-func (g *Gate) MayWatch(caller Caller) func(v *statemachine.View, key, end []byte, creating bool) error {
-	identity := caller.Caller
-	return func(v *statemachine.View, key, end []byte, creating bool) error {
-		if on, _ := v.Auth(); !on {
-			return nil
-		}
-		if (creating || identity == statemachine.Caller{}) && caller.Token != "" && g.Tokens != nil {
-			user, err := g.Tokens.Read(v, caller.Token)
-			if err != nil {
-				return err
-			}
-			identity = user
-		}
-		return v.Access(identity).Read(key, end)
+// WatchAuthorizer authorizes the key ranges of one watch stream. The client sends its token once,
+// when it opens the stream. As in etcd, the token is verified for each new watch, so an expired one
+// creates none. A running watch outlives its token, but not its password.
+type WatchAuthorizer struct {
+	tokens Tokens
+	token  string
+	login  statemachine.Login
+}
+
+// NewWatchAuthorizer returns the authorizer for a caller's stream.
+func (g *Gate) NewWatchAuthorizer(caller Caller) *WatchAuthorizer {
+	return &WatchAuthorizer{g.Tokens, caller.Token, statemachine.Login{Caller: caller.Caller}}
+}
+
+// Authorize is the stream's watch.Options.May.
+func (a *WatchAuthorizer) Authorize(v *statemachine.View, key, end []byte, creating bool) error {
+	if on, _ := v.Auth(); !on {
+		return nil
 	}
+	if (creating || a.login.Caller == statemachine.Caller{}) && a.token != "" && a.tokens != nil {
+		user, err := a.tokens.Read(v, a.token)
+		if err != nil {
+			return err
+		}
+		a.login.Caller = user
+	}
+	access := a.login.Access(v)
+	if creating {
+		access = v.Access(a.login.Caller)
+	}
+	return access.Read(key, end)
+}
+
+// Lapsed reports whether the stream has no identity that v accepts, for a reason other than the age
+// of its token.
+func (a *WatchAuthorizer) Lapsed(v *statemachine.View) bool {
+	err := v.Access(a.login.Caller).Known()
+	return err != nil && err != rpctypes.ErrGRPCPermissionDenied
 }

@@ -52,6 +52,8 @@ type Link struct {
 	buffered, requiresLeader bool
 	// retries is set if the client is clientv3.
 	retries bool
+	// drains is set for a watch stream whose client may be clientv3, with or without its retries.
+	drains bool
 	// redirected reports that the stream was opened at an unhealthy member, and is about to end.
 	redirected bool
 	// cameBack reports that a keep-alive stream was opened while the member sent clients away,

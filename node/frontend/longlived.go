@@ -106,7 +106,7 @@ func (l *Link) follow(p phase) {
 
 // end ends the call without waiting for the member. clientv3's watchers learn where to resume.
 func (l *Link) end(err error) {
-	if l.kind == watchCall && l.retries {
+	if l.drains {
 		l.Call.Drain(err)
 	} else {
 		l.Call.End(err)

@@ -89,6 +89,10 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	l.requiresLeader = caller.RequiresLeader && m.Endless // a lock wait outlasts a lost leader
 	l.address = caller.Address
 	l.retries = caller.Retries
+	if l.kind == watchCall {
+		identifyWatchLibrary(&caller, b.Field("user-agent"))
+		l.drains = caller.HidesCancel
+	}
 	l.cameBack = l.kind == keepAliveCall && s.Member.Status().Health.Wait != 0
 	caller.Retries = caller.Retries && m.Unary || l.resumable() // clientv3 retries no other stream
 	redirect := m.Endless && l.shouldRedirect(s.Member.Status().Health) && s.expectsRecovery()
@@ -108,6 +112,15 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 		}
 		s.Host.Unlock()
 	}
+}
+
+// identifyWatchLibrary records how the end of a watch must be reported to the client. A program
+// that sets its own stream interceptor removes clientv3's header, so any Go client counts as that.
+// The other libraries report a cancellation. Node's also needs one: it would resume for ever.
+func identifyWatchLibrary(caller *call.Caller, userAgent string) {
+	isPython := strings.Contains(userAgent, "grpc-python")
+	caller.HidesCancel = caller.Retries || isPython || strings.Contains(userAgent, "grpc-go/")
+	caller.HidesRefusal = isPython
 }
 
 // expectsRecovery reports whether the member has been without a leader for less than

@@ -3,7 +3,6 @@ package serve
 import (
 	"hash/crc32"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -12,22 +11,21 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// clientv3 drops the reason for which a running watch is cancelled, unless that is a compaction,
-// and closes the channel with no error. So this file ends clientv3's whole stream instead.
+// clientv3 and python-etcd3 drop the reason for which a running watch is cancelled, unless that is
+// a compaction. Their programs see no error, so this file ends the whole stream instead.
 
 var markReauthenticates = mark.Rare("a watch stream ends, so that its client logs in again")
 
 // authorizer returns the stream's watch.Options.May. A client that has really lost access is
 // refused when it resumes, and clientv3 does report that.
 func (w *watchJob) authorizer(c *Call) func(*statemachine.View, []byte, []byte, bool) error {
-	may := c.carrier.Gate.MayWatch(c.caller)
-	if !c.caller.Retries {
-		return may
+	a := c.carrier.Gate.NewWatchAuthorizer(c.caller)
+	if !c.caller.HidesCancel {
+		return a.Authorize
 	}
 	return func(v *statemachine.View, key, end []byte, creating bool) error {
-		err := may(v, key, end, creating)
-		// The second check ignores an expiry, which the stream's running watches outlive.
-		if err == nil || creating && !w.loginMayHelp(c, may(v, key, end, false)) {
+		err := a.Authorize(v, key, end, creating)
+		if err == nil || creating && !(a.Lapsed(v) && w.loginMayHelp(c)) {
 			return err
 		}
 		markReauthenticates.Hit()
@@ -39,9 +37,9 @@ func (w *watchJob) authorizer(c *Call) func(*statemachine.View, []byte, []byte, 
 // loginMayHelp reports whether a new watch should be retried on a new stream, as its identity has
 // lapsed since the login. A client with a fixed token would retry for ever, so streams without
 // watches are retried only briefly. Once is too few, as concurrent logins can get the same token.
-func (w *watchJob) loginMayHelp(c *Call, denial error) bool {
+func (w *watchJob) loginMayHelp(c *Call) bool {
 	switch {
-	case denial == nil || denial == rpctypes.ErrGRPCPermissionDenied:
+	case !c.caller.Retries: // only clientv3 logs in for each stream
 		return false
 	case w.stream.Watchers() > 0:
 		return true
@@ -55,8 +53,8 @@ func (w *watchJob) loginMayHelp(c *Call, denial error) bool {
 // failInsteadOfCancel ends the stream where a step would cancel a watch that cannot continue, as
 // for an unreadable value. clientv3 does not retry the code, and reports it to all of its watches.
 func (w *watchJob) failInsteadOfCancel(c *Call) {
-	for i := 0; c.caller.Retries && i < len(w.out); i++ {
-		if r := &w.out[i]; r.CancelReason != "" && !r.Created {
+	for i := 0; c.caller.HidesCancel && i < len(w.out); i++ {
+		if r := &w.out[i]; r.CancelReason != "" && (!r.Created || c.caller.HidesRefusal) {
 			w.endErr = status.Error(codes.Aborted, r.CancelReason)
 			w.out = w.out[:i]
 		}

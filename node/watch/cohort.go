@@ -68,6 +68,9 @@ type watcher struct {
 	progressNotify bool // requested periodic progress notifications
 	sentEvents     bool // was sent events since the last progress interval
 	progressDue    bool
+	// resumesEarly is set while a watch without a start revision has had no response but its
+	// creation. clientv3 would resume it at that revision, instead of after it.
+	resumesEarly bool
 }
 
 func (c *cohort) matches(e statemachine.Event) bool {

@@ -59,6 +59,7 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 	w := &watcher{id: id, next: r.GetStartRevision(), fragment: r.GetFragment(), progressNotify: r.GetProgressNotify()}
 	if w.next == 0 {
 		w.next = head + 1
+		w.resumesEarly = true
 	}
 	w.sentUpTo = w.next - 1
 	markWatchFuture.HitIf(w.next > head+1)

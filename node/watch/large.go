@@ -75,6 +75,7 @@ func (s *Stream) appendLarge(l *Large, v *statemachine.View, out []Response) []R
 		}
 		w.sentEvents = true
 		w.sentUpTo = l.revision
+		w.resumesEarly = false
 		w.progressDue = false
 		out = append(out, r)
 	}

@@ -3,6 +3,9 @@ package watch
 import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // This file ends a stream whose client will resume its watches on a new one.
@@ -23,7 +26,8 @@ func (s *Stream) End() []Response {
 }
 
 // NotifyUnresumable queues a progress notification for each watcher whose client would resume at a
-// compacted revision. The notification stops before the first unsent event.
+// compacted revision, or at an event from before the watch. The notification stops before the first
+// unsent event.
 //
 // A watcher that has requested notifications gets one for any old revision, as this member may have
 // missed a compaction. The others get none: their programs may expect events in every response. Nor
@@ -44,11 +48,29 @@ func (s *Stream) NotifyUnresumable() {
 		for _, w := range c.watchers {
 			syncedRev := max(scannedRev, w.next-1)
 			atRisk := w.progressNotify || w.sentUpTo < v.CompactRevision()
-			if atRisk && w.sentUpTo < syncedRev {
+			if atRisk && w.sentUpTo < syncedRev || w.resumesEarly && s.hasEventAt(c, v, w.sentUpTo) {
 				s.progress.sentRev = max(s.progress.sentRev, syncedRev)
 				progress := Response{WatchID: w.id, Revision: syncedRev}
 				s.controlResponses = append(s.controlResponses, progress)
 			}
 		}
 	})
+}
+
+var markWouldRepeat = mark.Rare("a watch that ends would resume at an event from before it began")
+
+// hasEventAt reports whether a revision has an event for the cohort's watchers.
+func (s *Stream) hasEventAt(c *cohort, v *statemachine.View, rev int64) bool {
+	sp := c.topic.span
+	events, err := v.EventsIn([]byte(sp.start), sp.rangeEnd(), rev, rev, s.options.Seek)
+	if err != nil {
+		return false // it is compacted
+	}
+	for e, ok := events.Next(); ok && e.Revision().Main <= rev; e, ok = events.Next() {
+		if c.matches(e) {
+			markWouldRepeat.Hit()
+			return true
+		}
+	}
+	return false
 }

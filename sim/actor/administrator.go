@@ -295,7 +295,11 @@ func (a *administrator) drawUserAdd(name string) *pb.AuthUserAddRequest {
 	if a.Chance.Permille(150) {
 		return &pb.AuthUserAddRequest{Name: name, Options: &authpb.UserAddOptions{NoPassword: true}}
 	}
-	return &pb.AuthUserAddRequest{Name: name, Password: a.drawPassword(), HashedPassword: a.drawForgedHash()}
+	r := &pb.AuthUserAddRequest{Name: name, Password: a.drawPassword(), HashedPassword: a.drawForgedHash()}
+	if a.passwordRNG.Permille(200) { // as some tools add a certificate's user
+		return &pb.AuthUserAddRequest{Name: name}
+	}
+	return r
 }
 
 // drawForgedHash sometimes returns a hash to send with a password. Members must compute their own.

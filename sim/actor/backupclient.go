@@ -10,7 +10,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/replicas"
+	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/prng"
@@ -25,6 +27,8 @@ type backupClient struct {
 	*client.Connection
 	compactionRNG *prng.Source // see checkMidCompaction
 	followsPlan   bool         // a plan dictates the backups
+	// leaderless is when each member last lost its leader. It is never iterated.
+	leaderless map[*cluster.Seat]int64
 }
 
 // addBackupClient adds one to some runs.
@@ -38,7 +42,14 @@ func newBackupClient(a *Actors) *backupClient {
 	c := &client.Connection{Run: a.Clients, ID: backupClientID, Chance: a.World.Stream("archivist"), At: a.Seats[0],
 		Part: a.Part}
 	a.ActAs(c, "archivist", client.RootUser, client.RootUser, client.StaffUser)
-	return &backupClient{Connection: c, compactionRNG: a.World.Stream("unfinished compactions")}
+	b := &backupClient{Connection: c, compactionRNG: a.World.Stream("unfinished compactions"),
+		leaderless: map[*cluster.Seat]int64{}}
+	a.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
+		if s.Leader == 0 {
+			b.leaderless[p.Seat] = a.Now()
+		}
+	})
+	return b
 }
 
 func (c *backupClient) scheduleNext() {
@@ -59,11 +70,22 @@ type backupDownload struct {
 	member    *cluster.Seat
 	file      []byte
 	lastChunk []byte // the checksum, once the backup is complete
+	began     int64
+	// acknowledged is the last entry that a client had seen succeed by then, or 0 if the member had
+	// no leader.
+	acknowledged uint64
 }
 
 // takeBackup streams a snapshot. The client stalls after some chunks.
 func (c *backupClient) takeBackup() {
-	download := &backupDownload{backupClient: c, member: c.At}
+	download := &backupDownload{backupClient: c, member: c.At, began: c.Run.Now()}
+	if p := c.At.Process; p != nil && p.Member.Status().Leader != 0 {
+		for i := range c.Run.History {
+			if o := &c.Run.History[i]; o.Outcome == linearizability.Answered {
+				download.acknowledged = max(download.acknowledged, o.Index)
+			}
+		}
+	}
 	r := &pb.SnapshotRequest{}
 	call := c.Prepare(c.Chance.Duration(time.Second, 20*time.Second), r, func(reply client.Reply) {
 		c.Run.Checks.Saving = nil
@@ -104,6 +126,11 @@ func (d *backupDownload) restore() {
 	v := m.Published()
 	b := &replicas.Backup{Client: d.ID, Revision: v.Revision(), CompactRevision: v.CompactRevision(), Alarms: len(v.Alarms())}
 	b.Index, _ = v.Applied()
+	if b.Index < d.acknowledged && d.leaderless[d.member] < d.began {
+		run.Failf("a snapshot from a member with a leader has all acknowledged writes",
+			"%s has sent the state after entry %d, but entry %d was acknowledged before the call",
+			d.member.Name, b.Index, d.acknowledged)
+	}
 	b.AuthEnabled, b.AuthRevision = v.Auth()
 	v.Leases(func(l statemachine.Lease) bool {
 		b.Leases = append(b.Leases, l.ID)

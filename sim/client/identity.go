@@ -164,7 +164,7 @@ func (i *identity) login() {
 	if i.loginFailed {
 		guessPermille = 500 // the last password change may have an unknown outcome
 	}
-	if i.rng.Permille(guessPermille) || req.Password == "" {
+	if i.rng.Permille(guessPermille) || req.Password == "" && i.loginFailed {
 		req.Password = Passwords[i.rng.Intn(len(Passwords))]
 	}
 	var op int
@@ -203,7 +203,9 @@ type fakeSecrets struct{ rng *prng.Source }
 var _ call.Secrets = fakeSecrets{}
 
 // Hash implements call.Secrets.
-func (fakeSecrets) Hash(password string) ([]byte, error) { return []byte(model.HashOf(password)), nil }
+func (fakeSecrets) Hash(password string, _ []byte) ([]byte, error) {
+	return []byte(model.HashOf(password)), nil
+}
 
 // Matches implements call.Secrets.
 func (fakeSecrets) Matches(hash []byte, password string) bool {

@@ -41,8 +41,9 @@ type watchStream struct {
 	// initialRNG has the watcher's RNG states when the stream opened, for a plan.
 	initialRNG [2]uint64
 
-	options watch.Options
-	packing packingChecker
+	options      watch.Options
+	packing      packingChecker
+	earlyResumes earlyResumes
 	// applied is the member's applied index at the last step, which ran at steppedAt.
 	applied      uint64
 	steppedAt    time.Duration
@@ -170,6 +171,7 @@ func (s *watchStream) sendResponse(m proto.Message) {
 		s.link.runtime.fail(s.link, "no watch of clientv3 ends silently",
 			"it cancels watch %d: %s", resp.GetWatchId(), resp.GetCancelReason())
 	}
+	s.trackResumes(resp)
 	if resp.GetCreated() && len(s.appliedAtCreate) > 0 {
 		from = s.appliedAtCreate[0]
 		s.appliedAtCreate = s.appliedAtCreate[1:]
@@ -196,6 +198,10 @@ func (s *watchStream) onFinished(err error) {
 	justified := refused || aborted || evicted || redirected || failed || s.replacesCancel(err)
 	if !s.link.cancelled && !justified {
 		run.Failf("a stream of watches goes on, and a response that has begun is sent to its end", "%s ends the stream of watcher %d: %v", s.To.Name, s.watcher.ID, err)
+	}
+	if !s.link.cancelled && s.link.caller.Retries &&
+		(err == watch.ErrReauthenticate || errors.Is(err, node.ErrElsewhere)) {
+		s.checkResumes()
 	}
 	s.Finish(err, func() {})
 }

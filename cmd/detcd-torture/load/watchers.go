@@ -49,6 +49,9 @@ func startWatchers(p *Phase) *watchers {
 				c.recordResult(err)
 				c.disconnect()
 				previous = s.records
+				if err != nil && strings.Contains(err.Error(), revisionTooLarge) {
+					clear(previous[:]) // they would fail again
+				}
 			}
 		})
 	}
@@ -59,6 +62,9 @@ func (w *watchers) close() {
 	w.cancel()
 	w.wg.Wait()
 }
+
+// revisionTooLarge is in the reason for which detcd ends a watch that it has no memory for.
+const revisionTooLarge = "the events of revision"
 
 // watchStream is one stream. Watch id n has record n-1.
 type watchStream struct {
@@ -213,7 +219,7 @@ func (s *watchStream) record(received watches.Told) {
 		}
 		if matches {
 			r.Told = append(r.Told, received)
-			r.Unread = s.Detcd && strings.Contains(m.CancelReason, "the events of revision")
+			r.Unread = s.Detcd && strings.Contains(m.CancelReason, revisionTooLarge)
 		}
 	}
 	if m.Created {

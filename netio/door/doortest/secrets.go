@@ -14,7 +14,9 @@ var _ call.Secrets = Secrets{}
 const hashPrefix = "hash of "
 
 // Hash implements call.Secrets.
-func (Secrets) Hash(password string) ([]byte, error) { return []byte(hashPrefix + password), nil }
+func (Secrets) Hash(password string, _ []byte) ([]byte, error) {
+	return []byte(hashPrefix + password), nil
+}
 
 // Matches implements call.Secrets.
 func (Secrets) Matches(hash []byte, password string) bool {

@@ -62,8 +62,14 @@ func TestWatch_ALargeRevision(t *testing.T) {
 				}
 				w := watchAll(t, client, test.fragment, options...)
 				s.Apply(deleteAll)
+				if test.tight && !test.fragment && door == "gzip" { // Go clients may hide a cancellation
+					if _, err := w.Recv(); !strings.Contains(fmt.Sprint(err), "no memory") {
+						t.Errorf("the stream ends with %v", err)
+					}
+					return
+				}
 				r := w.next()
-				if test.tight && !test.fragment && door != "grpc" {
+				if test.tight && !test.fragment && door == "gateway" {
 					if !r.Canceled || !strings.Contains(r.CancelReason, "no memory") {
 						t.Errorf("%d events, reason %q", len(r.Events), r.CancelReason)
 					}

@@ -52,11 +52,15 @@ func (p *Passwords) Key() string { return NewKey() }
 // NewKey returns a random key for signing tokens.
 func NewKey() string { return rand.Text() + rand.Text() }
 
-// Hash implements call.Secrets.
-func (p *Passwords) Hash(password string) ([]byte, error) {
+// Hash implements call.Secrets. It replaces a current hash whose cost is too low.
+func (p *Passwords) Hash(password string, current []byte) ([]byte, error) {
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), p.cost)
 	if errors.Is(err, bcrypt.ErrPasswordTooLong) {
 		return nil, status.Error(codes.InvalidArgument, "etcdserver: password must be at most 72 bytes")
+	}
+	cost, _ := bcrypt.Cost(current) // 0 if it is no hash
+	if cost >= p.cost && p.Matches(current, password) {
+		return current, nil
 	}
 	return hash, err
 }

@@ -10,11 +10,11 @@ import (
 
 func TestPasswords(t *testing.T) {
 	s := NewPasswords(bcrypt.MinCost)
-	hash, err := s.Hash("right")
+	hash, err := s.Hash("right", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, err := s.Hash("right")
+	other, err := s.Hash("right", nil)
 	if err != nil || string(other) == string(hash) {
 		t.Errorf("two hashes of one password are equal: %v", err)
 	}
@@ -31,7 +31,7 @@ func TestPasswords(t *testing.T) {
 			t.Error("a password matches where there is none")
 		}
 	}
-	if _, err := s.Hash(strings.Repeat("x", 73)); err == nil {
+	if _, err := s.Hash(strings.Repeat("x", 73), nil); err == nil {
 		t.Error("a password was cut off in silence")
 	}
 	if one, other := s.Key(), s.Key(); one == other {
@@ -63,7 +63,7 @@ func TestPasswords_RefusesAsSlowlyAsAHashIs(t *testing.T) {
 // Who logs in again does not wait for another hash.
 func TestPasswords_KnowWhatWasRight(t *testing.T) {
 	s := NewPasswords(bcrypt.MinCost)
-	hash, err := s.Hash("right")
+	hash, err := s.Hash("right", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,5 +72,29 @@ func TestPasswords_KnowWhatWasRight(t *testing.T) {
 	}
 	if s.Matches(hash, "wrong") || s.Knows(hash, "wrong") {
 		t.Error("a wrong password")
+	}
+}
+
+func TestPasswords_TheSamePasswordKeepsItsHash(t *testing.T) {
+	password := strings.Repeat("x", 72)
+	current, err := NewPasswords(5).Hash(password, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		cost     int
+		password string
+		kept     bool
+	}{
+		"the same":         {5, password, true},
+		"at a lower cost":  {4, password, true},
+		"at a higher cost": {6, password, false},
+		"another":          {5, "another", false},
+		"too long":         {5, password + "y", false},
+	} {
+		hash, _ := NewPasswords(c.cost).Hash(c.password, current)
+		if kept := string(hash) == string(current); kept != c.kept {
+			t.Errorf("%s: the hash is kept: %v", name, kept)
+		}
 	}
 }

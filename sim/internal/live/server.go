@@ -149,7 +149,10 @@ func (*server) Unlock()                {}
 // passwords implements call.Secrets at bcrypt's lowest cost, to keep tests fast.
 type passwords struct{}
 
-func (passwords) Hash(password string) ([]byte, error) {
+func (p passwords) Hash(password string, current []byte) ([]byte, error) {
+	if p.Matches(current, password) {
+		return current, nil
+	}
 	return bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
 }
 

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/sim"
 )
 
@@ -188,7 +189,7 @@ func (c *coordinator) stopped() bool {
 // process if a run times out.
 func (c *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	cmd := exec.Command(c.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+c.flags.outputDir, fmt.Sprintf("-mixed=%v", c.flags.mixed), "-without="+c.flags.without)
-	cmd.Args = append(cmd.Args, "-limit="+c.flags.limit.String(), "-kind="+c.flags.kind)
+	cmd.Args = append(cmd.Args, "-limit="+parse.FormatDuration(c.flags.limit), "-kind="+c.flags.kind)
 	if kinds := uint64(len(c.flags.kinds())); kinds > 1 {
 		cmd.Args = append(cmd.Args, "-kind="+allKinds)
 		n *= kinds

@@ -77,13 +77,13 @@ func TestCommandLine(t *testing.T) {
 		{"-plan=bad.plan", 1, `^seed=[^\n]*\nthe plan violated the invariant: `, "^$"},
 		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,30}PASS: 2 of 2 seeds \(32 to 33\)\n$`,
 			`^0/2 seeds.*\n1/2 seeds.*\n2/2 seeds, 0 failed\n$`},
-		{"-from=32 -for=1ns -kind=liveness", 0, `PASS: 20 of 20 seeds \(32 to 51\)\n$`, "left"},
+		{"-from=32 -for=1ms -kind=liveness", 0, `PASS: 20 of 20 seeds \(32 to 51\)\n$`, "left"},
 		{"-from=32 -seeds=1 -marks", 0, `^marks +\d+ of \d+ reached.*\nPASS[^\n]*\n$`, "1/1"},
-		{"-seed=42 -limit=1ns", 1, "^$", `loop at event \d+.*debug -at=\d+ -seed=42\n.*sim.Simulate`},
-		{"-from=4 -seeds=2 -limit=1ns -kind=whole", 1,
+		{"-seed=42 -limit=1ms", 1, "^$", `loop at event \d+.*debug -at=\d+ -seed=42\n.*sim.Simulate`},
+		{"-from=4 -seeds=2 -limit=1ms -kind=whole", 1,
 			`-seed=4\nStopped early.*\nFAIL: 1 of 1 seeds failed: 4 \(1 timed out or crashed\)\n$`,
 			`\nseed=4 result=FAILED`}, // make canary needs the seed at the start of a line
-		{"-from=4 -seeds=2 -limit=1ns -keep-going", 1,
+		{"-from=4 -seeds=2 -limit=1ms -keep-going", 1,
 			`FAIL: 2 of 2 seeds failed: 4/liveness 5/liveness `, "2 failed"},
 	} {
 		stdout, stderr, code := execute(t, dir, c.args)

@@ -16,13 +16,13 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
 	"github.com/detcd/detcd/cmd/detcd-torture/internal/pressure"
 	"github.com/detcd/detcd/cmd/internal/parse"
+	"github.com/detcd/detcd/node/shellword"
 )
 
 const usage = `Usage: detcd-torture [flags]
@@ -154,11 +154,7 @@ func (o options) reproCommand(seed uint64) string {
 	if o.etcd != nil {
 		args = append(args, "-etcd", o.etcd.Path)
 	}
-	args = append(args, "-dir", o.dir, "-for", o.seedDuration.String(), "-seed", fmt.Sprint(seed))
-	for i, arg := range args {
-		if strings.ContainsAny(arg, " \t'\"$&;()<>|*?") {
-			args[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(args, " ")
+	args = append(args, "-dir", o.dir, "-for", parse.FormatDuration(o.seedDuration),
+		"-seed", fmt.Sprint(seed))
+	return shellword.Join(args...)
 }

@@ -53,7 +53,6 @@ func TestBackupFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--backup-keep needs --backup-to":      {"--backup-keep=1h"},
 		"--backup-recipient needs --backup-to": {"--backup-recipient=HIDDEN"},
-		"--backup-keep is -1h":                 {to, "--backup-keep=-1h"},
 		"--backup-recipient":                   {to, "--backup-recipient=AGE-SECRET-KEY-1HIDDEN"},
 		"--backup-to":                          {"--backup-to=s3://me:HIDDEN@bucket/prefix"},
 	} {

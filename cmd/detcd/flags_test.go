@@ -469,8 +469,8 @@ func TestRepairCommand_IsForAShell(t *testing.T) {
 		want string
 	}{
 		{[]string{"--name", "a b", "--data-dir=/x"}, "", `/bin/detcd --name 'a b' --data-dir=/x --repair-from-peers`},
-		{[]string{"--name=it's", "--repair-from-peers"}, "", `/bin/detcd '--name=it'\''s' --repair-from-peers`},
-		{[]string{"--config-file", "c.yml"}, "c.yml", `echo 'repair-from-peers: true' >> 'c.yml' && /bin/detcd --config-file c.yml`},
+		{[]string{"--name=it's", "--repair-from-peers"}, "", `/bin/detcd --name="it's" --repair-from-peers`},
+		{[]string{"--config-file", "c.yml"}, "c.yml", `echo 'repair-from-peers: true' >> c.yml && /bin/detcd --config-file c.yml`},
 	} {
 		if got := repairCommand("/bin/detcd", test.args, test.file); got != test.want {
 			t.Errorf("%q: %s, want %s", test.args, got, test.want)

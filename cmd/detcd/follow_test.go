@@ -40,7 +40,6 @@ func TestFollowFlags_AreRefusedWithoutTheirSecrets(t *testing.T) {
 		"no URL uses TLS":                   {one, "--follow-cacert=" + ca},
 		empty:                               {"--follow=https://127.0.0.1:1", "--follow-cacert=" + empty},
 		"--follow-compare-interval is 0":    {one, "--follow-compare-interval=0"},
-		"--follow-compare-interval is -1s":  {one, "--follow-compare-interval=-1s"},
 	} {
 		_, err := backupSettings(t, args...)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "HIDDEN") {

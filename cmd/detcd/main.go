@@ -30,6 +30,7 @@ import (
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/shellword"
 )
 
 // Exit codes, as in etcd.
@@ -173,21 +174,11 @@ func repairCommand(program string, args []string, file string) string {
 	if file == "" && !slices.Contains(args, "--repair-from-peers") {
 		words = append(words, "--repair-from-peers")
 	}
-	for i, w := range words {
-		if w == "" || strings.ContainsFunc(w, func(r rune) bool { return !isShellSafe(r) }) {
-			words[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-		}
-	}
-	command := strings.Join(words, " ")
+	command := shellword.Join(words...)
 	if file != "" {
-		command = "echo 'repair-from-peers: true' >> '" + strings.ReplaceAll(file, "'", `'\''`) + "' && " + command
+		command = "echo 'repair-from-peers: true' >> " + shellword.Quote(file) + " && " + command
 	}
 	return command
-}
-
-// isShellSafe reports whether r needs no quoting in a shell.
-func isShellSafe(r rune) bool {
-	return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)
 }
 
 // redactArgs returns the arguments with secrets masked, for the log.

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dustin/go-humanize"
-
 	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/node"
 )
@@ -23,13 +21,12 @@ func parseRetainLog(text string) (r node.Retained, err error) {
 	for part := range strings.SplitSeq(text, ",") {
 		part = strings.TrimSpace(part)
 		age, errTime := parse.Duration(part)
-		size, errSize := humanize.ParseBytes(part)
-		isSmallNumber := size < minUnitlessRetainBytes && strings.Trim(part, "0123456789.") == ""
+		size, errSize := parse.SizeFrom(part, minUnitlessRetainBytes)
 		switch {
 		case errTime == nil && age > 0 && r.For == 0:
 			r.For = age
-		case errTime != nil && errSize == nil && !isSmallNumber && size > 0 && size < 1<<62 && r.Bytes == 0:
-			r.Bytes = int64(size)
+		case errTime != nil && errSize == nil && size > 0 && size < 1<<62 && r.Bytes == 0:
+			r.Bytes = size
 		default:
 			return r, fmt.Errorf("--retain-log=%q: expected a duration (24h), a size (10GiB), or "+
 				"both (24h,10GiB)", text)

@@ -16,7 +16,7 @@ func TestParseMoment(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 7e8, time.FixedZone("", 3600))
 	for text, want := range map[string]string{
 		"10m":                       "10:50:00",
-		"0.25d":                     "05:00:00",
+		"6h":                        "05:00:00",
 		"2030-01-02T09:00:00.9Z":    "09:00:00",
 		"1h30s":                     "09:59:30",
 		"2030-01-02T09:00:00Z":      "09:00:00",

@@ -101,7 +101,7 @@ var allAdvice = []advice{
 	{"node/boot/compare.go", "--repair-from-peers", "the same, and that one knows the member, which has lost its data", "netio/server TestRepairFromPeers_AfterRefusedStarts"},
 	{"netio/server/recorder/problems.go", "detcdctl alarm disarm", "members differ, and none is in the majority; or space is short", "netio/e2e TestPages_Corruption"},
 	{"netio/server/recorder/problems.go", "--repair-from-peers", "a member differs from the majority", "netio/e2e TestCorruption_AMemberWithAWrongStateIsReplaced"},
-	{"netio/server/recorder/problems.go", "detcdctl snapshot save FILE", "the files of a member were moved away", "netio/server TestFiles_AreMissedByAnIdleMember"},
+	{"netio/server/recorder/problems.go", "detcdctl snapshot save FILE --consistency=s", "the files of a member were moved away", "netio/server TestFiles_AreMissedByAnIdleMember"},
 	{"netio/server/recorder/problems.go", "detcdctl report", "the event loop is stuck", "cmd/detcdctl TestReport_OfAMemberThatIsStuck"},
 	{"netio/server/recorder/problems.go", "detcdctl top --cluster", "the bucket for backups is dead", "netio/e2e TestBucket_DiesAndCatchesUp"},
 	{"netio/door/web/ui.go", "detcdctl ui", "a member serves no page", "netio/e2e TestAdvice_OfAMemberWithoutThePage"},

@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/etcddir"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/shellword"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -120,7 +120,7 @@ func requireSingleMember(dir *etcddir.Dir, singleMemberCluster string) error {
 		"written. Stop all members. Then either import the same directory once for each member, "+
 		"with all of them in --initial-cluster; or import on ONE machine only, with "+
 		"--initial-cluster=%s and add the others with empty directories. See docs/offline.md, "+
-		"or docs/migration.md for kubeadm", show.Plain(singleMemberCluster))
+		"or docs/migration.md for kubeadm", shellword.Quote(singleMemberCluster))
 }
 
 // compareEtcd returns an error if another member's directory has later entries.
@@ -189,9 +189,9 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 			if data.Early != nil {
 				fmt.Fprintf(out, "%s.\n", data.Early)
 			}
-			fmt.Fprintf(out, "%s holds the data of member %x, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%[1]s. It is a single-member cluster.\n",
+			fmt.Fprintf(out, "%s holds the data of member %x, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%s. It is a single-member cluster.\n",
 				destDir, self, data.Index, data.Term, state.Revision(),
-				show.Plain(state.Members()[0].Name))
+				shellword.Quote(state.Members()[0].Name), shellword.Quote(destDir))
 			return nil
 		},
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/shellword"
 )
 
 // recoverCommand creates a cluster from one member's data after quorum loss.
@@ -92,6 +93,6 @@ func printRecovered(out io.Writer, opts *atrest.Recovery, revisions *revisionFla
 	fmt.Fprintln(out, "Start the member with its previous flags.")
 	for _, m := range result.Kept {
 		fmt.Fprintf(out, "Then start %s with an empty data directory, --initial-cluster-state=existing and --initial-cluster=%s. Promote it: detcdctl member promote %x\n",
-			show.Plain(m.Name), show.Plain(result.InitialCluster()), uint64(m.ID))
+			show.Plain(m.Name), shellword.Quote(result.InitialCluster()), uint64(m.ID))
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/shellword"
 )
 
 // A member that joins a running cluster was added there (MemberAdd) with its peer URLs. It fetches
@@ -125,7 +126,8 @@ func notAddedError(peerURL string, cluster uint64, members []*pb.Member, own []s
 	return &mismatchError{fmt.Sprintf("error validating peerURLs: no member of cluster %x has the peer "+
 		"URLs %s, which --initial-cluster sets for this member; %s lists %s. Add this member "+
 		"first: `detcdctl member add NAME --peer-urls=%s`, or start it with the peer URLs that "+
-		"it was added with"+seeAdd, cluster, urls, peerURL, formatMembers(members), urls)}
+		"it was added with"+seeAdd, cluster, urls, peerURL, formatMembers(members),
+		shellword.Quote(urls))}
 }
 
 // memberMismatchError reports how --initial-cluster differs from the member list. etcd has the same
@@ -137,5 +139,6 @@ func memberMismatchError(peerURL string, cluster uint64, c *comparison) error {
 	}
 	return &mismatchError{fmt.Sprintf("error validating peerURLs: %s: --initial-cluster does not match "+
 		"cluster %x, according to %s: %s. Start with --initial-cluster=%s",
-		mismatch, cluster, peerURL, strings.Join(c.differences(), "; "), c.expectedFlag())}
+		mismatch, cluster, peerURL, strings.Join(c.differences(), "; "),
+		shellword.Quote(c.expectedFlag()))}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/shellword"
 	"github.com/detcd/detcd/node/wal"
 )
 
@@ -165,7 +166,7 @@ func (s *Start) checkNested() error {
 	}
 	return fmt.Errorf("%s has a member only in its subdirectory %s (nothing was changed). To "+
 		"serve that data, run `detcd --data-dir %s`. For a new member, choose another directory",
-		s.DataDir, datadir.NestedName, nested)
+		s.DataDir, datadir.NestedName, shellword.Quote(nested))
 }
 
 func (s *Start) open() error {

@@ -36,6 +36,7 @@ import (
 	"path/filepath"
 
 	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/node/shellword"
 )
 
 // Names in a data directory.
@@ -269,7 +270,7 @@ func (fsys files) locateWAL(path, walDir string, l layout) (string, error) {
 	case fsys.hasWAL(defaultPath):
 		return "", fmt.Errorf("%s: %w: there is none in %s, but there is one in %s: start without --wal-dir, or move it", path, ErrWALPlace, dir, defaultPath)
 	case fsys.hasWAL(lastPath):
-		return "", fmt.Errorf("%s: %w: there is none in %s, but there is one in %s: start with --wal-dir=%s, or move it", path, ErrWALPlace, dir, lastPath, stored.WALDir)
+		return "", fmt.Errorf("%s: %w: there is none in %s, but there is one in %s: start with --wal-dir=%s, or move it", path, ErrWALPlace, dir, lastPath, shellword.Quote(stored.WALDir))
 	case requested != stored.WAL:
 		return "", fmt.Errorf("%s: %w: there is none in %s; when the member last ran, it was in "+
 			"%s: mount its disk, or set --wal-dir to its new location",

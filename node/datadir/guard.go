@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+
+	"github.com/detcd/detcd/node/shellword"
 )
 
 // etcd must not start on detcd's data: it would remove the WAL, and begin with an empty store. Nor
@@ -126,7 +128,8 @@ func (fsys files) refuseEtcdDir(dir string) error {
 		"and run `detcdutl import --from %s --data-dir NEW`. Migrate a cluster of several members "+
 		"as a whole, never member by member: see docs/migration.md. "+
 		"Or start detcd with another --data-dir beside the "+
-		"running etcd, and copy its keys: `detcdctl make-mirror --endpoints=ETCD DETCD`", dir, ErrStockEtcd, dir)
+		"running etcd, and copy its keys: `detcdctl make-mirror --endpoints=ETCD DETCD`",
+		dir, ErrStockEtcd, shellword.Quote(dir))
 }
 
 // refuseEtcdWAL returns ErrStockEtcd if walDir has etcd's WAL.

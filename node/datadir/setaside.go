@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/detcd/detcd/node/shellword"
 )
 
 // A set-aside empties a data directory for a restore or a join. It renames files within their
@@ -45,7 +47,7 @@ func PlanSetAside(base Files, path, walDir string) (*SetAside, error) {
 			return s, cmp.Or(err, s.checkResumedWAL())
 		}
 		return nil, fmt.Errorf("an interrupted set-aside had --wal-dir=%s: repeat it with that",
-			s.walDir)
+			shellword.Quote(s.walDir))
 	}
 	last := *s
 	repeated := last.readMarker(SetAsideName) == nil && last.walDir == walDir

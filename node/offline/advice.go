@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/shellword"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -63,7 +64,7 @@ func (i *Intact) InitialCluster(name string) string {
 			entries = append(entries, memberName+"="+u)
 		}
 	}
-	return shellQuote(strings.Join(entries, ","))
+	return shellword.Quote(strings.Join(entries, ","))
 }
 
 // newDir returns the target directory of restoreCommand.
@@ -71,25 +72,15 @@ func (i *Intact) newDir() string { return filepath.Clean(i.data.Dir) + ".intact"
 
 // restoreCommand returns the command that salvages the data.
 func (i *Intact) restoreCommand() string {
-	from := shellQuote(i.data.Dir)
+	from := shellword.Quote(i.data.Dir)
 	if i.data.LogDir != "" {
-		from += " --from-wal-dir " + shellQuote(i.data.LogDir)
+		from += " --from-wal-dir " + shellword.Quote(i.data.LogDir)
 	}
 	drop := ""
 	if i.salvage.Loss.Any() {
 		drop = " --drop-lost-keys"
 	}
-	return fmt.Sprintf("`detcdutl restore --from %s --data-dir %s --to-revision %d%s`", from, shellQuote(i.newDir()), i.salvage.Revision, drop)
-}
-
-// shellQuote quotes word for a shell, if necessary.
-func shellQuote(word string) string {
-	if word != "" && !strings.ContainsFunc(word, func(r rune) bool {
-		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-_./:=,@%+", r))
-	}) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	return fmt.Sprintf("`detcdutl restore --from %s --data-dir %s --to-revision %d%s`", from, shellword.Quote(i.newDir()), i.salvage.Revision, drop)
 }
 
 // Say returns recovery advice, to be appended to an error message.
@@ -104,7 +95,7 @@ func (i *Intact) Say() string {
 	}
 	return fmt.Sprintf("All data up to revision %d is intact%s. %s creates a new cluster from "+
 		"it; then start with --data-dir=%s (see docs/disaster-recovery.md#salvage-a-damaged-member)",
-		i.salvage.Revision, exception, i.restoreCommand(), shellQuote(i.newDir()))
+		i.salvage.Revision, exception, i.restoreCommand(), shellword.Quote(i.newDir()))
 }
 
 // withDropAdvice adds recovery advice to a LostError.

@@ -24,18 +24,17 @@ func checkParser[T comparable](t *testing.T, read func(string) (T, error), good 
 func TestDuration(t *testing.T) {
 	const day = 24 * time.Hour
 	checkParser(t, Duration, map[string]time.Duration{
-		"0": 0, "0d": 0, "168h0m0s": 7 * day, "-1h": -time.Hour, "5µs": 5000, " 30d\n": 30 * day,
-		"1w": 7 * day, "1.5d": 36 * time.Hour, "1d12h": 36 * time.Hour, "7 days": 7 * day,
-		"1h 30min": 90 * time.Minute,
-	}, "", "30", "1.5", "d", "1d2", "1M", "1y", "1 month", "10 m", "1,5d", "1..5d", "1d-1h",
+		"0": 0, "0d": 0, "168h0m0s": 7 * day, " 30d\n": 30 * day, "1w": 7 * day,
+		"1d12h": 36 * time.Hour, "90s": 90 * time.Second, "500ms": time.Second / 2,
+	}, "", "30", "1.5", "d", "1d2", "1M", "1 month", "10 m", "1,5d", "1.5d", "-1h", "1d-1h",
 		"300000d", "100000d100000d")
 }
 
 func TestSize(t *testing.T) {
 	checkParser(t, Size, map[string]int64{
-		"0": 0, "-1": -1, "8000000": 8e6, "0x200000": 2 << 20, "2_000_000": 2e6, "2G": 2e9,
+		"0": 0, "-1": -1, "8000000": 8e6, "010000000": 1e7, "2G": 2e9, "-1G": -1e9,
 		"2GiB": 2 << 30, "2Gi": 2 << 30, "512m": 512e6, "1.5 GB": 15e8, "512B": 512, "0GiB": 0,
-	}, "", "512", "65536", "2.5", "0.5", "1,5G", "9EiB", "-1G", "50%", "GiB", "0x200", "4_096", "0.5B")
+	}, "", "512", "65536", "2.5", "0.5", "1,5G", "9EiB", "50%", "GiB", "0x200000", "4_096", "0.5B")
 	checkParser(t, Bytes, map[string]int64{"512": 512, "1KiB": 1024}, "0.5")
 }
 

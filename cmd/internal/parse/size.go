@@ -3,8 +3,8 @@ package parse
 import (
 	"errors"
 	"math"
-	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/dustin/go-humanize"
 )
@@ -15,17 +15,17 @@ var errSize = errors.New("expected a size with a unit, such as 512MiB, 2Gi or 2G
 const bareSizeMin = 1 << 20
 
 // Bytes reads an integer, or a size with a unit: 2G and 2GB are decimal, 2Gi and 2GiB binary. It is
-// for settings whose name implies a count of bytes.
+// for settings whose name implies a count of bytes. A negative one turns such a setting off.
 func Bytes(text string) (int64, error) {
-	text = strings.TrimSpace(text)
-	if n, err := strconv.ParseInt(text, 0, 64); err == nil {
-		return n, nil
-	}
+	text, negative := strings.CutPrefix(strings.TrimSpace(text), "-")
 	n, err := humanize.ParseBytes(text)
 	// The library reads 1,5G as 15G, and rounds 0.5 down to 0, which selects a default.
 	roundedToZero := n == 0 && strings.ContainsAny(text, "123456789")
 	if err != nil || n > math.MaxInt64 || strings.Contains(text, ",") || roundedToZero {
 		return 0, errSize
+	}
+	if negative {
+		return -int64(n), nil
 	}
 	return int64(n), nil
 }
@@ -37,15 +37,8 @@ func Size(text string) (int64, error) { return SizeFrom(text, bareSizeMin) }
 // SizeFrom is Size for a setting where a bare number means bytes only from bareMin on.
 func SizeFrom(text string, bareMin int64) (int64, error) {
 	n, err := Bytes(text)
-	if 0 < n && n < bareMin && isBare(text) {
+	if 0 < n && n < bareMin && !strings.ContainsFunc(text, unicode.IsLetter) {
 		return 0, errSize
 	}
 	return n, err
-}
-
-func isBare(text string) bool {
-	text = strings.TrimSpace(text)
-	_, errInt := strconv.ParseInt(text, 0, 64)
-	_, errFloat := strconv.ParseFloat(text, 64)
-	return errInt == nil || errFloat == nil
 }

@@ -43,7 +43,7 @@ var (
 // A program that calls it imports time/tzdata, as containers often have no zone files.
 func Time(text string, now time.Time) (time.Time, error) {
 	text = strings.Join(strings.Fields(text), " ")
-	if ago, err := Duration(strings.TrimSuffix(text, " ago")); err == nil && ago >= 0 {
+	if ago, err := Duration(text); err == nil {
 		return now.Add(-ago), nil
 	}
 	if digits, ok := strings.CutPrefix(text, "@"); ok {

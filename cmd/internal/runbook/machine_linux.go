@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/detcd/detcd/netio/tls/tlstest"
+	"github.com/detcd/detcd/node/shellword"
 )
 
 //go:embed session.bash
@@ -163,8 +164,7 @@ func (m *Machine) Setenv(name, value string) {
 	m.mu.Lock()
 	m.env = append(m.env, name+"="+value)
 	m.mu.Unlock()
-	quoted := "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
-	m.appendLine("/session", "export "+name+"="+quoted)
+	m.appendLine("/session", "export "+name+"="+shellword.Quote(value))
 }
 
 func (m *Machine) appendLine(path, line string) {

@@ -280,8 +280,8 @@ func (d *diagnosis) checkResources() {
 
 func (d *diagnosis) checkDisk() {
 	if d.filesMissing {
-		d.addUrgent("Back up the data with `detcdctl snapshot save FILE`. Then put the same directory "+
-			"back, and the member resumes. See docs/corruption.md#missing-files.",
+		d.addUrgent("Back up the data with `detcdctl snapshot save FILE --consistency=s`. Then "+
+			"put the same directory back, and the member resumes. See docs/corruption.md#missing-files.",
 			"This member rejects writes: its files were deleted or moved, or their volume was "+
 				"unmounted.")
 	}

@@ -15,16 +15,28 @@ import (
 // Quote returns text as one argument for bash. Printable text is also valid for any POSIX shell. No
 // argument can hold a NUL byte, so such text becomes the empty one.
 func Quote(text string) string {
-	// An argument's = needs no quotes, and --flag=value is easier to read without them.
-	parts := strings.Split(text, "=")
-	for i, part := range parts {
-		quoted, err := syntax.Quote(part, syntax.LangBash)
+	var quoted strings.Builder
+	for {
+		// An argument's = needs no quotes, and --flag=value is easier to read without them. The
+		// library quotes for scripts, so it leaves a ! to an interactive shell's history expansion.
+		end := strings.IndexAny(text, "=!")
+		if end < 0 {
+			end = len(text)
+		}
+		part, err := syntax.Quote(text[:end], syntax.LangBash)
 		if err != nil {
 			return "''"
 		}
-		parts[i] = quoted
+		quoted.WriteString(part)
+		if end == len(text) {
+			return quoted.String()
+		}
+		if text[end] == '!' {
+			quoted.WriteByte('\\')
+		}
+		quoted.WriteByte(text[end])
+		text = text[end+1:]
 	}
-	return strings.Join(parts, "=")
 }
 
 // Join quotes each word, and separates them with spaces.

@@ -30,15 +30,16 @@ type Protector struct {
 }
 
 // Protector adds an in-process listener to c, and returns a Protector that uses it. Other clients
-// wait until authentication is enabled. It returns nil if no password is set. Call it before the
-// member starts.
+// wait until authentication is enabled, except at a shadow: that has its source's users until a
+// client promotes it. It returns nil if no password is set. Call it before the member starts.
 func (e *Environment) Protector(c *server.Config) *Protector {
 	if e == nil || e.password == "" {
 		return nil
 	}
 	p := &Protector{e.password, bufconn.Listen(connBufferBytes), c.Logger}
 	c.ClientListeners = append(c.ClientListeners, p.listener)
-	c.HoldUntilAuth = true
+	c.ExpectsAuth = true
+	c.HoldUntilAuth = len(c.Follow) == 0
 	return p
 }
 
@@ -68,7 +69,7 @@ func (p *Protector) Run(ctx context.Context) {
 		}
 		if attempt&(attempt-1) == 0 { // at powers of two
 			p.log.Warn("cannot confirm yet that the root password is set; with ETCD_ROOT_PASSWORD, "+
-				"clients wait until authentication is enabled", zap.Error(err))
+				"only a shadow serves clients before authentication is enabled", zap.Error(err))
 		}
 		select {
 		case <-time.After(retryInterval):

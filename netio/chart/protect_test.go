@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -15,23 +16,34 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
+func loopbackConfig(t *testing.T) server.Config {
+	c := server.DefaultConfig()
+	c.DataDir = t.TempDir()
+	c.Logger = zap.NewNop()
+	c.ListenPeerURLs = nil
+	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
+	return c
+}
+
+func startServer(t *testing.T, c server.Config) *server.Server {
+	t.Helper()
+	s, err := server.Start(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close(context.Background()) })
+	return s
+}
+
 func TestProtector_FirstClientMustLogIn(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	e, _, err := Read([]string{"ETCD_ROOT_PASSWORD_FILE=" + tempFile(t, "\ufeffa long phrase \r\n")})
 	if err != nil || !strings.Contains(strings.Join(e.Warnings(), ""), "user passwd root") {
 		t.Fatalf("error %v, warnings %q", err, e.Warnings())
 	}
-	c := server.DefaultConfig()
-	c.DataDir = t.TempDir()
-	c.Logger = zap.NewNop()
-	c.ListenPeerURLs = nil
-	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
+	c := loopbackConfig(t)
 	protector := e.Protector(&c)
-	s, err := server.Start(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close(context.Background())
+	s := startServer(t, c)
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	client, err := clientv3.New(
@@ -46,6 +58,29 @@ func TestProtector_FirstClientMustLogIn(t *testing.T) {
 	}
 	if _, err := client.Authenticate(ctx, root, "a long phrase"); err != nil {
 		t.Error(err)
+	}
+}
+
+// A shadow refuses the writes that enable authentication. If it held its clients, none could
+// promote it.
+func TestProtector_ShadowOfAnOpenSourceServes(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	e, _, err := Read([]string{"ETCD_ROOT_PASSWORD=secret"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := loopbackConfig(t)
+	c.InitialClusterToken = "shadow"
+	c.Follow = []string{"http://" + startServer(t, loopbackConfig(t)).ClientAddr().String()}
+	protector := e.Protector(&c)
+	shadow := startServer(t, c)
+	go protector.Run(t.Context())
+	select {
+	case <-shadow.Ready():
+	case err := <-shadow.Failed():
+		t.Fatal(err)
+	case <-time.After(suite.Timeout()):
+		t.Fatal("the shadow holds its clients")
 	}
 }
 

@@ -104,6 +104,7 @@ var allAdvice = []advice{
 	{"netio/server/recorder/problems.go", "detcdctl snapshot save FILE --consistency=s", "the files of a member were moved away", "netio/server TestFiles_AreMissedByAnIdleMember"},
 	{"netio/server/recorder/problems.go", "detcdctl report", "the event loop is stuck", "cmd/detcdctl TestReport_OfAMemberThatIsStuck"},
 	{"netio/server/recorder/problems.go", "detcdctl top --cluster", "the bucket for backups is dead", "netio/e2e TestBucket_DiesAndCatchesUp"},
+	{"netio/chart/environment.go", "detcdctl user passwd root", "root's stored password has the file's trailing space", "netio/chart TestAdvice_OfAPasswordWithSpaces"},
 	{"netio/door/web/ui.go", "detcdctl ui", "a member serves no page", "netio/e2e TestAdvice_OfAMemberWithoutThePage"},
 	{"cmd/detcdctl/snapshot.go", "detcdutl snapshot %s", "a subcommand of etcdctl 3.5 is used", "cmd/detcdctl TestMistakenCommands_PointToTheRightOne"},
 	{"cmd/detcdctl/restoreadvice.go", "detcdutl restore --from DIR", "the revision to restore is compacted", "netio/e2e TestAdvice_OfARestoreThatComesTooLate"},

@@ -1,9 +1,12 @@
 package chart
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net/url"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -13,8 +16,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/netio/server"
 )
+
+func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }
 
 func loopbackConfig(t *testing.T) server.Config {
 	c := server.DefaultConfig()
@@ -81,6 +87,37 @@ func TestProtector_ShadowOfAnOpenSourceServes(t *testing.T) {
 		t.Fatal(err)
 	case <-time.After(suite.Timeout()):
 		t.Fatal("the shadow holds its clients")
+	}
+}
+
+// The chart's image keeps a trailing space, so an existing cluster's password can have one.
+func TestAdvice_OfAPasswordWithSpaces(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	const file = "secret \n"
+	c := loopbackConfig(t)
+	protector := (&Environment{password: "secret "}).Protector(&c)
+	endpoint := startServer(t, c).ClientAddr().String()
+	protector.Run(t.Context())
+	e, _, err := Read([]string{"ETCD_ROOT_PASSWORD_FILE=" + tempFile(t, file)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	detcdctl := func(password string, args ...string) ([]byte, error) {
+		timeout := suite.Timeout().String()
+		cmd := exec.Command(processtest.ThisBuild.Binary(t, "detcdctl"), append(args,
+			"--endpoints="+endpoint, "--user=root:"+password, "--dial-timeout="+timeout,
+			"--command-timeout="+timeout)...)
+		cmd.Stdin = strings.NewReader(file)
+		return cmd.CombinedOutput()
+	}
+	if out, _ := detcdctl(e.password, "member", "list"); !bytes.Contains(out, []byte("invalid user")) {
+		t.Fatalf("a pod's login before the change: %s", out)
+	}
+	if out, err := detcdctl("secret ", "user", "passwd", root, "--interactive=false"); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if out, err := detcdctl(e.password, "member", "list"); err != nil {
+		t.Errorf("a pod's login after the change: %v: %s", err, out)
 	}
 }
 

@@ -3,6 +3,7 @@ package kubetest
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
 )
+
+func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }
 
 // kubeadm signs the certificates of members and of clients with one CA, and sets no allowed name.
 func TestKubernetes_KubeadmCertificates(t *testing.T) {

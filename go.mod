@@ -17,6 +17,7 @@ require (
 	github.com/coreos/go-systemd/v22 v22.7.0 // --log-outputs=systemd/journal
 	github.com/dustin/go-humanize v1.0.1 // detcdctl writes sizes as etcdctl does
 	github.com/gorilla/websocket v1.5.3 // frames of the gateway's streams for browsers
+	github.com/grpc-ecosystem/go-grpc-middleware/providers/prometheus v1.1.0 // the gRPC proxy's own metrics
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.33.0 // runs the JSON gateway handlers of etcd's api module
 	github.com/johannesboyne/gofakes3 v1.2.0 // a server of S3 where SeaweedFS is missing, in tests only
 	github.com/klauspost/compress v1.20.5 // Zstandard for the files of large values, and for snapshots on their way: the same bytes on every platform
@@ -39,7 +40,7 @@ require (
 	go.etcd.io/etcd/api/v3 v3.7.3 // the API: messages, errors, gateway handlers
 	go.etcd.io/etcd/client/pkg/v3 v3.7.3 // detcdctl: SRV discovery, the log format
 	go.etcd.io/etcd/client/v3 v3.7.3 // end-to-end tests use the stock client
-	go.etcd.io/etcd/server/v3 v3.7.3 // the messages of the lock and election services, which the api module lacks; the v3 discovery service's client; its log, for detcdutl alone; its proxies, for detcd-proxy alone
+	go.etcd.io/etcd/server/v3 v3.7.3 // the messages of the lock and election services, which the api module lacks; the v3 discovery service's client; its log, for detcdutl alone; its TCP gateway and proxy registration, for detcd-proxy alone
 	go.etcd.io/raft/v3 v3.7.0 // v3.7 at least: v3.6 has a stale-read bug
 	go.opentelemetry.io/otel v1.47.0 // --enable-distributed-tracing, with the four below
 	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc v1.47.0
@@ -120,7 +121,6 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/ssooidc v1.44.8 // indirect
 	github.com/google/go-cmp v0.7.0 // indirect
 	github.com/google/uuid v1.6.0 // indirect
-	github.com/grpc-ecosystem/go-grpc-middleware/providers/prometheus v1.1.0 // indirect
 	github.com/grpc-ecosystem/go-grpc-middleware/v2 v2.3.3 // indirect
 	github.com/klauspost/cpuid/v2 v2.4.0 // indirect
 	github.com/klauspost/crc32 v1.3.0 // indirect

@@ -9,10 +9,10 @@ import (
 	"slices"
 )
 
-// proxyProgram contains etcd's proxies, and is installed beside detcd. See cmd/detcd-proxy.
+// proxyProgram contains the proxies, and is installed beside detcd. See cmd/detcd-proxy.
 const proxyProgram = "detcd-proxy"
 
-// isProxy reports whether the arguments select one of etcd's proxies.
+// isProxy reports whether the arguments select one of the proxies.
 func isProxy(args []string) bool {
 	return len(args) > 0 && slices.Contains([]string{"grpc-proxy", "gateway"}, args[0])
 }

@@ -17,7 +17,7 @@ const usage = `Usage:
     with the file. Write durations in the file as "10m" or in nanoseconds.
 
   detcd grpc-proxy start | detcd gateway start
-    Start etcd's gRPC proxy or TCP gateway.
+    Start a gRPC proxy or a TCP gateway.
 
   detcd migrate COMMAND
     Read the settings of a running etcd. See docs/migration.md.

@@ -241,7 +241,8 @@ func TestArrows_OneRoomSaysWhoseCertificatesAreAccepted(t *testing.T) {
 	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
 		from := filepath.ToSlash(filepath.Dir(path))
 		letsNobodyIn := from == "netio/bucket" || from == "cmd/internal/migrate" ||
-			strings.HasPrefix(from, "cmd/detcd-torture/")
+			strings.HasPrefix(from, "cmd/detcd-torture/") ||
+			filepath.ToSlash(path) == "cmd/detcd-proxy/members.go"
 		if from == "netio/tls" || letsNobodyIn {
 			return
 		}

@@ -54,8 +54,9 @@ func seenOfAKey(t *testing.T, address string) string {
 		all.WriteString(line)
 	}
 	see()
-	for _, request := range []string{"put", "deleterange"} {
-		if resp, text := doortest.Answered(t, "http://"+address+"/v3/kv/"+request, `{"key":"d2F0Y2g=","value":"MQ=="}`); resp.StatusCode != http.StatusOK {
+	for _, request := range []string{`put {"key":"d2F0Y2g=","value":"MQ=="}`, `deleterange {"key":"d2F0Y2g="}`} {
+		route, body, _ := strings.Cut(request, " ")
+		if resp, text := doortest.Answered(t, "http://"+address+"/v3/kv/"+route, body); resp.StatusCode != http.StatusOK {
 			t.Fatal(text)
 		}
 		see()

@@ -14,9 +14,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/netio/apijson"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/serve"
 )
@@ -147,19 +147,13 @@ func (b *requestBody) Close() error { return b.body.Close() }
 func (b *requestBody) beginMessage() { b.remaining = b.limit }
 
 // decode decodes one message of the body, once its memory is reserved.
-func (b *requestBody) decode(text []byte, m proto.Message, o protojson.UnmarshalOptions) error {
+func (b *requestBody) decode(text []byte, m proto.Message) error {
 	memory := &b.memory.delivery.Decoded
 	if b.streaming { // this goroutine may outlive the handler
 		memory = new(serve.Reservation)
 		defer memory.Release()
 	}
 	growth, longest := measureJSON(text)
-	if growth > freeBytes && !b.streaming {
-		// The library reads the rest of the body next. The client could delay that for long.
-		if _, err := io.Copy(io.Discard, b); err != nil {
-			return err
-		}
-	}
 	refusal := rpctypes.ErrGRPCTooManyOps
 	if _, isTxn := m.(*pb.TxnRequest); !isTxn || longest <= b.maxOps {
 		refusal = b.memory.reserveDecoded(memory, growth)
@@ -168,5 +162,5 @@ func (b *requestBody) decode(text []byte, m proto.Message, o protojson.Unmarshal
 		b.fail(status.Convert(refusal))
 		return refusal
 	}
-	return o.Unmarshal(text, m)
+	return apijson.Unmarshal(text, m)
 }

@@ -149,11 +149,11 @@ groups:
           description: The "request stats" lines in the server log show the duration of each step. See docs/monitoring.md#slow-requests.
 
       - alert: DetcdClientFloods
-        expr: max by (job, instance, client) (detcd_waiting_seconds{job="detcd", for!="leader"}) > 1
+        expr: max by (job, instance) (detcd_waiting_seconds{job="detcd", for!="leader"}) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Client {{ $labels.client }} is throttled on {{ $labels.instance }}.
+          summary: A client is throttled on {{ $labels.instance }}.
           description: Its requests are queued so that other clients are still served. See docs/monitoring.md#throttled-clients.
 
       - alert: DetcdFailedRequests

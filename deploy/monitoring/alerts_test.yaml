@@ -91,16 +91,16 @@ tests:
   - name: a client floods one member; another one waits for a leader, as all do
     interval: 1m
     input_series:
-      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", client="10.0.0.5", for="log"}', values: 3x10}
-      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", client="10.0.0.6", for="log"}', values: 0.2x10}
-      - {series: 'detcd_waiting_seconds{job="detcd", instance="b", client="10.0.0.6", for="leader"}', values: 3x10}
+      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", for="log"}', values: 3x10}
+      - {series: 'detcd_waiting_seconds{job="detcd", instance="c", for="log"}', values: 0.2x10}
+      - {series: 'detcd_waiting_seconds{job="detcd", instance="b", for="leader"}', values: 3x10}
     alert_rule_test:
       - alertname: DetcdClientFloods
         eval_time: 10m
         exp_alerts:
-          - exp_labels: {job: detcd, instance: a, client: 10.0.0.5, severity: warning}
+          - exp_labels: {job: detcd, instance: a, severity: warning}
             exp_annotations:
-              summary: Client 10.0.0.5 is throttled on a.
+              summary: A client is throttled on a.
               description: Its requests are queued so that other clients are still served. See docs/monitoring.md#throttled-clients.
 
   - name: two of four members are down, which leaves no majority and no leader
@@ -371,8 +371,8 @@ tests:
   - name: a client floods a member, and one that waits for a leader does not
     interval: 1m
     input_series:
-      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", client="x", for="room"}', values: 0x9 3x10}
-      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", client="y", for="leader"}', values: 3x20}
+      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", for="room"}', values: 0x9 3x10}
+      - {series: 'detcd_waiting_seconds{job="detcd", instance="a", for="leader"}', values: 3x20}
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 13m, exp_samples: []}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 18m, exp_samples: [{labels: '{alertname="DetcdClientFloods"}', value: 1}]}

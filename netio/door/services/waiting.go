@@ -19,15 +19,15 @@ const (
 	minReportedWait, maxReportedClients = 100 * time.Millisecond, 8
 )
 
-// waitMetrics reports the throttled clients, with each wait's duration and cause. It omits light
-// clients, to keep the number of series low.
+// waitMetrics reports the waits of throttled clients by cause. It names no client: that may be a
+// user, and /metrics needs no login.
 type waitMetrics struct{ srv *Server }
 
 var (
 	waitingDesc = prometheus.NewDesc("detcd_waiting_requests",
-		"Number of queued requests of a throttled client.", []string{"client", "for"}, nil)
+		"Number of queued requests of throttled clients.", []string{"for"}, nil)
 	waitedDesc = prometheus.NewDesc("detcd_waiting_seconds",
-		"Age of a throttled client's oldest queued request.", []string{"client", "for"}, nil)
+		"Age of the oldest queued request of throttled clients.", []string{"for"}, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -38,9 +38,15 @@ func (waitMetrics) Describe(c chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m waitMetrics) Collect(c chan<- prometheus.Metric) {
+	requests, oldest := map[node.Cause]int{}, map[node.Cause]time.Duration{}
 	for _, w := range m.srv.waiting() {
-		c <- prometheus.MustNewConstMetric(waitingDesc, prometheus.GaugeValue, float64(w.Requests), w.Client, string(w.For))
-		c <- prometheus.MustNewConstMetric(waitedDesc, prometheus.GaugeValue, w.Oldest.Seconds(), w.Client, string(w.For))
+		requests[w.For] += w.Requests
+		oldest[w.For] = max(oldest[w.For], w.Oldest)
+	}
+	const gauge = prometheus.GaugeValue
+	for cause, n := range requests {
+		c <- prometheus.MustNewConstMetric(waitingDesc, gauge, float64(n), string(cause))
+		c <- prometheus.MustNewConstMetric(waitedDesc, gauge, oldest[cause].Seconds(), string(cause))
 	}
 }
 

@@ -1,9 +1,12 @@
 package services
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/netio/door/doortest"
@@ -22,5 +25,11 @@ func TestWaiting_TellsWhoWaitsForItsTurn(t *testing.T) {
 	})
 	if w := all[0]; len(all) != 1 || w.Client != here || w.For != causePermit || w.Requests != 1 || w.Oldest < minReportedWait || w.Oldest > time.Minute {
 		t.Errorf("%+v", all)
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(waitMetrics{d})
+	metrics, err := registry.Gather()
+	if text := fmt.Sprint(metrics); err != nil || len(metrics) != 2 || strings.Contains(text, here) {
+		t.Errorf("want two metrics that name no client, got %s and error %v", text, err)
 	}
 }

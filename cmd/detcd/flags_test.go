@@ -101,7 +101,6 @@ func TestFlags_DefaultsAreThoseOfDefaultConfig(t *testing.T) {
 		"AuthToken":     "simple, which an empty one means",
 		"AuthTokenTTL":  "5 min, which 0 means",
 		"BcryptCost":    "10, which 0 means",
-		"CORS":          "*, which an empty list means",
 		"HostWhitelist": "*, which an empty list means",
 	}
 	flags, literal := reflect.ValueOf(cfg), reflect.ValueOf(server.DefaultConfig())

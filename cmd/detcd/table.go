@@ -233,9 +233,9 @@ var flagTable = []spec{
 	{group: groupSecurity, name: "cipher-suites", kind: kindList, def: "",
 		help: "Comma-separated IANA names of the allowed TLS 1.2 cipher suites. If empty, Go's " +
 			"defaults are used."},
-	{group: groupSecurity, name: "cors", kind: kindList, def: "*", field: "CORS",
-		help: "Comma-separated origins allowed to make cross-origin requests (CORS). '*' or an " +
-			"empty list allows all."},
+	{group: groupSecurity, name: "cors", kind: kindList, def: "", field: "CORS",
+		help: "Comma-separated origins of other web pages that may call this member, such as " +
+			"https://admin.example.com. '*' allows all."},
 	{group: groupSecurity, name: "host-whitelist", kind: kindList, def: "*", field: "HostWhitelist",
 		help: "Comma-separated host names allowed in the Host header of HTTP requests without " +
 			"TLS. '*' or an empty list allows all."},

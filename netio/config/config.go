@@ -165,8 +165,8 @@ type Member struct {
 	AuthToken    string
 	AuthTokenTTL time.Duration
 	BcryptCost   int
-	// CORS lists the allowed browser origins, and HostWhitelist the allowed host names of requests
-	// without TLS. An empty list, or one with "*", allows all.
+	// CORS lists the origins of other web pages that may call the member. HostWhitelist, unless
+	// empty, lists the allowed host names of requests without TLS. In both, "*" allows all.
 	CORS, HostWhitelist []string
 
 	// Tracing exports request spans to a collector, if it has an address.

@@ -15,7 +15,10 @@ import (
 // TestHTTP_AnswersAsEtcd asks for heads of answers: status and all headers but those that hold a time, a length or what belongs to the
 // connection. With -reference, stock etcd (with --enable-pprof) must give the same.
 func TestHTTP_AnswersAsEtcd(t *testing.T) {
-	address := opened(t, doortest.NewSingle(), func(c *Config) { c.Profiles = true })
+	address := opened(t, doortest.NewSingle(), func(c *Config) {
+		c.Profiles = true
+		c.CORS = []string{"*"} // etcd's default
+	})
 	const (
 		cors     = "Access-Control-Allow-Headers: accept, content-type, authorization; Access-Control-Allow-Methods: POST, GET, OPTIONS, PUT, DELETE; Access-Control-Allow-Origin: *"
 		json     = cors + "; Content-Type: application/json"
@@ -89,7 +92,7 @@ func TestHTTP_AnswersAsEtcd(t *testing.T) {
 		{request: "GET /debug/pprof/goroutine?debug=1", want: "200 " + text},
 		{request: "GET /debug/pprof/heap?debug=1", want: "200 " + text},
 		{request: "GET /debug/pprof/nowhere", want: "404 " + text + "; X-Go-Pprof: 1"},
-		{request: "GET /debug/pprof/cmdline", want: "200 " + text},
+		{request: "GET /debug/pprof/cmdline", want: "404 " + text + "; X-Go-Pprof: 1", differs: "a command line may hold a password"},
 		{request: "GET /debug/pprof/symbol", want: "200 " + text},
 	} {
 		if got := headOf(t, address, c.request, c.body, c.header); got != c.want {
@@ -143,5 +146,12 @@ func TestHTTP_ProfilesOnlyWhenAskedFor(t *testing.T) {
 	address := opened(t, doortest.NewSingle(), nil)
 	if got := headOf(t, address, "GET /debug/pprof/", "", ""); !strings.HasPrefix(got, "404 ") {
 		t.Error(got)
+	}
+}
+
+func TestHTTP_VarsOmitTheCommandLine(t *testing.T) {
+	_, text, _ := body(t, "GET", "http://"+opened(t, doortest.NewSingle(), nil)+"/debug/vars", nil)
+	if !strings.Contains(text, `"memstats"`) || strings.Contains(text, "cmdline") {
+		t.Errorf("got %.300s", text)
 	}
 }

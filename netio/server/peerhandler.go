@@ -33,6 +33,10 @@ type peerHandler struct {
 
 // ServeHTTP implements http.Handler.
 func (p *peerHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Origin") != "" {
+		http.Error(w, "The peer port does not serve web pages. Use a client URL.", http.StatusForbidden)
+		return
+	}
 	switch r.URL.Path {
 	case "/version":
 		p.serveJSON(w, r, p.version)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
@@ -65,6 +66,13 @@ func checkPeerPages(t *testing.T, s *Server, client *clientv3.Client) {
 	var members []string
 	for _, m := range list.Members {
 		members = append(members, fmt.Sprintf(`{"id":%d,"peerURLs":["%s"],"name":"%s","clientURLs":["%s"]}`, m.ID, m.PeerURLs[0], m.Name, m.ClientURLs[0]))
+	}
+	fromPage := httptest.NewRequest("GET", "/members", nil)
+	fromPage.Header.Set("Origin", "http://site.test")
+	refusal := httptest.NewRecorder()
+	new(peerHandler).ServeHTTP(refusal, fromPage)
+	if refusal.Code != http.StatusForbidden {
+		t.Errorf("a web page got status %d", refusal.Code)
 	}
 	for _, c := range []struct {
 		method, path, want string

@@ -68,7 +68,7 @@ func TestPage_Headers(t *testing.T) {
 	page := ask("GET", "/ui/")
 	for name, want := range map[string]string{
 		"Content-Security-Policy": "default-src 'none'; script-src 'self'; ", "X-Content-Type-Options": "nosniff",
-		"Referrer-Policy": "no-referrer", "Cache-Control": "no-cache",
+		"Referrer-Policy": "same-origin", "Cache-Control": "no-cache",
 	} {
 		if got := page.Header().Get(name); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %q, want %q", name, got, want)

@@ -7,11 +7,14 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/detcd/detcd/netio/ui"
 )
 
-// withAccessControl rewrites legacy paths, checks the host and origin, and sets CORS headers.
+// withAccessControl rewrites legacy paths, and checks the host and origin.
 func (s *Server) withAccessControl(next http.Handler) http.Handler {
-	anyHost, anyOrigin := allowsAll(s.config.HostWhitelist), allowsAll(s.config.CORS)
+	anyHost := len(s.config.HostWhitelist) == 0 || slices.Contains(s.config.HostWhitelist, "*")
+	next = s.withCORS(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rewriteLegacyPath(r.URL)
 		if host := hostname(r.Host); r.TLS == nil && !anyHost && !slices.Contains(s.config.HostWhitelist, host) {
@@ -22,25 +25,36 @@ func (s *Server) withAccessControl(next http.Handler) http.Handler {
 				host), http.StatusMisdirectedRequest)
 			return
 		}
-		switch origin := r.Header.Get("Origin"); {
-		case anyOrigin:
-			allowOrigin(w, "*")
-		case slices.Contains(s.config.CORS, origin):
-			allowOrigin(w, origin)
-		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// withCORS refuses the requests of other web pages, and sets the CORS headers for those in --cors.
+// Headers alone would only hide the response: browsers post plain text and open websockets for any
+// page, without a preflight.
+func (s *Server) withCORS(next http.Handler) http.Handler {
+	anyOrigin := slices.Contains(s.config.CORS, "*")
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !anyOrigin {
 			w.Header().Add("Vary", "Origin")
 		}
-		if r.Method == http.MethodOptions {
-			w.WriteHeader(http.StatusOK)
+		switch origin := r.Header.Get("Origin"); {
+		case anyOrigin:
+			allowOrigin(w, "*")
+		case origin == "": // not from a page
+		case slices.Contains(s.config.CORS, origin):
+			allowOrigin(w, origin)
+		case r.Method == http.MethodGet && strings.HasPrefix(r.URL.Path, ui.Path):
+			// The web UI's files are public. Once loaded, it shows the error below.
+		case !s.isOwnOrigin(r, origin):
+			s.logDenial(r, "the origin is not in --cors")
+			http.Error(w, fmt.Sprintf("Cross-origin request rejected: origin %q is not in "+
+				"--cors. Add the origin if its pages may access this cluster.", origin),
+				http.StatusForbidden)
 			return
 		}
-		// CORS headers only hide the response. Browsers post plain text for any page, without a
-		// preflight.
-		if r.Method != http.MethodGet && r.Method != http.MethodHead && !s.admitOrigin(r) {
-			http.Error(w, fmt.Sprintf("Cross-origin request rejected: origin %q is not in "+
-				"--cors. Add the origin if its pages may access this cluster.",
-				r.Header.Get("Origin")), http.StatusForbidden)
+		if r.Method == http.MethodOptions {
+			w.WriteHeader(http.StatusOK)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -60,8 +74,6 @@ func rewriteLegacyPath(u *url.URL) {
 	}
 }
 
-func allowsAll(list []string) bool { return len(list) == 0 || slices.Contains(list, "*") }
-
 func allowOrigin(w http.ResponseWriter, origin string) {
 	h := w.Header()
 	h.Add("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE")
@@ -69,15 +81,26 @@ func allowOrigin(w http.ResponseWriter, origin string) {
 	h.Add("Access-Control-Allow-Headers", "accept, content-type, authorization")
 }
 
-// trustsOrigin reports whether the request's origin may post, or open a websocket. Browsers do both
-// for any page, and rely on the server to check. Only browsers send an origin.
-func (s *Server) trustsOrigin(r *http.Request) bool {
-	origin := r.Header.Get("Origin")
-	if origin == "" || allowsAll(s.config.CORS) || slices.Contains(s.config.CORS, origin) {
-		return true
-	}
+// isOwnOrigin reports whether origin is that of a page which this member serves, directly or
+// through a proxy. The same host is not enough: any site can make its own name resolve to the
+// member (DNS rebinding), unless TLS verifies the name.
+func (s *Server) isOwnOrigin(r *http.Request, origin string) bool {
 	u, err := url.Parse(origin)
-	return err == nil && strings.EqualFold(u.Host, r.Host)
+	if err != nil || u.Host == "" {
+		return false
+	}
+	// A proxy may have changed the Host. Pages cannot set Sec-Fetch-Site.
+	same := strings.EqualFold(u.Host, r.Host) || r.Header.Get("Sec-Fetch-Site") == "same-origin"
+	return same && (u.Scheme == "https" || r.TLS != nil || s.isOwnName(u.Hostname()))
+}
+
+// isOwnName reports whether host is an address, or a name that the operator has chosen.
+func (s *Server) isOwnName(host string) bool {
+	isHost := func(name string) bool { return strings.EqualFold(name, host) }
+	return isHost("localhost") || net.ParseIP(host) != nil ||
+		slices.ContainsFunc(s.config.HostWhitelist, isHost) ||
+		slices.ContainsFunc(s.config.AdvertiseClientURLs,
+			func(u url.URL) bool { return isHost(u.Hostname()) })
 }
 
 // hostname is a Host header without its port.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 )
@@ -31,8 +32,8 @@ func TestCORS_MarksAllAnswersToOriginsThatAreAllowed(t *testing.T) {
 		allowed      []string
 		origin, want string
 	}{
-		{nil, "", "*"},
-		{nil, "http://a", "*"},
+		{nil, "", ""},
+		{nil, "http://a", ""},
 		{[]string{"*"}, "http://a", "*"},
 		{[]string{"http://a", "http://b"}, "http://b", "http://b"},
 		{[]string{"http://a"}, "http://b", ""},
@@ -50,37 +51,63 @@ func TestCORS_MarksAllAnswersToOriginsThatAreAllowed(t *testing.T) {
 				h.Get("Access-Control-Allow-Methods") == "POST, GET, OPTIONS, PUT, DELETE"; got != (c.want != "") {
 				t.Errorf("%q allowed, %s from %q: headers %v", c.allowed, request, c.origin, h)
 			}
-			if method == "OPTIONS" && (resp.StatusCode != http.StatusOK || resp.ContentLength != 0) {
+			if method == "OPTIONS" && (c.want != "" || c.origin == "") && (resp.StatusCode != http.StatusOK || resp.ContentLength != 0) {
 				t.Errorf("%s: %s, %d bytes", request, resp.Status, resp.ContentLength)
 			}
 		}
 	}
 }
 
-// A browser sends a page's POST without asking first, so the server has to refuse it.
-func TestCORS_APageOfAnotherOriginCallsNothing(t *testing.T) {
+// A browser sends a page's request without asking first, so the server has to refuse it.
+func TestCORS_OnlyOwnAndListedPagesAreServed(t *testing.T) {
+	s := new(Server)
+	s.config.CORS = []string{"http://listed.test"}
+	s.config.HostWhitelist = []string{"*", "allowed.test"}
+	s.config.AdvertiseClientURLs = []url.URL{{Scheme: "http", Host: "DB.test:2379"}}
 	for _, c := range []struct {
-		allowed []string
-		origin  string
-		called  bool
+		name, member, origin, site string
+		served                     bool
 	}{
-		{nil, "http://b", true},
-		{[]string{"http://a"}, "http://a", true},
-		{[]string{"http://a"}, "http://member:2379", true}, // the member's own page
-		{[]string{"http://a"}, "", true},                   // no browser
-		{[]string{"http://a"}, "http://b", false},
-		{[]string{"http://a"}, "http://member:8080", false},
-		{[]string{"http://a"}, "null", false},
+		{"curl, a probe", "http://any.test:2379", "", "", true},
+		{"a listed page", "http://10.0.0.1:2379", "http://listed.test", "cross-site", true},
+		{"an address", "http://10.0.0.1:2379", "http://10.0.0.1:2379", "", true},
+		{"an IPv6 address", "http://[::1]:2379", "http://[::1]:2379", "", true},
+		{"a forwarded port", "http://localhost:12379", "http://localhost:12379", "same-origin", true},
+		{"the advertised name", "http://db.test:2379", "http://db.test:2379", "", true},
+		{"a whitelisted name", "http://allowed.test", "http://allowed.test", "", true},
+		{"any name with TLS", "https://any.test:2379", "https://any.test:2379", "same-origin", true},
+		{"a websocket library with TLS", "https://any.test:2379", "http://any.test:2379", "", true},
+		{"a TLS proxy", "http://ui.test", "https://ui.test", "", true},
+		{"a TLS proxy that sets Host", "http://10.0.0.1:2379", "https://ui.test", "same-origin", true},
+
+		{"another site", "http://10.0.0.1:2379", "http://site.test", "", false},
+		{"another site with TLS", "https://db.test:2379", "https://site.test", "cross-site", false},
+		{"another port", "http://127.0.0.1:2379", "http://127.0.0.1:8000", "same-site", false},
+		{"a rebound name", "http://site.test:2379", "http://site.test:2379", "", false},
+		{"a file or sandbox", "http://127.0.0.1:2379", "null", "cross-site", false},
 	} {
-		s := new(Server)
-		s.config.CORS = c.allowed
-		called, answer := false, httptest.NewRecorder()
-		r := httptest.NewRequest("POST", "http://member:2379/v3/kv/deleterange", strings.NewReader("{}"))
-		r.Header.Set("Content-Type", "text/plain")
-		r.Header.Set("Origin", c.origin)
-		s.withAccessControl(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { called = true })).ServeHTTP(answer, r)
-		if refused := answer.Code == http.StatusForbidden; called != c.called || refused == called {
-			t.Errorf("%q allowed, from %q: called: %v, status %d", c.allowed, c.origin, called, answer.Code)
+		for _, method := range []string{"GET", "POST"} {
+			served, answer := false, httptest.NewRecorder()
+			r := httptest.NewRequest(method, c.member+"/v3/kv/deleterange", strings.NewReader("{}"))
+			r.Header.Set("Origin", c.origin)
+			r.Header.Set("Sec-Fetch-Site", c.site)
+			next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served = true })
+			s.withAccessControl(next).ServeHTTP(answer, r)
+			if refused := answer.Code == http.StatusForbidden; served != c.served || refused == served {
+				t.Errorf("%s, %s: served: %v, status %d", c.name, method, served, answer.Code)
+			}
+		}
+	}
+}
+
+func TestCORS_CoversTheMetricsPort(t *testing.T) {
+	_, _, s := fronted(t, nil)
+	for origin, want := range map[string]int{"": http.StatusOK, "http://site.test": http.StatusForbidden} {
+		r, answer := httptest.NewRequest("GET", "/metrics", nil), httptest.NewRecorder()
+		r.Header.Set("Origin", origin)
+		s.Metrics().ServeHTTP(answer, r)
+		if answer.Code != want {
+			t.Errorf("origin %q: status %d", origin, answer.Code)
 		}
 	}
 }

@@ -17,12 +17,3 @@ func (s *Server) logDenial(r *http.Request, reason string) {
 	}
 	s.requests.Deny(r.URL.Path, remote, user, reason)
 }
-
-// admitOrigin is trustsOrigin, but logs a denial.
-func (s *Server) admitOrigin(r *http.Request) bool {
-	trusted := s.trustsOrigin(r)
-	if !trusted {
-		s.logDenial(r, "the origin is not in --cors")
-	}
-	return trusted
-}

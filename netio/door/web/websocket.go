@@ -27,7 +27,10 @@ const (
 // That proxy is not used, as it buffers frames of any size, does not forward a token from a header,
 // and drops connections without a close frame.
 func (s *Server) withWebsockets(next http.Handler) http.Handler {
-	upgrader := websocket.Upgrader{HandshakeTimeout: websocketHandshakeTimeout, CheckOrigin: s.admitOrigin}
+	upgrader := websocket.Upgrader{
+		HandshakeTimeout: websocketHandshakeTimeout,
+		CheckOrigin:      func(*http.Request) bool { return true }, // see withCORS
+	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !websocket.IsWebSocketUpgrade(r) {
 			next.ServeHTTP(w, r)

@@ -13,27 +13,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"github.com/spf13/cobra"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/detcd/detcd/netio/door/web/inspectgw"
 	"github.com/detcd/detcd/netio/ui"
-	"github.com/detcd/detcd/node/inspectpb"
 )
 
 const uiHelp = `Serve the web UI on localhost until interrupted. It uses this command's certificates and user.
-Anyone on this machine who knows the printed URL has the same access, so keep it private.`
+The printed URL works once: it starts a session for the browser that opens it.`
 
 func (a *app) uiCommand() *cobra.Command {
 	var port uint16
@@ -62,12 +55,12 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 		return failure{exitError, err}
 	}
 	defer l.Close()
-	token := rand.Text()
-	handler, err := newUIHandler(l.Addr().String(), token, servers)
+	ticket := rand.Text()
+	handler, err := newUIHandler(l.Addr().String(), ticket, servers)
 	if err != nil {
 		return failure{exitError, err}
 	}
-	address := "http://" + l.Addr().String() + "/" + token + ui.Path
+	address := "http://" + l.Addr().String() + "/" + ticket + ui.Path
 	if a.global.user != "" {
 		address += "?user=" + url.QueryEscape(a.userName())
 	}
@@ -79,52 +72,6 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 	}
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
 	return failure{exitError, server.Serve(l)}
-}
-
-// newUIHandler serves the web UI and its API below /token/. Other pages in the browser do not know
-// the token, and their requests name another host or origin.
-func newUIHandler(host, token string, servers grpc.ClientConnInterface) (http.Handler, error) {
-	gateway := runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.JSONPb{
-			MarshalOptions: protojson.MarshalOptions{UseProtoNames: true}, UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
-		}),
-		runtime.WithIncomingHeaderMatcher(func(string) (string, bool) { return "", false }),
-		runtime.WithMetadata(func(_ context.Context, r *http.Request) metadata.MD {
-			if t := r.Header.Get("Authorization"); t != "" { // the user has logged in to the web UI
-				return metadata.Pairs(rpctypes.TokenFieldNameGRPC, t)
-			}
-			return nil
-		}),
-	)
-	ctx := context.Background()
-	for _, err := range []error{
-		gw.RegisterKVHandlerClient(ctx, gateway, pb.NewKVClient(servers)),
-		gw.RegisterWatchHandlerClient(ctx, gateway, pb.NewWatchClient(servers)),
-		gw.RegisterLeaseHandlerClient(ctx, gateway, pb.NewLeaseClient(servers)),
-		gw.RegisterClusterHandlerClient(ctx, gateway, pb.NewClusterClient(servers)),
-		gw.RegisterMaintenanceHandlerClient(ctx, gateway, pb.NewMaintenanceClient(servers)),
-		gw.RegisterAuthHandlerClient(ctx, gateway, pb.NewAuthClient(servers)),
-		inspectgw.RegisterInspectHandlerClient(ctx, gateway, inspectpb.NewInspectClient(servers)),
-	} {
-		if err != nil {
-			return nil, err
-		}
-	}
-	mux := http.NewServeMux()
-	mux.Handle(ui.Path, ui.Handler())
-	mux.Handle("POST /v3/", gateway)
-	handler := http.StripPrefix("/"+token, mux)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		origin := r.Header.Get("Origin")
-		switch {
-		case r.Host != host, origin != "" && origin != "http://"+host, origin == "" && r.Method == http.MethodPost:
-			http.Error(w, "Cross-origin requests are not allowed.", http.StatusForbidden)
-		case !strings.HasPrefix(r.URL.Path, "/"+token+"/"):
-			http.NotFound(w, r)
-		default:
-			handler.ServeHTTP(w, r)
-		}
-	}), nil
 }
 
 // failoverConn has a connection to each endpoint. It uses one until that fails, so that the web UI

@@ -28,35 +28,51 @@ func (onlyRanges) Invoke(_ context.Context, method string, _, reply any, _ ...gr
 	return status.Error(codes.Unimplemented, "unknown method "+method)
 }
 
-// The page is served to those who know the token, and its requests are passed on. Requests that a
-// browser makes for other pages, or under another name of this machine, are refused.
+// The first browser that opens the URL gets the page and its calls. Requests of other browsers and
+// pages, or under another name of this machine, are refused.
 func TestUI_ServesItsOwnPageOnly(t *testing.T) {
-	const host, token = "127.0.0.1:4000", "secret"
-	page, err := newUIHandler(host, token, onlyRanges{})
+	const own, ticket = "http://127.0.0.1:4000", "/secret" + ui.Path
+	page, err := newUIHandler("127.0.0.1:4000", "secret", onlyRanges{})
 	if err != nil {
 		t.Fatal(err)
 	}
+	first := httptest.NewRecorder()
+	page.ServeHTTP(first, httptest.NewRequest("GET", own+ticket+"?user=root", nil))
+	root, redirected := strings.CutSuffix(first.Header().Get("Location"), ui.Path+"?user=root")
+	cookies := first.Result().Cookies()
+	if !redirected || len(cookies) != 1 || cookies[0].Path != root {
+		t.Fatalf("the first visit: %d %v", first.Code, first.Header())
+	}
+	session, api := cookies[0].Value, own+root+"/v3/"
 	for _, c := range []struct {
-		name, method, host, origin, path string
+		name, url, origin, session, body string // a body is posted
 		want                             int
 		says                             string
 	}{
-		{"the page", "GET", host, "", "/secret" + ui.Path, 200, "<!doctype html>"},
-		{"a call", "POST", host, "http://" + host, "/secret/v3/kv/range", 200, `"count":"7"`},
-		{"a call that the server lacks", "POST", host, "http://" + host, "/secret/v3/detcd/usage", 501, "unknown method"},
-		{"no token", "GET", host, "", ui.Path, 404, ""},
-		{"another token", "POST", host, "http://" + host, "/secre/v3/kv/range", 404, ""},
-		{"another page", "POST", host, "http://example.com", "/secret/v3/kv/range", 403, ""},
-		{"a page without an origin", "POST", host, "null", "/secret/v3/kv/range", 403, ""},
-		{"no browser", "POST", host, "", "/secret/v3/kv/range", 403, ""},
-		{"another name", "GET", "example.com:4000", "", "/secret" + ui.Path, 403, ""},
+		{"the page", own + root + ui.Path, "", session, "", 200, "<!doctype html>"},
+		{"a call", api + "kv/range", own, session, "{}", 200, `"count":"7"`},
+		{"a call that the server lacks", api + "detcd/usage", own, session, "{}", 501, "unknown method"},
+		{"a misspelt field", api + "kv/txn", own, session, `{"compares":[]}`, 400, "compares"},
+		{"a misspelt watch", api + "watch", own, session, `{"create":{}}`, 400, "create"},
+		{"a snapshot", api + "maintenance/snapshot", own, session, "{}", 404, ""},
+		{"a new user", api + "auth/user/add", own, session, "{}", 404, ""},
+		{"the URL again", own + ticket, "", "", "", 403, "opened before"},
+		{"a call below the URL", own + "/secret/v3/kv/range", own, "", "{}", 404, ""},
+		{"no cookie", api + "kv/range", own, "", "{}", 403, ""},
+		{"another cookie", api + "kv/range", own, "other", "{}", 403, ""},
+		{"no path", own + ui.Path, "", session, "", 404, ""},
+		{"another page", api + "kv/range", "http://example.com", session, "{}", 403, ""},
+		{"a page without an origin", api + "kv/range", "null", session, "{}", 403, ""},
+		{"no browser", api + "kv/range", "", session, "{}", 403, ""},
+		{"another name", "http://example.com:4000" + root + ui.Path, "", session, "", 403, ""},
 	} {
-		r := httptest.NewRequest(c.method, "http://"+c.host+c.path, strings.NewReader("{}"))
-		if c.method == http.MethodGet {
-			r.Body = http.NoBody
+		r := httptest.NewRequest("GET", c.url, nil)
+		if c.body != "" {
+			r = httptest.NewRequest("POST", c.url, strings.NewReader(c.body))
 		}
-		if c.origin != "" {
-			r.Header.Set("Origin", c.origin)
+		r.Header.Set("Origin", c.origin)
+		if c.session != "" {
+			r.AddCookie(&http.Cookie{Name: cookies[0].Name, Value: c.session})
 		}
 		w := httptest.NewRecorder()
 		page.ServeHTTP(w, r)

@@ -3,6 +3,7 @@ package e2e
 import (
 	"io"
 	"net/http"
+	"net/http/cookiejar"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,14 +23,15 @@ func TestAdvice_OfAMemberWithoutThePage(t *testing.T) {
 	if _, err := newClient(t, m).Put(t.Context(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	expect := func(method, address, body string, code int, want string) {
+	browser := &http.Client{Jar: must[*cookiejar.Jar](t)(cookiejar.New(nil))}
+	expect := func(method, address, body string, code int, want string) (redirected string) {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
 		r.Header.Set("Origin", "http://"+r.Host)
-		answer, err := http.DefaultClient.Do(r)
+		answer, err := browser.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,10 +40,11 @@ func TestAdvice_OfAMemberWithoutThePage(t *testing.T) {
 		if err != nil || answer.StatusCode != code || !strings.Contains(string(text), want) {
 			t.Fatalf("%s: %s, error %v, %s\nwant %d %s", address, answer.Status, err, text, code, want)
 		}
+		return answer.Request.URL.String()
 	}
 	expect("GET", "http://"+m.client+"/ui/", "", http.StatusNotFound, "`detcdctl ui`")
 	page := serveUI(t, "--endpoints", m.client)
-	expect("GET", page, "", http.StatusOK, "<!doctype html>")
+	page = expect("GET", page, "", http.StatusOK, "<!doctype html>")
 	root, _, _ := strings.Cut(page, "/ui/")
 	expect("POST", root+"/v3/kv/range", `{"key":"aw=="}`, http.StatusOK, `"dg=="`)
 }

@@ -7,6 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,7 +79,15 @@ func TestUI_InABrowser(t *testing.T) {
 
 	certified := startSecure(t, a, "--client-cert-auth", "--trusted-ca-file", a.File)
 	visitor := a.Issue("visitor", nil)
+	plain := startCluster(t, 1, "--ui").members[0]
+	put(t, newClient(t, plain), "app/color", "version 0")
+	otherSite := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "<!doctype html>")
+	}))
+	defer otherSite.Close()
 	plan, err := json.Marshal(map[string]any{
+		"plain": "http://" + plain.client, "otherSite": otherSite.URL,
+		"proxied": []string{proxyUI(t, plain, true), proxyUI(t, plain, false)},
 		"browser": browser, "members": pages, "pictures": os.Getenv("DETCD_E2E_LOGS"),
 		"root":  map[string]string{"name": "root", "password": "secret"},
 		"alice": map[string]string{"name": "alice", "password": "hers"},
@@ -183,6 +195,19 @@ func serveUI(t *testing.T, flags ...string) string {
 		t.Fatalf("detcdctl ui printed no address: %v", err)
 	}
 	return strings.TrimSpace(address)
+}
+
+// proxyUI starts a TLS proxy for m's web UI, and returns its URL under a name that m does not know.
+// Browsers resolve names below localhost by themselves.
+func proxyUI(t *testing.T, m *member, keepHost bool) string {
+	proxy := httptest.NewTLSServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(&url.URL{Scheme: "http", Host: m.client})
+		if keepHost {
+			r.Out.Host = r.In.Host
+		}
+	}})
+	t.Cleanup(proxy.Close)
+	return strings.Replace(proxy.URL, "127.0.0.1", "ui.localhost", 1) + "/ui/"
 }
 
 // serveWishes does what the browser's part asks for, one line each, until it ends. It logs the other lines.

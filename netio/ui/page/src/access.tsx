@@ -1,7 +1,7 @@
 // Users, roles and their permissions.
 import { useState } from 'preact/hooks';
 import { call, user as me } from './api';
-import { type Bytes, encode, fromBase64, prefixEnd, quoted, readable } from './bytes';
+import { type Bytes, encode, fromBase64, prefixEnd, operands, readable } from './bytes';
 import { outage, withMajority } from './health';
 import { Card, Command, Table, Trouble, useAsked } from './parts';
 
@@ -97,7 +97,7 @@ function Can({ users, roles }: { users: User[]; roles: Role[] }) {
         {by.length ? <>Allowed by {by.length > 1 ? 'roles' : 'role'} <strong>{by.join(', ')}</strong>.</>
           : <>Denied. {others.length ? <>Role <strong>{others[0]}</strong> would allow it.</> : 'No role visible to you allows it.'}</>}
       </p>}
-      <Command line={`detcdctl role can ${quoted(encode(name))} ${kind} ${text ? quoted(key) : 'KEY'}`} />
+      <Command line={`detcdctl role can ${operands(encode(name), kind, text ? key : 'KEY')}`} />
     </Card>
   );
 }

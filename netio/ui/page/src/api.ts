@@ -1,6 +1,8 @@
 // The client of the JSON gateway, which is one level above the web UI's path.
+// `detcdctl ui` serves only the calls that uiRoutes lists (cmd/detcdctl/uihandler.go).
 import { signal } from '@preact/signals';
 import { type Bytes, fromBase64, prefixEnd, toBase64 } from './bytes';
+import { writable } from './state';
 
 export class Failure extends Error {
   constructor(message: string, readonly code: number, readonly status: number) { super(message); }
@@ -21,24 +23,46 @@ const root = new URL('../v3/', location.href.split('#')[0]);
 interface Login { name: string; password?: string; token: string }
 /** The tab's storage key for name and token, so that a reload does not log out. */
 const keptAs = 'login ' + root.pathname;
+const lastUserAs = 'last user ' + root.pathname;
 let login: Login | null = null;
 try {
   login = JSON.parse(sessionStorage.getItem(keptAs) ?? 'null');
 } catch { /* storage is disabled for this site */ }
-/** The user's name. `detcdctl ui` passes its own user in the URL. */
-export const user = signal(login?.name ?? new URLSearchParams(location.search).get('user') ?? '');
+/** The user of `detcdctl ui`, which passes it in the URL. */
+const lentUser = new URLSearchParams(location.search).get('user') ?? '';
+export const user = signal(login?.name ?? lentUser);
 export const loggedIn = signal(login !== null);
 /** The server requires a login. */
 export const asksForLogin = signal(false);
 
+/** The page may hold data that only the current user may see. */
+let holdsPrivate = login !== null;
+
 function setLogin(to: Login | null) {
   login = to;
+  if (to) holdsPrivate = true;
   user.value = to?.name ?? '';
   loggedIn.value = to !== null;
   try {
     if (to) sessionStorage.setItem(keptAs, JSON.stringify({ name: to.name, token: to.token }));
     else sessionStorage.removeItem(keptAs);
   } catch { /* a reload will log out */ }
+}
+
+/** Asks for a new login. A reload drops all that the previous user has loaded, wherever it is. */
+function endLogin() {
+  setLogin(null);
+  if (holdsPrivate) location.reload();
+  asksForLogin.value = true;
+}
+
+/** Leaves the view of another user, as its URL may name a key. */
+function leaveViewOfOthers(name: string) {
+  try {
+    const last = sessionStorage.getItem(lastUserAs) ?? lentUser;
+    if (last && last !== name) location.replace('#/');
+    sessionStorage.setItem(lastUserAs, name);
+  } catch { /* storage is disabled for this site */ }
 }
 
 async function send(
@@ -64,12 +88,15 @@ const nobody = (e: unknown) => e instanceof Failure && /user name is empty|inval
 async function asked(path: string, body: unknown, stop?: AbortSignal): Promise<Response> {
   const token = login?.token;
   try {
-    return await send(path, body, stop);
+    const answer = await send(path, body, stop);
+    // Without a login, these succeed through `detcdctl ui`, or until authentication is enabled.
+    if (/^(kv|auth\/user)\//.test(path)) holdsPrivate = true;
+    return answer;
   } catch (e) {
     if (!nobody(e)) throw e;
     // A login may have happened during this call.
     if (login && (login.token !== token || await renew())) return send(path, body, stop);
-    asksForLogin.value = true;
+    if (!asksForLogin.value) endLogin();
     throw e;
   }
 }
@@ -88,24 +115,23 @@ async function authenticate(name: string, password: string) {
 
 export async function logIn(name: string, password: string) {
   await authenticate(name, password);
+  leaveViewOfOthers(name);
+  writable.value = false;
   asksForLogin.value = false;
 }
 
 export function logOut() {
-  setLogin(null);
-  location.reload();
+  history.replaceState(null, '', '#/');
+  endLogin();
 }
 
 let renewing: Promise<boolean> | null = null;
 /** Gets a new token. False: the user has to log in again. */
 function renew(): Promise<boolean> {
-  if (login?.password === undefined) {
-    setLogin(null);
-    return Promise.resolve(false);
-  }
+  if (login?.password === undefined) return Promise.resolve(false);
   renewing ??= authenticate(login.name, login.password).then(() => true, (e) => {
     // The password has changed, or the user was deleted. An outage is no reason to log out.
-    if (e instanceof Failure && e.status !== 0 && e.status < 500) setLogin(null);
+    if (e instanceof Failure && e.status !== 0 && e.status < 500) endLogin();
     return false;
   }).finally(() => { renewing = null; });
   return renewing;

@@ -57,6 +57,9 @@ export function quoted(b: Bytes): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : "'" + text.replace(/'/g, `'\\''`) + "'";
 }
 
+/** Quotes a command's operands. They follow `--`, so that a key cannot become a flag. */
+export const operands = (...words: Bytes[]): string => ['--', ...words.map(quoted)].join(' ');
+
 export function hexDump(b: Bytes): string {
   const lines = [];
   for (let i = 0; i < b.length && i < 1 << 16; i += 16) {

@@ -76,7 +76,7 @@ export function Changes() {
           {list.map((c) => <Entry key={c.id} change={c} />)}
         </ol>
         {list.length === 0 && <p class="dim">No events yet.</p>}
-        <Command line={`detcdctl watch --prefix ${quoted(prefix)}`} />
+        <Command line={watchCommand(prefix)} />
       </Card>
     </>
   );
@@ -143,4 +143,10 @@ function Entry({ change: c }: { change: Seen }) {
       {open && sides && <Difference before={sides[0]} after={sides[1]} />}
     </li>
   );
+}
+
+/** In `watch`, `--` starts a program to run. So a prefix that looks like a flag is a variable. */
+function watchCommand(prefix: Bytes): string {
+  return prefix.startsWith('-') ? `ETCDCTL_WATCH_KEY=${quoted(prefix)} detcdctl watch --prefix`
+    : `detcdctl watch --prefix ${quoted(prefix)}`;
 }

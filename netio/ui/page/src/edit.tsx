@@ -2,7 +2,7 @@
 import { type ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { Failure, type KeyValue, noLease, writeIfSame } from './api';
-import { type Bytes, duration, encode, quoted } from './bytes';
+import { type Bytes, duration, encode, operands } from './bytes';
 import { Difference } from './difference';
 import { outage, withMajority } from './health';
 import { inQueue, leaseName, timeToLive } from './lease';
@@ -90,7 +90,7 @@ export function Edit({ name, kv, draft, cancel, done, reload }: Target & {
           <strong>The web UI does not restore Kubernetes objects.</strong> This command does, after
           it has checked the namespace and the controllers. See docs/undo.md.
         </p>
-        <Command line={`detcdctl restore ${quoted(name)} --to-revision ${draft.revision}`} />
+        <Command line={`detcdctl restore --to-revision ${draft.revision} ${operands(name)}`} />
         <div class="row actions">{leave}</div>
       </section>
     );

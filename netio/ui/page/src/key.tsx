@@ -1,7 +1,7 @@
 // The view of one key: its value, author, time and earlier versions, and its editor.
 import { useEffect, useState } from 'preact/hooks';
 import { Failure, type KeyValue, noLease, own, range } from './api';
-import { ago, type Bytes, count, fromBase64, quoted, readable, size } from './bytes';
+import { ago, type Bytes, count, fromBase64, operands, readable, size } from './bytes';
 import { Difference } from './difference';
 import { Actions, type Draft, Edit } from './edit';
 import { outage, withMajority } from './health';
@@ -90,7 +90,7 @@ export function Key({ name }: { name: Bytes }) {
       {data && (kv || history.data) && writable.value && !hidden && !draft && <Actions name={name} kv={kv} lease={lease ?? noLease} means={data.means} edit={setDraft} done={written} />}
       {data && draft && <Edit key={draft.why} name={name} kv={kv} draft={draft} cancel={() => setDraft(null)} done={written} reload={() => next((n) => n + 1)} />}
       {data?.means?.kubernetes && <Managers object={data.means.object} />}
-      <Command line={`detcdctl get ${quoted(name)}`} />
+      <Command line={`detcdctl get ${operands(name)}`} />
       {history.data && <History name={name} kv={kv} first={history.data} hidden={hidden}
         putBack={writable.value && !hidden ? (v) => setDraft({ text: null, value: v.value, lease: v.lease, why: `Restore revision ${v.mod}`, revision: v.mod }) : null} />}
       <Trouble error={history.error} />
@@ -180,7 +180,7 @@ function History({ name, kv, first, hidden, putBack }: {
       {pages.at(-1)!.more ? <button type="button" onClick={more}>Load older versions</button>
         : all.at(-1)!.version !== 1 && <p class="dim">Older versions were compacted.</p>}
       <Trouble error={error} />
-      <Command line={first.authors ? `detcdctl blame ${quoted(name)}` : `detcdctl history ${quoted(name)} --values`} />
+      <Command line={first.authors ? `detcdctl blame ${operands(name)}` : `detcdctl history --values ${operands(name)}`} />
     </section>
   );
 }

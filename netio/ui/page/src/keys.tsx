@@ -1,7 +1,7 @@
 // The keys view: a tree and a search beside the selected key.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { below, own, range } from './api';
-import { type Bytes, count, encode, fromBase64, quoted, readable } from './bytes';
+import { type Bytes, count, encode, fromBase64, operands, readable } from './bytes';
 import { outage } from './health';
 import { Key } from './key';
 import { Command, explain, Trouble, useAsked } from './parts';
@@ -30,7 +30,7 @@ export function Keys() {
         <div class="main-pane">
           {key !== undefined ? <Key key={key} name={key} />
             : <div class="card empty"><p>Select a key{folder && <> under <code>{readable(folder)}</code></>}, or search for one.</p>{writable.value && <NewKey />}
-              <Command line={`detcdctl get ${quoted(folder ?? '')} --prefix --keys-only --limit 100`} /></div>}
+              <Command line={`detcdctl get --prefix --keys-only --limit 100 ${operands(folder ?? '')}`} /></div>}
         </div>
       </div>
     </>
@@ -159,7 +159,7 @@ function Found({ pattern }: { pattern: Bytes }) {
           ))}
       </ul>}
       {data?.next && <button type="button" onClick={() => { setEarlier(hits); setFrom(data.next); }}>Continue search</button>}
-      <Command line={data?.only ? `detcdctl get ${quoted(pattern)} --prefix --keys-only` : `detcdctl find -i ${deleted ? '--deleted ' : ''}${quoted(pattern)}`} />
+      <Command line={data?.only ? `detcdctl get --prefix --keys-only ${operands(pattern)}` : `detcdctl find -i ${deleted ? '--deleted ' : ''}${operands(pattern)}`} />
     </>
   );
 }

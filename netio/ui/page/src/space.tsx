@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { hierarchy, treemap, treemapSquarify } from 'd3-hierarchy';
 import { own } from './api';
-import { type Bytes, count, duration, fromBase64, quoted, readable, size } from './bytes';
+import { type Bytes, count, duration, fromBase64, operands, readable, size } from './bytes';
 import { Card, Command, KeyLink, Table, Trouble, useAsked } from './parts';
 import { link, place } from './state';
 
@@ -58,7 +58,7 @@ export function Space() {
         <p><strong>{size(all(total))}</strong> in {count(total.keys)} keys: {size(total.live)} live data, {size(total.history)} history.
           <span class="dim"> Sizes include key names and overhead.</span></p>
         <Map_ parts={listed} rest={Math.max(0, all(total) - shown)} />
-        <Command line={`detcdctl du ${prefix ? quoted(prefix) : ''}`.trim()} />
+        <Command line={`detcdctl du ${prefix ? operands(prefix) : ''}`.trim()} />
       </Card>
       <div class="columns">
         <Card title="By prefix">

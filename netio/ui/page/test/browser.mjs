@@ -5,7 +5,7 @@ import { mkdirSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { launch } from './launch.mjs';
 
-const { browser: executablePath, members, local, m0Last, certified, root, alice, pictures } = JSON.parse(process.argv[2]);
+const { browser: executablePath, members, local, m0Last, certified, proxied, plain, otherSite, root, alice, pictures } = JSON.parse(process.argv[2]);
 const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
 /** Has the test do something to the cluster, and returns what that gave. */
@@ -125,6 +125,83 @@ const steps = {
     await button(page, 'Log out').click();
     await heading(page, 'Log in');
     await page.context().close();
+  },
+
+  async 'access: the next user gets nothing of the previous one'() {
+    const page = await openForChanges();
+    await openKey(page, 'other');
+    await page.getByRole('treeitem', { name: 'odd' }).waitFor();
+    // The token has expired, and the password has changed.
+    await page.route('**/v3/**', (route) => {
+      const headers = route.request().headers();
+      if (headers.authorization) return route.continue({ headers: { ...headers, authorization: 'expired.1' } });
+      return route.continue({ postData: route.request().postData().replace(root.password, 'changed') });
+    });
+    await heading(page, 'Log in');
+    await page.unrouteAll({ behavior: 'wait' });
+    await logIn(page, alice);
+    await heading(page, 'Cluster');
+    same(await page.getByRole('switch', { name: 'Allow writes' }).isChecked(), false);
+    await view(page, 'Keys');
+    await page.getByRole('treeitem', { name: 'app/' }).waitFor();
+    same(await page.getByRole('treeitem', { name: /odd|other/ }).count(), 0);
+    await page.context().close();
+  },
+
+  async 'access: a key is no flag of an offered command'() {
+    const page = await open(members.m0);
+    await logIn(page, root);
+    await heading(page, 'Cluster');
+    await ask('put', '--user=x/k', 'v');
+    for (const [hash, command] of [
+      ['#/keys?key=--user=x/k', 'detcdctl get -- --user=x/k'],
+      ['#/keys?key=--user=x/k', 'detcdctl blame -- --user=x/k'],
+      ['#/keys?in=--user=x/', '--limit 100 -- --user=x/'],
+      ['#/space?in=--user=x/', 'detcdctl du -- --user=x/'],
+      ['#/changes?in=--user=x/', 'ETCDCTL_WATCH_KEY=--user=x/ detcdctl watch --prefix'],
+    ]) {
+      await go(page, hash);
+      await shows(page.locator('.command'), command);
+    }
+    await ask('delete', '--user=x/k');
+    await page.context().close();
+  },
+
+  async 'access: the page works behind a TLS proxy'() {
+    for (const [i, address] of proxied.entries()) {
+      const page = await open(address + '#/keys?key=app/color');
+      await shows(value(page), 'version ' + i);
+      await page.getByRole('switch').click();
+      await button(page, 'Edit').click();
+      await page.getByLabel('New value').fill('version ' + (i + 1));
+      await button(page, 'Review changes').click();
+      await write(page);
+      await shows(value(page), 'version ' + (i + 1));
+      await page.context().close();
+    }
+  },
+
+  async 'access: another site can neither read nor write'() {
+    const context = await browser.newContext();
+    const page = await context.newPage();
+    const attempts = (api) => page.evaluate(async (api) => {
+      const body = JSON.stringify({ key: btoa('by-page') });
+      await fetch(api + '/v3/kv/put', { method: 'POST', mode: 'no-cors', body });
+      const read = fetch(api + '/debug/vars').then((r) => r.ok, () => false);
+      const socket = new WebSocket(api.replace('http', 'ws') + '/v3/kv/range');
+      const opened = new Promise((tell) => { socket.onopen = () => tell(true); socket.onerror = () => tell(false); });
+      return [await read, await opened];
+    }, api);
+    const written = async () => (await context.request.post(plain + '/v3/kv/range',
+      { data: { key: btoa('by-page') } }).then((r) => r.json())).count === '1';
+    await page.goto(otherSite);
+    same([await attempts(plain), await written()], [[false, false], false]);
+    // As after DNS rebinding: the member under a name that it does not know.
+    await page.goto(plain.replace('127.0.0.1', 'rebound.localhost') + '/ui/');
+    await page.getByText('is not in --cors').first().waitFor();
+    await page.goto(plain + '/version');
+    same([await attempts(plain), await written()], [[true, true], true]);
+    await context.close();
   },
 
   async 'the cluster view shows alarms without writing to the Raft log'() {
@@ -328,7 +405,7 @@ const steps = {
     await ask('delete', '/registry/configmaps/default/a');
     await openKey(page, '/registry/configmaps/default/a');
     await button(page, 'Restore…').click();
-    await shows(page.locator('.edit .command'), /restore \/registry\/configmaps\/default\/a --to-revision \d/);
+    await shows(page.locator('.edit .command'), /restore --to-revision \d+ -- \/registry\/configmaps\/default\/a/);
     same(await button(page, 'Save').count(), 0);
     await page.context().close();
   },
@@ -402,13 +479,28 @@ const steps = {
     await page.context().close();
   },
 
-  async 'the command line serves the same page'() {
+  async 'access: the command line serves the same page, to one browser'() {
     const page = await open(local);
     await heading(page, 'Cluster');
     await view(page, 'Keys');
     await page.getByRole('treeitem', { name: 'app/' }).waitFor();
     await go(page, '#/keys?key=/registry/deployments/default/web');
     await shows(value(page), 'kind: Deployment');
+    page.on('response', (r) => { if ([400, 404].includes(r.status())) wrong.push(`${r.status()} for ${r.url()}`); });
+    await page.reload();
+    await page.getByRole('region', { name: 'History' }).getByText('created').waitFor();
+    await page.getByLabel('Search for keys').fill('app/c');
+    await button(page, 'Search').click();
+    await page.getByRole('link', { name: 'app/color' }).first().waitFor();
+    for (const [name, text] of [['Storage', 'app/'], ['Leases and locks', 'worker'], ['Users', 'alice'], ['Changes', 'live']]) {
+      await view(page, name);
+      await shows(page.locator('main'), text);
+    }
+    for (const address of [local, page.url()]) {
+      const second = await open(address);
+      await second.getByText('in use by another browser').waitFor();
+      await second.context().close();
+    }
     await page.context().close();
     const other = await open(certified); // its member requires a client certificate
     await shows(other.locator('[data-test=leader]'), 'm0');

@@ -23,8 +23,8 @@ var gates = []gate{
 	{"FastLeaseKeepAlive", true, "a lease renewal waits only for the leader to confirm its " +
 		"leadership"},
 	{"InitialCorruptCheck", false, ""},
-	{"LeaseCheckpoint", false, "remaining lease TTLs are always checkpointed"},
-	{"LeaseCheckpointPersist", false, "remaining lease TTLs are always checkpointed"},
+	{"LeaseCheckpoint", false, "a lease is checkpointed after 5 minutes without renewal"},
+	{"LeaseCheckpointPersist", false, "a lease is checkpointed after 5 minutes without renewal"},
 	{"PriorityRequest", false, "administrative requests always have priority"},
 	{"SetMemberLocalAddr", false, ""},
 	{"StopGRPCServiceOnDefrag", false, "defragmentation does not interrupt the service"},

@@ -364,26 +364,3 @@ func TestFullDisk_ACatchUpOutlivesAHungMeasurement(t *testing.T) {
 	f.cut = false
 	c.until("it catches up", func() bool { return f.member.log.LastIndex() >= last.Index })
 }
-
-func TestPins_AreGivenUpBeforeTheDiskIsLow(t *testing.T) {
-	c := newMeasuredCluster(t, func(c *Config) {
-		c.Limits.ValuesFrom = 1000
-		c.Limits.ValueMemory = 20 << 10
-		c.SnapshotBytes = c.SegmentBytes
-		c.RetainBytes = c.SegmentBytes
-	})
-	l := c.seat(1)
-	l.member.ports.Space.Apart = true // or the value files in the test's only directory count as WAL
-	l.leaveFree(40 << 20)
-	view := l.member.views.AcquireView()
-	defer view.Release()
-	written := 0
-	for ; !l.member.spaceMonitor.MustUnpin(view.CompactRevision()); written += 64 << 10 {
-		l.apply(putValue("churn", noiseOf(written>>16, 64<<10)))
-		l.compactsAll()
-		c.run(time.Second)
-	}
-	if written < 5<<20 || l.room() < int64(written)/2 {
-		t.Errorf("the view must go after %d bytes, with %d free", written, l.room())
-	}
-}

@@ -55,6 +55,7 @@ type Member struct {
 	leaderWait      *peer.LeaderWait
 
 	health        *health.Monitor
+	catchUpLane   health.CatchUpLane // wraps Ports.HistoryLane
 	handover      *health.Handover
 	electionTimer *health.ElectionTimer
 

@@ -43,6 +43,8 @@ func (m *Member) splitPorts() {
 	p := m.ports
 	m.network = m.history.Network(p.Network)
 	p.Network = m.network
+	m.catchUpLane.Lane = p.HistoryLane
+	p.HistoryLane = &m.catchUpLane
 	m.layers = layerPorts{
 		log: raftlog.Ports{
 			WALDisk:      p.WALDisk,
@@ -261,10 +263,12 @@ func (m *Member) wireServices(env *core.Env) {
 
 func (m *Member) wireHealth(env *core.Env) {
 	hooks := health.Hooks{
-		WALWait:     m.log.WriteWait,
-		ReadTicks:   func() int { return m.storage.ValueFiles().ReadTicks() },
-		Proposing:   func() bool { return m.proposals.Pending() > 0 },
-		RenewalWait: func() time.Duration { return m.leaseClient.Wait() },
+		WALWait:      m.log.WriteWait,
+		ReadTicks:    func() int { return m.storage.ValueFiles().ReadTicks() },
+		CatchUpTicks: m.catchUpLane.Ticks,
+		Outrun:       m.log.Outrun,
+		Proposing:    func() bool { return m.proposals.Pending() > 0 },
+		RenewalWait:  func() time.Duration { return m.leaseClient.Wait() },
 	}
 	m.health = health.NewMonitor(env, m.network, hooks)
 	m.electionTimer = health.NewElectionTimer(env, hooks)

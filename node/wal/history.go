@@ -148,6 +148,8 @@ type EntryReader struct {
 	offset int64
 	chain  uint32
 	next   uint64 // index of the entry after the last one read
+	// entryBytes is the mean record size of the last Read's entries, or 0.
+	entryBytes int64
 }
 
 // NewEntryReader returns a reader of the log's entries. It opens a file only while it reads.
@@ -183,6 +185,7 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 		r.seq = 0
 		return nil, fmt.Errorf("%w: entry %d (term %d)", ErrGone, lo, term(lo))
 	}
+	r.entryBytes = recordBytes(entryFixedBytes + int(s.bytes)/len(s.entries))
 	return s.entries, nil
 }
 
@@ -190,6 +193,7 @@ func (r *EntryReader) Read(lo, last uint64, limit int64, term func(index uint64)
 // from lo on.
 func (r *EntryReader) seek(lo uint64) {
 	r.seq = math.MaxUint64
+	r.entryBytes = 0
 	r.offset = 0
 	spans := r.log.Spans()
 	for i := len(spans) - 1; i >= 0; i-- {
@@ -214,6 +218,12 @@ func (r *EntryReader) scanSegment(s *entryScan) error {
 	}
 	defer seg.file.Close() // read-only, so a Close error is harmless
 	seg.readBytes = r.log.readBytes
+	// A slow disk needs few, large reads. But entries keep their buffer in memory, so a reader that
+	// follows the writer closely needs small ones. After a seek, the distance is unknown.
+	seg.expected = math.MaxInt64
+	if r.entryBytes > 0 {
+		seg.expected = min(int64(s.last-s.next+1), s.limit) * r.entryBytes
+	}
 	for !s.full {
 		rec, ok, err := seg.record(r.offset)
 		if err != nil || !ok {

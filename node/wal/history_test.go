@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -58,6 +59,46 @@ func TestEntryReader_ReadsWhatIsValid(t *testing.T) {
 	if es, err := r.Read(7, 9, 1<<20, term); err != nil || len(es) != 3 {
 		t.Fatalf("%d entries from 7 to 9, error %v", len(es), err)
 	}
+}
+
+// On a slow disk, each read takes its time. But a small job must not keep a large buffer.
+func TestEntryReader_SizesItsReadsForTheJob(t *testing.T) {
+	d := &readSizes{Disk: world.NewDisk()}
+	l, _, err := Open(d, testID, Options{SegmentBytes: 4 << 20})
+	must(t, err)
+	must(t, l.Write(Batch{Entries: entries(1, 2000, 1, strings.Repeat("x", 1000))}))
+	r := NewEntryReader(l)
+	for _, job := range []struct {
+		lo, last uint64
+		most     int
+	}{{1, 900, 1 << 20}, {901, 1800, 1 << 20}, {1801, 1802, 4 << 10}} {
+		d.sizes = nil
+		_, err := r.Read(job.lo, job.last, 4<<20, func(uint64) uint64 { return 1 })
+		if err != nil || len(d.sizes) != 1 || d.sizes[0] > job.most {
+			t.Errorf("entries %d to %d take reads of %v bytes: %v", job.lo, job.last, d.sizes, err)
+		}
+	}
+}
+
+// readSizes is a disk that records the size of each read.
+type readSizes struct {
+	port.Disk
+	sizes []int
+}
+
+func (d *readSizes) Open(name string) (port.File, error) {
+	f, err := d.Disk.Open(name)
+	return sizedFile{f, d}, err
+}
+
+type sizedFile struct {
+	port.File
+	disk *readSizes
+}
+
+func (f sizedFile) ReadAt(b []byte, off int64) (int, error) {
+	f.disk.sizes = append(f.disk.sizes, len(b))
+	return f.File.ReadAt(b, off)
 }
 
 // The log grows while it is read, and goes on in new segments.

@@ -27,9 +27,11 @@ type reader struct {
 	seq       uint64
 	size      int64
 	readBytes int64 // see Options.ReadBytes; 0 means the default
-	chunk     []byte
-	start     int64 // offset of chunk[0]
-	crc       crcScratch
+	// expected is how many bytes the caller will probably read, or 0 if it cannot tell.
+	expected int64
+	chunk    []byte
+	start    int64 // offset of chunk[0]
+	crc      crcScratch
 	// reuseChunk reads the next chunk into the previous buffer, if that is large enough.
 	reuseChunk bool
 	// salvage recovers the bytes before an unreadable sector.
@@ -39,8 +41,9 @@ type reader struct {
 // bytes returns the n bytes at off, which must be inside the segment.
 func (r *reader) bytes(off, n int64) ([]byte, error) {
 	if off < r.start || off+n > r.start+int64(len(r.chunk)) {
-		// Chunks start small, as a preallocated segment may be almost empty.
-		preferred := min(max(firstChunkBytes, 4*int64(len(r.chunk))), cmp.Or(r.readBytes, readBytesDefault))
+		// Chunks start no larger than expected, as a preallocated segment may be almost empty.
+		preferred := max(firstChunkBytes, r.expected, 4*int64(len(r.chunk)))
+		preferred = min(preferred, cmp.Or(r.readBytes, readBytesDefault))
 		size := min(max(n, preferred), r.size-off)
 		var b []byte
 		if r.reuseChunk {

@@ -223,8 +223,8 @@ var healthAdvice = map[node.HealthCause]string{
 	node.NoQuorum:    "Check that the other members are running, and the network between them.",
 	node.WALStalled:  slowDiskAdvice,
 	node.DiskFull:    "Free up what its log names, or compact. If it stays full, replace the member.",
-	node.Lagging:     "Check its network, CPU load and disk.",
-	node.ReadStalled: "Check the disk of the data directory, and competing I/O.",
+	node.Lagging:     "Check its network, CPU load and disk, and the leader's disk.",
+	node.ReadStalled: "Check the disks of the data directory and the WAL, and competing I/O.",
 }
 
 // checkHealth reports the member's health, unless "No leader" already covers it. Package verdict

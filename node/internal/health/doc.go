@@ -7,6 +7,7 @@
 // Three tasks measure and act. The decisions see no Env, and testdata has a script for each rule:
 //
 //	Monitor        judgment     the member's Verdict
+//	               catchUpReads whether its reads keep a follower from catching up
 //	               quorumSpace  whether a quorum goes on without a full member
 //	Handover       tenure       whether a leader transfers its role, or steps down
 //	ElectionTimer  pace         how much time a slow election gets

@@ -39,6 +39,8 @@ type vitals struct {
 	// walWait and readWait are the durations so far of a WAL write and a read of a value file.
 	// diskLatency is the recent peak of both.
 	walWait, readWait, diskLatency time.Duration
+	// catchUpStalled is catchUpReads.stalled. It delays no client of this member.
+	catchUpStalled bool
 	// full is set if the member takes no entries for lack of space.
 	full bool
 	// busy is set while all members may be applying a large deletion.
@@ -113,7 +115,7 @@ func (v *vitals) cause(was Cause) Cause {
 		return WALStalled
 	case v.lag > v.maxLag() && v.behind:
 		return Lagging
-	case v.readWait >= v.election:
+	case v.readWait >= v.election || v.catchUpStalled:
 		return ReadStalled
 	}
 	return Healthy
@@ -125,7 +127,8 @@ var markAllSick = mark.New("an unhealthy member keeps its clients, as no quorum 
 // delay. A member with a steady lag still serves calls, only late. If the lag grows by a quarter of
 // the time that passes, they will soon time out.
 func (j *judgment) expectedWait(v *vitals) time.Duration {
-	if j.Cause == Healthy {
+	onlyCatchUp := j.Cause == ReadStalled && v.readWait < v.election
+	if j.Cause == Healthy || onlyCatchUp {
 		return 0
 	}
 	// After an election, the reports still show the lag that it has caused at every member.

@@ -15,6 +15,10 @@ type Hooks struct {
 	// ReadTicks returns for how many calls a read of a value file has been in flight. It is called
 	// once per tick.
 	ReadTicks func() int
+	// CatchUpTicks is CatchUpLane.Ticks.
+	CatchUpTicks func() int
+	// Outrun returns for how long WAL reads for a follower have not gained on the writes.
+	Outrun func(follower port.MemberID) time.Duration
 	// Proposing reports whether writes wait for their entries.
 	Proposing func() bool
 	// RenewalWait returns how long the oldest lease request has waited for the leader.
@@ -61,6 +65,7 @@ type Monitor struct {
 	// fullAt is since when the disk is full, or 0.
 	fullAt   port.Instant
 	readWait time.Duration
+	catchUp  catchUpReads
 	// diskLatency covers WAL writes and reads of values.
 	walLatency, diskLatency peak
 	survey                  survey
@@ -145,6 +150,8 @@ func (m *Monitor) Tick(now port.Instant) {
 		return
 	}
 	m.readWait = time.Duration(m.hooks.ReadTicks()) * m.env.Config().TickInterval
+	job := time.Duration(m.hooks.CatchUpTicks()) * m.env.Config().TickInterval
+	m.catchUp = m.catchUp.next(now, m.timing(), job, m.outrun())
 	m.walLatency.observe(m.hooks.WALWait(), now, m.env.ElectionTimeout())
 	m.diskLatency.observe(max(m.hooks.WALWait(), m.readWait), now, m.env.ElectionTimeout())
 	if m.env.IsLeader() {
@@ -216,6 +223,9 @@ func (m *Monitor) followLeader(r *report) {
 	if r.echo <= now {
 		m.contactAt = max(m.contactAt, min(r.echo, now.Add(-r.silence)))
 	}
+	if r.cause == ReadStalled {
+		m.catchUp.stalledAt = now
+	}
 	m.addTarget(r.commit)
 	m.summary = *r
 	m.summary.flags &= quorumHealthy | quorumHasSpace | quorumGoesOn
@@ -263,7 +273,7 @@ func (m *Monitor) judge(ticked bool) {
 		timing: m.timing(), now: now, ticked: ticked,
 		silence: now.Sub(m.contactAt), lag: now.Sub(m.currentAt), behind: len(m.targets) > 0,
 		walWait: m.hooks.WALWait(), readWait: m.readWait, diskLatency: m.diskLatency.value,
-		full: m.fullAt != 0, busy: now < m.busyUntil,
+		catchUpStalled: m.catchUp.stalled, full: m.fullAt != 0, busy: now < m.busyUntil,
 		slowLink: now < m.slowUntil, renewalWait: m.hooks.RenewalWait(),
 		hasLeader: m.env.Leader() != 0, termAge: now.Sub(m.termAt),
 		summaryAge: now.Sub(m.summaryAt), quorumDelay: m.summary.delay,

@@ -104,6 +104,7 @@ func (m *Monitor) ownReport() report {
 			avoidsLeadership.when(avoids),
 		walLatency: m.walLatency.value,
 		delay:      max(m.verdict.Lag, m.diskLatency.value),
+		slowRead:   m.catchUp.slowest,
 	}
 }
 

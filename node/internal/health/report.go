@@ -35,6 +35,8 @@ type report struct {
 	state core.Footprint
 	// full are the voters that a leader knows to be DiskFull. Their number precedes them.
 	full []port.MemberID
+	// slowRead is catchUpReads.slowest. It comes last, and is omitted if it is 0, as by 0.4.0.
+	slowRead time.Duration
 }
 
 type flags uint64
@@ -78,7 +80,7 @@ func (f flags) when(condition bool) flags {
 // Every report has minFields numbers, and those of this build have allFields before report.full.
 const minFields, allFields = 8, 13
 
-// appendTo omits what would exceed wire.MaxReportBytes: the rest of state, and then full members.
+// appendTo omits what would exceed wire.MaxReportBytes: all after full, and then full members.
 // So many are full only for a moment, as no quorum goes on without them.
 func (r *report) appendTo(b []byte) []byte {
 	limit := len(b) + wire.MaxReportBytes
@@ -98,6 +100,9 @@ func (r *report) appendTo(b []byte) []byte {
 	for _, n := range [...]int64{r.state.Memory, r.state.Keys, r.state.Compacted} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
+	if r.slowRead > 0 {
+		b = binary.AppendUvarint(b, uint64(r.slowRead))
+	}
 	if len(b) > limit {
 		return b[:short]
 	}
@@ -106,7 +111,7 @@ func (r *report) appendTo(b []byte) []byte {
 
 // decodeReport decodes a report. If it is from version 0.2.0, it derives the missing fields.
 func decodeReport(b []byte, fromLeader bool) (report, error) {
-	n := make([]uint64, 0, allFields+3)
+	n := make([]uint64, 0, allFields+4)
 	for len(b) > 0 {
 		value, size := binary.Uvarint(b)
 		if size <= 0 {
@@ -142,10 +147,14 @@ func decodeReport(b []byte, fromLeader bool) (report, error) {
 	for _, id := range n[allFields:][:n[12]] {
 		r.full = append(r.full, port.MemberID(id))
 	}
-	if rest := n[allFields:][n[12]:]; len(rest) >= 3 {
+	rest := n[allFields:][n[12]:]
+	if len(rest) >= 3 {
 		r.state.Memory = int64(rest[0])
 		r.state.Keys = int64(rest[1])
 		r.state.Compacted = int64(rest[2])
+	}
+	if len(rest) >= 4 {
+		r.slowRead = time.Duration(rest[3])
 	}
 	return r, nil
 }

@@ -16,14 +16,17 @@ func TestReport_DecodesAcrossBuilds(t *testing.T) {
 	previous := current
 	current.state.Memory, current.state.Keys, current.state.Compacted = 8, 1, 2
 	encoded := current.appendTo(nil)
+	slow := current
+	slow.slowRead = 11
 	const working = quorumHealthy | quorumHasSpace
 	for name, test := range map[string]struct {
 		encoded    []byte
 		fromLeader bool
 		want       report
 	}{
-		"this build":                {encoded, true, current},
-		"a later build":             {append(current.appendTo(nil), 5), true, current},
+		"this build":                {slow.appendTo(nil), true, slow},
+		"0.4.0":                     {encoded, true, current},
+		"a later build":             {append(slow.appendTo(nil), 5), true, slow},
 		"0.3.0":                     {encoded[:len(encoded)-3], true, previous},
 		"0.2.0, a healthy follower": {[]byte{7, 0, 0, 0, 0, 0, 0, 0}, false, report{stamp: 7}},
 		"0.2.0, a stalled follower": {[]byte{7, 0, 2, 0, 0, 0, 0, 0}, false,
@@ -49,7 +52,8 @@ func TestReport_FitsIntoAHeartbeat(t *testing.T) {
 	const most = math.MaxInt64
 	r := report{
 		stamp: most, echo: most, commit: most, silence: most, walLatency: most, delay: most,
-		interval: most, state: core.Footprint{Stored: most, Memory: most, Keys: most, Compacted: most},
+		interval: most, slowRead: most,
+		state: core.Footprint{Stored: most, Memory: most, Keys: most, Compacted: most},
 	}
 	for n := range 10 {
 		encoded := r.appendTo(nil)

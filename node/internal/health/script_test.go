@@ -19,6 +19,7 @@ import (
 //
 //	member    vitals of a member. A duration may be "growing", as of one that makes no progress
 //	leader    a leader and its followers, a line each. No transfer succeeds
+//	reads     a member's reads for its peers, with durations as for member
 //	stop      the same, for a leader that stops
 //	voters    the voters' reports, as the first of them, their leader, summarizes them
 //	election  the election timer, in the last of some terms without a leader
@@ -49,6 +50,7 @@ type script struct {
 	// grown has the last value of each duration.
 	grown    durations
 	judgment judgment
+	catchUp  catchUpReads
 	tenure   tenure
 	space    quorumSpace
 	// transferEnds is when Raft abandons the last transfer.
@@ -64,7 +66,9 @@ func (s *script) run() string {
 	case "election":
 		return s.election()
 	}
-	tick := map[string]func() string{"member": s.member, "leader": s.leader, "voters": s.voters}
+	tick := map[string]func() string{
+		"member": s.member, "leader": s.leader, "voters": s.voters, "reads": s.reads,
+	}
 	var out strings.Builder
 	var last string
 	for end := s.now.Add(s.duration("for", 0)); s.now < end && !s.steppedDown; {
@@ -102,7 +106,8 @@ func (s *script) member() string {
 		silence: s.duration("silence", 0), lag: s.duration("lag", 0),
 		walWait: s.duration("wal", 0), readWait: s.duration("read", 0),
 		full: s.d.HasArg("full"), busy: s.d.HasArg("large-delete"),
-		slowLink: s.d.HasArg("slow-link"), renewalWait: s.duration("renewal", 0),
+		catchUpStalled: s.d.HasArg("catch-up-stalled"),
+		slowLink:       s.d.HasArg("slow-link"), renewalWait: s.duration("renewal", 0),
 		termAge: s.duration("since-election", time.Hour), summaryAge: s.duration("leader-silent", 0),
 		quorumDelay: s.duration("others", 0), leaderSilence: s.duration("distant-leader", 0),
 	}
@@ -128,6 +133,11 @@ func (s *script) member() string {
 	return result
 }
 
+func (s *script) reads() string {
+	s.catchUp = s.catchUp.next(s.now, defaults, s.duration("job", 0), s.duration("outrun", 0))
+	return fmt.Sprintf("stalled: %v, slowest job: %v", s.catchUp.stalled, s.catchUp.slowest)
+}
+
 var flagNames = map[string]flags{
 	"low": lowOnDisk, "exhausted": lowOnDisk | outOfSpace, "avoids": avoidsLeadership,
 	"other-quorum": otherQuorum, "other-quorum-with-space": otherQuorum | otherQuorumHasSpace,
@@ -150,6 +160,8 @@ func (s *script) members() (all []follower) {
 				f.flags |= flagNames[name]
 			case name == "wal":
 				f.walLatency = s.parse(value)
+			case name == "slow-read":
+				f.slowRead = s.parse(value)
 			case name == "delay":
 				f.delay = s.parse(value)
 			case name == "quorum-rtt":

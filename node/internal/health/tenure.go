@@ -50,7 +50,7 @@ type handicap int
 const (
 	noHandicap handicap = iota
 	avoids
-	// impaired is a member that is low on disk space.
+	// impaired is a member that is low on disk space, or cannot catch up a follower.
 	impaired
 	// failing is a member whose WAL is stalled or about to fail.
 	failing
@@ -60,7 +60,7 @@ func (r *report) handicap() handicap {
 	switch {
 	case r.cause == WALStalled || r.cause == DiskFull || r.flags.has(outOfSpace):
 		return failing
-	case r.flags.has(lowOnDisk):
+	case r.flags.has(lowOnDisk) || r.cause == ReadStalled && r.slowRead > 0:
 		return impaired
 	case r.flags.has(avoidsLeadership):
 		return avoids
@@ -185,6 +185,10 @@ func (l *leadership) improves(f *follower) (reason string) {
 			return reasonStalled
 		}
 	case !f.hasReport || !f.inTerm || f.handicap() >= own || own != failing && !l.hasFastDisk(f):
+	case own == impaired && !l.self.flags.has(lowOnDisk):
+		if 2*f.slowRead < l.self.slowRead {
+			return reasonStalled
+		}
 	case own > avoids:
 		return reasonImpaired
 	case l.isPreferred(f) && f.flags.has(surveyed) &&
@@ -196,7 +200,8 @@ func (l *leadership) improves(f *follower) (reason string) {
 
 // isPreferred reports whether a follower is worth leaving a working leader for.
 func (l *leadership) isPreferred(f *follower) bool {
-	return f.hasReport && f.handicap() == noHandicap && f.healthyFor >= stableTimeouts*l.election
+	return f.hasReport && f.handicap() == noHandicap && f.slowRead == 0 &&
+		f.healthyFor >= stableTimeouts*l.election
 }
 
 // heir returns the best follower to lead after the leader stops or is removed, or 0.

@@ -22,7 +22,8 @@ const (
 	DiskFull
 	// Lagging means that the member applies committed entries too late.
 	Lagging
-	// ReadStalled means that a read of a value file has been in flight for an election timeout.
+	// ReadStalled means that a read of a value file has been in flight for an election timeout, or
+	// that reads have kept a follower from catching up for ten.
 	ReadStalled
 )
 
@@ -34,7 +35,7 @@ var causes = [...]causeText{
 	WALStalled:  {"wal_stalled", "a WAL write has been stalled for longer than the election timeout"},
 	DiskFull:    {"disk_full", "the member is out of disk space, or of memory while it catches up"},
 	Lagging:     {"lagging", "the member is too far behind the leader"},
-	ReadStalled: {"read_stalled", "a disk read has been stalled for longer than the election timeout"},
+	ReadStalled: {"read_stalled", "disk reads are stalled, or too slow to catch up a follower"},
 }
 
 // String returns the name of the cause, as in metric labels.

@@ -18,6 +18,8 @@ type usage struct {
 	phase        phase
 	// full is policy.full.
 	full bool
+	// inGrace is situation.inGrace.
+	inGrace bool
 }
 
 // resource is the level of memory or disk space. From Low on, shortage has the figures and remedy.
@@ -28,9 +30,10 @@ type resource struct {
 }
 
 // memory returns the level that follows was. A level falls only with a margin, so that the alarm
-// does not flap. A full member needs none: it has stopped growing, and might never resume.
+// does not flap. A full member needs none: it has stopped growing, and might never resume. Nor
+// does one in its grace period, which has raised no alarm.
 func (u *usage) memory(was core.Level) resource {
-	shortage := u.limit.Shortage(&u.Use, was >= core.Low && !u.full)
+	shortage := u.limit.Shortage(&u.Use, was >= core.Low && !u.full && !u.inGrace)
 	switch {
 	case shortage != "":
 		return resource{core.Low, shortage}
@@ -42,7 +45,7 @@ func (u *usage) memory(was core.Level) resource {
 
 // disk is like memory.
 func (u *usage) disk(was resource) resource {
-	shortage := u.disks.Shortage(&u.Use, was.shortage != "")
+	shortage := u.disks.Shortage(&u.Use, was.shortage != "" && !u.inGrace)
 	switch {
 	case diskspace.Disks(u.disks).Exhausted(u.obsoleteWAL, u.Segment, was.level == core.Exhausted):
 		return resource{core.Exhausted, shortage}

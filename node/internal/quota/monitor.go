@@ -65,7 +65,7 @@ type SpaceMonitor struct {
 
 	// The results of the last check.
 	memory, disk resource
-	pins         pinState
+	grace        grace
 	reserve      int64 // see space.Disks.Reserve
 	lowOnMemory  bool  // see LowOnMemory
 	replayTarget int64 // see ReplayTarget
@@ -273,13 +273,17 @@ func (m *SpaceMonitor) check() {
 	}
 	u.Stored, _ = view.Sizes()
 
-	was := m.disk
+	m.grace = m.grace.next(m.env.Now(), &u.Use)
+	u.inGrace = m.grace.active()
+	was, wasShort := m.disk, m.isShort()
 	m.memory, m.disk = u.memory(m.memory.level), u.disk(was)
 	sizes := diskspace.Sizes{Snapshot: u.Snapshot, Replay: u.Log, Stored: u.Stored}
 	m.nextSnapshot = sizes.MaxSnapshot()
 	m.reserve = u.Reserve
 	m.checked = true
-	m.checkPins(u)
+	if m.isShort() && !wasShort && m.UnpinBelow() != 0 {
+		m.grace = newGrace(m.env.Now(), &u.Use)
+	}
 	m.replayTarget = (u.limit.Bytes - u.Memory) / 3
 	m.lowOnMemory = u.limit.Crowded(&u.Use) || u.Log > m.replayTarget
 
@@ -315,6 +319,7 @@ func (m *SpaceMonitor) Decide(quorum core.Quorum) {
 	s := situation{memory: m.memory.level, disk: m.disk.level, quorum: quorum, phase: joined}
 	if m.LowOnSpace() { // otherwise these change nothing, and a turn need not pay for them
 		s.phase = m.phase()
+		s.inGrace = m.grace.active()
 		s.smallSegmentsFit = m.disk.level == core.Exhausted && m.disk.shortage == ""
 		s.ownAlarm = m.proposing || slices.ContainsFunc(view.Alarms(), func(a *pb.AlarmMember) bool {
 			return a.GetAlarm() == pb.AlarmType_NOSPACE && a.GetMemberID() == self

@@ -2,27 +2,21 @@ package quota
 
 import (
 	"cmp"
+	"time"
 
-	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
 )
 
-// pinState tracks what a view costs that keeps compacted versions in place.
-type pinState struct {
-	// memory and files are the sizes of the state at the last check without such a view.
-	memory, files int64
-	// halfUsed is set if there is a shortage, or the same growth again would cause one.
-	halfUsed bool
-}
-
-// UnpinBelow returns 0, or the latest compaction if the versions that older views keep will soon
-// stop writes. Every copy of the state whose view has an earlier CompactRevision must then end: a
-// full backup, a snapshot transfer or a client's snapshot.
+// UnpinBelow returns 0, or the latest compaction if the versions that older views keep would stop
+// writes. Every copy of the state whose view has an earlier CompactRevision must then end: a full
+// backup, a snapshot transfer or a client's snapshot.
 func (m *SpaceMonitor) UnpinBelow() int64 {
 	view := m.env.Machine().Published()
 	stored, _ := view.Sizes()
 	quota := cmp.Or(m.env.Config().QuotaBytes, m.env.Config().AlarmQuota)
-	if !pinsTooMuch(view.PinnedBytes(), stored, quota, m.reserve, m.pins.halfUsed) {
+	if !pinsTooMuch(view.PinnedBytes(), stored, quota, m.reserve, m.isShort() || m.policy.full) {
 		return 0
 	}
 	return view.CompactRevision()
@@ -31,22 +25,38 @@ func (m *SpaceMonitor) UnpinBelow() int64 {
 // MustUnpin applies UnpinBelow to the CompactRevision of a view, which may be -1.
 func (m *SpaceMonitor) MustUnpin(compacted int64) bool { return max(compacted, 0) < m.UnpinBelow() }
 
+// isShort reports whether the last check found too little memory or disk space.
+func (m *SpaceMonitor) isShort() bool { return m.memory.shortage != "" || m.disk.shortage != "" }
+
 // pinsTooMuch is the rule of UnpinBelow. A member that is short of space still affords the alarm's
 // reserve, or no backup would outlast a compaction there.
-func pinsTooMuch(pinned, stored, quota, reserve int64, halfUsed bool) bool {
-	return halfUsed && pinned > reserve ||
+func pinsTooMuch(pinned, stored, quota, reserve int64, short bool) bool {
+	return short && pinned > reserve ||
 		pinned > 0 && quota > 0 && stored/(statemachine.MaxPinFactor-1) > quota
 }
 
-// checkPins updates m.pins from the current measurements.
-func (m *SpaceMonitor) checkPins(u usage) {
-	machine := m.env.Machine()
-	if machine.Published().PinnedBytes() == 0 {
-		m.pins = pinState{memory: u.Memory, files: machine.ValuesInFiles()}
-		return
-	}
-	u.disks.DataFree -= max(0, machine.ValuesInFiles()-m.pins.files)
-	u.Memory += max(0, u.Memory-m.pins.memory)
-	m.pins.halfUsed = m.memory.level >= core.Low || m.disk.shortage != "" ||
-		u.limit.Shortage(&u.Use, false) != "" || u.disks.Shortage(&u.Use, false) != ""
+// gracePeriod is the time for readers to end, and for their versions and files to be freed.
+const gracePeriod = 10 * time.Second
+
+// grace defers the alarm for a shortage that has ended readers, as that may resolve it. The zero
+// value defers nothing.
+type grace struct {
+	until port.Instant
+	// stored and memory are the sizes at which it ends early: a read on a hung disk cannot end, and
+	// the state must not outgrow the space meanwhile.
+	stored, memory int64
 }
+
+func newGrace(now port.Instant, u *space.Use) grace {
+	return grace{now.Add(gracePeriod), u.Stored + u.Reserve, u.Memory + u.Reserve}
+}
+
+// next returns g, or the zero value once it has ended.
+func (g grace) next(now port.Instant, u *space.Use) grace {
+	if now >= g.until || u.Stored > g.stored || u.Memory > g.memory {
+		return grace{}
+	}
+	return g
+}
+
+func (g grace) active() bool { return g.until != 0 }

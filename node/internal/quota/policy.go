@@ -25,6 +25,8 @@ type situation struct {
 	// smallSegmentsFit is set if an exhausted disk has room for a snapshot and a shrunk WAL segment.
 	// That is the normal state of a very small disk.
 	smallSegmentsFit bool
+	// inGrace is set while a shortage may pass, because it has ended readers of old versions.
+	inGrace bool
 }
 
 // level returns the level that the member reports to its peers. Before it has joined, no alarm of
@@ -64,6 +66,11 @@ var policies = [...]struct {
 	policy
 }{
 	{
+		func(s situation) bool {
+			return s.inGrace && s.disk != core.Exhausted && s.phase == joined
+		},
+		policy{keep, false, "readers of compacted versions have ended, which may free enough"},
+	}, {
 		func(s situation) bool { return s.memory == core.Low && s.phase == joined },
 		policy{raise, false, "memory is low"},
 	}, {

@@ -13,7 +13,7 @@ func allSituations(yield func(situation) bool) {
 			for p := range joined + 1 {
 				for _, ownAlarm := range []bool{false, true} {
 					quorum := core.Quorum{Space: pair / levels}
-					s := situation{memory, pair % levels, quorum, p, ownAlarm, false}
+					s := situation{memory, pair % levels, quorum, p, ownAlarm, false, false}
 					if !yield(s) {
 						return
 					}

@@ -38,7 +38,7 @@ func TestScripts(t *testing.T) {
 				return a.policy()
 			case "pins":
 				ends := pinsTooMuch(a.mib("pinned", 0), a.mib("pinned", 0)+a.mib("data", 1),
-					a.mib("quota", 2048), a.mib("reserve", 64), d.HasArg("half-used"))
+					a.mib("quota", 2048), a.mib("reserve", 64), d.HasArg("short"))
 				return map[bool]string{true: "the reader ends", false: "the reader goes on"}[ends]
 			case "snapshot":
 				return a.snapshot()
@@ -87,7 +87,7 @@ func (a arguments) usage() *usage {
 		disks: space.Disks{
 			DataFree: free, LogFree: free, Snapshot: data, Log: last, Segment: last,
 		},
-		replayTarget: a.mib("replay-target", 1<<20), full: a.HasArg("full"),
+		replayTarget: a.mib("replay-target", 1<<20), full: a.HasArg("full"), inGrace: a.HasArg("grace"),
 	}
 	u.Use = space.Use{
 		Stored: data, Memory: data, Snapshot: data, Log: a.mib("wal", 0),
@@ -100,6 +100,7 @@ func (a arguments) policy() string {
 	p := situation{
 		memory: a.level("memory"), disk: a.level("disk"), quorum: core.Quorum{Space: a.level("quorum")},
 		phase: a.phase(), ownAlarm: a.HasArg("own-alarm"), smallSegmentsFit: a.HasArg("small-fit"),
+		inGrace: a.HasArg("grace"),
 	}.policy()
 	does := []string{[...]string{"may clear", "keeps", "raises"}[p.alarm] + " the alarm"}
 	if p.full {

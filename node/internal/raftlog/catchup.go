@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -38,6 +39,25 @@ func (l *Log) CatchUpTask() core.Applier { return &l.catchUps }
 // CatchUps returns how many followers are being caught up from the WAL, and how many ever were.
 func (l *Log) CatchUps() (active int, total uint64) {
 	return len(l.catchUps.readers), l.catchUps.started
+}
+
+// Outrun returns for how long a follower has waited for one read after another, without getting
+// closer to the entries in memory.
+func (l *Log) Outrun(follower port.MemberID) time.Duration {
+	r := l.catchUps.reader(follower)
+	if r == nil {
+		return 0
+	}
+	return time.Duration(r.outrunTicks) * l.catchUps.env.Config().TickInterval
+}
+
+// Tick implements core.Task.
+func (c *catchUpTask) Tick(port.Instant) {
+	for _, r := range c.readers {
+		if r.reading {
+			r.outrunTicks++
+		}
+	}
 }
 
 var markSeveralCatchUps = mark.Rare("several followers are caught up from the WAL at once")
@@ -115,12 +135,21 @@ var markReadDiscarded = mark.New("entries read from the WAL are no longer needed
 // maybeRead starts the next read on a worker, if the buffer is at most half full.
 func (c *catchUpTask) maybeRead(r *followerReader) {
 	readAhead := int64(c.env.Config().Limits.ReadAheadChunks * c.env.Config().ChunkBytes)
-	if r.reading || r.next > c.entries.base.index || r.bytes > readAhead/2 {
+	if r.reading {
+		return
+	}
+	if r.next > c.entries.base.index || r.bytes > readAhead/2 {
+		r.outrunTicks = 0 // the disk has kept up with the follower
 		return
 	}
 	r.reading = true
 	lo := r.next
-	last := c.entries.base.index
+	// The read overlaps the entries in memory, as writes evict the oldest of those meanwhile.
+	last := max(c.entries.base.index, min(c.log.applied, c.log.synced))
+	if r.outrunTicks == 0 || last-lo < r.backlog {
+		r.backlog = last - lo
+		r.outrunTicks = 0
+	}
 	limit := int64(c.env.Config().Limits.ReadBackChunks * c.env.Config().ChunkBytes)
 	reader := r.reader
 	terms := slices.Clone(c.entries.terms)
@@ -204,6 +233,10 @@ type followerReader struct {
 	bytes   int64
 	next    uint64 // index of the entry to read next
 	reading bool
+	// backlog is the fewest entries that were left to read since the reader last paused, and
+	// outrunTicks for how long it has read since there were so few.
+	backlog     uint64
+	outrunTicks int
 }
 
 var markReaderMoved = mark.New("a follower's WAL reader restarts at another index")

@@ -305,7 +305,6 @@ func (c *core) adapt() {
 	for _, s := range c.outsiders() {
 		leads := s.Process.Role == node.Leader && now-c.ledSince > 2*c.Setup.ElectionTimeout()
 		if leads && c.isErratic(s) || verdict.HungCompaction.If(&c.Counts, c.cannotCompact(s)) ||
-			verdict.HungCatchUp.If(&c.Counts, leads && c.blocksCatchUp(s)) ||
 			verdict.MixedBuilds.If(&c.Counts, mixed && (leads && c.isFaulty(s) || c.holdsAlarm(s))) ||
 			verdict.NoPreVote.If(&c.Counts, c.Setup.Node.DisablePreVote && c.campaigns(s)) {
 			c.Story.Highlight("the operator stops %s", s.Name)
@@ -424,23 +423,8 @@ func (c *core) cannotCompact(s *cluster.Seat) bool {
 	return c.Effects.Has(s.Host, effect.StalledLane) && !c.hasHungWAL(s) && c.raisedBelowQuota(s)
 }
 
-// blocksCatchUp reports whether a member of the core has long been behind a leader whose catch-up
-// reads hang.
-func (c *core) blocksCatchUp(leader *cluster.Seat) bool {
-	const patience = 10 // election timeouts
-	behind := func(p *probe) bool {
-		since := max(p.succeededAt, c.ledSince, c.changedAt)
-		return p.seat.Process != nil && c.World.Now()-since > patience*c.Setup.ElectionTimeout() &&
-			c.Checks.Reached(p.seat.Process) < c.Checks.Reached(leader.Process)
-	}
-	return c.hangs(leader, slices.Index(cluster.Lanes, "HistoryLane")) &&
-		slices.ContainsFunc(c.probes, behind)
-}
-
-func (c *core) hasHungWAL(s *cluster.Seat) bool { return c.hangs(s, cluster.WALLane) }
-
-func (c *core) hangs(s *cluster.Seat, lane int) bool {
-	hung := effect.Target{Kind: effect.StalledLane, Host: s.Host, Part: lane}
+func (c *core) hasHungWAL(s *cluster.Seat) bool {
+	hung := effect.Target{Kind: effect.StalledLane, Host: s.Host, Part: cluster.WALLane}
 	return slices.Contains(c.Effects.On(s.Host), hung)
 }
 

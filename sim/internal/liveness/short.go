@@ -1,12 +1,12 @@
 package liveness
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/space"
@@ -30,15 +30,18 @@ func MonitorDisks(c *cluster.Cluster) {
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		*cluster.Local[monitored](p.Seat) = true
 		ports.Space = &node.SpacePorts{
-			Lane:        p.Seat.Host.LaneApart("space", c.Setup.DiskLeast, c.Setup.DiskMost),
-			Apart:       true,
-			MemoryLimit: func() space.Limit { return space.Limit{Bytes: space.Unbounded} },
+			Lane:  p.Seat.Host.LaneApart("space", c.Setup.DiskLeast, c.Setup.DiskMost),
+			Apart: true,
+			MemoryLimit: func() space.Limit {
+				return space.Limit{Bytes: cmp.Or(int64(*cluster.Local[memoryLimit](p.Seat)), space.Unbounded)}
+			},
 		}
 	})
 }
 
 // CheckShort loads a new cluster, and gives one member, several or all a fault. A few runs let
-// revision history fill a disk instead. With Setup.Drains, the fault is a graceful stop.
+// revision history fill a disk or memory instead, or slow down a catch-up. With Setup.Drains, the
+// fault is a graceful stop.
 func CheckShort(clients *client.Clients, stop func(s *cluster.Seat, done func())) {
 	defer Steady(clients.Cluster)()
 	serving := func() bool {
@@ -47,6 +50,10 @@ func CheckShort(clients *client.Clients, stop func(s *cluster.Seat, done func())
 	}
 	if !clients.Advance(client.ServeWithin, serving) {
 		clients.Failf(promiseServes, "a new cluster does not start: %s", clients.Positions())
+		return
+	}
+	if pins := clients.World.Stream("pins"); !clients.Setup.HasQuota() && pins.Permille(60) {
+		checkPins(clients, pins)
 		return
 	}
 	chance := clients.World.Stream("core")
@@ -60,6 +67,11 @@ func CheckShort(clients *client.Clients, stop func(s *cluster.Seat, done func())
 	c.startBalancer()
 	defer c.stop()
 
+	reads := c.World.Stream("slow reads")
+	if c.Setup.Node.CatchUpEntries <= maxCached && reads.Permille(80) {
+		c.checkSlowReads(reads)
+		return
+	}
 	faulty := 1
 	switch chance.Weighted([]int{12, 2 * (len(c.Seats) - 3), 6, 1}) {
 	case 1:
@@ -118,20 +130,13 @@ func (c *core) checkCompactionFreesDisk(chance *prng.Source) {
 	c.Effects.FillDisk(full.Host, "snap", 2*c.Setup.Node.SegmentBytes)
 	writer := c.Add()
 	writer.At = c.candidates[0]
-	send := func(request proto.Message) (succeeded bool) {
-		done := false
-		writer.Done = func(ok bool) { done, succeeded = true, ok }
-		writer.Send(request, "F")
-		c.Advance(c.World.Now()+client.ServeWithin, func() bool { return done })
-		return succeeded
-	}
 	for range writes {
 		value := make([]byte, valueBytes)
 		chance.Read(value)
-		send(&pb.PutRequest{Key: []byte("F"), Value: value})
+		sendAndWait(c.Clients, writer, &pb.PutRequest{Key: []byte("F"), Value: value})
 		c.Advance(c.World.Now()+150*time.Millisecond, nil)
 	}
-	if !send(&pb.CompactionRequest{Revision: writer.Seen}) {
+	if !sendAndWait(c.Clients, writer, &pb.CompactionRequest{Revision: writer.Seen}) {
 		c.Failf(promiseAlarm, "a compaction at %s fails: %s", writer.At.Name, c.Positions())
 	}
 	c.checkEachServes(promiseFreed)

@@ -38,7 +38,6 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	ErraticMember:      {110, 80},
 	SlowConnection:     {20, 20},
 	HungCompaction:     {20, 20},
-	HungCatchUp:        {20, 20},
 	DistantLeader:      {20, 20},
 	SeveralFaulty:      {20, 20},
 	CutFromLeader:      {130, 210},

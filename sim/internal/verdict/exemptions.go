@@ -83,8 +83,6 @@ var (
 		"only one class of a member's messages is delayed, which heartbeats may not show")
 	HungCompaction = exemption("hung compaction",
 		"a member whose snapshot writes hang keeps NOSPACE raised, and is stopped")
-	HungCatchUp = exemption("hung catch-up reads",
-		"a leader that still commits cannot catch up a follower, and is stopped")
 	DistantLeader = exemption("distant leader",
 		"a call may time out while the leader's round trip exceeds half the election timeout")
 	SeveralFaulty = exemption("several faulty members",

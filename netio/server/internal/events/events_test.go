@@ -80,9 +80,10 @@ func TestList_KeepsRareEventsBesideAFlappingPeer(t *testing.T) {
 	log.Log(port.Info, "starting member")
 	log.Log(port.Info, "connected to a peer", "remote-peer-id", port.MemberID(0xa))
 	for range 3 {
-		log.Log(port.Warn, "aborted sending a snapshot; will retry", "to", port.MemberID(0xa))
+		log.Log(port.Warn, "aborted sending a snapshot; will retry", "to", port.MemberID(0xa),
+			"reason", "it keeps too much")
 	}
-	wantTexts(t, l, "started", "aborted the snapshot for {a}")
+	wantTexts(t, l, "started", "aborted the snapshot for {a}: it keeps too much")
 	for range maxPerKind {
 		log.Log(port.Warn, "lost the connection to a peer", "remote-peer-id", port.MemberID(0xa))
 		log.Log(port.Info, "connected to a peer", "remote-peer-id", port.MemberID(0xa))

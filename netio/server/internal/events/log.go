@@ -113,6 +113,7 @@ var errorClasses = [][2]string{
 	{"permission denied", "permission denied"},
 	{"AccessDenied", "access denied"},
 	{"no space left", "the disk is full"},
+	{"has no space for", "the member is stopping, or the backup kept too many compacted revisions"},
 	{"x509:", "a certificate is invalid"},
 	{"tls:", "TLS error"},
 	{"connection refused", "connection refused, so no process listens there"},

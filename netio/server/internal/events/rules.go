@@ -52,7 +52,9 @@ var rules = []rule{
 	{"sending snapshot to a follower", "snapshot", "began to send a snapshot to <to>, which lags"},
 	{"aborted sending a snapshot: the follower's disk", "snapshot",
 		"aborted the snapshot for <to>, whose disk is busy or hung"},
-	{"aborted sending a snapshot", "snapshot", "aborted the snapshot for <to>"},
+	{"aborted sending a snapshot: the follower is not", "snapshot",
+		"aborted the snapshot for <to>, which does not respond"},
+	{"aborted sending a snapshot", "snapshot", "aborted the snapshot for <to>: <reason>"},
 	{"installed snapshot", "snapshot", "installed the leader's snapshot"},
 
 	{"space quota exceeded", "quota", "rejected a write that exceeds the quota of <quota>"},

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/statemachine"
+)
+
+// pinUntilShort returns a sole member with little memory or disk space, and a view that has kept
+// compacted versions until it must end.
+func pinUntilShort(t *testing.T, resource string) (*seat, *statemachine.View) {
+	const valueBytes = 64 << 10
+	c := newSeats(t, 1, func(c *Config) {
+		c.AlarmQuota = 1 << 30
+		c.SnapshotBytes, c.RetainBytes = c.SegmentBytes, c.SegmentBytes
+		c.Limits.ValuesFrom, c.Limits.SmallFrom = 2*valueBytes, 2*valueBytes
+		if resource == "disk" {
+			c.Limits.ValuesFrom, c.Limits.ValueMemory = 1000, 20<<10
+		}
+	})
+	s, limit := c.seat(1), int64(space.Unbounded)
+	s.memoryLimit = func() space.Limit { return space.Limit{Bytes: limit} }
+	s.open()
+	c.leader().raised().apply(large("a"))
+	if resource == "disk" {
+		s.member.ports.Space.Apart = true // or the value files in the only directory count as WAL
+		s.leaveFree(20 << 20)
+	} else {
+		limit = 24 << 20
+	}
+	view := s.member.views.AcquireView()
+	for i := 0; i < 400 && !s.member.spaceMonitor.MustUnpin(view.CompactRevision()); i++ {
+		s.apply(putValue("churn", noiseOf(i, valueBytes)))
+		s.compactsAll()
+		c.run(time.Second)
+	}
+	if !s.member.spaceMonitor.LowOnSpace() {
+		t.Fatalf("the view does not end for lack of %s: %+v", resource, s.member.Status())
+	}
+	return s, view
+}
+
+func TestPins_AReaderThatEndsRaisesNoAlarm(t *testing.T) {
+	for _, resource := range []string{"memory", "disk"} {
+		s, view := pinUntilShort(t, resource)
+		view.Release()
+		for i := range 200 {
+			if len(s.alarms()) > 0 || s.member.Status().Short {
+				t.Fatalf("%s: writes stop after %d ticks: %v", resource, i, s.lines)
+			}
+			s.c.run(tick)
+		}
+		if s.member.spaceMonitor.LowOnSpace() {
+			t.Errorf("the member still lacks %s", resource)
+		}
+	}
+}
+
+// A read on a hung disk cannot end.
+func TestPins_AShortageThatStaysRaisesTheAlarm(t *testing.T) {
+	s, view := pinUntilShort(t, "memory")
+	defer view.Release()
+	if s.c.run(11 * time.Second); len(s.alarms()) == 0 {
+		t.Error("there is no alarm")
+	}
+}
+
+func TestPins_AShortageThatGrowsRaisesTheAlarmAtOnce(t *testing.T) {
+	s, view := pinUntilShort(t, "memory")
+	defer view.Release()
+	s.apply(putValue("more", noiseOf(0, 900<<10)))
+	if s.c.run(3 * tick); len(s.alarms()) == 0 {
+		t.Error("there is no alarm")
+	}
+}

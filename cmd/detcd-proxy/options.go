@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"net/url"
 	"time"
 
@@ -96,7 +98,7 @@ func (o *options) register(f *pflag.FlagSet) {
 
 	f.StringVar(&o.advertised, "advertise-client-url", "",
 		"address that replaces the members in a member list; if empty, they are listed "+
-			"(default: --listen-addr)")
+			"(default: --listen-addr, with 127.0.0.1 for a wildcard)")
 	f.StringVar(&o.resolverPrefix, "resolver-prefix", "",
 		"key prefix under which proxies register, so that a member list has them all")
 	f.IntVar(&o.resolverTTL, "resolver-ttl", 0, "TTL of that registration, in seconds")
@@ -115,8 +117,11 @@ func (o *options) register(f *pflag.FlagSet) {
 // effect.
 func (o *options) complete(f *pflag.FlagSet) error {
 	if !f.Changed("advertise-client-url") {
-		o.advertised = o.listenAddr
+		o.advertised = defaultAdvertised(o.listenAddr)
 	}
+	// In etcd's proxy, 0 selects clientv3's limits.
+	o.maxRequestBytes = cmp.Or(o.maxRequestBytes, 2<<20)
+	o.maxResultBytes = cmp.Or(o.maxResultBytes, math.MaxInt32)
 	if o.metricsAddr != "" {
 		var err error
 		o.metricsURL, err = url.Parse(o.metricsAddr)
@@ -134,10 +139,20 @@ func (o *options) complete(f *pflag.FlagSet) error {
 		return errors.New("--resolver-prefix needs an address to register: set --advertise-client-url")
 	case o.srvName != "" && o.srvDomain == "":
 		return errors.New("--discovery-srv-name needs --discovery-srv")
-	case o.maxRequestBytes <= 0 || o.maxResultBytes <= 0:
-		return errors.New("--max-send-bytes and --max-recv-bytes must be positive")
+	case o.maxRequestBytes < 0 || o.maxResultBytes < 0:
+		return errors.New("--max-send-bytes and --max-recv-bytes must not be negative")
 	}
 	return o.completeListenTLS(f)
+}
+
+// defaultAdvertised returns the address of the listener. No certificate names a wildcard address,
+// so that becomes the loopback address, which etcd's proxy always advertises.
+func defaultAdvertised(listenAddr string) string {
+	host, port, err := net.SplitHostPort(listenAddr)
+	if err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
+		return net.JoinHostPort("127.0.0.1", port)
+	}
+	return listenAddr
 }
 
 func (o *options) completeListenTLS(f *pflag.FlagSet) error {
@@ -153,7 +168,8 @@ func (o *options) completeListenTLS(f *pflag.FlagSet) error {
 	if !t.CanListen() {
 		for _, name := range []string{"cert-file", "key-file", "trusted-ca-file", "client-crl-file",
 			"listen-cipher-suites", "tls-min-version", "tls-max-version"} {
-			if flag := f.Lookup(name); flag.Value.String() != flag.DefValue {
+			flag := f.Lookup(name)
+			if value := flag.Value.String(); value != "" && value != flag.DefValue {
 				return fmt.Errorf(needsTLS, "--"+name)
 			}
 		}

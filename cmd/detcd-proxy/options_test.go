@@ -1,10 +1,12 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 
@@ -20,7 +22,7 @@ func TestStart_RefusesWhatCannotTakeEffect(t *testing.T) {
 		"--resolver-prefix=p":                 "give both",
 		"--resolver-ttl=5":                    "give both",
 		"--discovery-srv-name=n":              "needs --discovery-srv",
-		"--max-send-bytes=0":                  "must be positive",
+		"--max-send-bytes=-1":                 "must not be negative",
 		"--cert-file=c":                       "--cert-file needs TLS",
 		"--trusted-ca-file=ca":                "--trusted-ca-file needs TLS",
 		"--client-crl-file=crl":               "--client-crl-file needs TLS",
@@ -40,6 +42,26 @@ func TestStart_RefusesWhatCannotTakeEffect(t *testing.T) {
 		c.SetErr(io.Discard)
 		if err := c.Execute(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got error %v, want %q", flags, err, want)
+		}
+	}
+}
+
+func TestOptions_AcceptWhatEtcdsProxyDoes(t *testing.T) {
+	for flags, advertised := range map[string]string{
+		"--max-send-bytes=0 --max-recv-bytes=0": "127.0.0.1:23790",
+		"--tls-min-version= --tls-max-version=": "127.0.0.1:23790",
+		"--listen-addr=0.0.0.0:23790":           "127.0.0.1:23790",
+		"--listen-addr=[::]:1":                  "127.0.0.1:1",
+		"--listen-addr=:1":                      "127.0.0.1:1",
+		"--listen-addr=proxy.test:1":            "proxy.test:1",
+	} {
+		var o options
+		f := pflag.NewFlagSet("", pflag.ContinueOnError)
+		o.register(f)
+		err := errors.Join(f.Parse(strings.Fields(flags)), o.complete(f))
+		if err != nil || o.advertised != advertised || min(o.maxRequestBytes, o.maxResultBytes) < 1<<20 {
+			t.Errorf("%s: advertises %s, with limits %d and %d, and error %v",
+				flags, o.advertised, o.maxRequestBytes, o.maxResultBytes, err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
@@ -73,6 +74,10 @@ func (f *forwarder) unary(ctx context.Context, m *method, request proto.Message)
 	return response, f.editResponse(ctx, m, response)
 }
 
+// failurePause delays the failure of a stream that reaches no member. Some clients, such as
+// python-etcd3, reopen it at once, and would keep the proxy busy during an outage.
+const failurePause = 100 * time.Millisecond
+
 // stream fails if no member is reachable, so that a watch is not silent, and can move to another
 // proxy.
 func (f *forwarder) stream(m *method, client grpc.ServerStream) error {
@@ -80,6 +85,7 @@ func (f *forwarder) stream(m *method, client grpc.ServerStream) error {
 	defer cancel()
 	member, err := f.members.NewStream(ctx, &m.stream, m.path)
 	if err != nil {
+		time.Sleep(failurePause)
 		return err
 	}
 	refused := make(chan error, 1)

@@ -46,17 +46,24 @@ func (a *app) supervise(ctx context.Context, c *exec.Cmd) error {
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- c.Wait() }()
+	var signaled []*os.Process // the command and its descendants, at the last signal
 	for {
 		select {
 		case err := <-exited:
+			// A signal kills a shell, but not the child that it waits for. That one must not run
+			// on without the lock.
+			if c.ProcessState.ExitCode() < 0 {
+				stopTree(signaled...)
+			}
 			return withExitCode(err)
 		case s := <-signals:
+			signaled = withDescendants([]*os.Process{c.Process})
 			// A terminal sends these two to the whole group, so the command has its own.
 			if a.stdinTerminal() == nil || s != syscall.SIGINT && s != syscall.SIGQUIT {
 				_ = c.Process.Signal(s) // it may have exited
 			}
 		case <-ctx.Done():
-			stopTree(c.Process)
+			stopTree(withDescendants([]*os.Process{c.Process})...)
 			return withExitCode(<-exited)
 		}
 	}
@@ -74,9 +81,8 @@ func withExitCode(err error) error {
 	return failure{exit.ExitCode(), err}
 }
 
-// stopTree ends a process and its descendants: a script's work is usually done by its children.
-func stopTree(root *os.Process) {
-	tree := withDescendants([]*os.Process{root})
+// stopTree ends a command and its descendants: a script's work is usually done by its children.
+func stopTree(tree ...*os.Process) {
 	deadline := time.Now().Add(stopGrace)
 	// Signal 0 only tests whether a process exists.
 	for s := syscall.SIGTERM; len(tree) > 0 && time.Now().Before(deadline); s = 0 {

@@ -85,6 +85,14 @@ func TestLock_Command(t *testing.T) {
 		}
 		s.ends(exitError)
 	})
+	t.Run("a signal kills only the shell", func(t *testing.T) {
+		s := startLocked(t, address, stubborn)
+		s.line()
+		_ = s.Process.Signal(syscall.SIGTERM)
+		_ = s.Wait()
+		_, _ = io.WriteString(s.in, "to the inner shell, if it still runs\n")
+		s.ends(143)
+	})
 	t.Run("stdin", func(t *testing.T) {
 		s := startLocked(t, address, `read code; exit $code`)
 		_, _ = io.WriteString(s.in, "7\n")

@@ -154,6 +154,7 @@ spec:
             matchLabels: *labels
       ports:
         - port: 2380
+    # This rule admits everybody. Policies add up, so remove it if another one selects the clients.
     - ports:
         - port: 2379
         - port: 2381

@@ -50,6 +50,8 @@ func (o options) applyChartDefaults(d chart.Defaults) error {
 				"or use the equivalent flag (see --help)", variable)
 		case opt == nil:
 			d.Warn(variable + " has no effect: unknown setting")
+		case opt.source == fromCommandLine && opt.turnsOff(d.Settings[variable]):
+			return opt.turnedOffError(variable)
 		case opt.source == fromCommandLine:
 			d.Warn(fmt.Sprintf("environment variable %s is shadowed by the flag --%s", variable, opt.name))
 		default:

@@ -184,6 +184,8 @@ func TestOwnSettings_AreNeverDropped(t *testing.T) {
 	}{
 		{input{file: "backup-recipients: a"}, "as backup-recipient,"},
 		{input{file: "backupTo: /b"}, "as backup-to,"},
+		{input{file: "backup-to: /b\nbackup-keeep: 1y"}, `"backup-keeep" would be ignored`},
+		{input{file: "follow: unix://a\nfollow-cacret: /ca"}, `"follow-cacret" would be ignored`},
 		{input{args: words("--follow=")}, "given but empty"},
 		{input{environ: words("ETCD_FOLLOW= ETCD_FOLLOW_USER=root")}, "needs --follow"},
 		{input{environ: words("ETCD_AVOID_LEADERSHIP=on")}, "use true to enable it"},

@@ -185,11 +185,12 @@ func (o options) setFromKeys(path string, keys map[string]any) (warnings []strin
 	return warnings, nil
 }
 
-// flatten adds the values of a section and its nested sections to dst.
+// flatten adds the values of a section and its nested sections to dst. It goes only as deep as
+// the known keys do, as the names of all levels would take quadratic memory.
 func flatten(dst map[string]any, prefix string, section map[any]any) {
 	for k, v := range section {
 		key := prefix + fmt.Sprint(k)
-		if inner, ok := v.(map[any]any); ok {
+		if inner, ok := v.(map[any]any); ok && strings.Count(key, ".") < 2 {
 			flatten(dst, key+".", inner)
 			continue
 		}

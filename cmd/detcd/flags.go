@@ -299,14 +299,11 @@ func (o options) parseEnvironment(environ []string) (warnings []string, err erro
 		case value == "" && opt.name == "follow": // an existing shadow refuses to run without it
 			warnings = append(warnings, name+" is empty, and is ignored: set the source's URLs, "+
 				"or off")
+		case opt.turnsOff(value):
+			return warnings, opt.turnedOffError(name)
 		case opt.source == fromCommandLine:
 			warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by the flag --%s", name, opt.name))
 		case opt.source == fromFile: // the chart's file takes precedence, as in its image
-			shadowed := option{spec: opt.spec}
-			if shadowed.assign(value, fromEnvironment) == nil && shadowed.restricts() && !opt.restricts() {
-				return warnings, fmt.Errorf("%s restricts access, but ETCD_CFG_* or the chart's "+
-					"configuration file turns that off: remove one of them", name)
-			}
 			if opt.isDetcdSpecific() {
 				warnings = append(warnings, fmt.Sprintf("environment variable %s is shadowed by "+
 					"ETCD_CFG_* or the chart's configuration file", name))

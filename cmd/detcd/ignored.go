@@ -34,6 +34,37 @@ func (o *option) restricts() bool {
 	return o.isRestriction() && !o.isDefault() && o.value != "*"
 }
 
+// turnsOff reports whether the option was given without a restriction, and so overrides one that a
+// variable's value has.
+func (o *option) turnsOff(value string) bool {
+	variable := option{spec: o.spec}
+	return (o.source == fromCommandLine || o.source == fromFile) && !o.restricts() &&
+		variable.assign(value, fromEnvironment) == nil && variable.restricts()
+}
+
+func (o *option) turnedOffError(variable string) error {
+	by := "ETCD_CFG_* or the chart's configuration file"
+	if o.source == fromCommandLine {
+		by = "--" + o.name
+	}
+	return fmt.Errorf("%s restricts access, but %s turns that off: remove one of them", variable, by)
+}
+
+// checkAllowedNames refuses a flag or variable that lists no name, as from an unset shell variable.
+// etcd then admits nobody, so it must not admit all that the CA has signed. In a file, an empty
+// list is etcd's default.
+func (o options) checkAllowedNames(names ...string) error {
+	for _, name := range names {
+		opt := o[name]
+		given := opt.source == fromCommandLine || opt.source == fromEnvironment
+		if given && len(o.getList(name)) == 0 {
+			return fmt.Errorf("--%s (%s) lists no name: add one, or remove the setting", name,
+				environmentName(name))
+		}
+	}
+	return nil
+}
+
 // includes reports whether the options already have the effect of other's value for a setting.
 func (o options) includes(other options, name string) bool {
 	side, requiresCertificates := strings.CutSuffix(name, "client-cert-auth")
@@ -71,14 +102,14 @@ func (o options) checkIgnoredKeys(data []byte, withOwn bool) error {
 
 // fileSection describes a section of any name. The zero value is the top level.
 type fileSection struct {
-	prefix         string // of its keys in messages
+	prefix         string // its own name, for messages
 	isTLS, isPeers bool
 }
 
 func (s fileSection) enter(key string) fileSection {
 	name := strings.ToLower(key)
 	return fileSection{
-		prefix:  s.prefix + key + ": ",
+		prefix:  key + ": ",
 		isTLS:   s.isTLS || strings.Contains(name, "security") || strings.Contains(name, "tls"),
 		isPeers: s.isPeers || strings.Contains(name, "peer"),
 	}
@@ -109,6 +140,9 @@ func (o options) checkKey(section fileSection, key string, value any, withOwn bo
 		return "use the variable " + environmentName(name)
 	case opt == nil && (section.isTLS || section.prefix == "" && chart.Guards(environmentName(key))):
 		return "it looks like a security setting, but matches none. Correct it, or remove it"
+	case opt == nil && withOwn && section.prefix == "" && o.usesFeatureOf(key):
+		return "it looks like a setting of a feature in use, but matches none. Correct it, or " +
+			"remove it"
 	case opt == nil:
 		return ""
 	}
@@ -126,6 +160,13 @@ func (o options) checkKey(section fileSection, key string, value any, withOwn bo
 	}
 	return fmt.Sprintf("give it once, as %s, not indented, in the first YAML document, or "+
 		"remove it", name)
+}
+
+// usesFeatureOf reports whether a key begins like the settings of a feature that is on. Beside
+// backup-to, a misspelled backup-keep would delete backups early.
+func (o options) usesFeatureOf(key string) bool {
+	feature := o[(&spec{name: key}).requiredFlag()]
+	return feature != nil && feature.value != ""
 }
 
 // settingFor returns the setting that a key was meant for, or "".

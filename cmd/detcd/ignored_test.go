@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -64,12 +65,19 @@ func TestRestrictions_TakeEffectOrPreventTheStart(t *testing.T) {
 		{args: https + " --client-cert-allowed-hostname=a", refusal: "needs --trusted-ca-file"},
 		{args: https + " --client-crl-file=$crl", refusal: "needs --trusted-ca-file"},
 		{args: https + mutual + " --client-crl-file=$ca", refusal: "no complete CRL"},
+		{args: https + mutual + " --client-cert-allowed-hostname=", refusal: "lists no name"},
+		{args: https + " --trusted-ca-file=", environ: "ETCD_TRUSTED_CA_FILE=$ca",
+			refusal: "--trusted-ca-file turns that off"},
+		{args: https + mutual, environ: "ETCD_TRUSTED_CA_FILE=/other ETCD_CLIENT_CERT_AUTH=false"},
 
 		{args: peerCA + "--peer-client-cert-auth"}, // before the peer URLs change to https
 		{args: "--peer-auto-tls"},
 		{args: "--peer-auto-tls --peer-trusted-ca-file=$ca", refusal: "with --peer-auto-tls"},
 		{args: peer + "--peer-client-cert-auth", refusal: "needs --peer-trusted-ca-file"},
 		{args: peer + "--peer-cert-allowed-cn=member", refusal: "needs --peer-trusted-ca-file"},
+		{args: peerCA + "--peer-cert-allowed-cn=", refusal: "lists no name"},
+		{args: peerCA, environ: "ETCD_PEER_CERT_ALLOWED_HOSTNAME=,", refusal: "lists no name"},
+		{args: peerCA, environ: "ETCD_PEER_CERT_ALLOWED_CN="},
 		{args: peerCA + "$nameless", refusal: "no IP address or DNS name"},
 		{args: peerCA + "$nameless --peer-cert-allowed-cn=member"},
 		{args: peerCA + "$nameless --peer-skip-client-san-verification"},
@@ -128,10 +136,28 @@ func TestRestrictions_AllowedCNOfEtcdsFileIsAName(t *testing.T) {
 	}
 }
 
-func TestRestrictions_ChartFileDoesNotTurnAVariableOff(t *testing.T) {
-	_, err := input{chartFile: "client-transport-security: {client-cert-auth: false}",
-		environ: []string{"ETCD_CLIENT_CERT_AUTH=true"}}.load(t)
-	if err == nil || !strings.Contains(err.Error(), "turns that off") {
-		t.Errorf("got %v", err)
+func TestRestrictions_OfTheChartAreNotTurnedOff(t *testing.T) {
+	for _, in := range []input{
+		{chartFile: "client-transport-security: {client-cert-auth: false}",
+			environ: []string{"ETCD_CLIENT_CERT_AUTH=true"}},
+		{args: []string{"--trusted-ca-file="}, environ: []string{"ETCD_CFG_TRUSTED_CA_FILE=/ca"}},
+	} {
+		if _, err := in.load(t); err == nil || !strings.Contains(err.Error(), "turns that off") {
+			t.Errorf("%+v: got %v", in, err)
+		}
+	}
+}
+
+func TestConfigFile_NestingTakesLinearMemory(t *testing.T) {
+	const depth = 1000
+	file := "socket-options: " + strings.Repeat("{"+strings.Repeat("a", 500)+": ", depth) + "1" +
+		strings.Repeat("}", depth)
+	path := tempFile(t, file)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := newOptions().parseFile(path)
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; err != nil || used > 100*uint64(len(file)) {
+		t.Errorf("%d bytes take %d bytes: %v", len(file), used, err)
 	}
 }

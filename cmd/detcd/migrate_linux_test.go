@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -27,11 +28,11 @@ func TestMigrate_ComparesAccessWithStockEtcd(t *testing.T) {
 		auth                  bool
 	}{
 		"plain": {},
-		"TLS":   {flags: tls, change: "--listen-client-urls=http://CLIENT", opened: "plain HTTP"},
-		"mutual TLS": {flags: tls + "--trusted-ca-file=CA", change: "--trusted-ca-file=",
+		"TLS":   {flags: tls, change: "ETCD_LISTEN_CLIENT_URLS=http://CLIENT", opened: "plain HTTP"},
+		"mutual TLS": {flags: tls + "--trusted-ca-file=CA", change: "ETCD_TRUSTED_CA_FILE=",
 			opened: "without a certificate at the client port"},
 		"peers": {flags: "--peer-cert-file=CERT --peer-key-file=KEY --peer-trusted-ca-file=CA " +
-			"--listen-peer-urls=https://PEER", change: "--peer-trusted-ca-file=",
+			"--listen-peer-urls=https://PEER", change: "ETCD_PEER_TRUSTED_CA_FILE=",
 			opened: "without a certificate at the peer port"},
 		"a separate HTTP port":          {flags: "--listen-client-http-urls=http://OTHER"},
 		"a separate HTTP port with TLS": {flags: tls + "--listen-client-http-urls=https://OTHER"},
@@ -99,7 +100,7 @@ func TestMigrate_ComparesAccessWithStockEtcd(t *testing.T) {
 			save("settings", "settings", pid, "--data-dir=new")
 			stop()
 
-			const detcd = `set -a; . ./settings; rm -rf new; exec "$0" --initial-cluster-state=new "$@"`
+			const detcd = `set -a; . ./settings; rm -rf new; exec env "$@" "$0" --initial-cluster-state=new`
 			binary := processtest.ThisBuild.Binary(t, "detcd")
 			pid = start(detcd, binary)
 			if c.auth {
@@ -112,7 +113,8 @@ func TestMigrate_ComparesAccessWithStockEtcd(t *testing.T) {
 				return
 			}
 			stop()
-			pid = start(detcd, append([]string{binary}, strings.Fields(fill(c.change))...)...)
+			variable, value, _ := strings.Cut(cmp.Or(c.change, "UNCHANGED"), "=")
+			pid = start(detcd, binary, variable+"="+fill(value))
 			if _, errs, code := migrateCommand("compare", pid, record); code != exitFailed ||
 				!strings.Contains(errs, c.opened) {
 				t.Errorf("with %q: exit code %d: %s", c.change, code, errs)

@@ -15,6 +15,9 @@ func (o options) clientTLS() (tls.Config, error) {
 	t.AllowedCNs = o.getList("client-cert-allowed-cn")
 	t.AllowedHostnames = o.getList("client-cert-allowed-hostname")
 	t.CRLFile = o.getString("client-crl-file")
+	if err == nil && t.TrustedCAFile != "" {
+		err = o.checkAllowedNames("client-cert-allowed-hostname")
+	}
 	return t, err
 }
 
@@ -27,6 +30,9 @@ func (o options) peerTLS() (tls.Config, error) {
 	t.CRLFile = o.getString("peer-crl-file")
 	t.AllowNamelessPeers = o.getBool("peer-skip-client-san-verification")
 	t.CheckAddress = !t.AllowNamelessPeers
+	if err == nil && t.TrustedCAFile != "" {
+		err = o.checkAllowedNames("peer-cert-allowed-cn", "peer-cert-allowed-hostname")
+	}
 	return t, err
 }
 

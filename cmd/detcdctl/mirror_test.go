@@ -188,3 +188,30 @@ func TestMirror_RenewsItsLeaseUntilThatIsLost(t *testing.T) {
 		}
 	})
 }
+
+// numberedLeases grants leases with distinct IDs.
+type numberedLeases struct {
+	expiringLeases
+	granted clientv3.LeaseID
+}
+
+func (l *numberedLeases) Grant(context.Context, int64) (*clientv3.LeaseGrantResponse, error) {
+	l.granted++
+	return &clientv3.LeaseGrantResponse{ID: l.granted}, nil
+}
+
+// With one lease for all copies, their puts cost etcd quadratic time.
+func TestMirror_SpreadsCopiesOverLeases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const sourceLeases = 10_000
+		server := &numberedLeases{}
+		leases, copies := newMirrorLeases(server, server, nil), map[clientv3.LeaseID]int{}
+		for i := range int64(sourceLeases) {
+			id, err := leases.forCopy(t.Context(), (i+1)<<8)
+			copies[id]++
+			if err != nil || copies[id] > sourceLeases/100 || len(copies) > leasesPerTTL {
+				t.Fatalf("%d leases, one with %d copies: %v", len(copies), copies[id], err)
+			}
+		}
+	})
+}

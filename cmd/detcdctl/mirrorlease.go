@@ -14,26 +14,31 @@ const (
 	minMirrorTTL = 10
 	// maxCachedLeases bounds the source leases whose copies' lease is remembered.
 	maxCachedLeases = 10_000
+	// leasesPerTTL spreads the copies. For each put by a user without the root role, etcd checks
+	// all keys of the lease. It is prime, as lease IDs often have a common step.
+	leasesPerTTL = 251
 )
 
 var errMirrorLeaseLost = errors.New("the copies of leased keys have expired at the destination: " +
 	"start make-mirror again to restore them")
 
 // mirrorLeases gives the copies of leased keys a lease at the destination, so that they expire once
-// the mirror stops. Until then the source's deletions end them, so all keys with the same TTL can
-// share one lease.
+// the mirror stops. Until then the source's deletions end them, so keys with the same TTL can
+// share a lease.
 type mirrorLeases struct {
 	source, dest clientv3.Lease
 	lost         context.CancelCauseFunc // stops the mirror
 
-	byTTL    map[int64]clientv3.LeaseID
+	shared   map[leaseSlot]clientv3.LeaseID
 	bySource map[int64]clientv3.LeaseID
 }
+
+type leaseSlot struct{ ttl, index int64 }
 
 func newMirrorLeases(source, dest clientv3.Lease, lost context.CancelCauseFunc) *mirrorLeases {
 	return &mirrorLeases{
 		source: source, dest: dest, lost: lost,
-		byTTL: map[int64]clientv3.LeaseID{}, bySource: map[int64]clientv3.LeaseID{},
+		shared: map[leaseSlot]clientv3.LeaseID{}, bySource: map[int64]clientv3.LeaseID{},
 	}
 }
 
@@ -48,19 +53,20 @@ func (l *mirrorLeases) forCopy(ctx context.Context, sourceID int64) (clientv3.Le
 		return 0, err
 	}
 	ttl := max(lease.GrantedTTL, minMirrorTTL) // an expired lease has none
-	if l.byTTL[ttl] == clientv3.NoLease {
+	slot := leaseSlot{ttl, sourceID % leasesPerTTL}
+	if l.shared[slot] == clientv3.NoLease {
 		granted, err := l.dest.Grant(ctx, ttl)
 		if err != nil {
 			return 0, err
 		}
-		l.byTTL[ttl] = granted.ID
+		l.shared[slot] = granted.ID
 		go l.renew(ctx, granted.ID, time.Duration(ttl)*time.Second/3)
 	}
 	if len(l.bySource) == maxCachedLeases {
 		clear(l.bySource)
 	}
-	l.bySource[sourceID] = l.byTTL[ttl]
-	return l.byTTL[ttl], nil
+	l.bySource[sourceID] = l.shared[slot]
+	return l.shared[slot], nil
 }
 
 // renew keeps a lease alive. The client's KeepAlive would give up after an outage of one TTL,

@@ -13,9 +13,11 @@ import (
 	"go.etcd.io/etcd/client/v3/snapshot"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 func (a *app) snapshotCommand() *cobra.Command {
@@ -64,7 +66,9 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string, serializable bool) e
 		ctx, cancel = a.commandContext()
 	}
 	defer cancel()
-	if !serializable { // behind a load balancer, another member may get this connection
+	if serializable {
+		ctx = metadata.AppendToOutgoingContext(ctx, inspectpb.MetadataAcceptStale, "true")
+	} else { // behind a load balancer, another member may get this connection
 		ctx = clientv3.WithRequireLeader(ctx)
 	}
 	progress := a.startProgress(func() string { return "saving " + path + savedSizeText(path+".part") })

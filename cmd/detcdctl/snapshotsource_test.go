@@ -1,13 +1,19 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/snapshot"
+	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/netio/processtest"
@@ -48,6 +54,9 @@ func TestSnapshotSave_NeedsACurrentMember(t *testing.T) {
 			})
 			save(c.clients[1], exitSuccess, "Snapshot saved")
 			processtest.Kill(c.members[1])
+			if err := saveAsEtcdctl(t, c.clients[2], path); err != nil {
+				t.Errorf("a plain save as the quorum is lost: %v", err)
+			}
 			save(c.clients[2], exitInterrupted, "--consistency=s")
 			save(c.clients[2], exitSuccess, "Snapshot saved", "--consistency=s")
 		})
@@ -69,4 +78,52 @@ func TestSnapshotSave_AtALearner(t *testing.T) {
 	processtest.Kill(c.members[0])
 	learner.comesTo(save, exitInterrupted, "--consistency=s")
 	learner.comesTo(save+" --consistency=s", exitSuccess, "Snapshot saved")
+}
+
+// A member whose files are missing soon applies nothing more, but still has a leader.
+func TestSnapshotSave_AtAMemberThatLags(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	c := newCluster(t, serverBinary(t), 3).start()
+	i := (c.leader() + 1) % 3
+	lagging, others := *c, *c
+	lagging.clients, others.clients = c.clients[i:i+1], slices.Delete(slices.Clone(c.clients), i, i+1)
+	move := func(from, to string) {
+		if err := os.Rename(from, to); err != nil {
+			t.Fatal(err)
+		}
+	}
+	lagging.comesTo("put k v", exitSuccess)
+	move(c.path(i), c.path(i)+".moved")
+	path, writes := filepath.Join(t.TempDir(), "db"), 0
+	putAndSave := func() error {
+		writes++
+		value := fmt.Sprintf("value-%d-is-acknowledged", writes)
+		others.comesTo("put k "+value, exitSuccess)
+		err := saveAsEtcdctl(t, c.clients[i], path)
+		if file, _ := os.ReadFile(path); err == nil && !bytes.Contains(file, []byte(value)) {
+			t.Fatalf("the snapshot lacks write %d", writes)
+		}
+		return err
+	}
+	c.until("a plain save is refused", func() (bool, string) {
+		said := fmt.Sprint(putAndSave())
+		return strings.Contains(said, "--consistency=s"), said
+	})
+	lagging.begin("snapshot save "+path+" --consistency=s").ends(exitSuccess, "Snapshot saved")
+
+	move(c.path(i)+".moved", c.path(i))
+	c.until("a plain save succeeds", func() (bool, string) {
+		err := putAndSave()
+		return err == nil, fmt.Sprint(err)
+	})
+}
+
+// saveAsEtcdctl saves a snapshot without any of detcdctl's checks or headers.
+func saveAsEtcdctl(t *testing.T, endpoint, path string) error {
+	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
+	defer cancel()
+	config := clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop()}
+	_, err := snapshot.SaveWithVersion(ctx, config.Logger, config, path)
+	return err
 }

@@ -74,8 +74,11 @@ func (p *Pending[Req, Resp]) resumeAdmission(r Result) {
 	if r.View != nil {
 		defer r.View.Release()
 	}
-	if p.step.prefersCurrent && isTimeout(r.Err) && p.member.Status().Leader == 0 {
-		r.Err = nil // the quorum was already lost when the call began
+	if p.step.prefersCurrent && isTimeout(r.Err) {
+		r.Err = errNotCurrent
+		if p.member.Status().Leader == 0 && !p.caller.RequiresLeader {
+			r.Err = nil // the quorum was already lost when the call began
+		}
 	}
 	p.err = Impatient(p.asNotProposed(p.asRetryableLogin(r.Err)), Linearize)
 	if p.err == nil {
@@ -104,6 +107,7 @@ func (p *Pending[Req, Resp]) validate() (err error) {
 	if err != nil {
 		return err
 	}
+	p.step.prefersCurrent = p.step.prefersCurrent && !p.caller.AcceptsStale
 	p.priority = p.method.Mends != nil && p.method.Mends(p.request)
 	// A client may reset requests as fast as it can send them, so a reset request must cost little.
 	if err = Impatient(p.caller.canceledErr(), p.step.Kind); err != nil || !p.shadow {

@@ -15,10 +15,15 @@ import (
 // take a 1 MiB buffer.
 const defaultSnapshotBytes = 32<<10 - 256
 
+// errNotCurrent replaces a timeout, which clientv3 would retry for over ten minutes.
+var errNotCurrent = status.Error(codes.FailedPrecondition, "detcd: this member cannot confirm "+
+	"that it has all acknowledged writes. Use another member, or save its state anyway with "+
+	"`detcdctl snapshot save FILE --consistency=s`")
+
 // OpenSnapshot starts a backup of this member's whole state (Maintenance.Snapshot). The returned
-// Snapshot must be closed. It has all acknowledged writes, unless the member has no leader: a
-// backup is needed most after quorum loss. Learners serve it too. Finish scans the whole store, so
-// run it outside the event loop.
+// Snapshot must be closed. It has all acknowledged writes, unless the caller AcceptsStale, or the
+// member has no leader: a backup is needed most after quorum loss. Learners serve it too. Finish
+// scans the whole store, so run it outside the event loop.
 var OpenSnapshot = Unary[*pb.SnapshotRequest, *Snapshot]{
 	Method:   pb.Maintenance_Snapshot_FullMethodName,
 	Learners: func(*pb.SnapshotRequest) bool { return true },

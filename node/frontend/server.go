@@ -19,6 +19,7 @@ import (
 	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/frontend/encode"
 	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/serve"
 )
 
@@ -93,6 +94,7 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 		identifyWatchLibrary(&caller, b.Field("user-agent"))
 		l.drains = caller.HidesCancel
 	}
+	caller.AcceptsStale = l.kind == snapshotCall && b.Field(inspectpb.MetadataAcceptStale) != ""
 	l.cameBack = l.kind == keepAliveCall && s.Member.Status().Health.Wait != 0
 	caller.Retries = caller.Retries && m.Unary || l.resumable() // clientv3 retries no other stream
 	redirect := m.Endless && l.shouldRedirect(s.Member.Status().Health) && s.expectsRecovery()

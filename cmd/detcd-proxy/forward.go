@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // forwarder passes each call to a member: its metadata, its messages and its final status. It keeps
@@ -151,5 +153,8 @@ func (f *forwarder) copyResponses(m *method, client grpc.ServerStream, member gr
 func outgoing(ctx context.Context) context.Context {
 	md, _ := metadata.FromIncomingContext(ctx)
 	md.Delete("grpc-accept-encoding") // the proxy decodes the responses
+	if len(md.Get(inspectpb.MetadataClientAgent)) == 0 {
+		md.Set(inspectpb.MetadataClientAgent, md.Get("user-agent")...)
+	}
 	return metadata.NewOutgoingContext(ctx, md)
 }

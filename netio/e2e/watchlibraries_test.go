@@ -18,7 +18,7 @@ import (
 )
 
 // watchProgram watches a key as alice. It reports "watching", "event VALUE" and "error".
-type watchProgram func(t *testing.T, m *member, ca, key string) <-chan string
+type watchProgram func(t *testing.T, m *member, ca *tlstest.Authority, key string) <-chan string
 
 // Each library reports the end of a watch in its own way, or hides it.
 func TestWatch_NoLibraryLosesOneSilently(t *testing.T) {
@@ -33,6 +33,9 @@ func TestWatch_NoLibraryLosesOneSilently(t *testing.T) {
 	for name, watch := range programs {
 		t.Run(name, func(t *testing.T) {
 			besideEtcd(t, func(t *testing.T, m *member, isEtcd bool) { changeAccess(t, m, watch, isEtcd) })
+			t.Run("proxy", func(t *testing.T) {
+				changeAccess(t, newCluster(t, 1).members[0], throughProxy(watch), false)
+			})
 		})
 	}
 }
@@ -57,7 +60,7 @@ func changeAccess(t *testing.T, m *member, watch watchProgram, isEtcd bool) {
 	}
 
 	put(t, root, "app/k", "before")
-	lines := watch(t, m, ca.File, "app/k")
+	lines := watch(t, m, ca, "app/k")
 	want(lines, "watching")
 	token := must[*clientv3.AuthenticateResponse](t)(root.Authenticate(ctx, "alice", "alice-word"))
 	noError(t, errorOf(root.UserChangePassword(ctx, "alice", aliceLogin.Password)))
@@ -74,7 +77,7 @@ func changeAccess(t *testing.T, m *member, watch watchProgram, isEtcd bool) {
 	put(t, root, "app/k", "hidden")
 	want(lines, "error")
 	noError(t, errorOf(root.UserChangePassword(ctx, "alice", aliceLogin.Password)))
-	want(watch(t, m, ca.File, "forbidden"), "error")
+	want(watch(t, m, ca, "forbidden"), "error")
 }
 
 // A revocation makes clientv3 resume its other watches.
@@ -104,8 +107,18 @@ func passStream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientCon
 	return next(ctx, desc, conn, method, options...)
 }
 
+func throughProxy(watch watchProgram) watchProgram {
+	return func(t *testing.T, m *member, ca *tlstest.Authority, key string) <-chan string {
+		own := ca.Issue("proxy", nil)
+		proxy := startProxy(t, m, "--cacert", ca.File,
+			"--cert-file", own.CertFile, "--key-file", own.KeyFile)
+		proxy.tls = m.tls
+		return watch(t, proxy, ca, key)
+	}
+}
+
 func goWatcher(options ...grpc.DialOption) watchProgram {
-	return func(t *testing.T, m *member, _, key string) <-chan string {
+	return func(t *testing.T, m *member, _ *tlstest.Authority, key string) <-chan string {
 		config := aliceLogin
 		config.DialOptions = options
 		responses := secureClient(t, m, config).Watch(t.Context(), key, clientv3.WithCreatedNotify())
@@ -128,10 +141,10 @@ func goWatcher(options ...grpc.DialOption) watchProgram {
 }
 
 func scriptWatcher(interpreter, script string) watchProgram {
-	return func(t *testing.T, m *member, ca, key string) <-chan string {
+	return func(t *testing.T, m *member, ca *tlstest.Authority, key string) <-chan string {
 		host, port, err := net.SplitHostPort(m.client)
 		noError(t, err)
-		cmd := exec.CommandContext(t.Context(), interpreter, script, host, port, ca, key)
+		cmd := exec.CommandContext(t.Context(), interpreter, script, host, port, ca.File, key)
 		cmd.Stderr = t.Output()
 		out, err := cmd.StdoutPipe()
 		noError(t, err)

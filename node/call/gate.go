@@ -32,9 +32,8 @@ type Caller struct {
 	AcceptsStale bool
 	// Retries reports that the client repeats a call at its next endpoint after ErrElsewhere.
 	Retries bool
-	// HidesCancel reports that the client library shows no error when the member cancels a running
-	// watch. HidesRefusal reports the same for a watch that is refused.
-	HidesCancel, HidesRefusal bool
+	// Library is set for a watch stream.
+	Library Library
 	// Patience reports cancellation, as ErrClientGone or ErrClientLate. It may be nil.
 	Patience node.Patience
 	// Pace yields the CPU during a search. If nil, a search never yields.

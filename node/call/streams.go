@@ -18,6 +18,21 @@ var (
 	KeepAliveStream = Stream{Method: pb.Lease_LeaseKeepAlive_FullMethodName, Anonymous: true}
 )
 
+// Library is a kind of client library. It decides how the end of a watch must be reported.
+type Library uint8
+
+const (
+	// OtherLibrary reports a cancellation. Node's etcd3 needs one: it resumes a failed stream for
+	// ever.
+	OtherLibrary Library = iota
+	// GoLibrary may be clientv3. That hides the cancellation of a running watch, and resumes a
+	// stream that is unavailable.
+	GoLibrary
+	// PythonLibrary may be python-etcd3. That also hides a refusal. It resumes nothing, and its
+	// watch_once takes a progress notification for an event.
+	PythonLibrary
+)
+
 // WatchAuthorizer authorizes the key ranges of one watch stream. The client sends its token once,
 // when it opens the stream. As in etcd, the token is verified for each new watch, so an expired one
 // creates none. A running watch outlives its token, but not its password.

@@ -10,6 +10,7 @@
 package frontend
 
 import (
+	"cmp"
 	"container/list"
 	"strings"
 
@@ -91,8 +92,8 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	l.address = caller.Address
 	l.retries = caller.Retries
 	if l.kind == watchCall {
-		identifyWatchLibrary(&caller, b.Field("user-agent"))
-		l.drains = caller.HidesCancel
+		caller.Library = libraryOf(b, caller.Retries)
+		l.drains = caller.Library == call.GoLibrary
 	}
 	caller.AcceptsStale = l.kind == snapshotCall && b.Field(inspectpb.MetadataAcceptStale) != ""
 	l.cameBack = l.kind == keepAliveCall && s.Member.Status().Health.Wait != 0
@@ -116,13 +117,17 @@ func (s *Server) Open(l *Link, interceptor serve.Link, b ByteStream, m *Method, 
 	}
 }
 
-// identifyWatchLibrary records how the end of a watch must be reported to the client. A program
-// that sets its own stream interceptor removes clientv3's header, so any Go client counts as that.
-// The other libraries report a cancellation. Node's also needs one: it would resume for ever.
-func identifyWatchLibrary(caller *call.Caller, userAgent string) {
-	isPython := strings.Contains(userAgent, "grpc-python")
-	caller.HidesCancel = caller.Retries || isPython || strings.Contains(userAgent, "grpc-go/")
-	caller.HidesRefusal = isPython
+// libraryOf identifies a client's library. A program that sets its own stream interceptor removes
+// clientv3's header, so any Go client may be that.
+func libraryOf(b ByteStream, isClientv3 bool) call.Library {
+	agent := cmp.Or(b.Field(inspectpb.MetadataClientAgent), b.Field("user-agent"))
+	switch {
+	case isClientv3 || strings.Contains(agent, "grpc-go/"):
+		return call.GoLibrary
+	case strings.Contains(agent, "grpc-python"):
+		return call.PythonLibrary
+	}
+	return call.OtherLibrary
 }
 
 // expectsRecovery reports whether the member has been without a leader for less than

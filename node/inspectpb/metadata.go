@@ -5,4 +5,6 @@ package inspectpb
 const (
 	// MetadataAcceptStale, with any value, requests a snapshot of the member's state as it is.
 	MetadataAcceptStale = "detcd-accept-stale"
+	// MetadataClientAgent has the user-agent of a proxy's client, as gRPC sends the proxy's own.
+	MetadataClientAgent = "detcd-client-agent"
 )

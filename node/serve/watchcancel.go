@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -20,7 +21,7 @@ var markReauthenticates = mark.Rare("a watch stream ends, so that its client log
 // refused when it resumes, and clientv3 does report that.
 func (w *watchJob) authorizer(c *Call) func(*statemachine.View, []byte, []byte, bool) error {
 	a := c.carrier.Gate.NewWatchAuthorizer(c.caller)
-	if !c.caller.HidesCancel {
+	if c.caller.Library != call.GoLibrary {
 		return a.Authorize
 	}
 	return func(v *statemachine.View, key, end []byte, creating bool) error {
@@ -53,8 +54,9 @@ func (w *watchJob) loginMayHelp(c *Call) bool {
 // failInsteadOfCancel ends the stream where a step would cancel a watch that cannot continue, as
 // for an unreadable value. clientv3 does not retry the code, and reports it to all of its watches.
 func (w *watchJob) failInsteadOfCancel(c *Call) {
-	for i := 0; c.caller.HidesCancel && i < len(w.out); i++ {
-		if r := &w.out[i]; r.CancelReason != "" && (!r.Created || c.caller.HidesRefusal) {
+	library := c.caller.Library
+	for i := 0; library != call.OtherLibrary && i < len(w.out); i++ {
+		if r := &w.out[i]; r.CancelReason != "" && (!r.Created || library == call.PythonLibrary) {
 			w.endErr = status.Error(codes.Aborted, r.CancelReason)
 			w.out = w.out[:i]
 		}

@@ -12,10 +12,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/door/doortest"
+	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/watch"
 )
 
@@ -218,6 +220,30 @@ func TestWatch_EndsWithTheMember(t *testing.T) {
 	}
 	if n := d.frontend.Watches.Watchers.Load() + d.frontend.Watches.Streams.Load() + d.frontend.Watches.Pending.Load(); n != 0 {
 		t.Errorf("%d watchers, streams and events are left over in the metrics", n)
+	}
+}
+
+// python-etcd3 resumes nothing, and its watch_once would take a notification for an event.
+func TestWatch_OnlyGoClientsLearnWhereToResume(t *testing.T) {
+	for agent, notified := range map[string]bool{
+		"grpc-go/1.80.0": true, "grpc-python/1.51.1": false, "grpc-node-js/1.9.0": false,
+	} {
+		b := doortest.NewSingle()
+		d, address := openedServer(t, b, nil)
+		ctx := doortest.Bounded(t)
+		ctx = metadata.AppendToOutgoingContext(ctx, inspectpb.MetadataClientAgent, agent)
+		s, err := pb.NewWatchClient(bare(t, address)).Watch(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.Put("k", "just before the watch")
+		watcher{s, t}.create(&pb.WatchCreateRequest{Key: []byte("k")})
+		if err := closed(d, doortest.Bounded(t)); err != nil {
+			t.Error(err)
+		}
+		if r, err := s.Recv(); (err == nil) != notified {
+			t.Errorf("%s gets %v, %v", agent, r, err)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -26,6 +27,10 @@ func pinUntilShort(t *testing.T, resource string) (*seat, *statemachine.View) {
 	c.leader().raised().apply(large("a"))
 	if resource == "disk" {
 		s.member.ports.Space.Apart = true // or the value files in the only directory count as WAL
+		// With a large snapshot to expect, the disk is low long before it is exhausted.
+		for i := range 32 {
+			s.apply(putValue(fmt.Sprintf("%x", noiseOf(i, valueBytes)), noiseOf(i, 1)))
+		}
 		s.leaveFree(20 << 20)
 	} else {
 		limit = 24 << 20
@@ -73,5 +78,32 @@ func TestPins_AShortageThatGrowsRaisesTheAlarmAtOnce(t *testing.T) {
 	s.apply(putValue("more", noiseOf(0, 900<<10)))
 	if s.c.run(3 * tick); len(s.alarms()) == 0 {
 		t.Error("there is no alarm")
+	}
+}
+
+// A data disk that has only small snapshots to expect is exhausted before it has a shortage. That
+// would cost the member its clients, or leave no grace period.
+func TestPins_AReaderEndsBeforeTheDiskIsExhausted(t *testing.T) {
+	c := newSeats(t, 1, func(c *Config) {
+		c.AlarmQuota = 1 << 30
+		c.SegmentBytes, c.SnapshotEntries = 16<<20, 10
+		c.Limits.ValuesFrom, c.Limits.ValueMemory = 1000, 20<<10
+	})
+	s := c.seat(1)
+	s.memoryLimit = func() space.Limit { return space.Limit{Bytes: space.Unbounded} }
+	s.walFree = 1 << 30
+	s.open()
+	c.leader().raised().apply(large("a"))
+	s.member.ports.Space.Apart = true
+	s.leaveFree(20 << 20)
+	view := s.member.views.AcquireView()
+	defer view.Release()
+	for i := 0; !s.member.spaceMonitor.MustUnpin(view.CompactRevision()); i++ {
+		s.apply(putValue("churn", noiseOf(i, 64<<10)))
+		s.compactsAll()
+		c.run(time.Second)
+		if s.member.spaceMonitor.LowOnSpace() {
+			t.Fatalf("the disk has level %v after %d writes", s.member.spaceMonitor.Level(), i)
+		}
 	}
 }

@@ -71,6 +71,12 @@ func (d Disks) Exhausted(obsoleteWAL, fullSegment int64, was bool) bool {
 	return Lacks(walMargin(fullSegment), d.available(d.Older, obsoleteWAL), was)
 }
 
+// DataNearlyExhausted reports whether a data disk without the WAL is within two reserves of being
+// Exhausted. A disk that holds both has a Shortage by then, but this one may need less.
+func (d Disks) DataNearlyExhausted(fullSegment, reserve int64) bool {
+	return d.Apart && d.DataFree+d.Older < walMargin(fullSegment)+2*reserve
+}
+
 // Intake returns how many bytes of entries a follower may take until its next measurement. Old
 // snapshots do not count, as the WAL cannot delete them.
 func (d Disks) Intake(obsoleteWAL int64) int64 { return d.available(0, obsoleteWAL) / 4 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/detcd/detcd/node/internal/diskspace"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
@@ -16,7 +17,9 @@ func (m *SpaceMonitor) UnpinBelow() int64 {
 	view := m.env.Machine().Published()
 	stored, _ := view.Sizes()
 	quota := cmp.Or(m.env.Config().QuotaBytes, m.env.Config().AlarmQuota)
-	if !pinsTooMuch(view.PinnedBytes(), stored, quota, m.reserve, m.isShort() || m.policy.full) {
+	short := m.isShort() || m.policy.full ||
+		diskspace.Disks(m.disks).DataNearlyExhausted(m.env.Config().SegmentBytes, m.reserve)
+	if !pinsTooMuch(view.PinnedBytes(), stored, quota, m.reserve, short) {
 		return 0
 	}
 	return view.CompactRevision()

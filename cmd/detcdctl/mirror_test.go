@@ -152,7 +152,8 @@ func TestMirror_KeepsNoKeyThatIsGone(t *testing.T) {
 	p.runUntil("b/4 b/lock other", func() {}, "--dest-extra-keys=delete")
 }
 
-// expiringLeases grants leases that are gone at the third renewal. The first renewal fails.
+// expiringLeases grants leases whose renewal streams end after a minute. The first single renewal
+// fails, and the third finds no lease.
 type expiringLeases struct {
 	clientv3.Lease
 	renewals int
@@ -166,6 +167,15 @@ func (*expiringLeases) TimeToLive(context.Context, clientv3.LeaseID, ...clientv3
 
 func (*expiringLeases) Grant(_ context.Context, ttl int64) (*clientv3.LeaseGrantResponse, error) {
 	return &clientv3.LeaseGrantResponse{ID: clientv3.LeaseID(ttl)}, nil
+}
+
+func (*expiringLeases) KeepAlive(ctx context.Context, _ clientv3.LeaseID) (
+	<-chan *clientv3.LeaseKeepAliveResponse, error,
+) {
+	renewals := make(chan *clientv3.LeaseKeepAliveResponse)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	context.AfterFunc(ctx, func() { cancel(); close(renewals) })
+	return renewals, nil
 }
 
 func (l *expiringLeases) KeepAliveOnce(context.Context, clientv3.LeaseID) (
@@ -183,16 +193,22 @@ func TestMirror_RenewsItsLeaseUntilThatIsLost(t *testing.T) {
 			t.Fatalf("the lease has TTL %d, %v", id, err)
 		}
 		<-ctx.Done()
-		if context.Cause(ctx) != errMirrorLeaseLost || time.Since(start) != time.Minute {
+		if context.Cause(ctx) != errMirrorLeaseLost || time.Since(start)/time.Minute != 3 {
 			t.Errorf("%v, after %v", context.Cause(ctx), time.Since(start))
 		}
 	})
 }
 
-// numberedLeases grants leases with distinct IDs.
+// numberedLeases grants leases with distinct IDs. A source lease's TTL is its ID.
 type numberedLeases struct {
 	expiringLeases
 	granted clientv3.LeaseID
+}
+
+func (*numberedLeases) TimeToLive(_ context.Context, id clientv3.LeaseID, _ ...clientv3.LeaseOption) (
+	*clientv3.LeaseTimeToLiveResponse, error,
+) {
+	return &clientv3.LeaseTimeToLiveResponse{GrantedTTL: int64(id)}, nil
 }
 
 func (l *numberedLeases) Grant(context.Context, int64) (*clientv3.LeaseGrantResponse, error) {
@@ -200,18 +216,29 @@ func (l *numberedLeases) Grant(context.Context, int64) (*clientv3.LeaseGrantResp
 	return &clientv3.LeaseGrantResponse{ID: l.granted}, nil
 }
 
-// With one lease for all copies, their puts cost etcd quadratic time.
-func TestMirror_SpreadsCopiesOverLeases(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const sourceLeases = 10_000
-		server := &numberedLeases{}
-		leases, copies := newMirrorLeases(server, server, nil), map[clientv3.LeaseID]int{}
-		for i := range int64(sourceLeases) {
-			id, err := leases.forCopy(t.Context(), (i+1)<<8)
-			copies[id]++
-			if err != nil || copies[id] > sourceLeases/100 || len(copies) > leasesPerTTL {
-				t.Fatalf("%d leases, one with %d copies: %v", len(copies), copies[id], err)
+func (*numberedLeases) KeepAliveOnce(ctx context.Context, _ clientv3.LeaseID) (
+	*clientv3.LeaseKeepAliveResponse, error,
+) {
+	return nil, ctx.Err()
+}
+
+// With one lease for all copies, their puts cost etcd quadratic time. But each lease must be renewed.
+func TestMirror_SpreadsCopiesOverFewLeases(t *testing.T) {
+	for _, c := range []struct{ puts, ttls, maxLeases, maxCopies int }{
+		{100, 1, 1, 100},
+		{10_000, 1, leasesPerTTL, putsPerLease},
+		{500_000, 50, maxMirrorLeases, 1000},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			server := &numberedLeases{}
+			leases, copies := newMirrorLeases(server, server, nil), map[clientv3.LeaseID]int{}
+			for i := range c.puts {
+				id, err := leases.forCopy(t.Context(), int64(minMirrorTTL+i%c.ttls))
+				copies[id]++
+				if err != nil || copies[id] > c.maxCopies || len(copies) > c.maxLeases {
+					t.Fatalf("%+v: %d leases, one with %d copies: %v", c, len(copies), copies[id], err)
+				}
 			}
-		}
-	})
+		})
+	}
 }

@@ -47,13 +47,14 @@ func (a *app) supervise(ctx context.Context, c *exec.Cmd) error {
 	exited := make(chan error, 1)
 	go func() { exited <- c.Wait() }()
 	var signaled []*os.Process // the command and its descendants, at the last signal
+	mayWait := func() bool { return ctx.Err() == nil && len(signals) == 0 }
 	for {
 		select {
 		case err := <-exited:
 			// A signal kills a shell, but not the child that it waits for. That one must not run
 			// on without the lock.
 			if c.ProcessState.ExitCode() < 0 {
-				stopTree(signaled...)
+				stopTree(signaled, mayWait)
 			}
 			return withExitCode(err)
 		case s := <-signals:
@@ -63,7 +64,7 @@ func (a *app) supervise(ctx context.Context, c *exec.Cmd) error {
 				_ = c.Process.Signal(s) // it may have exited
 			}
 		case <-ctx.Done():
-			stopTree(withDescendants([]*os.Process{c.Process})...)
+			stopTree(withDescendants([]*os.Process{c.Process}), mayWait)
 			return withExitCode(<-exited)
 		}
 	}
@@ -82,14 +83,18 @@ func withExitCode(err error) error {
 }
 
 // stopTree ends a command and its descendants: a script's work is usually done by its children.
-func stopTree(tree ...*os.Process) {
+// stopGrace begins once mayWait returns false.
+func stopTree(tree []*os.Process, mayWait func() bool) {
 	deadline := time.Now().Add(stopGrace)
 	// Signal 0 only tests whether a process exists.
 	for s := syscall.SIGTERM; len(tree) > 0 && time.Now().Before(deadline); s = 0 {
 		tree = slices.DeleteFunc(tree, func(p *os.Process) bool {
-			return errors.Is(p.Signal(s), os.ErrProcessDone)
+			return errors.Is(p.Signal(s), os.ErrProcessDone) || isZombie(p)
 		})
 		time.Sleep(stopPoll)
+		if mayWait() {
+			deadline = time.Now().Add(stopGrace)
+		}
 	}
 	for _, p := range withDescendants(tree) {
 		_ = p.Kill() // it may have exited

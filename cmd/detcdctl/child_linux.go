@@ -38,3 +38,14 @@ func withDescendants(tree []*os.Process) []*os.Process {
 	}
 	return tree
 }
+
+// isZombie reports whether a process has exited, but is not reaped. In a container without an init
+// process, an orphan stays so.
+func isZombie(p *os.Process) bool {
+	proc, err := procfs.NewProc(p.Pid)
+	if err != nil {
+		return false
+	}
+	stat, err := proc.Stat()
+	return err == nil && stat.State == "Z"
+}

@@ -15,3 +15,6 @@ func dieWithParent() *syscall.SysProcAttr { return nil }
 
 // withDescendants adds none, as they are found through Linux's /proc.
 func withDescendants(tree []*os.Process) []*os.Process { return tree }
+
+// isZombie reports false, as the only known process is the command, which supervise reaps.
+func isZombie(*os.Process) bool { return false }

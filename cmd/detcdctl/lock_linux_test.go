@@ -64,6 +64,8 @@ func TestLock_Command(t *testing.T) {
 	client := connectAs(t, address, "")
 	// The inner shell stands for a script's child, and ignores SIGTERM.
 	const stubborn = `sh -c 'trap "" TERM; echo $ETCD_LOCK_KEY; read x; echo inner'; echo outer`
+	const slowCleanup = `sh -c 'trap "sleep 3; echo outlasts the grace period; read x" TERM
+		echo $ETCD_LOCK_KEY; read x'; echo outer`
 	t.Run("revoked", func(t *testing.T) {
 		s := startLocked(t, address, stubborn)
 		held, err := client.Get(t.Context(), s.line())
@@ -86,11 +88,16 @@ func TestLock_Command(t *testing.T) {
 		s.ends(exitError)
 	})
 	t.Run("a signal kills only the shell", func(t *testing.T) {
-		s := startLocked(t, address, stubborn)
-		s.line()
+		s := startLocked(t, address, slowCleanup)
+		key := s.line()
 		_ = s.Process.Signal(syscall.SIGTERM)
-		_ = s.Wait()
-		_, _ = io.WriteString(s.in, "to the inner shell, if it still runs\n")
+		if got := s.line(); got != "outlasts the grace period" {
+			t.Errorf("the child's cleanup prints %q", got)
+		}
+		if held, err := client.Get(t.Context(), key); err != nil || held.Count != 1 {
+			t.Errorf("the lock during the cleanup: %v, %v", held, err)
+		}
+		_ = s.Process.Signal(syscall.SIGTERM) // a second signal ends the wait
 		s.ends(143)
 	})
 	t.Run("stdin", func(t *testing.T) {

@@ -29,7 +29,7 @@ Add --help after start to list the flags.
 
 func main() {
 	switch {
-	case len(os.Args) > 1 && os.Args[1] == "gateway":
+	case len(os.Args) > 2 && os.Args[1] == "gateway" && os.Args[2] == "start":
 		etcdmain.Main(os.Args)
 	case len(os.Args) > 2 && os.Args[1] == "grpc-proxy" && os.Args[2] == "start":
 		command := newStartCommand()

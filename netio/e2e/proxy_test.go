@@ -37,6 +37,16 @@ func needsProxy(t *testing.T) {
 	}
 }
 
+func TestProxy_AnUnknownSubcommandFails(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	needsProxy(t)
+	for _, proxy := range []string{"gateway", "grpc-proxy"} {
+		if out, err := exec.Command(serverBinary, proxy, "strat").CombinedOutput(); err == nil {
+			t.Errorf("%s strat succeeds: %s", proxy, out)
+		}
+	}
+}
+
 // The server's binary also runs the two proxies. OpenShift starts the first one in a container
 // beside each member, for its metrics.
 func TestProxy_BothAreCommandsOfTheServer(t *testing.T) {

@@ -88,7 +88,9 @@ func TestSnapshot_AStalledClientIsEnded(t *testing.T) {
 			t.Fatalf("%d of %d bytes count towards the quota", inUse, stored)
 		}
 	}
-	if peak < 3*pinQuota {
+	// The write that crosses the limit can end the reader before the next sample.
+	const oneWrite = pinValue + 1<<10
+	if peak+oneWrite < 3*pinQuota {
 		t.Fatalf("the reported size has only reached %d", peak)
 	}
 	await(t, "release of the compacted data", func() bool {

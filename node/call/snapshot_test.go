@@ -11,7 +11,7 @@ import (
 )
 
 func TestSnapshot_IsStaleOnlyWithoutALeaderOrOnRequest(t *testing.T) {
-	const stale, current, refused = 1, 2, 0 // the snapshot's revision
+	const stale, current, refused, timedOut = 1, 2, 0, -2 // the snapshot's revision
 	for name, c := range map[string]struct {
 		caller      call.Caller
 		read        fate
@@ -23,6 +23,8 @@ func TestSnapshot_IsStaleOnlyWithoutALeaderOrOnRequest(t *testing.T) {
 		"on request":           {call.Caller{AcceptsStale: true}, lost, false, stale},
 		"quorum loss":          {call.Caller{}, lost, true, stale},
 		"a leader is required": {call.Caller{RequiresLeader: true}, lost, true, refused},
+		// The member cannot tell whether it is valid.
+		"a newer token": {call.Caller{Token: "newer"}, lost, true, timedOut},
 	} {
 		cluster := newCluster(t, 1)
 		cluster.append(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}})
@@ -32,13 +34,17 @@ func TestSnapshot_IsStaleOnlyWithoutALeaderOrOnRequest(t *testing.T) {
 			return c.read
 		}
 		got := int64(-1)
-		call.Do(newGate(), m, c.caller, &call.OpenSnapshot, &pb.SnapshotRequest{},
+		gate := newGate()
+		gate.Tokens = newerTokens{}
+		call.Do(gate, m, c.caller, &call.OpenSnapshot, &pb.SnapshotRequest{},
 			func(s *call.Snapshot, _ *call.Outcome, err error) {
 				if err == nil {
 					got = s.Revision()
 					s.Close()
 				} else if status.Code(err) == codes.FailedPrecondition { // clientv3 does not retry it
 					got = refused
+				} else if status.Code(err) == codes.Unavailable {
+					got = timedOut
 				}
 			})
 		m.turn(0)

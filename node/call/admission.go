@@ -74,9 +74,9 @@ func (p *Pending[Req, Resp]) resumeAdmission(r Result) {
 	if r.View != nil {
 		defer r.View.Release()
 	}
-	if p.stage == authorize && p.step.prefersCurrent && isTimeout(r.Err) {
+	if p.step.prefersCurrent && isTimeout(r.Err) {
 		r.Err = errNotCurrent
-		if p.member.Status().Leader == 0 && !p.caller.RequiresLeader {
+		if p.stage == authorize && p.member.Status().Leader == 0 && !p.caller.RequiresLeader {
 			r.Err = nil // the quorum was already lost when the call began
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestSnapshot_IsStaleOnlyWithoutALeaderOrOnRequest(t *testing.T) {
-	const stale, current, refused, timedOut = 1, 2, 0, -2 // the snapshot's revision
+	const stale, current, refused = 1, 2, 0 // the snapshot's revision
 	for name, c := range map[string]struct {
 		caller      call.Caller
 		read        fate
@@ -24,7 +24,7 @@ func TestSnapshot_IsStaleOnlyWithoutALeaderOrOnRequest(t *testing.T) {
 		"quorum loss":          {call.Caller{}, lost, true, stale},
 		"a leader is required": {call.Caller{RequiresLeader: true}, lost, true, refused},
 		// The member cannot tell whether it is valid.
-		"a newer token": {call.Caller{Token: "newer"}, lost, true, timedOut},
+		"a newer token": {call.Caller{Token: "newer"}, lost, true, refused},
 	} {
 		cluster := newCluster(t, 1)
 		cluster.append(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}})
@@ -43,8 +43,6 @@ func TestSnapshot_IsStaleOnlyWithoutALeaderOrOnRequest(t *testing.T) {
 					s.Close()
 				} else if status.Code(err) == codes.FailedPrecondition { // clientv3 does not retry it
 					got = refused
-				} else if status.Code(err) == codes.Unavailable {
-					got = timedOut
 				}
 			})
 		m.turn(0)

@@ -39,13 +39,13 @@ func withDescendants(tree []*os.Process) []*os.Process {
 	return tree
 }
 
-// isZombie reports whether a process has exited, but is not reaped. In a container without an init
-// process, an orphan stays so.
+// isZombie reports whether all threads of a process have exited, but it is not reaped. In a
+// container without an init process, an orphan stays so.
 func isZombie(p *os.Process) bool {
 	proc, err := procfs.NewProc(p.Pid)
 	if err != nil {
 		return false
 	}
 	stat, err := proc.Stat()
-	return err == nil && stat.State == "Z"
+	return err == nil && stat.State == "Z" && stat.NumThreads <= 1
 }

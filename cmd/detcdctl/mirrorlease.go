@@ -98,12 +98,15 @@ func (l *mirrorLeases) ttl(ctx context.Context, sourceID int64) (int64, error) {
 // also gives up after an outage of one TTL, though a restarted cluster still has the lease. So only
 // the destination's response counts as a loss.
 func (l *mirrorLeases) renew(ctx context.Context, id clientv3.LeaseID) {
+	renewals, _ := l.dest.KeepAlive(ctx, id) // on an error, the channel is closed
 	for {
-		if renewals, err := l.dest.KeepAlive(ctx, id); err == nil {
-			for range renewals {
-			}
+		for range renewals {
 		}
-		if _, err := l.dest.KeepAliveOnce(ctx, id); errors.Is(err, rpctypes.ErrLeaseNotFound) {
+		renewals, _ = l.dest.KeepAlive(ctx, id) // first, as the check may wait for a login
+		check, cancel := context.WithTimeout(ctx, minMirrorTTL*time.Second/2)
+		_, err := l.dest.KeepAliveOnce(check, id)
+		cancel()
+		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			l.lost(errMirrorLeaseLost)
 		}
 		select {

@@ -24,9 +24,15 @@ func TestImpatient_OnlyWhoSendsAnotherSignalLater(t *testing.T) {
 	signals <- syscall.SIGTERM
 	signals <- syscall.SIGTERM
 	settled <- time.Time{}
-	signals <- syscall.SIGTERM
-	if !<-said {
-		t.Error("a later signal does not cut the stop short")
+	// A signal at the very end of the window still counts as a duplicate, so repeat it.
+	for done := false; !done; {
+		select {
+		case signals <- syscall.SIGTERM:
+		case done = <-said:
+			if !done {
+				t.Fatal("a later signal does not cut the stop short")
+			}
+		}
 	}
 
 	go wait()

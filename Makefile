@@ -26,13 +26,13 @@ run: ## start one member on 127.0.0.1:2379, data in ./default.etcd (ARGS="--flag
 	exec $(BIN)/detcd $(ARGS)
 
 test: ## run go test ./..., gofmt, vet and one seed in WebAssembly (needs only Go and make)
-	@$(SUITE) tests-quick
+	@$(SUITE) _tests-quick
 
 test-rest: ## run the three stages that `make test` leaves out (needs gcc, git and Node; some need root)
-	@$(SUITE) tests
+	@$(SUITE) _tests
 
 test-full: ## run all that CI runs: test and test-rest
-	@$(SUITE) tests-quick tests
+	@$(SUITE) _tests-quick _tests
 
 clean: ## remove build and test output
 	rm -rf $(BIN) tmp dist/playground

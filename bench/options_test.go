@@ -2,8 +2,8 @@ package main
 
 import (
 	"fmt"
-	"os/exec"
-	"slices"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -58,22 +58,15 @@ func TestJobs_BadFlagsAreNamed(t *testing.T) {
 	}
 }
 
-func TestJobs_OfMakeTargets(t *testing.T) {
-	for target, want := range map[string]string{
-		"bench-scale":          "10000000 keys of 256 bytes",
-		"bench-steady":         "100000 keys, 2000 calls/s",
-		"bench-gray":           "partial, light",
-		"bench-memory KEYS=77": "77 keys of 256 bytes",
-		"bench-kube NODES=2":   "2 nodes, 60 pods",
-	} {
-		out, err := exec.Command("make", strings.Fields("-n -s -f bench.mk "+target)...).Output()
-		if err != nil {
-			t.Fatalf("%s: %v", target, err)
-		}
-		_, flags, _ := strings.Cut(strings.ReplaceAll(string(out), "\\\n", ""), "go run . ")
-		jobs, err := jobsOf(flags)
-		if !slices.ContainsFunc(jobs, func(j job) bool { return j.workload.label() == want }) {
-			t.Errorf("%s does not run %q: %s, error %v", target, want, flags, err)
+func TestJobs_OfTheREADME(t *testing.T) {
+	page, err := os.ReadFile("README.md")
+	commands := regexp.MustCompile(`BENCHFLAGS=("[^"]*"|[-=\w]*)`).FindAllSubmatch(page, -1)
+	if len(commands) == 0 {
+		t.Fatal("the page has no commands:", err)
+	}
+	for _, command := range commands {
+		if jobs, err := jobsOf(string(command[1])); len(jobs) == 0 {
+			t.Errorf("%s runs nothing: %v", command[0], err)
 		}
 	}
 }

@@ -9,6 +9,4 @@
 // tests this package against them.
 //
 // Concurrency: all functions are safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package decode

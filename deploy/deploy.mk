@@ -1,7 +1,7 @@
 # Deployment and release targets; included by the root Makefile. All output goes to ./dist, and is
 # reproducible for a given commit and Go version.
 
-.PHONY: cross displays-test e2e-kube deploy-test monitoring-test binaries shares dist-docs archives packages packages-test migration-test image release release-tag
+.PHONY: cross displays-test e2e-kube deploy-test archives packages packages-test migration-test image release release-tag
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
 ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
@@ -23,7 +23,7 @@ HOSTARCH := $(shell $(GO) env GOHOSTARCH)
 HOST    := $(DIST)/linux-$(HOSTARCH)
 ARCHIVED := $(LINUX:$(DIST)/%=%) $(filter-out linux-%,$(subst /,-,$(BINARY_TARGETS)))
 
-deploy-test: monitoring-test ## test the manifests, alerts, dashboards and release tooling in deploy/
+deploy-test: _monitoring-test ## test the manifests, alerts, dashboards and release tooling in deploy/
 	$(GO) test $(ALL) ./deploy
 	cd deploy/compose && $(GO) vet . && $(GO) test .
 	cd deploy/kubernetes && $(GO) vet . && $(GO) test .
@@ -32,7 +32,7 @@ deploy-test: monitoring-test ## test the manifests, alerts, dashboards and relea
 
 # -count=1, as Go's test cache ignores the files that the tests read from other modules. promtool is
 # built without service discovery.
-monitoring-test: ## test the alerts and dashboards (the first run builds promtool)
+_monitoring-test:
 	cd deploy/monitoring && $(GO) vet . && $(GO) test -count=1 . && GOFLAGS="$(GOFLAGS) -tags=remove_all_sd" $(GO) tool promtool test rules alerts_test.yaml
 
 # `make test-rest` runs the same test without the alerts. The state with a full disk needs root.
@@ -60,7 +60,7 @@ cross: ## cross-compile the binaries for all supported platforms
 		GOOS=$${t%/*} GOARCH=$${t#*/} $(BUILD) -trimpath -o /dev/null $$p || exit 1; done; done
 
 # The programs generate their own man pages and completions, so this needs Linux.
-shares: $(HOST)
+_shares: $(HOST)
 	cd deploy/release && $(GO) run ./manual $(HOST) $(DIST)/share/man
 	@for shell in bash zsh fish; do mkdir -p $(DIST)/share/$$shell && for p in detcdctl detcdutl; do \
 		$(HOST)/$$p completion $$shell > $(DIST)/share/$$shell/$$p || exit 1; done; done
@@ -70,14 +70,14 @@ DOCS := README.md CHANGELOG.md SECURITY.md LICENSE docs/*.md docs/*.png deploy/R
 	deploy/alerts.yaml deploy/grafana/*.json deploy/kubeadm/*.yaml deploy/kubernetes/*.yaml \
 	deploy/systemd/* $(addprefix deploy/compose/,.env certificates.sh compose.yaml)
 
-dist-docs:
+_dist-docs:
 	@rm -rf "$(DIST)/doc" && mkdir -p "$(DIST)/doc"
 	@cp --parents $(DOCS) "$(DIST)/doc"
 	@sh deploy/release/unlink.sh "$(DIST)/doc"
 	@chmod -R u=rwX,go=rX "$(DIST)/doc"
 	@find "$(DIST)/doc" -exec touch -d @$(SOURCE_DATE_EPOCH) {} +
 
-packages: $(LINUX) shares dist-docs ## build the .deb and .rpm packages (ARCHES="amd64 arm64")
+packages: $(LINUX) _shares _dist-docs ## build the .deb and .rpm packages (ARCHES="amd64 arm64")
 	cd deploy/release && for arch in $(ARCHES); do for form in deb rpm; do \
 		ARCH=$$arch VERSION="$(PACKAGED)" DIST=$(DIST) SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) \
 		$(GO) tool nfpm package --config nfpm.yaml --packager $$form --target $(DIST) || exit 1; done; done
@@ -94,7 +94,7 @@ migration-test: ## migrate three members and roll back, under systemd in isolate
 	$(MAKE) --no-print-directory packages stock-etcd ARCHES=$(HOSTARCH) ETCD_VERSIONS=3.7
 	deploy/release/try-migration.sh "$(DIST)/detcd_$(PACKAGED)-1_$(HOSTARCH).deb" $(STOCK_ETCD)/3.7
 
-archives: $(ARCHIVED:%=$(DIST)/%) dist-docs ## build a .tar.gz of the binaries and docs for each platform
+archives: $(ARCHIVED:%=$(DIST)/%) _dist-docs ## build a .tar.gz of the binaries and docs for each platform
 	@for t in $(ARCHIVED); do echo "detcd_$(VERSION)_$$t.tar.gz" && rm -rf "$(DIST)/$$t/docs" "$(DIST)/$$t/deploy" && \
 		cp -Rp $(DIST)/doc/. $(DIST)/$$t/ && tar -C $(DIST) --sort=name --mtime=@$(SOURCE_DATE_EPOCH) --owner=0 --group=0 --numeric-owner \
 		--transform 's|^[^/]*|detcd-$(VERSION)|' -c $$t | gzip -9n > $(DIST)/detcd_$(VERSION)_$$t.tar.gz || exit 1; done

@@ -57,7 +57,7 @@ func TestPackages_ManualHasNoBrokenLinks(t *testing.T) {
 	}
 	dist := t.TempDir()
 	suite.DependOnSources(t)
-	out, err := exec.Command("make", "-C", "..", "dist-docs", "DIST="+dist).CombinedOutput()
+	out, err := exec.Command("make", "-C", "..", "_dist-docs", "DIST="+dist).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

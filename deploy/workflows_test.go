@@ -2,15 +2,18 @@ package deploy_test
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v2"
+
+	"github.com/detcd/detcd/mark/suite"
 )
 
 // What the public host runs is a target of make, so that anybody can run it, too.
 func TestWorkflows_CallTargetsThatExist(t *testing.T) {
-	recorded := read(t, "../cmd/internal/apicheck/api.txt") // TestAPI keeps it complete
+	known := suite.MakeTargets(t)
 	paths, err := filepath.Glob("../.github/workflows/*.yaml")
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no workflows, error %v", err)
@@ -32,7 +35,7 @@ func TestWorkflows_CallTargetsThatExist(t *testing.T) {
 					continue
 				}
 				targets++
-				if !strings.Contains(recorded, "make:"+words[1]+" target") {
+				if !slices.Contains(known, words[1]) {
 					t.Errorf("%s runs %q: there is no such target", path, step.Run)
 				}
 			}

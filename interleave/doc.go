@@ -14,6 +14,4 @@
 // Package explore runs a scenario under many schedules, one goroutine at a time.
 //
 // Statistics, and other values that affect no decision, use sync/atomic.
-//
-// This package is not meant for use outside detcd.
 package interleave

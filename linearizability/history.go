@@ -20,8 +20,6 @@
 //
 // Concurrency: checkers are not safe for concurrent use. Only porcupine starts goroutines, and it
 // ends them.
-//
-// This package is not meant for use outside detcd.
 package linearizability
 
 import (

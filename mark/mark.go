@@ -18,8 +18,6 @@
 //
 // Concurrency: any goroutine may call Hit and Recycle. Begin, End and Expect are for
 // single-goroutine code, such as the simulator. No other goroutine may hit marks meanwhile.
-//
-// This package is not meant for use outside detcd.
 package mark
 
 import (

@@ -7,6 +7,4 @@
 // A Member is passive: it does nothing unless a method is called, and no method but Open blocks.
 // Calls come one at a time, and a batch of calls that ends with EndTurn is a turn. TryLinearize and
 // AcquireView are exempt: any goroutine may call them at any time.
-//
-// This package is not meant for use outside detcd. Only its names in api.txt are.
 package node

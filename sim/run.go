@@ -6,8 +6,6 @@
 //
 // Concurrency: a run uses the caller's goroutine. It temporarily replaces crypto/rand.Reader, from
 // which Raft draws election timeouts, so parallel runs need separate processes.
-//
-// This package is not meant for use outside detcd.
 package sim
 
 import (

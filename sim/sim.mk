@@ -11,9 +11,6 @@ WASM_FOCUSED ?= 2/liveness 2/disk 2/catch-up 2/membership 2/clients 2/backup
 WASM_JS   ?= 1
 JS_EXEC   := $(shell $(GO) env GOROOT)/lib/wasm/go_js_wasm_exec
 
-sim: ## simulate one seed (SEED=42)
-	$(GO) test ./sim -seed=$(SEED)
-
 sim-test: ## simulate the fixed set of seeds
 	GOGC=400 $(GOTEST) $(ALL) ./sim
 
@@ -50,12 +47,12 @@ $(BIN)/wasm: FORCE
 	$(if $(WASM_JS),GOOS=js GOARCH=wasm $(GO) run $(WASM_FLAGS) -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm)
 
 sim-wasm: $(BIN)/wasm ## run one seed natively, in wasip1 under wazero, and in js under node (SEED=42)
-	@$(MAKE) --no-print-directory sim-wasm-compare WASM_SEEDS="$(SEED)" WASM_FOCUSED=
+	@$(MAKE) --no-print-directory _sim-wasm-compare WASM_SEEDS="$(SEED)" WASM_FOCUSED=
 
 sim-wasm-test: $(BIN)/wasm ## check that native, wasip1 and js runs have the same fingerprints
-	@$(MAKE) --no-print-directory sim-wasm-compare
+	@$(MAKE) --no-print-directory _sim-wasm-compare
 
-sim-wasm-compare:
+_sim-wasm-compare:
 	@for s in $(WASM_SEEDS) $(WASM_FOCUSED); do s=$$(echo $$s | sed 's|/| -kind=|'); \
 	  n=$$($(BIN)/wasm/detcd-sim -seed=$$s) || { echo "$$n"; exit 1; }; \
 	  $(if $(WASM_JS),$(JS_EXEC) $(BIN)/wasm/detcd-sim.js.wasm -seed=$$s >$(BIN)/wasm/js.out & js=$$!;) \
@@ -96,11 +93,5 @@ model: ## check bootstrap, membership and repair exhaustively, and print each ru
 mutants: ## reintroduce known bugs and check that each is caught; writes sim/mutants/score.txt
 	$(GO) run ./sim/mutants -alone=40 -score=sim/mutants/score.txt $(MUTANTS)
 
-PKG ?= ./statemachine ./statemachine/internal/entry ./statemachine/internal/mvcc ./node/wal ./node/snapshot ./node/watch ./node/lessor ./node/call
-
-# FOR has its default in torture.mk.
-unit-mutants: ## mutation testing: list small code changes that no unit test notices (PKG=./node/wal FOR=10m)
-	@for p in $(PKG); do nice $(GO) run ./sim/mutants/unit -for=$(FOR) $$p || exit 1; done
-
 FORCE:
-.PHONY: sim sim-test soak coverage fingerprints sim-profile sim-wasm sim-wasm-test sim-wasm-compare detcdtest-test canary interleave model mutants unit-mutants FORCE
+.PHONY: sim-test soak coverage fingerprints sim-profile sim-wasm sim-wasm-test detcdtest-test canary interleave model mutants FORCE

@@ -19,6 +19,4 @@
 // One goroutine at a time may use a Machine. Any number of goroutines may concurrently read a View
 // that they have pinned (View.Acquire, View.Release). The package has no locks or goroutines. The
 // byte slices of views and results are shared, and must not be modified.
-//
-// This package is not meant for use outside detcd.
 package statemachine

@@ -162,4 +162,4 @@ jobs:
         with: {node-version: 22}
       - run: go clean -testcache
       - run: make ui-check # installs the packages that the web UI's tests need
-      - run: make unit race sim-wasm-test -k LONG=1 CI= # tests that need root or more tools are skipped
+      - run: make test-full -k LONG=1 CI= # tests that need root or more tools are skipped

@@ -108,7 +108,7 @@ func TestServe_JSONMeetsScriptedFaults(t *testing.T) {
 		{"GET", m0 + "/health", "", "no response"},
 		{"POST", s.control + "/heal", "", "200"},
 		{"POST", m0 + "/v3/kv/range", key, `"version":"2"`},
-		{"POST", s.control + "/expire-leases", "", "200"},
+		{"POST", s.control + "/revoke-leases", "", "200"},
 		{"POST", s.control + "/pause-member/leader", "", "200"},
 
 		{"GET", s.control, "", "405 Method Not Allowed POST to /heal"},

@@ -20,7 +20,7 @@ torture: $(TORTURE) ## inject faults into real processes under load (FOR=1h SEED
 
 # This seed has three members, TLS, users, every protocol and every client misbehavior, and begins
 # with a storm of faults.
-torture-test: $(TORTURE) ## run the torture test for one minute
+_torture-test: $(TORTURE)
 	$(TORTURE)/detcd-torture -server=$(TORTURE)/detcd -for=1m -seed=1183
 
-.PHONY: torture torture-test
+.PHONY: torture

@@ -74,7 +74,7 @@ func TestKubernetes_DeletedNamespaceComesBack(t *testing.T) {
 	for want, command := range map[string][]string{
 		fmt.Sprint("The last revision before that is ", n-1): tooLate[1],
 		"Restore its key":                    commands[2],
-		"kube-controller-manager is running": {"restore", "--match=/registry/*/shop*", fmt.Sprint("--revision=", n-1)},
+		"kube-controller-manager is running": {"restore", "--match=/registry/*/shop*", fmt.Sprint("--to-revision=", n-1)},
 	} {
 		if code, _, said := u.try(command...); code != exitError || !strings.Contains(said, want) {
 			t.Fatalf("%q: exit %d, %s; want %q", command, code, said, want)
@@ -203,7 +203,7 @@ func TestKubernetes_BrokenWatchSeesAllOfARestore(t *testing.T) {
 	}
 	deleted := kube.List(path).Metadata.ResourceVersion
 	// No controller manager has ever run, so there is no Lease to ask.
-	u.ctl("restore", "/tenants/one/configmaps/shop/", "--prefix", "--revision", before, "--force")
+	u.ctl("restore", "/tenants/one/configmaps/shop/", "--prefix", "--to-revision", before, "--force")
 
 	seen := kube.Watch(path, deleted, breaksAfter)
 	if len(seen) != breaksAfter {

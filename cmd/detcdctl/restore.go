@@ -76,9 +76,6 @@ func (a *app) restoreCommand() *cobra.Command {
 		"restore only keys that match this `pattern`: a substring, or a whole key with * and ?")
 	fs.Int64Var(&f.revision, "to-revision", 0, "target `revision`")
 	fs.StringVar(&f.toTime, "to-time", "", "target `time`: "+parse.TimeForms)
-	for alias, name := range map[string]string{"revision": "to-revision", "to": "to-time"} {
-		fs.VarPF(fs.Lookup(name).Value, alias, "", "alias of --"+name).Hidden = true
-	}
 	fs.BoolVar(&f.yes, "yes", false, "delete keys without asking for confirmation")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only show what would change")
 	fs.BoolVar(&f.keysOnly, "keys-only", false, "show keys without their values")

@@ -37,7 +37,7 @@ func (u undoing) deletedPods(prefix string) []string {
 	}
 	before := u.do(ops...)
 	u.do(clientv3.OpDelete(prefix+"pods/", clientv3.WithPrefix()))
-	return []string{"restore", "--match", prefix + "*/shop/*", fmt.Sprint("--revision=", before)}
+	return []string{"restore", "--match", prefix + "*/shop/*", fmt.Sprint("--to-revision=", before)}
 }
 
 // Each key of Kubernetes gets a revision, in the order in which the keys were made. Others still
@@ -54,7 +54,7 @@ func testRestoreKubeRevisions(u undoing) {
 	u.do(clientv3.OpDelete("/", clientv3.WithPrefix()))
 	u.do(clientv3.OpPut("/registry/new/owner", "1"))
 	now := u.do(clientv3.OpPut("/registry/new/part", "1"))
-	u.ctl("restore", "/", "--prefix", "--max-txn-ops=128", fmt.Sprint("--revision=", before))
+	u.ctl("restore", "/", "--prefix", "--max-txn-ops=128", fmt.Sprint("--to-revision=", before))
 	var got strings.Builder
 	keys := keyScan{client: u.client, key: "/", end: "0", timeout: time.Minute}
 	if err := keys.watchEvents(now+1, u.do(), func(e *mvccpb.Event) {
@@ -118,7 +118,7 @@ func testRestoreKubeControllers(u undoing) {
 	// Where the Lease is among the keys, the restore's own write is no renewal.
 	before := u.do(clientv3.OpPut(prefix+kubeControllerLease, aLease(1)))
 	u.do(clientv3.OpPut(prefix+kubeControllerLease, aLease(1)), clientv3.OpDelete(prefix+"pods/shop/a"))
-	try(exitSuccess, "Now start", 2, "restore", prefix, "--prefix", fmt.Sprint("--revision=", before))
+	try(exitSuccess, "Now start", 2, "restore", prefix, "--prefix", fmt.Sprint("--to-revision=", before))
 }
 
 // A controller manager that takes over while the keys are written leaves the restore without its
@@ -171,7 +171,7 @@ func testRestoreKubeRights(u undoing) {
 	u.do(clientv3.OpPut("/registry/pods/plain/a", "1"), clientv3.OpPut("/registry/pods/plain/b", "1"))
 	restore := append(u.deletedPods(kubeDefaultPrefix), "--user=ann:ann")
 	at := u.do(clientv3.OpPut("/app/a", "\xd9\xd9\xf7 any CBOR begins as Kubernetes' does"))
-	own := []string{"restore", "/app/a", "--user=ann:ann", "--revision", fmt.Sprint(at)}
+	own := []string{"restore", "/app/a", "--user=ann:ann", "--to-revision", fmt.Sprint(at)}
 	u.do(clientv3.OpDelete("/app/a"))
 	for _, command := range []string{
 		"user add root:root", "user grant-role root root", "user add ann:ann", "role add pods", "user grant-role ann pods",

@@ -50,7 +50,7 @@ func TestRestore_LeavesNoObjectsWithoutTheirNamespace(t *testing.T) {
 	const shop = kubeDefaultPrefix + "namespaces/shop"
 	before := u.do(clientv3.OpPut(kubeDefaultPrefix+kubeSystemNamespace, anObject))
 	u.do(clientv3.OpPut(shop, anObject), clientv3.OpPut(kubeDefaultPrefix+"pods/shop/a", anObject))
-	restore := []string{"restore", shop, fmt.Sprint("--revision=", before)}
+	restore := []string{"restore", shop, fmt.Sprint("--to-revision=", before)}
 	u.refused(`the namespace "shop" would orphan`, restore...)
 	u.do(clientv3.OpDelete(kubeDefaultPrefix + "pods/shop/a"))
 	u.ctl(restore...)
@@ -65,7 +65,7 @@ func TestRestore_ANamespaceThatIsNamedLikeAResource(t *testing.T) {
 	before := u.do(clientv3.OpPut(kubeDefaultPrefix+kubeSystemNamespace, anObject),
 		clientv3.OpPut(kubeDefaultPrefix+"example.com/tenants/one", anObject))
 	u.do(clientv3.OpPut(tenants, anObject))
-	u.ctl("restore", tenants, fmt.Sprint("--revision=", before))
+	u.ctl("restore", tenants, fmt.Sprint("--to-revision=", before))
 }
 
 // A kubelet writes the status of a pod while restore waits.
@@ -82,7 +82,7 @@ func TestRestore_KeepsTheNamespaceOfAnObjectThatItPasses(t *testing.T) {
 			_, _ = u.client.Put(ctx, pod, anObject)
 		}
 	}()
-	_, _, said := u.try("restore", kubeDefaultPrefix, "--prefix", fmt.Sprint("--revision=", before))
+	_, _, said := u.try("restore", kubeDefaultPrefix, "--prefix", fmt.Sprint("--to-revision=", before))
 	if !strings.Contains(said, pod) || len(u.state(shop)) == 0 {
 		t.Errorf("the pod and its namespace do not both stay: %s", said)
 	}

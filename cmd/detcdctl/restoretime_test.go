@@ -93,7 +93,7 @@ func TestRestore_ToATime(t *testing.T) {
 		u.expect("app/", want, to)
 	}
 	restore(second, atSecond)
-	restore("--to=1h", map[string]string{})
+	restore("--to-time=1h", map[string]string{})
 	restore(first, atFirst)
 
 	// The keys were last written before the compacted revision: other keys tell how old that is.
@@ -101,7 +101,7 @@ func TestRestore_ToATime(t *testing.T) {
 		u.ctl("compaction", "--physical", compacted)
 		u.do(clientv3.OpDelete("app/", clientv3.WithPrefix()))
 		restore(first, atFirst)
-		u.refused("is too old. The oldest available revision is "+compacted, "restore", "old", "--to=1h")
+		u.refused("is too old. The oldest available revision is "+compacted, "restore", "old", "--to-time=1h")
 	}
 	// Nothing is left of app/a, which was there at the first time.
 	u.ctl("compaction", "--physical", "7")

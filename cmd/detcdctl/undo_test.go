@@ -214,9 +214,9 @@ func testRestoreOthersMeanwhile(u undoing) {
 		}
 		u.expect("k/", theirs, "after "+key+" was changed")
 	}
-	u.ctl("restore", "k/", "--prefix", "--revision", fmt.Sprint(before), "--keep-new")
+	u.ctl("restore", "k/", "--prefix", "--to-revision", fmt.Sprint(before), "--keep-new")
 	u.expect("k/", map[string]string{"k/changed": "1 0", "k/deleted": "1 0", "k/gone": "1 0", "k/new": "theirs 0"}, "restored with --keep-new")
-	u.ctl("restore", "k/", "--prefix", "--revision", fmt.Sprint(before))
+	u.ctl("restore", "k/", "--prefix", "--to-revision", fmt.Sprint(before))
 	u.expect("k/", map[string]string{"k/changed": "1 0", "k/deleted": "1 0", "k/gone": "1 0"}, "restored")
 }
 
@@ -256,7 +256,7 @@ func testRestoreLargeValues(u undoing) {
 	}
 	want := u.state("v/")
 	u.do(clientv3.OpDelete("v/", clientv3.WithPrefix()))
-	u.ctl("restore", "v/", "--prefix", "--keys-only", "--revision", fmt.Sprint(before))
+	u.ctl("restore", "v/", "--prefix", "--keys-only", "--to-revision", fmt.Sprint(before))
 	u.expect("v/", want, "restored")
 }
 
@@ -275,7 +275,7 @@ func testRestorePattern(u undoing) {
 	} {
 		u.do(clientv3.OpDelete("", clientv3.WithPrefix()))
 		u.do(clientv3.OpPut("a/3/mail", "new"), clientv3.OpPut("a/3/name", "new"))
-		u.ctl(strings.Fields(fmt.Sprintf("restore %s --revision=%d", args, before))...)
+		u.ctl(strings.Fields(fmt.Sprintf("restore %s --to-revision=%d", args, before))...)
 		if got := strings.Join(slices.Sorted(maps.Keys(u.state(""))), " "); got != want {
 			u.Errorf("%s leaves %s, want %s", args, got, want)
 		}
@@ -287,12 +287,12 @@ func testRestoreSaysWhyNothingChanges(u undoing) {
 	u.do(clientv3.OpDelete("app/a"))
 	u.do(clientv3.OpPut("new", "1"))
 	for args, want := range map[string]string{
-		"app/ --revision=2":           "add --prefix",
-		"app/ --prefix --revision=3":  "To undo a deletion, restore a revision before it",
-		"app/* --revision=2":          "pass a pattern with --match",
-		"--match=pp/* --revision=2":   "must match the whole key",
-		"same --revision=2":           "the same as at revision 2",
-		"new --keep-new --revision=2": "--keep-new keeps them",
+		"app/ --revision=2":             "add --prefix",
+		"app/ --prefix --to-revision=3": "To undo a deletion, restore a revision before it",
+		"app/* --revision=2":            "pass a pattern with --match",
+		"--match=pp/* --revision=2":     "must match the whole key",
+		"same --revision=2":             "the same as at revision 2",
+		"new --keep-new --revision=2":   "--keep-new keeps them",
 	} {
 		words := strings.Fields("restore " + args)
 		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+u.address, "ETCDCTL_COMMAND_TIMEOUT=1m")
@@ -323,23 +323,23 @@ func testRestoreCompacted(u undoing) {
 	}
 	u.ctl("compaction", "--physical", "3")
 	u.refused("has been compacted: revision 2 is too old. The oldest available revision is 3. "+
-		"For earlier data, restore a backup", "restore", "k", "--revision=2")
+		"For earlier data, restore a backup", "restore", "k", "--to-revision=2")
 }
 
 func TestRestore_WhatItRefuses(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"restore a", "--to-time is required"},
-		{"restore --revision=5", "expected a key"},
-		{"restore a --revision=5 --max-txn-ops=0", "at least 1"},
-		{"restore --match=a --from-key --revision=5", "needs a key"},
-		{"restore a b --prefix --revision=5", "too many arguments"},
-		{"restore --match= --revision=5", "needs a pattern"},
-		{"restore a --revision=5 --to=1m", "either"},
-		{"restore a --to=yesterday", "it takes 10m"},
-		{"restore a --to=5", "it takes 10m"},
-		{"restore a --to=-1m", "that long ago"},
+		{"restore --to-revision=5", "expected a key"},
+		{"restore a --to-revision=5 --max-txn-ops=0", "at least 1"},
+		{"restore --match=a --from-key --to-revision=5", "needs a key"},
+		{"restore a b --prefix --to-revision=5", "too many arguments"},
+		{"restore --match= --to-revision=5", "needs a pattern"},
+		{"restore a --to-revision=5 --to-time=1m", "either"},
+		{"restore a --to-time=yesterday", "it takes 10m"},
+		{"restore a --to-time=5", "it takes 10m"},
+		{"restore a --to-time=-1m", "that long ago"},
 		{"restore a --to-time=2999-01-01T00:00:00Z", "in the future"},
-		{"restore a --to=2999-01-01T00:00:00Z", "in the future"},
+		{"restore a --to-time=2999-01-01T00:00:00Z", "in the future"},
 		{"history a b c", "expected a key"},
 	} {
 		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS=127.0.0.1:1")

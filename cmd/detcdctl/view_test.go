@@ -26,7 +26,7 @@ func TestView_OnATerminalOrByAFlag(t *testing.T) {
 			t.Errorf("%s (on a terminal: %v): exit %d\n%s%s\nwant %q, %q", line, terminal, code, stdout, stderr, out, said)
 		}
 	}
-	for _, line := range []string{"blame app/k", "history app/k --values", "restore app/k --revision=2 --dry-run"} {
+	for _, line := range []string{"blame app/k", "history app/k --values", "restore app/k --to-revision=2 --dry-run"} {
 		expect(true, line, " n: 2\n", "")
 		expect(true, line+" --decode=false", `{"n": 2}`, "")
 		expect(false, line, `{"n": 2}`, "")

@@ -37,7 +37,6 @@ type bucketSource struct {
 // addListFlags adds the flags for listing objects.
 func (s *bucketSource) addListFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.series, "series", "", "the `id` of one backup series in the bucket")
-	f.StringVar(&s.series, "history", "", "alias of --series `id`")
 	f.Var(parse.DurationFlag(&s.retryTimeout, 5*time.Minute), "retry-timeout",
 		"how long to retry a request while the bucket is unavailable")
 	f.BoolVar(&s.options.MetadataCredentials, "metadata-credentials", false,

@@ -172,14 +172,14 @@ func beginsHistories(t *testing.T, bucket, dir string) {
 	}
 	mentions(t, unrestored(t, bucket), "has 4 backup series", "--series "+before.History,
 		"--series "+second.History, "--series "+third.History, "--series "+wiped.History)
-	mentions(t, unrestored(t, bucket, "--history=other"), `no backup series "other"`, before.History)
-	for flags, want := range map[string]int{"": 4, "--history " + second.History: 1} {
+	mentions(t, unrestored(t, bucket, "--series=other"), `no backup series "other"`, before.History)
+	for flags, want := range map[string]int{"": 4, "--series " + second.History: 1} {
 		if out := says(t, "backup verify "+flags, urlOf(bucket)); strings.Count(out, "Series ") != want {
 			t.Errorf("verify %s tells not of %d histories:\n%s", flags, want, out)
 		}
 	}
 	made := vacant(t)
-	says(t, "restore --history", second.History, "--from", urlOf(bucket), "--data-dir", made)
+	says(t, "restore --series", second.History, "--from", urlOf(bucket), "--data-dir", made)
 	hasK(t, made, 4, "4")
 }
 
@@ -225,7 +225,7 @@ func TestBackup_SaysWhatItNeeds(t *testing.T) {
 	empty := t.TempDir()
 	for flags, want := range map[string]string{
 		"":                             "has no backups",
-		"--history h":                  "has no backups",
+		"--series h":                   "has no backups",
 		"--to-revision 3 --to-entry 4": "only one of",
 		"--to-revision 0":              "not a valid target",
 		"--to-revision -1":             "not a valid target",
@@ -237,7 +237,7 @@ func TestBackup_SaysWhatItNeeds(t *testing.T) {
 	} {
 		mentions(t, unrestored(t, empty, strings.Fields(flags)...), want)
 	}
-	for _, flag := range []string{"--history", "--identity", "--to-entry", "--name", "--wal-dir"} {
+	for _, flag := range []string{"--series", "--identity", "--to-entry", "--name", "--wal-dir"} {
 		mentions(t, refuses(t, "restore --from a --data-dir b --to-revision 3", flag, "1"),
 			flag+" is for a bucket")
 	}

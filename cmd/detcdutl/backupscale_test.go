@@ -167,7 +167,7 @@ func TestBackup_ListsOnlyWhatARestoreNeeds(t *testing.T) {
 		return buckettest.None
 	})
 	made := vacant(t)
-	says(t, "restore --history b --from", url, "--data-dir", made)
+	says(t, "restore --series b --from", url, "--data-dir", made)
 	hasK(t, made, 9, "9")
 
 	// The other series matter only for warnings, and credentials may cover just this one.
@@ -177,7 +177,7 @@ func TestBackup_ListsOnlyWhatARestoreNeeds(t *testing.T) {
 		}
 		return buckettest.None
 	})
-	mentions(t, says(t, "restore --history b --from", url, "--data-dir", vacant(t)),
+	mentions(t, says(t, "restore --series b --from", url, "--data-dir", vacant(t)),
 		"the other backup series cannot be compared")
 }
 

@@ -1,7 +1,5 @@
 // Package decodetest encodes protobuf as Kubernetes stores it, for tests that do not link
 // Kubernetes' types.
-//
-// This package is not meant for use outside detcd.
 package decodetest
 
 import (

@@ -2,8 +2,6 @@
 
 // Package atomic mirrors sync/atomic. With the build tag detcd_interleave, each operation is a
 // scheduling point: see package interleave.
-//
-// This package is not meant for use outside detcd.
 package atomic
 
 import "sync/atomic"

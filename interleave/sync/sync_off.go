@@ -2,8 +2,6 @@
 
 // Package sync mirrors the standard package. With the build tag detcd_interleave, each lock
 // acquisition is a scheduling point: see package interleave.
-//
-// This package is not meant for use outside detcd.
 package sync
 
 import "sync"

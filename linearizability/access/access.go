@@ -1,8 +1,6 @@
 // Package access checks authentication and permissions against package model. requests.CheckWitness
 // covers the operations that have a log position. This package covers the rest: calls of other
 // services, rejections without a log position, and watches.
-//
-// This package is not meant for use outside detcd.
 package access
 
 import (

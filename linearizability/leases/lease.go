@@ -1,7 +1,5 @@
 // Package leases checks that leases expire neither early nor much too late, and that responses
 // about them are accurate. Its checks keep no state between calls.
-//
-// This package is not meant for use outside detcd.
 package leases
 
 import (

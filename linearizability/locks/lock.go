@@ -1,7 +1,5 @@
 // Package locks checks locks and elections. Both are a queue of keys under a name, and the oldest
 // key is the owner. Its checks keep no state between calls.
-//
-// This package is not meant for use outside detcd.
 package locks
 
 import (

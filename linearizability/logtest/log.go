@@ -1,6 +1,4 @@
 // Package logtest builds short committed logs for testing the checks.
-//
-// This package is not meant for use outside detcd.
 package logtest
 
 import (

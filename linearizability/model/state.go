@@ -11,8 +11,6 @@
 // From detcd it imports only the inspectpb messages.
 //
 // A State is not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package model
 
 import (

@@ -1,7 +1,5 @@
 // Package replicas checks the members' logs and states during a run: all members agree, and no
 // committed entry is lost. Its checkers are not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package replicas
 
 import (

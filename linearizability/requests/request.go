@@ -4,8 +4,6 @@
 // CheckWitness uses the log positions that members report, and checks whole responses.
 // CheckPorcupine instead searches for an order that explains the responses; Settle and WithServed
 // give it facts from the log. CheckRevisions reads only headers.
-//
-// This package is not meant for use outside detcd.
 package requests
 
 import (

@@ -1,7 +1,5 @@
 // Package space checks the store's use of space. Auto-compaction keeps the configured revision
 // history and little more, and writes under a NOSPACE alarm stay within its reserve.
-//
-// This package is not meant for use outside detcd.
 package space
 
 import (

@@ -1,8 +1,6 @@
 // Package watches checks the watch guarantees. Events are complete, unique, real, ordered and
 // atomic per revision. Progress notifications are accurate, and a compaction cancels only a watch
 // that it overtook.
-//
-// This package is not meant for use outside detcd.
 package watches
 
 import (

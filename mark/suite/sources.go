@@ -3,6 +3,7 @@ package suite
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,3 +47,18 @@ var moduleRoot = func() string {
 	}
 	return start
 }()
+
+// MakeTargets returns the targets that `make help` lists, which are all that a page or a workflow
+// may name.
+func MakeTargets(t testing.TB) (targets []string) {
+	t.Helper()
+	DependOnSources(t)
+	help, err := exec.Command("make", "-C", moduleRoot, "--no-print-directory", "help").Output()
+	if err != nil {
+		t.Fatal("make help:", err)
+	}
+	for line := range strings.Lines(string(help)) {
+		targets = append(targets, strings.Fields(line)[0])
+	}
+	return targets
+}

@@ -10,8 +10,6 @@
 //
 // It imports no other part of detcd, so any test can use it. All functions are safe for concurrent
 // use, but need parsed flags: do not call them while a package is initialized.
-//
-// This package is not meant for use outside detcd.
 package suite
 
 import (

@@ -1,7 +1,5 @@
 // Package apijson decodes the API's requests from JSON. It refuses what it does not understand, as
 // a dropped field changes a request: a transaction with "compares" would write unconditionally.
-//
-// This package is not meant for use outside detcd.
 package apijson
 
 import (

@@ -2,8 +2,6 @@
 // detcdutl. Packages node/offline and node/boot process their contents.
 //
 // Concurrency: each function blocks, and locks the directories that it works in.
-//
-// This package is not meant for use outside detcd.
 package atrest
 
 import (

@@ -5,8 +5,6 @@
 //
 // Errors that a retry cannot fix have a Permanent method (errors.go). A Bucket is safe for
 // concurrent use.
-//
-// This package is not meant for use outside detcd.
 package bucket
 
 import (

@@ -2,8 +2,6 @@
 // whose API it matches.
 //
 // Concurrency: all functions may be called by any goroutine.
-//
-// This package is not meant for use outside detcd.
 package build
 
 import (

@@ -3,8 +3,6 @@
 // no shell, so the member does this itself. docs/helm-chart.md lists the variables.
 //
 // Concurrency: an Environment belongs to one goroutine; a Protector may run in another.
-//
-// This package is not meant for use outside detcd.
 package chart
 
 import (

@@ -5,8 +5,6 @@
 // The caller runs discovery once, at a member's first start.
 //
 // Concurrency: all functions are safe for concurrent use.
-//
-// This package is not meant for use outside detcd. Only its names in api.txt are.
 package discovery
 
 import (

@@ -6,8 +6,6 @@
 //
 // Concurrency: a FileDisk and a Dir are safe for concurrent use. A file is for one goroutine at a
 // time, its lane, except for ReadAt.
-//
-// This package is not meant for use outside detcd.
 package disk
 
 import (

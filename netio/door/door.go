@@ -3,8 +3,6 @@
 // each call.
 //
 // A Door is safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package door
 
 import (

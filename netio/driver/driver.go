@@ -11,8 +11,6 @@
 // goroutine may call a Driver's methods. One goroutine at a time runs a turn, and the inbox's lock
 // orders the handoff. Only that goroutine touches the member, except for TryLinearize and
 // AcquireView. Code in a turn may take locks, so callers of the Driver must not hold those.
-//
-// This package is not meant for use outside detcd.
 package driver
 
 import (

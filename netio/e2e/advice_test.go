@@ -60,7 +60,7 @@ func TestAdvice_OfARestoreThatComesTooLate(t *testing.T) {
 		toolSays(t, endpoints(c.members), command)
 	}
 	said, err := exec.Command(ourEtcdctl(t), "--endpoints="+m.client, "--command-timeout=1m",
-		"restore", "k", "--revision=2").CombinedOutput()
+		"restore", "k", "--to-revision=2").CombinedOutput()
 	if err == nil || !strings.Contains(string(said), "`detcdutl restore --from DIR`") {
 		t.Fatalf("restore ends with %v, and says: %s", err, said)
 	}

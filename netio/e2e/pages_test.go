@@ -41,10 +41,7 @@ func TestPages_ShowCommandsThatThereAre(t *testing.T) {
 	ownFiles(t)
 	t.Parallel()
 	programs := map[string]string{"detcd": serverBinary, "detcdctl": ourEtcdctl(t), "etcdctl": ourEtcdctl(t), "detcdutl": ownUtl(t), "etcdutl": ownUtl(t)}
-	recorded, err := os.ReadFile("../../cmd/internal/apicheck/api.txt") // it has all make targets
-	if err != nil {
-		t.Fatal(err)
-	}
+	targets := suite.MakeTargets(t)
 	seen := map[string]bool{}
 	// ARCHITECTURE.md has no commands, but a map that looks so.
 	for _, pattern := range []string{"[B-Z]*.md", "docs/*.md", "*/README.md", "*/*/README.md"} {
@@ -60,7 +57,7 @@ func TestPages_ShowCommandsThatThereAre(t *testing.T) {
 			for _, shown := range commandsOf(string(text)) {
 				command := toFile.ReplaceAllString(strings.TrimSpace(shown.text), "")
 				for _, m := range toMake.FindAllStringSubmatch(command, -1) {
-					if !strings.Contains(string(recorded), "make:"+m[1]+" target") {
+					if !slices.Contains(targets, m[1]) {
 						t.Errorf("%s shows %q: there is no such target", page, command)
 					}
 				}

@@ -6,6 +6,4 @@
 // wal the WAL.
 //
 // Concurrency: a Dir is not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package etcddir

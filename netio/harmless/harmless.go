@@ -2,8 +2,6 @@
 // report, and detcdctl if it can reach only the member's /metrics.
 //
 // Concurrency: it has no state.
-//
-// This package is not meant for use outside detcd.
 package harmless
 
 import (

@@ -6,8 +6,6 @@
 // It uses plain HTTP and JSON, so that detcd's module needs no Kubernetes libraries.
 //
 // Concurrency: only the test's goroutine may call its functions, except Try.
-//
-// This package is not meant for use outside detcd.
 package kubetest
 
 import (

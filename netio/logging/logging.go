@@ -2,8 +2,6 @@
 // msg), in etcd's console format, or in a format for terminals.
 //
 // Concurrency: loggers may be used by several goroutines.
-//
-// This package is not meant for use outside detcd.
 package logging
 
 import (

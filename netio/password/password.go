@@ -2,8 +2,6 @@
 // share it, so that the same bytes give the same password everywhere.
 //
 // Concurrency: it has no state.
-//
-// This package is not meant for use outside detcd.
 package password
 
 import (

@@ -7,8 +7,6 @@
 // writes, and netio/tls/tlstest creates certificates.
 //
 // Concurrency: all functions are safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package processtest
 
 import (

@@ -5,8 +5,6 @@
 // The subpackages capacity, metrics, recorder and secrets each do one job for a member.
 //
 // Concurrency: a Server's methods may be called by any goroutine.
-//
-// This package is not meant for use outside detcd. Only its names in api.txt are.
 package server
 
 import (

@@ -1,6 +1,4 @@
 // Package shares groups client addresses for fair queuing.
-//
-// This package is not meant for use outside detcd.
 package shares
 
 import (

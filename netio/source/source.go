@@ -6,8 +6,6 @@
 //
 // Concurrency: the port's methods are called on the member's event loop, and do all blocking work
 // in goroutines. Any goroutine may call Close.
-//
-// This package is not meant for use outside detcd.
 package source
 
 import (

@@ -8,8 +8,6 @@
 //
 // Concurrency: any goroutine may call any method. Recording never waits for the collector: spans
 // that cannot be sent in time are dropped.
-//
-// This package is not meant for use outside detcd. Only its names in api.txt are.
 package tracing
 
 import (

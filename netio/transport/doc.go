@@ -51,6 +51,4 @@
 // dialing goroutine and a writing goroutine. Each connection has a reading goroutine, which calls
 // Deliver. While Deliver blocks, TCP applies backpressure to the sender. The reader responds to
 // pings, unless the writer is using the same connection and does so instead.
-//
-// This package is not meant for use outside detcd.
 package transport

@@ -3,8 +3,6 @@
 // the JSON gateway at the same address, so it has no permissions of its own.
 //
 // Concurrency: a handler serves requests concurrently.
-//
-// This package is not meant for use outside detcd.
 package ui
 
 import (

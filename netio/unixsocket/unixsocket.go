@@ -3,8 +3,6 @@
 //
 // Concurrency: two processes that open the same path at once may both consider the file stale; the
 // later one wins.
-//
-// This package is not meant for use outside detcd.
 package unixsocket
 
 import (

@@ -3,8 +3,6 @@
 // web UI. With less evidence the result is Unchecked, and never Healthy.
 //
 // Concurrency: it has no state.
-//
-// This package is not meant for use outside detcd.
 package verdict
 
 import (

@@ -99,7 +99,7 @@ func TestPrune_KeepsAFullBackupThatTheLogContinues(t *testing.T) {
 		"b7 l8-99:0>1":                              "b5 l6-7", // a format upgrade
 	} {
 		b := bucketOf(kept + " " + expired)
-		_, err := archive.Prune(b, "h", time.Unix(99, 0), time.Minute, 99)
+		_, err := keepAMinute.Prune(b, "h", time.Unix(99, 0), 99)
 		if err != nil || !slices.Equal(names(b), names(bucketOf(kept))) {
 			t.Errorf("got %v and error %v, want %s", names(b), err, kept)
 		}
@@ -112,7 +112,7 @@ func TestPrune_LooksPastALongSideBranch(t *testing.T) {
 	for i := 8; i < 5000; i++ {
 		b.Set(object(fmt.Sprintf("l%d-%d:%d>%d", i, i, i-1, i)).Name(), []byte("x"))
 	}
-	if n, err := archive.Prune(b, "h", time.Unix(9000, 0), time.Minute, 99); n > 0 || err != nil {
+	if n, err := keepAMinute.Prune(b, "h", time.Unix(9000, 0), 99); n > 0 || err != nil {
 		t.Errorf("removed %d objects, with error %v", n, err)
 	}
 }
@@ -180,7 +180,7 @@ func TestPrune(t *testing.T) {
 			want.Set(other, []byte("x"))
 		}
 		now := time.Unix(c.from+60, 0)
-		if _, err := archive.Prune(b, "h", now, time.Minute, c.most); err != nil ||
+		if _, err := keepAMinute.Prune(b, "h", now, c.most); err != nil ||
 			!slices.Equal(names(b), names(want)) {
 			t.Errorf("from %d on, %d at most: %v is left, %v", c.from, c.most, names(b), err)
 		}
@@ -269,7 +269,7 @@ func TestPrune_KeepsAYoungLogBeforeABaseThatSeemsOld(t *testing.T) {
 	b.Set(wrong.Name(), []byte("x"))
 	want := bucketOf("b2 l3-4 l5-8")
 	want.Set(wrong.Name(), []byte("x"))
-	if _, err := archive.Prune(b, "h", time.Unix(65, 0), time.Minute, 99); err != nil ||
+	if _, err := keepAMinute.Prune(b, "h", time.Unix(65, 0), 99); err != nil ||
 		!slices.Equal(names(b), names(want)) {
 		t.Errorf("%v is left, %v", names(b), err)
 	}
@@ -277,7 +277,7 @@ func TestPrune_KeepsAYoungLogBeforeABaseThatSeemsOld(t *testing.T) {
 
 func TestPrune_ByAClockThatIsFarBehindRemovesNothing(t *testing.T) {
 	b := bucketOf("b100 e100 l101-102 b102 e102")
-	if removed, err := archive.Prune(b, "h", time.Unix(0, 0), time.Minute, 99); removed > 0 ||
+	if removed, err := keepAMinute.Prune(b, "h", time.Unix(0, 0), 99); removed > 0 ||
 		err != nil {
 		t.Errorf("%v is left, %v", names(b), err)
 	}
@@ -293,3 +293,5 @@ func TestCatalog_ASpanBeginsWithTheFirstTryOfItsBase(t *testing.T) {
 		t.Errorf("it begins at %d ms", from.UnixMs)
 	}
 }
+
+var keepAMinute = archive.Retention{Period: time.Minute}

@@ -14,8 +14,6 @@
 // may upload overlapping segments, as committed entries are identical everywhere.
 //
 // Concurrency: functions that take a bucket block. The package has no shared state.
-//
-// This package is not meant for use outside detcd.
 package archive
 
 import (

@@ -32,6 +32,4 @@
 // rows.go describes the contents of the buckets.
 //
 // Concurrency: a Writer is not safe for concurrent use. A File is, if its io.ReaderAt is.
-//
-// This package is not meant for use outside detcd.
 package backup

@@ -6,8 +6,6 @@
 //
 // Concurrency: a Start is not safe for concurrent use, except that its metadata files and WaysOn
 // may be used while the member runs. Its methods block.
-//
-// This package is not meant for use outside detcd.
 package boot
 
 import (

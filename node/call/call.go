@@ -5,8 +5,6 @@
 //
 // Concurrency: any goroutine may use a Gate and the call definitions. A call in progress belongs to
 // one goroutine at a time. A call that starts on the event loop stays there.
-//
-// This package is not meant for use outside detcd.
 package call
 
 import (

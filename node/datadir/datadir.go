@@ -26,8 +26,6 @@
 // A stopped member's WAL may be moved. FORMAT records its last location for error messages.
 //
 // Concurrency: a Dir is not safe for concurrent use, except for Notes and Beside.
-//
-// This package is not meant for use outside detcd.
 package datadir
 
 import (

@@ -6,8 +6,6 @@
 // change, it restarts from that state.
 //
 // Concurrency: everything runs in the member's event loop, except work passed to the lane.
-//
-// This package is not meant for use outside detcd.
 package follow
 
 import (

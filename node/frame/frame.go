@@ -14,8 +14,6 @@
 // header and payload. Any invalid frame closes the connection.
 //
 // Concurrency: a Reader is not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package frame
 
 import (

@@ -5,8 +5,6 @@
 //
 // A Conn turns bytes and time into Streams, with flow control and request memory. A Link decodes
 // the requests of one Stream, and encodes its responses. Nothing here blocks or starts a goroutine.
-//
-// This package is not meant for use outside detcd.
 package frontend
 
 import (

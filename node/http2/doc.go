@@ -46,6 +46,4 @@
 //
 // A Conn is not safe for concurrent use. Its owner holds a lock during each call, but not while it
 // handles the events.
-//
-// This package is not meant for use outside detcd.
 package http2

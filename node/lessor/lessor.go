@@ -8,8 +8,6 @@
 // then. So a renewal costs O(1), and nothing is ever scanned.
 //
 // Concurrency: use a Lessor only on the event loop.
-//
-// This package is not meant for use outside detcd.
 package lessor
 
 import (

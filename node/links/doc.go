@@ -24,6 +24,4 @@
 // # Concurrency
 //
 // No type is safe for concurrent use. Results depend only on the calls made, and on Config.Draw.
-//
-// This package is not meant for use outside detcd.
 package links

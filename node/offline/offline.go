@@ -7,8 +7,6 @@
 // caller locates the directories, and ensures that no member is using them.
 //
 // Concurrency: functions block on I/O, and are not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package offline
 
 import (

@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/internal/recovery"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/timeline"
@@ -22,11 +21,25 @@ import (
 // This file rebuilds an earlier state from one member's disks: it loads an older snapshot, and
 // replays the WAL up to the target. node.Config.RetainLog limits how far back that works.
 
-// Moment is a recovery target: a Revision, a Time or a Raft log Index.
-type Moment = recovery.Moment
+// Moment is a point in time, given by the field that is not zero.
+type Moment struct {
+	Revision int64
+	Time     time.Time // to the second
+	Index    uint64    // of the log's last entry
+}
+
+func (m Moment) String() string {
+	switch {
+	case m.Revision != 0:
+		return fmt.Sprintf("revision %d", m.Revision)
+	case !m.Time.IsZero():
+		return m.Time.Format(time.RFC3339)
+	}
+	return fmt.Sprintf("entry %d", m.Index)
+}
 
 // ErrNoMoment is returned if a member's data does not cover the recovery target.
-var ErrNoMoment = recovery.ErrNoMoment
+var ErrNoMoment = errors.New("node: this member's data does not cover that point in time")
 
 // errTargetReached stops a replay at the recovery target.
 var errTargetReached = errors.New("recovery target reached")

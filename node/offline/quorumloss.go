@@ -16,7 +16,6 @@ import (
 	"github.com/detcd/detcd/node/internal/identity"
 	"github.com/detcd/detcd/node/internal/lineage"
 	"github.com/detcd/detcd/node/internal/membership"
-	"github.com/detcd/detcd/node/internal/recovery"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -31,7 +30,7 @@ import (
 
 // ErrNotAlone is returned if a member cannot become the sole member, because it was removed or
 // never joined a cluster.
-var ErrNotAlone = recovery.ErrNotAlone
+var ErrNotAlone = errors.New("node: cannot force a new cluster from this member")
 
 // Remains summarizes a member's data after its whole WAL is applied.
 type Remains struct {
@@ -275,7 +274,7 @@ func writeAndCloseWAL(log *wal.Log, batch wal.Batch, snapshotDisk port.Disk) err
 }
 
 // ErrNothingLeft is returned if a member's disks have no cluster data.
-var ErrNothingLeft = recovery.ErrNothingLeft
+var ErrNothingLeft = errors.New("node: there is nothing to recover: no entry was ever written")
 
 // Refounding holds the options for recovering a new cluster.
 type Refounding struct {

@@ -3,8 +3,6 @@
 //
 // Concurrency: a member has one caller at a time. A port runs each callback in a turn of that
 // member, never from inside the call that registered it.
-//
-// This package is not meant for use outside detcd.
 package port
 
 import (

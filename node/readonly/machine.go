@@ -3,8 +3,6 @@
 // step Raft get a writable handle as an argument (node/wiring.go).
 //
 // The wrappers are inlined, and do not allocate.
-//
-// This package is not meant for use outside detcd.
 package readonly
 
 import (

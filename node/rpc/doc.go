@@ -12,6 +12,4 @@
 // the Request afterwards, as the memory is reused.
 //
 // A Conn is not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package rpc

@@ -14,6 +14,4 @@
 //
 // Concurrency: any goroutine may call Wake, End and Ended. Everything else belongs to the call's
 // runner, the one goroutine that currently runs it.
-//
-// This package is not meant for use outside detcd.
 package serve

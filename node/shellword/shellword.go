@@ -2,8 +2,6 @@
 // those into a shell, which must not expand or run any part of a name.
 //
 // Concurrency: it has no state.
-//
-// This package is not meant for use outside detcd.
 package shellword
 
 import (

@@ -26,8 +26,6 @@
 //	2 content  a part of the stream, 1 byte to 256 KiB
 //	3 trailer  content blocks u64, content bytes u64, CRC-32C of the content blocks' CRCs
 //	           (u32 each) u32; nothing follows
-//
-// This package is not meant for use outside detcd.
 package snapshot
 
 import (

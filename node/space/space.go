@@ -1,8 +1,6 @@
 // Package space calculates whether a member can store more data. It needs memory to reload its
 // state at the next start, and disk space for the next snapshot and the WAL. Callers do the
 // measuring. All sizes are in bytes. The rules for disks are in node/internal/diskspace.
-//
-// This package is not meant for use outside detcd.
 package space
 
 import (

@@ -21,8 +21,6 @@
 //	CRC     CRC-32C of the 20 bytes after it
 //
 // A damaged mark is skipped, as a power loss can leave one.
-//
-// This package is not meant for use outside detcd.
 package timeline
 
 import (

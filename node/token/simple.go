@@ -3,8 +3,6 @@
 // change or the user's deletion: see statemachine.Access.
 //
 // Concurrency: everything is safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package token
 
 import (

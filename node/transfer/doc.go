@@ -36,6 +36,4 @@
 //
 // Concurrency: a Sender and a Receiver belong to one member, and are called only on its event loop.
 // Disk I/O runs on lanes.
-//
-// This package is not meant for use outside detcd.
 package transfer

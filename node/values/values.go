@@ -33,8 +33,6 @@
 // A piece is a frame with a value. It counts once a snapshot references it, and snapshots are
 // written after the file's fsync. After a crash, the bytes after the last such piece are undefined,
 // and are never read. So corruption need not be distinguished from a torn write.
-//
-// This package is not meant for use outside detcd.
 package values
 
 import (

@@ -79,6 +79,4 @@
 //     loses them.
 //   - An attacker writes to the disk, and computes checksums.
 //   - Both disks are replaced by older copies from the same moment, which are consistent.
-//
-// This package is not meant for use outside detcd.
 package wal

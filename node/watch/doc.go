@@ -16,6 +16,4 @@
 //
 // Concurrency: a Hub is used only on its member's event loop. A Stream has one caller at a time, on
 // any goroutine. They share only the atomic fields of an Interest.
-//
-// This package is not meant for use outside detcd.
 package watch

@@ -2,8 +2,6 @@
 // own state and calls the members through package client. Kinds maps the names in plans to them.
 //
 // All code runs on the simulator's goroutine, and draws only from seeded streams.
-//
-// This package is not meant for use outside detcd.
 package actor
 
 import (

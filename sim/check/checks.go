@@ -1,8 +1,6 @@
 // Package check checks the invariants of a simulated run at each step, and records the committed
 // log. Package client checks the operation history against that log. Checks run in the cluster's
 // hooks, on its goroutine.
-//
-// This package is not meant for use outside detcd.
 package check
 
 import (

@@ -3,8 +3,6 @@
 // Judge checks against the Raft log. Package actor defines the clients' behaviour.
 //
 // All code runs on the simulator's goroutine. Code that enters a member runs in one of its turns.
-//
-// This package is not meant for use outside detcd.
 package client
 
 import (

@@ -4,8 +4,6 @@
 // packages observe it through Hooks.
 //
 // Concurrency: everything runs on one goroutine.
-//
-// This package is not meant for use outside detcd.
 package cluster
 
 import (

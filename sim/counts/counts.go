@@ -1,7 +1,5 @@
 // Package counts holds the statistics of simulated runs, so that a test notices when a part of the
 // simulator stops working.
-//
-// This package is not meant for use outside detcd.
 package counts
 
 import (
@@ -95,8 +93,6 @@ type Counts struct {
 	BusyRuns, LargeRuns uint64
 	// SiteErrors counts the I/O errors that were injected by site.
 	SiteErrors uint64
-	// Deprecated: UndoneDamage is always 0, as no seed restores lost data.
-	UndoneDamage uint64
 }
 
 // Add adds another run's counts.

@@ -212,7 +212,7 @@ func TestAuth(t *testing.T) {
 		wantError(t, err, rpctypes.ErrUserEmpty)
 
 		// Faults need no permissions, and an expired token is renewed.
-		c.ExpireLeases()
+		c.RevokeLeases()
 		c.Compact()
 		time.Sleep(6 * time.Minute)
 		if got := must(app.Get(ctx, "mine")); got.Count != 0 {

@@ -1,8 +1,6 @@
 // Package explain writes the failure report of a simulated run: the relevant log entries, the
 // members' states and the related story lines. It only observes the run, on the simulator's
 // goroutine.
-//
-// This package is not meant for use outside detcd.
 package explain
 
 import (

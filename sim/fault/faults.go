@@ -3,8 +3,6 @@
 // faults. sim/internal/damage admits an irreversible one only if the cluster must survive it.
 //
 // All code runs on the cluster's goroutine.
-//
-// This package is not meant for use outside detcd.
 package fault
 
 import (

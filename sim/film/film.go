@@ -5,8 +5,6 @@
 // so rewinding needs no simulator.
 //
 // Concurrency: plain values.
-//
-// This package is not meant for use outside detcd.
 package film
 
 import "time"

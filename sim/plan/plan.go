@@ -1,7 +1,5 @@
 // Package plan describes a run as editable text that replaces a seed, and records a run's choices
 // in that form.
-//
-// This package is not meant for use outside detcd.
 package plan
 
 import (

@@ -5,8 +5,6 @@
 // change to its draws does not shift the others.
 //
 // Concurrency: a Source is used by one goroutine.
-//
-// This package is not meant for use outside detcd.
 package prng
 
 import (

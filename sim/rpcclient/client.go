@@ -2,8 +2,6 @@
 // streaming calls. Like its peer node/rpc, it has no socket, clock or goroutine, and is not safe
 // for concurrent use. It checks the server: duplicate, misdirected or window-exceeding frames are
 // errors.
-//
-// This package is not meant for use outside detcd.
 package rpcclient
 
 import (

@@ -3,8 +3,6 @@
 // A scenario states its precondition with begin. It then finds a repaired cluster without active
 // faults, so the expected outcome is exact. After that, an await that times out fails the run, and
 // only an exemption can skip its verdict. All code runs on the cluster's goroutine.
-//
-// This package is not meant for use outside detcd.
 package scenario
 
 import (

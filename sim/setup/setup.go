@@ -1,7 +1,5 @@
 // Package setup draws the configuration of a run from its seed: members, clients, limits, and the
 // kinds and rates of faults. A plan sets the same fields by name.
-//
-// This package is not meant for use outside detcd.
 package setup
 
 import (

@@ -3,8 +3,6 @@
 //
 // Each cluster is a run in its own world, with all invariants checked. The worlds alternate on one
 // goroutine, a millisecond at a time, and a message between them takes at least that long.
-//
-// This package is not meant for use outside detcd.
 package shadow
 
 import (

@@ -2,8 +2,6 @@
 // optional kinds of clients, scenarios and checks (sim.Part). Every accepted step fails with the
 // same Failure.Kind. The package runs the simulator, so a process may have only one caller at a
 // time.
-//
-// This package is not meant for use outside detcd.
 package shrink
 
 import (

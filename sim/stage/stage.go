@@ -1,7 +1,5 @@
 // Package stage is the playground's interactive simulated run. It uses no goroutines, and replaces
 // crypto/rand.Reader while it runs, so a process may have only one caller at a time.
-//
-// This package is not meant for use outside detcd.
 package stage
 
 import (

@@ -2,8 +2,6 @@
 // simulator's operators. A test in netio/e2e compares it with the real etcd.
 //
 // Calls on one directory must not run concurrently.
-//
-// This package is not meant for use outside detcd.
 package stock
 
 import (

@@ -1,7 +1,5 @@
 // Package story records the readable log of a simulated run. Package explain selects the lines that
 // concern a failure.
-//
-// This package is not meant for use outside detcd.
 package story
 
 import (

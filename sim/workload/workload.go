@@ -9,8 +9,6 @@
 // reads may span all keys.
 //
 // A Generator is not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package workload
 
 import (

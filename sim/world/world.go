@@ -9,8 +9,6 @@
 // event in which they differ.
 //
 // Concurrency: none. Everything runs on the caller's goroutine.
-//
-// This package is not meant for use outside detcd.
 package world
 
 import (

@@ -1,7 +1,5 @@
 // Package auth merges and searches the key ranges of permissions, and decodes password hashes. It
 // has no state.
-//
-// This package is not meant for use outside detcd.
 package auth
 
 import (

@@ -8,8 +8,6 @@
 //
 // A new version needs a constant, a row in table, and a new value of newest (newest.go). HACKING.md
 // lists the other steps.
-//
-// This package is not meant for use outside detcd.
 package format
 
 import "fmt"

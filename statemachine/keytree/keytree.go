@@ -7,8 +7,6 @@
 // the key count of each child. A leaf holds its keys' common prefix, and the next four bytes of
 // each. So a search usually fetches only one key, which costs a cache miss. Nodes are copied on
 // write, so a frozen copy costs O(1).
-//
-// This package is not meant for use outside detcd.
 package keytree
 
 import (

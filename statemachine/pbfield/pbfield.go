@@ -5,8 +5,6 @@
 // below 16, so that its tag takes one byte.
 //
 // Concurrency: a Reader is for one goroutine.
-//
-// This package is not meant for use outside detcd.
 package pbfield
 
 import "google.golang.org/protobuf/encoding/protowire"

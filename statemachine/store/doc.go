@@ -11,6 +11,4 @@
 // One goroutine at a time, the writer, changes a Store. Others may concurrently read the chains and
 // versions that their pinned view references, and their copy of the Log. The package has no locks
 // or goroutines. Returned bytes are shared, and are never overwritten.
-//
-// This package is not meant for use outside detcd.
 package store

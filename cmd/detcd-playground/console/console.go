@@ -4,8 +4,6 @@
 // The real detcdctl's packages parse the arguments and print the responses.
 //
 // Concurrency: as in package shell.
-//
-// This package is not meant for use outside detcd.
 package console
 
 import (

@@ -2,8 +2,6 @@
 // native program both call it, and get the same film.
 //
 // Concurrency: one caller at a time in a process, as with package sim.
-//
-// This package is not meant for use outside detcd.
 package play
 
 import (

@@ -4,8 +4,6 @@
 //
 // Concurrency: each thread of a job is a coroutine. It runs within a clock event until it waits. So
 // one thread runs at a time, in the clock's order.
-//
-// This package is not meant for use outside detcd.
 package shell
 
 import (

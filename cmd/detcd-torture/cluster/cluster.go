@@ -3,8 +3,6 @@
 // logs a bug.
 //
 // Concurrency: one goroutine starts, stops and damages members. Any goroutine may inspect them.
-//
-// This package is not meant for use outside detcd.
 package cluster
 
 import (

@@ -11,8 +11,6 @@
 //	bulk/, steady/, burst/  large data; each value has a checksum of itself and its key
 //
 // Concurrency: one goroutine begins and ends phases. Each client has its own goroutine.
-//
-// This package is not meant for use outside detcd.
 package load
 
 import (

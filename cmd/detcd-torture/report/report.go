@@ -1,6 +1,4 @@
 // Package report writes the report of a torture run, as one self-contained HTML page.
-//
-// This package is not meant for use outside detcd.
 package report
 
 import (

@@ -2,8 +2,6 @@
 // clients can make any API call over any protocol.
 //
 // Concurrency: a Conn and a Login may be used by many goroutines.
-//
-// This package is not meant for use outside detcd.
 package way
 
 import (

@@ -9,6 +9,4 @@
 // P for twice as long. No request waits for a timer.
 //
 // Concurrency: Allow briefly stops the world. Call it at the start of main.
-//
-// This package is not meant for use outside detcd.
 package slack

@@ -5,8 +5,6 @@
 //
 // The package reads only the input that it is given, so it also runs without a network, as in a
 // browser.
-//
-// This package is not meant for use outside detcd.
 package request
 
 import (

@@ -4,8 +4,6 @@
 //
 // The package makes no requests and chooses no exit codes; an unsupported format is an ErrFormat. A
 // Printer is safe for concurrent use, and never interleaves responses.
-//
-// This package is not meant for use outside detcd.
 package show
 
 import (

@@ -83,7 +83,6 @@ func TestArrows_ImportsPointDown(t *testing.T) {
 // has one subject. The package at the top joins them, and none of them imports it.
 var parts = map[string]map[string][]string{
 	"netio/door": {
-		"netio/door/wire":      {},
 		"netio/door/listen":    {},
 		"netio/door/rpcserver": {"netio/door/listen"},
 		"netio/door/services": {"netio/door/listen", "netio/door/rpcserver",

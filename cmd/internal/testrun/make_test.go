@@ -20,8 +20,9 @@ func TestMake_NamesAndEndsWhatIsLeft(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	suite.DependOnSources(t)
 	run := func(command string) (string, error) {
-		said, err := exec.Command("make", "-C", "../../..", "--no-print-directory", "none-left",
-			"PATIENCE=1", "RUN="+command).CombinedOutput()
+		guard := exec.Command("sh", "none-left.sh", "sh", "-c", command)
+		guard.Env = append(os.Environ(), "PATIENCE=1")
+		said, err := guard.CombinedOutput()
 		return string(said), err
 	}
 	said, err := run("(env -i sleep 1004 >/dev/null 2>&1 &)")

@@ -11,7 +11,7 @@ NONE_LEFT := sh cmd/internal/testrun/none-left.sh
 TESTRUN   := $(GO) run ./cmd/internal/testrun
 # SUITE runs targets in order, lists their tests in tmp/TARGET.txt, and ends with a summary.
 SUITE      = TESTRUN_NAME=$@ $(NONE_LEFT) $(TESTRUN) make
-# `make vet` runs vet. go test would repeat it, with -race for all dependencies too.
+# `make check` runs vet. go test would repeat it, with -race for all dependencies too.
 VETTED    := -vet=off
 GOTEST    := $(TESTRUN) go -- $(VETTED)
 # Tests that -run selects are neither skipped nor shortened.
@@ -19,24 +19,24 @@ ALL       := -run=. -timeout=30m
 
 # The quick tier. Concurrent go commands would each compile what they share, so that comes first.
 
-tests-quick: quick-compile
-	@$(TESTRUN) make -j=$(CPUS) _go-test quick-wasm vet
+_tests-quick: _quick-compile
+	@$(TESTRUN) make -j=$(CPUS) _go-test _quick-wasm _vet
 
-quick-compile:
+_quick-compile:
 	$(GO) list -export -deps ./... >/dev/null
 
 _go-test:
 	DETCD_LONG= $(GOTEST) ./...
 
-quick-wasm:
+_quick-wasm:
 	@$(MAKE) --no-print-directory sim-wasm-test WASM_SEEDS=32 WASM_FOCUSED= WASM_JS=
 
 # The rest, in three stages.
 
-tests:
+_tests:
 	@$(TESTRUN) make test-build test-deterministic test-real-time
 
-test-build: compile ## stage 1 of test-rest: build every binary and configuration
+test-build: _compile ## stage 1 of test-rest: build every binary and configuration
 	@$(TESTRUN) make -j=$(CPUS) _race-build _wasm-build _programs _interleave-build _canary-build \
 		_bench-build ui-check
 
@@ -45,9 +45,9 @@ test-deterministic: ## stage 2: the long tests that a busy machine cannot fail, 
 		_race-deterministic
 
 test-real-time: ## stage 3: the long tests in real time (needs test-build first)
-	@$(SUITE) -j=2 _long-real-time _race-real-time torture-test _playground-scenes bench-test
+	@$(SUITE) -j=2 _long-real-time _race-real-time _torture-test _playground-scenes _bench-test
 
-compile:
+_compile:
 	$(GO) list -export -test -deps ./... tool go.etcd.io/etcd/server/v3 >/dev/null
 
 # The programs that tests start. `go run` caches the linked binary, where processtest finds it.
@@ -103,42 +103,15 @@ _race-real-time:
 
 # Fuzzing, which the nightly workflow runs.
 
-FUZZTIME ?= 30m
-
-fuzz: ## fuzz HTTP/2, gRPC and the value decoder, for FUZZTIME each
-	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/http2
-	$(GO) test -run '^$$' -fuzz FuzzTalk -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./node/rpc
-	$(GO) test -run '^$$' -fuzz FuzzRead -fuzztime $(FUZZTIME) -fuzzminimizetime 2s ./decode
+FUZZTIME ?= 2m
 
 # The fuzz tests are found by name, so that a new or moved one needs no entry here.
 fuzz-all: ## run every fuzz test in the repository (FUZZTIME=2m each)
 	@failed=; for test in $$(git grep -o '^func Fuzz[A-Za-z0-9_]*' '*_test.go' | sed 's/func //'); do \
 		echo "$$test"; \
 		$(GO) -C "$$(dirname "$$test")" test $(VETTED) -run '^$$' -fuzz "^$${test#*:}\$$" \
-			-fuzztime $(if $(filter file,$(origin FUZZTIME)),2m,$(FUZZTIME)) -fuzzminimizetime 2s \
+			-fuzztime $(FUZZTIME) -fuzzminimizetime 2s \
 			|| failed="$$failed $$test"; \
 	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
-# Other selections of the same tests.
-
-unit: compile ## run the quick and long tests of all packages but sim
-	@$(SUITE) unit-rest unit-real
-
-unit-rest:
-	GOGC=400 $(GOTEST) $(ALL) $$($(GO) list ./... | grep -v -e /sim$$ -e /cmd/ -e /netio/)
-
-unit-real:
-	$(GOTEST) $(ALL) ./netio/e2e ./cmd/... ./netio/...
-
-none-left:
-	@$(NONE_LEFT) sh -c '$(subst ','\'',$(RUN))'
-
-# Deprecated: use test.
-quick-check: vet _go-test
-quick-unit: _go-test
-quick-real: _go-test
-quick-sim: _go-test
-
-.PHONY: tests-quick quick-compile quick-wasm tests test-build test-deterministic test-real-time \
-	compile race fuzz fuzz-all unit unit-rest unit-real none-left quick-check quick-unit quick-real \
-	quick-sim
+.PHONY: test-build test-deterministic test-real-time race fuzz-all

@@ -3,8 +3,6 @@
 // It runs the binary that DETCD_S3_SERVER names: minio, garage or weed (SeaweedFS). The default is
 // DETCD_WEED, or `weed` on the PATH. Without any, it runs an in-process fake, which stores objects
 // in memory and checks no signatures.
-//
-// This package is not meant for use outside detcd.
 package buckettest
 
 import (

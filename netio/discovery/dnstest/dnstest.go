@@ -1,6 +1,4 @@
 // Package dnstest is a DNS server for tests, on the loopback interface.
-//
-// This package is not meant for use outside detcd.
 package dnstest
 
 import (

@@ -1,7 +1,5 @@
 // Package disktest provides test data written by earlier builds, and a check that a directory is
 // unchanged.
-//
-// This package is not meant for use outside detcd.
 package disktest
 
 import (

@@ -1,6 +1,4 @@
 // Package doortest provides a fake member and helpers for tests of the client API server.
-//
-// This package is not meant for use outside detcd.
 package doortest
 
 import (

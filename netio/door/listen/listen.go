@@ -3,8 +3,6 @@
 //
 // Each connection is classified in its own goroutine, within a timeout. The package is safe for
 // concurrent use.
-//
-// This package is not meant for use outside detcd.
 package listen
 
 import (

@@ -6,8 +6,6 @@
 // grpc-go handlers, each in a goroutine.
 //
 // A Server is safe for concurrent use, except that RegisterService and Divert must precede Serve.
-//
-// This package is not meant for use outside detcd.
 package rpcserver
 
 import (

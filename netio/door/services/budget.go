@@ -57,10 +57,6 @@ type budgetMetrics struct{ budget *serve.Budget }
 var (
 	reservedDesc = prometheus.NewDesc("detcd_request_memory_bytes",
 		"Memory that requests and responses in flight have reserved.", []string{"share"}, nil)
-	budgetDesc = prometheus.NewDesc("detcd_request_memory_limit_bytes",
-		"Memory that requests and responses in flight may reserve, in all shares together.",
-		[]string{"share"}, nil)
-	// poolDesc can be summed over members, whereas budgetDesc repeats the pool for each share.
 	poolDesc = prometheus.NewDesc("detcd_request_memory_pool_bytes",
 		"Size of the memory pool for requests and responses in flight.", nil, nil)
 )
@@ -68,16 +64,14 @@ var (
 // Describe implements prometheus.Collector.
 func (budgetMetrics) Describe(c chan<- *prometheus.Desc) {
 	c <- reservedDesc
-	c <- budgetDesc
 	c <- poolDesc
 }
 
 // Collect implements prometheus.Collector.
 func (m budgetMetrics) Collect(c chan<- prometheus.Metric) {
 	for share, name := range shareNames {
-		used, size := m.budget.Usage(serve.Share(share))
+		used, _ := m.budget.Usage(serve.Share(share))
 		c <- prometheus.MustNewConstMetric(reservedDesc, prometheus.GaugeValue, float64(used), name)
-		c <- prometheus.MustNewConstMetric(budgetDesc, prometheus.GaugeValue, float64(size), name)
 	}
 	_, size := m.budget.Usage(serve.Buffers) // the same for any share
 	c <- prometheus.MustNewConstMetric(poolDesc, prometheus.GaugeValue, float64(size))

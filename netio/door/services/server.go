@@ -3,8 +3,6 @@
 // (Inside).
 //
 // A Server is safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package services
 
 import (

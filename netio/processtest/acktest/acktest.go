@@ -2,8 +2,6 @@
 // once. Package linearizability checks workloads that overwrite keys.
 //
 // Concurrency: a Ledger is safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package acktest
 
 import (

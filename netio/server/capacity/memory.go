@@ -2,8 +2,6 @@
 // among their users. Package node/space computes a member's needs.
 //
 // Concurrency: any goroutine may call any method, unless its comment says otherwise.
-//
-// This package is not meant for use outside detcd.
 package capacity
 
 import (

@@ -3,8 +3,6 @@
 // from the member at each scrape. The API server adds its own.
 //
 // Concurrency: any goroutine may call any method. Only the event loop may use the observer.
-//
-// This package is not meant for use outside detcd.
 package metrics
 
 import (

@@ -3,8 +3,6 @@
 // report` from them, and diagnoses problems. It also keeps the last turns of the event loop.
 //
 // Concurrency: any goroutine may call any method, once the member runs.
-//
-// This package is not meant for use outside detcd.
 package recorder
 
 import (

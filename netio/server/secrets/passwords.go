@@ -1,8 +1,6 @@
 // Package secrets creates password hashes, auth tokens and their signing keys. It supplies the
 // randomness, files and clock that the deterministic packages node/call and node/token cannot use.
 // It is safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package secrets
 
 import (

@@ -1,6 +1,4 @@
 // Package tlstest creates certificate files for tests.
-//
-// This package is not meant for use outside detcd.
 package tlstest
 
 import (

@@ -5,8 +5,6 @@
 // Services use a Codec for all messages, and may pass it pre-encoded responses (Encoded).
 //
 // A Codec and the functions are safe for concurrent use. A WatchEncoder belongs to one stream.
-//
-// This package is not meant for use outside detcd.
 package encode
 
 import (

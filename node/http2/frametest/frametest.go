@@ -3,8 +3,6 @@
 // randomized tests.
 //
 // A Client is not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package frametest
 
 import (

@@ -3,8 +3,6 @@
 // responds only on open streams, and respects the flow-control windows.
 //
 // A Client is not safe for concurrent use.
-//
-// This package is not meant for use outside detcd.
 package http2test
 
 import (

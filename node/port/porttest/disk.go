@@ -2,8 +2,6 @@
 // implementations. It does not test the state after a crash.
 //
 // Concurrency: a suite uses its port from one goroutine.
-//
-// This package is not meant for use outside detcd.
 package porttest
 
 import (

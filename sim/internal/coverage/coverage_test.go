@@ -22,9 +22,6 @@ func Served(ok bool) {
 func (t *T[K]) Inlined() { println() }
 
 func Tool() { println() }
-
-// Deprecated: use Served.
-func Old() { println() }
 `
 
 const sampleProfile = `mode: set
@@ -58,7 +55,7 @@ func TestClassify_CountsApartByTheRule(t *testing.T) {
 	for _, b := range sampleBlocks(t) {
 		got = append(got, b.exclusion)
 	}
-	want := []exclusion{counted, assertion, counted, counted, counted, toolsOnly, deprecated}
+	want := []exclusion{counted, assertion, counted, counted, counted, toolsOnly}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

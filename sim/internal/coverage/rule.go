@@ -17,8 +17,6 @@ const (
 	counted exclusion = ""
 	// generated is a file with Go's "Code generated" comment.
 	generated exclusion = "generated code"
-	// deprecated is a file deprecated.go, or a function with a "Deprecated:" comment.
-	deprecated exclusion = "deprecated forwarders"
 	// oldFormat is a file whose name begins with "legacy". Test data of each release reaches it.
 	oldFormat exclusion = "old formats"
 	// toolsOnly is a function that the linker leaves out of the server.
@@ -27,7 +25,7 @@ const (
 	assertion exclusion = "assertions"
 )
 
-var exclusions = []exclusion{toolsOnly, generated, deprecated, oldFormat, assertion}
+var exclusions = []exclusion{toolsOnly, generated, oldFormat, assertion}
 
 // linkedFunctions returns the module's functions in an executable, as "node/wal.Log.Append". It
 // reads the runtime's table of names, which unlike the symbol table includes inlined functions.
@@ -96,11 +94,9 @@ func parseSource(name string, text []byte) (*sourceFile, error) {
 func (s *sourceFile) classify(b *block, linked map[string]bool) {
 	from := s.lines.LineStart(b.line) + token.Pos(b.column-1)
 	to := s.lines.LineStart(b.endLine) + token.Pos(b.endColumn-1)
-	var doc string
 	for _, declaration := range s.syntax.Decls {
 		if f, ok := declaration.(*ast.FuncDecl); ok && f.Pos() <= from && from < f.End() {
 			b.function = receiverPrefix(f) + f.Name.Name
-			doc = f.Doc.Text()
 		}
 	}
 	panics := false
@@ -111,8 +107,6 @@ func (s *sourceFile) classify(b *block, linked map[string]bool) {
 	switch base := path.Base(s.name); {
 	case ast.IsGenerated(s.syntax):
 		b.exclusion = generated
-	case base == "deprecated.go" || strings.Contains(doc, "Deprecated:"):
-		b.exclusion = deprecated
 	case strings.HasPrefix(base, "legacy"):
 		b.exclusion = oldFormat
 	case !isVariable && !linked[path.Dir(s.name)+"."+b.function]:

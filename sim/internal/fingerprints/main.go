@@ -41,10 +41,7 @@ func run(commit string, seeds, procs int) error {
 	if err != nil || len(plans) == 0 {
 		return errors.New("no plans found: run this in the repository's root")
 	}
-	batches, err := makeBatches(seeds, plans)
-	if err != nil {
-		return err
-	}
+	batches := makeBatches(seeds, plans)
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return err

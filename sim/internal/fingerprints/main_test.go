@@ -9,10 +9,7 @@ import (
 )
 
 func TestCompare_ReturnsTheFirstDifferences(t *testing.T) {
-	batches, err := makeBatches(25, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	batches := makeBatches(25, nil)
 	for changed, want := range map[string]string{
 		"-seed=26": "",
 		"-seed=25": "-seed=25",

@@ -18,12 +18,13 @@ const batchTimeout = 10 * time.Minute
 
 // batch is the work of one simulator process: consecutive seeds, or one plan.
 type batch struct {
+	plan  string   // the plan's path, if any; each simulator then sets key and args
 	key   string   // names the results in the cache
 	args  []string // of the process
 	flags []string // for each run, the flag that repeats it alone
 }
 
-func makeBatches(seeds int, plans []string) ([]batch, error) {
+func makeBatches(seeds int, plans []string) []batch {
 	var batches []batch
 	for from := 1; from <= seeds; from += batchSeeds {
 		n := min(batchSeeds, seeds-from+1)
@@ -37,14 +38,9 @@ func makeBatches(seeds int, plans []string) ([]batch, error) {
 		batches = append(batches, b)
 	}
 	for _, plan := range plans {
-		hash, err := hashFile(plan)
-		if err != nil {
-			return nil, err
-		}
-		flags := []string{"-plan=" + plan}
-		batches = append(batches, batch{key: "plan-" + hash, args: flags, flags: flags})
+		batches = append(batches, batch{plan: plan, flags: []string{"-plan=" + plan}})
 	}
-	return batches, nil
+	return batches
 }
 
 // simulator is a build of detcd-sim.
@@ -53,14 +49,16 @@ type simulator struct {
 	// results is the directory of its cached results. It is named after the program's hash, so
 	// the results of a working tree are reused once that tree is the base.
 	results string
+	// root has the plans of the program's commit. Plans name Go fields, so a rename changes them.
+	root string
 }
 
-func newSimulator(program, cache string) (*simulator, error) {
+func newSimulator(program, root, cache string) (*simulator, error) {
 	hash, err := hashFile(program)
 	if err != nil {
 		return nil, err
 	}
-	s := &simulator{program: program, results: filepath.Join(cache, "results", hash)}
+	s := &simulator{program: program, root: root, results: filepath.Join(cache, "results", hash)}
 	return s, os.MkdirAll(s.results, 0o755)
 }
 
@@ -69,7 +67,7 @@ func buildWorkingTree(cache string) (*simulator, error) {
 	if err := build(".", program); err != nil {
 		return nil, err
 	}
-	return newSimulator(program, cache)
+	return newSimulator(program, ".", cache)
 }
 
 // buildCommit builds the simulator of a commit, unless the cache has it.
@@ -78,9 +76,10 @@ func buildCommit(commit, cache string) (*simulator, error) {
 	if err != nil {
 		return nil, err
 	}
-	program := filepath.Join(cache, "detcd-sim-"+id[:12])
+	root := filepath.Join(cache, "commit-"+id[:12])
+	program := filepath.Join(root, "detcd-sim")
 	if _, err := os.Stat(program); err == nil {
-		return newSimulator(program, cache)
+		return newSimulator(program, root, cache)
 	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return nil, err
@@ -98,13 +97,17 @@ func buildCommit(commit, cache string) (*simulator, error) {
 	if _, err := command(dir, "tar", "-xf", archive); err != nil {
 		return nil, err
 	}
-	if err := build(dir, "detcd-sim"); err != nil {
+	kept := filepath.Join(dir, "kept")
+	if err := build(dir, filepath.Join(kept, "detcd-sim")); err != nil {
 		return nil, err
 	}
-	if err := os.Rename(filepath.Join(dir, "detcd-sim"), program); err != nil {
+	if _, err := command(kept, "tar", "-xf", archive, "sim/testdata/plans"); err != nil {
 		return nil, err
 	}
-	return newSimulator(program, cache)
+	if err := os.Rename(kept, root); err != nil {
+		return nil, err
+	}
+	return newSimulator(program, root, cache)
 }
 
 // build is reproducible: the same code gives the same program in any directory.
@@ -116,6 +119,17 @@ func build(dir, program string) error {
 
 // run implements runFunc. A violated invariant is a result like any other. A crash is an error.
 func (s *simulator) run(b batch) ([]string, error) {
+	if b.plan != "" {
+		path := filepath.Join(s.root, b.plan)
+		if _, err := os.Stat(path); err != nil { // the plan is newer than the commit
+			path = b.plan
+		}
+		hash, err := hashFile(path)
+		if err != nil {
+			return nil, err
+		}
+		b.key, b.args = "plan-"+hash, []string{"-plan=" + path}
+	}
 	cached := filepath.Join(s.results, b.key)
 	// A file that another process is still writing lacks lines, and is ignored.
 	text, _ := os.ReadFile(cached)

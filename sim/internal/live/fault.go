@@ -26,8 +26,6 @@ const (
 	Outage          Fault = "outage"
 	Latency         Fault = "latency"
 	RevokeLeases    Fault = "revoke-leases"
-	// expireLeases is the former name of RevokeLeases.
-	expireLeases Fault = "expire-leases"
 )
 
 // DefaultFaults lists the kinds that keep etcd's guarantees, so a correct program survives them.
@@ -36,14 +34,6 @@ var DefaultFaults = []Fault{Latency, PartitionHost, Disconnect, DropResponse, Se
 
 // Faults lists all kinds.
 var Faults = append(slices.Clone(DefaultFaults), RevokeLeases)
-
-// canonical replaces a former name.
-func (f Fault) canonical() Fault {
-	if f == expireLeases {
-		return RevokeLeases
-	}
-	return f
-}
 
 var hostFaults = map[Fault]func(*Host){
 	PartitionHost: (*Host).partition,
@@ -72,7 +62,7 @@ var clusterFaults = map[Fault]func(*Cluster, context.Context) error{
 // Validate returns an error for the first unknown fault.
 func Validate(faults ...Fault) error {
 	for _, f := range faults {
-		if !slices.Contains(Faults, f.canonical()) {
+		if !slices.Contains(Faults, f) {
 			return fmt.Errorf("unknown fault %q: use one of %v", f, Faults)
 		}
 	}
@@ -91,7 +81,7 @@ func (c *Cluster) Inject(ctx context.Context, fault Fault, target string) error 
 	if fault == Latency {
 		return fmt.Errorf("%s cannot be scripted: include it in the seeded faults", fault)
 	}
-	if inject := clusterFaults[fault.canonical()]; inject != nil {
+	if inject := clusterFaults[fault]; inject != nil {
 		if target != "" {
 			return fmt.Errorf("%s affects the whole cluster: omit %q", fault, target)
 		}

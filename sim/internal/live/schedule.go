@@ -87,8 +87,7 @@ func (c *Cluster) InjectFaults(ctx context.Context, d time.Duration, faults ...F
 		defer c.slowNetwork()()
 	}
 	faults = slices.DeleteFunc(slices.Clone(Faults), func(f Fault) bool {
-		return f == Latency ||
-			!slices.ContainsFunc(faults, func(given Fault) bool { return given.canonical() == f })
+		return f == Latency || !slices.Contains(faults, f)
 	})
 	start := time.Now()
 	planned := time.Duration(0) // the planned time, which slow steps do not shift

@@ -69,7 +69,7 @@ func TestInjectFaults_RevokesLeasesOnlyOnRequest(t *testing.T) {
 	revokes := func(kinds ...Fault) bool {
 		return strings.Contains(fmt.Sprint(injectedFaults(t, 1, nil, kinds...)), "revoke all")
 	}
-	if revokes() || !revokes(RevokeLeases) || !revokes("expire-leases") {
+	if revokes() || !revokes(RevokeLeases) {
 		t.Error("want revocations under both names of the fault, and none by default")
 	}
 }

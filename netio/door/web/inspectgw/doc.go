@@ -1,3 +1,0 @@
-// This package is not meant for use outside detcd.
-
-package inspectgw
